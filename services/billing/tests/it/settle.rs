@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use reqwest::RequestBuilder;
-use testkit::{Breakpoint, TestDb, break_commits, mend_commits};
+use testkit::{Breakpoint, DEADLINE, TestDb, break_commits, mend_commits};
 
-use crate::support::{Ask, ONCE, SOON, World, is_busy};
+use crate::support::{Ask, ONCE, World, is_busy};
 
 fn atomic(call: RequestBuilder) -> RequestBuilder {
     call.header("lock-strategy", "atomic")
@@ -70,16 +70,16 @@ testkit::for_each_engine! {
 
         for (id, status) in [("p-auth", "authorized"), ("p-dec", "declined"), ("p-cap", "captured")] {
             let settled = async || (world.get(id).await.state() == status).then_some(());
-            testkit::eventually(SOON, &format!("{id} to be {status}"), settled).await;
+            testkit::eventually(DEADLINE, &format!("{id} to be {status}"), settled).await;
         }
         let voided = async || {
             let url = format!("{}/v1/ledger/p-void", world.gateway_url);
             let lines = world.http.get(url).answer().await;
             (lines.body.as_array()?.last()?["kind"] == "void").then_some(())
         };
-        testkit::eventually(SOON, "the void at the gateway", voided).await;
+        testkit::eventually(DEADLINE, "the void at the gateway", voided).await;
         let refunded = async || (world.ledger("p-ref").await.refunded_minor == 200).then_some(());
-        testkit::eventually(SOON, "the refund at the gateway", refunded).await;
+        testkit::eventually(DEADLINE, "the refund at the gateway", refunded).await;
         assert_eq!(world.ledger("p-cap").await, ONCE);
         assert_eq!(world.ledger("p-auth").await.authorizations, 1);
         world.stop().await;
@@ -102,13 +102,13 @@ testkit::for_each_engine! {
         world.gateway_refuses("p-stuck").await;
         for id in ["p-ref", "p-later"] {
             let refunded = async || (world.ledger(id).await.refunded_minor == 200).then_some(());
-            testkit::eventually(SOON, &format!("the refund of {id} behind one that is stuck"), refunded).await;
+            testkit::eventually(DEADLINE, &format!("the refund of {id} behind one that is stuck"), refunded).await;
         }
         assert_eq!(world.ledger("p-stuck").await.refunded_minor, 0);
 
         world.gateway_fault("gateway.before-charge", None).await;
         let refunded = async || (world.ledger("p-stuck").await.refunded_minor == 400).then_some(());
-        testkit::eventually(SOON, "those that were stuck", refunded).await;
+        testkit::eventually(DEADLINE, "those that were stuck", refunded).await;
         world.stop().await;
     }
 
@@ -118,7 +118,7 @@ testkit::for_each_engine! {
             // one would find the payment claimed, and continue.
             config.settle_after = Duration::ZERO;
             let one = config.service.instance == "billing-1";
-            config.settle_every = if one { Duration::from_millis(20) } else { SOON * 10 };
+            config.settle_every = if one { Duration::from_millis(20) } else { Duration::from_secs(600) };
         })
         .await;
         world.captured("p-ref").await;
@@ -127,7 +127,7 @@ testkit::for_each_engine! {
         assert_eq!(world.refund("p-ref", "r-1", 200).answer().await.status, 503);
         world.gateway_refuses("p-stuck").await;
         let refunded = async || (world.ledger("p-ref").await.refunded_minor == 200).then_some(());
-        testkit::eventually(SOON, "the refund of another payment", refunded).await;
+        testkit::eventually(DEADLINE, "the refund of another payment", refunded).await;
         assert_eq!(world.get("p-stuck").await.state(), "authorizing");
         world.stop().await;
     }
@@ -161,7 +161,7 @@ testkit::for_each_engine! {
         assert_eq!(captured.status, 201);
         assert_eq!(world.void("p-1").answer().await.outcome(), (409, "payment-captured"));
         let captured = async || (world.get("p-1").await.state() == "captured").then_some(());
-        testkit::eventually(SOON, "the capture to be recorded", captured).await;
+        testkit::eventually(DEADLINE, "the capture to be recorded", captured).await;
         assert_eq!(world.ledger("p-1").await, ONCE);
         world.stop().await;
     }
@@ -187,10 +187,10 @@ testkit::for_each_engine! {
         .await;
         for id in ["p-0", "p-65"] {
             let authorized = async || (world.get(id).await.state() == "authorized").then_some(());
-            testkit::eventually(SOON, &format!("{id} to be authorized"), authorized).await;
+            testkit::eventually(DEADLINE, &format!("{id} to be authorized"), authorized).await;
         }
         let refunded = async || (world.ledger("p-ref").await.refunded_minor == 200).then_some(());
-        testkit::eventually(SOON, "a refund", refunded).await;
+        testkit::eventually(DEADLINE, "a refund", refunded).await;
         world.stop().await;
     }
 
@@ -205,7 +205,7 @@ testkit::for_each_engine! {
         tokio::time::sleep(Duration::from_millis(200)).await;
         stop.release().await;
         let authorized = async || (world.get("p-1").await.state() == "authorized").then_some(());
-        testkit::eventually(SOON, "the charge to be recorded", authorized).await;
+        testkit::eventually(DEADLINE, "the charge to be recorded", authorized).await;
         assert_eq!(world.ledger("p-1").await.authorizations, 1);
         world.stop().await;
     }

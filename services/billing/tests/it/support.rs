@@ -8,11 +8,8 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{Running, ServiceArgs};
-use testkit::{Reply, TestDb, send};
+use testkit::{DEADLINE, Reply, TestDb, send};
 use tokio_util::sync::CancellationToken;
-
-/// Longest wait for anything that should happen soon.
-pub(crate) const SOON: Duration = Duration::from_secs(60);
 
 pub(crate) struct World {
     pub(crate) gateway_url: String,
@@ -169,7 +166,7 @@ impl Ask for RequestBuilder {
     }
 
     async fn final_answer(self) -> Reply {
-        testkit::eventually(Duration::from_secs(60), "an answer other than 503", async || {
+        testkit::eventually(DEADLINE, "an answer other than 503", async || {
             let again = self.try_clone().expect("a body that can be sent again");
             let answer = again.answer().await;
             (!is_busy(&answer)).then_some(answer)

@@ -1,11 +1,10 @@
 //! Polls over HTTP: those of the presenter, and those of a lab.
 
-use std::time::Duration;
-
 use boxoffice::Config;
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
 use service_kit::{PresenterArgs, Secret};
+use testkit::DEADLINE;
 
 use crate::stub::{Door, config};
 
@@ -125,7 +124,7 @@ async fn the_poll_of_a_closed_page_ends_also_while_no_other_page_is_open() {
     let request = door.http.put(door.url("/v1/poll?page=closed")).json(&question(json!({})));
     assert_eq!(send(request).await.0, 200);
     let has_ended = async || poll(&door).await.is_null().then_some(());
-    testkit::eventually(Duration::from_secs(60), "the poll has ended", has_ended).await;
+    testkit::eventually(DEADLINE, "the poll has ended", has_ended).await;
 }
 
 #[tokio::test]

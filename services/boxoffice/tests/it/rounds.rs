@@ -1,12 +1,11 @@
 //! Rounds over HTTP. The crate `buyers` tests what a round does.
 
-use std::time::Duration;
-
 use axum::http::StatusCode;
 use axum::routing::post;
 use axum::{Json, Router};
 use boxoffice::Config;
 use serde_json::{Value, json};
+use testkit::DEADLINE;
 
 use crate::stub::{Door, Stub, config};
 
@@ -55,7 +54,7 @@ async fn a_strategy_that_is_not_available_is_skipped_with_its_reason() {
     let door = Door::open(config).await;
     let (_, location, _) = start(&door, round("raft")).await;
     let location = location.expect("where to look");
-    testkit::eventually(Duration::from_secs(60), "the round is over", async || {
+    testkit::eventually(DEADLINE, "the round is over", async || {
         (door.json(&location).await["status"] == "skipped").then_some(())
     })
     .await;
@@ -64,7 +63,7 @@ async fn a_strategy_that_is_not_available_is_skipped_with_its_reason() {
     let mut both = round("raft");
     both["then"] = json!({"strategy": "atomic"});
     let location = start(&door, both).await.1.expect("where to look");
-    let first = testkit::eventually(Duration::from_secs(60), "the first round is over", async || {
+    let first = testkit::eventually(DEADLINE, "the first round is over", async || {
         Some(door.json(&location).await).filter(|first| first["status"] != "running")
     })
     .await;

@@ -1,7 +1,6 @@
 //! The choice of the instance for a request, and for its retry.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::Router;
 use axum::http::StatusCode;
@@ -10,6 +9,7 @@ use axum::routing::{any, get, post};
 use boxoffice::Config;
 use serde_json::{Value, json};
 use service_kit::{PresenterArgs, Secret};
+use testkit::DEADLINE;
 use tokio::sync::Barrier;
 use tokio_util::sync::CancellationToken;
 
@@ -75,7 +75,7 @@ async fn an_instance_that_is_gone_is_passed_over_and_comes_back() {
     door.sees(&url, "down").await;
     let a = Stub::at(addr, Router::new().fallback(any(|| async { "a" })));
     door.sees(&url, "up").await;
-    testkit::eventually(Duration::from_secs(60), "it gets requests again", async || {
+    testkit::eventually(DEADLINE, "it gets requests again", async || {
         door.get("/v1/events").await;
         (a.count("GET /v1/events") > 0).then_some(())
     })
@@ -303,7 +303,7 @@ async fn a_fault_is_disarmed_if_its_page_has_closed_before_the_answer() {
     let door = Door::open(Config { inventory_urls: vec![instance.url()], ..config() }).await;
     let receives = async |method| {
         let has_come = async || (instance.count(method) > 0).then_some(());
-        testkit::eventually(Duration::from_secs(60), method, has_come).await;
+        testkit::eventually(DEADLINE, method, has_come).await;
     };
     let url = door.url("/v1/faults/inventory.after-hold?page=closed");
     let arm = async {

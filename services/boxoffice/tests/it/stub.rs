@@ -15,6 +15,7 @@ use boxoffice::Config;
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{LockArgs, Running};
+use testkit::DEADLINE;
 use tokio_util::sync::CancellationToken;
 
 /// One request that a stand-in got.
@@ -198,7 +199,7 @@ impl Door {
 
     /// Waits until the prober sees the instance like this.
     pub(crate) async fn sees(&self, url: &str, health: &str) {
-        testkit::eventually(Duration::from_secs(60), &format!("{url} is {health}"), async || {
+        testkit::eventually(DEADLINE, &format!("{url} is {health}"), async || {
             let topology = self.json("/v1/topology").await;
             let services = topology["services"].as_array().expect("services").iter();
             let mut instances =

@@ -11,9 +11,13 @@ use axum::{Json, Router};
 use boxoffice::Config;
 use serde_json::{Value, json};
 use service_kit::Hosts;
+use testkit::DEADLINE;
 use tokio_util::sync::CancellationToken;
 
 use crate::stub::{Door, Stub, config, leading_node, locks};
+
+/// Shorter than the 4 seconds for which a server that stops waits for its open requests.
+const CLOSED_WITHIN: Duration = Duration::from_secs(3);
 
 #[tokio::test]
 async fn the_front_door_is_ready_when_a_purchase_would_work() {
@@ -31,7 +35,7 @@ async fn the_front_door_is_ready_when_a_purchase_would_work() {
         ..config()
     })
     .await;
-    testkit::eventually(Duration::from_secs(60), "ready", async || {
+    testkit::eventually(DEADLINE, "ready", async || {
         (door.get("/readyz").await.status() == 200).then_some(())
     })
     .await;
@@ -60,7 +64,7 @@ async fn the_status_of_a_lock_node_is_read_again_while_a_check_waits_for_a_major
     let listener = service_kit::bind(([127, 0, 0, 1], 0).into()).expect("a port");
     let node = service_kit::serve(listener, routes, Hosts::default(), CancellationToken::new());
     let door = Door::open(Config { cluster: locks(vec![format!("http://{}", node.addr)]), ..config() }).await;
-    testkit::eventually(Duration::from_secs(60), "more readings than checks", async || {
+    testkit::eventually(DEADLINE, "more readings than checks", async || {
         let term = door.json("/v1/topology").await["cluster"]["term"].as_u64()?;
         (term > checks.load(SeqCst) + 2).then_some(())
     })
@@ -90,12 +94,12 @@ async fn the_stream_tells_what_changes_and_ends_with_the_front_door() {
             text.push_str(&String::from_utf8_lossy(&chunk));
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), read).await.expect("all events arrive in time");
+    tokio::time::timeout(DEADLINE, read).await.expect("all events arrive in time");
     assert_eq!(told(&text, "stock").map(|stock| stock["available"].clone()), Some(json!(2)));
     assert_eq!(text.matches("event: stock").count(), 1, "what has not changed is not told again");
 
     let closing = door.close();
-    let (rest, ()) = tokio::time::timeout(Duration::from_secs(3), async {
+    let (rest, ()) = tokio::time::timeout(CLOSED_WITHIN, async {
         tokio::join!(async { while let Ok(Some(_)) = stream.chunk().await {} }, closing)
     })
     .await
@@ -121,8 +125,7 @@ async fn a_sale_to_a_phone_is_on_the_stream_and_has_the_strategy_of_its_event() 
 
     let (mut stream, mut text) = (door.get("/v1/stream").await, String::new());
     while !text.contains("event: sales\ndata: [{\"event_id\":\"room-raft-early-1\",\"buyer\":\"ana\"") {
-        let chunk =
-            tokio::time::timeout(Duration::from_secs(60), stream.chunk()).await.expect("the sale in time");
+        let chunk = tokio::time::timeout(DEADLINE, stream.chunk()).await.expect("the sale in time");
         text.push_str(&String::from_utf8_lossy(&chunk.expect("a chunk").expect("the stream continues")));
     }
 }
@@ -141,7 +144,7 @@ async fn a_lab_is_on_the_stream_until_a_round_starts() {
     let (mut stream, mut text) = (door.get("/v1/stream").await, String::new());
     let mut read = async |wanted: &str| {
         while !text.contains(wanted) {
-            let chunk = tokio::time::timeout(Duration::from_secs(60), stream.chunk()).await.expect(wanted);
+            let chunk = tokio::time::timeout(DEADLINE, stream.chunk()).await.expect(wanted);
             text.push_str(&String::from_utf8_lossy(&chunk.expect("a chunk").expect("the stream continues")));
         }
     };
@@ -162,5 +165,5 @@ async fn the_oldest_stream_ends_when_too_many_pages_are_open() {
         assert_eq!(others.last().map(|stream| stream.status().as_u16()), Some(200));
     }
     let end = async { while let Ok(Some(_)) = oldest.chunk().await {} };
-    tokio::time::timeout(Duration::from_secs(60), end).await.expect("the oldest stream has ended");
+    tokio::time::timeout(DEADLINE, end).await.expect("the oldest stream has ended");
 }

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use testkit::{TestDb, eventually, for_each_engine};
+use testkit::{DEADLINE, TestDb, eventually, for_each_engine};
 
-use crate::shop::{SOON, Shop, order};
+use crate::shop::{LONG_LIMIT, Shop, order};
 use crate::world::{Call, Trouble};
 
 /// Opens a shop whose requests wait so long for their purchase.
@@ -22,7 +22,7 @@ async fn open(db: TestDb, budget: Duration) -> Shop {
 
 async fn assert_that_it_survives_a_busy_inventory(shop: &Shop, id: &str) {
     shop.world.go_on();
-    eventually(SOON, "the purchase to be completed", async || {
+    eventually(DEADLINE, "the purchase to be completed", async || {
         let shown = shop.get(&format!("/v1/purchases/{id}")).await;
         assert_ne!(shown.status, 404, "a buyer has the id of a purchase that was deleted");
         (shown.state() == "completed").then_some(())
@@ -32,12 +32,12 @@ async fn assert_that_it_survives_a_busy_inventory(shop: &Shop, id: &str) {
 
 for_each_engine! {
     async fn an_id_that_a_retry_has_got_stays_valid(db: TestDb) {
-        let shop = open(db, SOON).await;
+        let shop = open(db, LONG_LIMIT).await;
         // The second entry is for the recovery worker, if the claim runs out on a busy machine.
         shop.world.next(Call::PlaceHold, Trouble::StuckThenBusy).next(Call::PlaceHold, Trouble::Stuck);
         tokio::spawn(shop.buying("k-1", &order("ann", 1)).send());
         let is_waiting = async || (shop.world.calls(Call::PlaceHold) > 0).then_some(());
-        eventually(SOON, "a hold that waits", is_waiting).await;
+        eventually(DEADLINE, "a hold that waits", is_waiting).await;
         let retry = shop.buy("k-1", &order("ann", 1)).await;
         assert_eq!(retry.outcome(), (409, "purchase-in-progress"));
         assert_that_it_survives_a_busy_inventory(&shop, &retry.id()).await;
@@ -47,7 +47,7 @@ for_each_engine! {
         let shop = open(db, Duration::from_millis(100)).await;
         // On a busy machine, the time may end before the purchase is saved. That answer has no id.
         let mut key = 0;
-        let pending = eventually(SOON, "the answer 202", async || {
+        let pending = eventually(DEADLINE, "the answer 202", async || {
             key += 1;
             shop.world.next(Call::PlaceHold, Trouble::StuckThenBusy);
             Some(shop.buy(&key.to_string(), &order("ann", 1)).await).filter(|answer| answer.status == 202)

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use serde_json::json;
 use service_db::interception::{Decide, WriteFault, intercept_writes};
-use testkit::{TestDb, for_each_engine, send};
+use testkit::{DEADLINE, TestDb, for_each_engine, send};
 
-use crate::shop::{SOON, Shop, order};
+use crate::shop::{LONG_LIMIT, Shop, order};
 use crate::world::{Call, HoldState, PRICE_MINOR, PaymentState, Trouble};
 
 for_each_engine! {
@@ -72,7 +72,7 @@ for_each_engine! {
         shop.rest().await;
         // It is remembered for a second: a slow machine may need several tries.
         let mut turn = 0;
-        let (told, remembered, again) = testkit::eventually(SOON, "refusals without a call", async || {
+        let (told, remembered, again) = testkit::eventually(DEADLINE, "refusals without a call", async || {
             turn += 1;
             let told = shop.buy(&format!("told-{turn}"), &order("ann", 1)).await;
             let (key, calls) = (format!("remembered-{turn}"), shop.world.seen().len());
@@ -139,11 +139,11 @@ for_each_engine! {
     }
 
     async fn the_id_of_a_purchase_that_was_listed_while_it_waited_stays_valid(db: TestDb) {
-        let shop = Shop::open_with(db, 10, 1, |config| config.call_timeout = SOON).await;
+        let shop = Shop::open_with(db, 10, 1, |config| config.call_timeout = LONG_LIMIT).await;
         shop.world.next(Call::PlaceHold, Trouble::StuckThenBusy);
         let buyer = tokio::spawn(send(shop.buying("k-1", &order("ann", 1))));
         let is_waiting = async || (shop.world.calls(Call::PlaceHold) == 1).then_some(());
-        testkit::eventually(SOON, "a hold that waits", is_waiting).await;
+        testkit::eventually(DEADLINE, "a hold that waits", is_waiting).await;
         let listed = shop.get("/v1/purchases").await.body["purchases"][0]["id"].take();
         shop.world.go_on();
         assert_ne!(buyer.await.unwrap().status, 503, "that would say that there is no purchase");
@@ -155,14 +155,14 @@ for_each_engine! {
             Arc::new(|writer| writer.contains("::announce").then_some(WriteFault::Before));
         intercept_writes(db.url(), &cannot_write);
         let shop = Shop::open_with(db, 10, 1, |config| {
-            config.call_timeout = SOON;
-            config.recovery_stale = SOON;
+            config.call_timeout = LONG_LIMIT;
+            config.recovery_stale = LONG_LIMIT;
         })
         .await;
         shop.world.next(Call::PlaceHold, Trouble::StuckThenBusy);
         let buyer = tokio::spawn(send(shop.buying("k-1", &order("ann", 1))));
         let is_waiting = async || (shop.world.calls(Call::PlaceHold) == 1).then_some(());
-        testkit::eventually(SOON, "a hold that waits", is_waiting).await;
+        testkit::eventually(DEADLINE, "a hold that waits", is_waiting).await;
         assert_eq!(shop.get("/v1/purchases").await.outcome(), (503, "database-busy"));
         drop(cannot_write);
         assert_eq!(shop.get("/v1/purchases").await.body["purchases"][0]["status"], "pending");
@@ -204,7 +204,7 @@ for_each_engine! {
     async fn what_is_not_known_in_time_is_202_and_goes_on_by_itself(db: TestDb) {
         let shop = Shop::open_with(db, 10, 2, |config| {
             config.lock_wait = Duration::ZERO;
-            (config.budget, config.call_timeout) = (Duration::from_secs(3), SOON);
+            (config.budget, config.call_timeout) = (Duration::from_secs(3), LONG_LIMIT);
         })
         .await;
         shop.world.next(Call::Authorize, Trouble::Stuck);
@@ -285,7 +285,7 @@ async fn all_connections_for_writes_are_open_before_the_first_buyer() {
     let shop = Shop::open(db, 1).await;
     let mut observer = <sqlx_postgres::PgConnection as sqlx::Connection>::connect(&url).await.unwrap();
     // Four for writes, and one for the reads of the workers.
-    testkit::eventually(SOON, "five connections", async || {
+    testkit::eventually(DEADLINE, "five connections", async || {
         (sqlx::query_scalar::<_, i64>(OTHERS).fetch_one(&mut observer).await.unwrap() >= 5).then_some(())
     })
     .await;

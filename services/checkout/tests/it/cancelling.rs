@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use reqwest::Method;
-use testkit::{Reply, TestDb, for_each_engine, send};
+use testkit::{DEADLINE, Reply, TestDb, for_each_engine, send};
 
-use crate::shop::{SOON, Shop, order};
+use crate::shop::{LONG_LIMIT, Shop, order};
 use crate::world::{Call, HoldState, PaymentState, Trouble, World};
 
 /// A shop that waits for a stuck call, so that only the test decides when the call ends.
 async fn patient(db: TestDb) -> Shop {
-    Shop::open_with(db, 5, 2, |config| (config.budget, config.call_timeout) = (SOON, SOON)).await
+    Shop::open_with(db, 5, 2, |config| (config.budget, config.call_timeout) = (LONG_LIMIT, LONG_LIMIT)).await
 }
 
 fn refunds(world: &World) -> usize {
@@ -60,7 +60,7 @@ for_each_engine! {
         shop.world.next(Call::Authorize, Trouble::Stuck);
         let buyer = tokio::spawn(send(shop.buying("k-1", &order("ann", 1))));
         let authorizations = async || (shop.world.calls(Call::Authorize) == 1).then_some(());
-        testkit::eventually(SOON, "an authorization that is stuck", authorizations).await;
+        testkit::eventually(DEADLINE, "an authorization that is stuck", authorizations).await;
         let purchases = shop.get("/v1/purchases?buyer=ann").await.body;
         let id = purchases["purchases"][0]["id"].as_str().unwrap().to_owned();
         let cancelled = shop.cancel(&id).await;
@@ -83,7 +83,7 @@ for_each_engine! {
         shop.world.next(Call::Capture, Trouble::Stuck);
         let id = shop.buy("k-1", &order("ann", 1)).await.id();
         let captures = async || (shop.world.calls(Call::Capture) == 1).then_some(());
-        testkit::eventually(SOON, "a capture that is stuck", captures).await;
+        testkit::eventually(DEADLINE, "a capture that is stuck", captures).await;
         let cancelled = shop.cancel(&id).await;
         assert_eq!((cancelled.status, cancelled.state()), (200, "cancelled"));
         shop.world.go_on();
@@ -93,12 +93,12 @@ for_each_engine! {
 
     async fn a_refund_that_does_not_come_through_goes_on_without_the_client(db: TestDb) {
         let shop = Shop::open_with(db, 5, 2, |config| {
-            (config.lock_wait, config.budget, config.call_timeout) = (Duration::ZERO, Duration::from_secs(3), SOON);
+            (config.lock_wait, config.budget, config.call_timeout) = (Duration::ZERO, Duration::from_secs(3), LONG_LIMIT);
         })
         .await;
         // On a slow machine, the first answers say that the purchase is in progress.
         let bought = async || Some(shop.buy("k-1", &order("ann", 1)).await).filter(|answer| answer.status == 201);
-        let id = testkit::eventually(SOON, "a ticket", bought).await.id();
+        let id = testkit::eventually(DEADLINE, "a ticket", bought).await.id();
         shop.world.next(Call::Refund, Trouble::Stuck);
         let cancelled = shop.cancel(&id).await;
         assert_eq!((cancelled.status, cancelled.state()), (202, "pending"));
@@ -118,7 +118,7 @@ for_each_engine! {
         assert!(answers.iter().all(|answer| matches!(answer.status, 200 | 202)));
         shop.wait_for_status(&id, "cancelled").await;
         assert_eq!((shop.world.paid_minor(&id), refunds(&shop.world)), (0, 1));
-        testkit::eventually(SOON, "200", async || (shop.cancel(&id).await.status == 200).then_some(())).await;
+        testkit::eventually(DEADLINE, "200", async || (shop.cancel(&id).await.status == 200).then_some(())).await;
     }
 }
 
@@ -131,7 +131,7 @@ async fn the_answer_waits_until_the_cancellation_is_saved_also_beyond_the_budget
     })
     .await;
     let bought = async || Some(shop.buy("k-1", &order("ann", 1)).await).filter(|answer| answer.status == 201);
-    let id = testkit::eventually(SOON, "a ticket", bought).await.id();
+    let id = testkit::eventually(DEADLINE, "a ticket", bought).await.id();
     shop.rest().await;
     // SQLite has one writer, so the cancellation waits for this transaction.
     let cancelling = store.db.write(|tx| async {

@@ -9,10 +9,10 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{Running, ServiceArgs, http_client};
-use testkit::{LockCluster, Reply, TestDb, eventually, for_each_engine, send, wait_ready};
+use testkit::{DEADLINE, LockCluster, Reply, TestDb, eventually, for_each_engine, send, wait_ready};
 use tokio_util::sync::CancellationToken;
 
-use crate::shop::{SOON, order};
+use crate::shop::order;
 
 /// Strategies that promise something and need nothing but the shop.
 const PROMISING: [&str; 3] = ["raft", "atomic", "optimistic"];
@@ -37,7 +37,7 @@ impl Shop {
         let shutdown = CancellationToken::new();
         let stop = || shutdown.clone();
         let cluster = LockCluster::start(1).await;
-        wait_ready(SOON, &cluster.url(0)).await;
+        wait_ready(DEADLINE, &cluster.url(0)).await;
         let service =
             |name: &str, instance: u8| ServiceArgs::new(format!("{name}-{instance}"), db.url_for(name));
         let mut guard: GuardArgs = defaults();
@@ -101,7 +101,7 @@ impl Shop {
 
     /// What the gateway's ledger says of a purchase once its money is captured: captures, captured − refunded.
     async fn charged(&self, id: &str) -> (i64, i64) {
-        eventually(SOON, "the end of the payment", async || {
+        eventually(DEADLINE, "the end of the payment", async || {
             let payment = send(http_client().get(format!("{}/v1/payments/{id}", self.billing))).await;
             (payment.body["status"] != "authorized").then_some(())
         })

@@ -7,12 +7,12 @@ use checkout::domain::Checkout;
 use checkout::domain::purchase::Purchase;
 use checkout::store::Store;
 use checkout::workers::recovery::Recovery;
-use testkit::{TestDb, for_each_engine};
+use testkit::{DEADLINE, TestDb, for_each_engine};
 use ticketing_types::checkout::PurchaseStatus;
 use ticketing_types::{CallContext, Strategy};
 use tokio_util::sync::CancellationToken;
 
-use crate::shop::{SOON, config};
+use crate::shop::{LONG_LIMIT, config};
 use crate::store::{open, purchase};
 use crate::world::{Call, PaymentState, Trouble, World};
 
@@ -43,7 +43,7 @@ async fn abandon(store: &Store, db: &TestDb, world: &World, key: &str, steps: us
 
 /// Lets the worker look until it has recovered purchases: their claims must run out first.
 async fn recover(worker: &mut Recovery, purchases: usize) {
-    testkit::eventually(SOON, "something to recover", async || {
+    testkit::eventually(DEADLINE, "something to recover", async || {
         (worker.run_once().await.unwrap() == purchases).then_some(())
     })
     .await;
@@ -85,11 +85,11 @@ for_each_engine! {
         let calls = world.seen().len();
         // Nothing renews the claims here. If one ran out, the other worker would be right to repeat its steps.
         let mut patient = config(&db, &world);
-        patient.recovery_stale = SOON;
+        patient.recovery_stale = LONG_LIMIT;
         let shutdown = CancellationToken::new();
-        let mut one = Recovery::new(assemble(&patient, &shutdown).await.unwrap(), SOON, 64);
-        let mut two = Recovery::new(assemble(&patient, &shutdown).await.unwrap(), SOON, 64);
-        let finished = testkit::eventually(SOON, "something to recover", async || {
+        let mut one = Recovery::new(assemble(&patient, &shutdown).await.unwrap(), LONG_LIMIT, 64);
+        let mut two = Recovery::new(assemble(&patient, &shutdown).await.unwrap(), LONG_LIMIT, 64);
+        let finished = testkit::eventually(DEADLINE, "something to recover", async || {
             let (one, two) = tokio::join!(one.run_once(), two.run_once());
             let finished = one.unwrap() + two.unwrap();
             (finished > 0).then_some(finished)
@@ -113,7 +113,7 @@ for_each_engine! {
         }
         let mut worker = worker(&db, &world).await;
         let began = Instant::now();
-        testkit::eventually(SOON, "something to recover", async || {
+        testkit::eventually(DEADLINE, "something to recover", async || {
             (worker.run_once().await.unwrap() > 0).then_some(())
         })
         .await;
@@ -126,7 +126,7 @@ for_each_engine! {
         };
         assert!(tries <= 10 * rounds, "{tries} tries for 10 purchases in {took:?}");
 
-        testkit::eventually(SOON, "the end of all", async || {
+        testkit::eventually(DEADLINE, "the end of all", async || {
             worker.run_once().await.unwrap();
             (world.captures() == 10).then_some(())
         })

@@ -4,10 +4,14 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use serde_json::Value;
-use testkit::{TestDb, break_commits, for_each_engine, mend_commits, send};
+use testkit::{DEADLINE, TestDb, break_commits, for_each_engine, mend_commits, send};
 
-use crate::shop::{SOON, Shop, order};
+use crate::shop::{Shop, order};
 use crate::world::{Call, Trouble};
+
+/// Limits the wait for a purchase that must have a driver. Given enough time, the recovery worker would also
+/// complete one without a driver.
+const COMPLETED_WITHIN: Duration = Duration::from_secs(60);
 
 fn declined(buyer: &str) -> Value {
     let mut wish = order(buyer, 1);
@@ -56,7 +60,7 @@ for_each_engine! {
             assert_eq!(answer.status, 201, "{}", answer.text);
         };
         let meanwhile = async {
-            testkit::eventually(SOON, "a call that is stuck", async || {
+            testkit::eventually(DEADLINE, "a call that is stuck", async || {
                 (shop.world.calls(Call::PlaceHold) == 1).then_some(())
             })
             .await;
@@ -86,8 +90,7 @@ for_each_engine! {
         // The pause only gives a wrong instance time to drop the purchase.
         tokio::time::sleep(Duration::from_millis(200)).await;
         stop.release().await;
-        // Without a driver its claim would be renewed for longer than this test waits.
-        let listed = testkit::eventually(SOON, "the purchase to be completed by itself", async || {
+        let listed = testkit::eventually(COMPLETED_WITHIN, "the purchase to be completed by itself", async || {
             let list = shop.get("/v1/purchases?buyer=ann").await.body;
             (list["purchases"][0]["status"] == "completed").then_some(list)
         })

@@ -8,14 +8,14 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{Running, ServiceArgs, http_client};
-use testkit::{Breakpoint, Reply, TestDb, send};
+use testkit::{Breakpoint, DEADLINE, Reply, TestDb, send};
 use ticketing_types::Strategy;
 use tokio_util::sync::CancellationToken;
 
 use crate::world::World;
 
-/// How long a test waits for what should come at once.
-pub(crate) const SOON: Duration = Duration::from_secs(60);
+/// A limit in the settings of checkout that no test reaches. It is the longest timeout that a call may have.
+pub(crate) const LONG_LIMIT: Duration = Duration::from_secs(60);
 
 /// Instances of checkout, and whom they ask.
 pub(crate) struct Shop {
@@ -109,12 +109,12 @@ impl Shop {
 
     /// Waits until the purchase stands like this.
     pub(crate) async fn wait_for_status(&self, id: &str, status: &str) {
-        testkit::eventually(SOON, status, async || (self.status(id).await == status).then_some(())).await;
+        testkit::eventually(DEADLINE, status, async || (self.status(id).await == status).then_some(())).await;
     }
 
     /// Waits until no purchase of the gala is in progress: their money is captured after the answer.
     pub(crate) async fn rest(&self) {
-        testkit::eventually(SOON, "the end of all purchases", async || {
+        testkit::eventually(DEADLINE, "the end of all purchases", async || {
             let records = self.get("/v1/audit-records/gala").await.body;
             let ended = |purchase: &Value| purchase["status"] != "pending";
             records["purchases"].as_array()?.iter().all(ended).then_some(())

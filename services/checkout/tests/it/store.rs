@@ -9,7 +9,9 @@ use checkout::store::PurchaseWrite::{Done, Refused};
 use checkout::store::{Driving, Store};
 use futures::future::join_all;
 use service_db::with_writer;
-use testkit::{EXPLAIN_PREPARED, TestDb, break_commits, for_each_engine, looks_up_by, mend_commits};
+use testkit::{
+    DEADLINE, EXPLAIN_PREPARED, TestDb, break_commits, for_each_engine, looks_up_by, mend_commits,
+};
 use ticketing_types::{CallContext, Currency, IdempotencyKey, Money, Strategy};
 use tokio::time::timeout;
 
@@ -121,7 +123,7 @@ for_each_engine! {
         // A driver that has not written for too long is not believed to be alive.
         driving.silence_max = Duration::ZERO;
         let impatient = Store::open(db.url(), driving).await.unwrap();
-        testkit::eventually(shop::SOON, "silence", async || (impatient.renew().await.unwrap() == 0).then_some(()))
+        testkit::eventually(DEADLINE, "silence", async || (impatient.renew().await.unwrap() == 0).then_some(()))
             .await;
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use testkit::TestDb;
+use testkit::{DEADLINE, TestDb};
 
 use crate::support::{Gateway, LATE, authorization, capture};
 
@@ -68,7 +68,7 @@ testkit::for_each_engine! {
     async fn card_slow_has_charged_before_it_answers_and_a_retry_does_not_wait(db: TestDb) {
         // The first answer never comes during this test.
         let gateway = Gateway::start_with(&db, Duration::from_secs(3600)).await;
-        let retry = testkit::eventually(Duration::from_secs(60), "the charge, and the answer to a retry", async || {
+        let retry = testkit::eventually(DEADLINE, "the charge, and the answer to a retry", async || {
             gateway.totals("p-1").await?;
             Some(gateway.authorize("k-1", "p-1", "card_slow").await)
         });

@@ -8,11 +8,12 @@ use ticketing_types::Strategy;
 
 use crate::shop::{Shop, Stock, cart, cart_for, outcomes};
 
-const SOON: Duration = Duration::from_secs(60);
+/// Shorter than the 60 seconds for which a hold lives by default, after which any hold would end.
+const ENDED_WITHIN: Duration = Duration::from_secs(50);
 
 /// The event as soon as nothing of it is held any more.
 async fn at_rest(shop: &Shop, event: &str) -> Stock {
-    eventually(SOON, "no hold is left", async || {
+    eventually(ENDED_WITHIN, "no hold is left", async || {
         let stock = shop.stock(event).await;
         (stock.held == 0).then_some(stock)
     })
@@ -86,7 +87,7 @@ testkit::for_each_engine! {
             for event in [&a, &b] {
                 let stock = at_rest(&shop, event).await;
                 // Under `none` and `process` a give-back of one instance may meet a buyer at the other.
-                if strategy.promises() {
+                if strategy.never_oversells() {
                     assert_eq!((stock.available, stock.sold), (70, 0), "{strategy}");
                 }
             }

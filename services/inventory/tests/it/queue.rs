@@ -5,21 +5,22 @@ use std::time::Duration;
 use futures::future::join_all;
 use guard::{ClientConfig, Guards};
 use service_db::{Db, with_reader, with_tx};
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use ticketing_types::Strategy;
 
 use crate::shop::{Shop, cart, outcomes};
 
 /// Many more than an instance has connections.
 const BUYERS: u64 = 20;
-const SOON: Duration = Duration::from_secs(60);
+/// The longest wait for a lock that inventory allows.
+const LOCK_WAIT: Duration = Duration::from_secs(60);
 const WAITING_IN_DATABASE: &str =
     "select count(*) from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_event_sells_while_more_buyers_than_connections_wait_for_a_lock_of_the_database() {
     let Some(server) = testkit::postgres().await else { return };
-    let shop = Shop::open_with(&server, 1, |config| config.guard.lock_wait = SOON).await;
+    let shop = Shop::open_with(&server, 1, |config| config.guard.lock_wait = LOCK_WAIT).await;
     let db = Db::connect(server.url(), ticketing_migrations::INVENTORY).await.expect("a database");
     let other_instance = Guards::new(ClientConfig::default()).in_database(db.clone());
     for strategy in [Strategy::Row, Strategy::Advisory] {
@@ -29,7 +30,7 @@ async fn another_event_sells_while_more_buyers_than_connections_wait_for_a_lock_
 
         // Another instance holds the lock of the gala. PostgreSQL must not end its idle transaction.
         let mut holder =
-            other_instance.enter(strategy, &[format!("event/{gala}")], SOON).await.expect("free");
+            other_instance.enter(strategy, &[format!("event/{gala}")], LOCK_WAIT).await.expect("free");
         let mut tx = holder.transaction().await.expect("a lock").expect("its transaction");
         let no_limit = "set local idle_in_transaction_session_timeout = 0";
         with_tx!(tx, c => sqlx::query(no_limit).execute(c).await.map(drop)).expect("a setting");
@@ -39,7 +40,7 @@ async fn another_event_sells_while_more_buyers_than_connections_wait_for_a_lock_
         let crowd = join_all((0..BUYERS).map(|number| buy(format!("{gala}-{number}"), &gala)));
         let meanwhile = async {
             let all_wait = async || shop.open_requests().await >= BUYERS && waiting_in(&db).await > 0;
-            eventually(SOON, "the waiting buyers", async || all_wait().await.then_some(())).await;
+            eventually(DEADLINE, "the waiting buyers", async || all_wait().await.then_some(())).await;
             buy(format!("{opera}-ann"), &opera).await.is(201);
             assert_eq!(waiting_in(&db).await, 1, "{strategy}");
             drop((tx, holder));

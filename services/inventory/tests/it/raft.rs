@@ -5,14 +5,13 @@ use std::time::Duration;
 use futures::future::{join, join_all};
 use reqwest::Method;
 use serde_json::{Value, json};
-use testkit::{Breakpoint, LockCluster, Reply, TestDb, eventually};
+use testkit::{Breakpoint, DEADLINE, LockCluster, Reply, TestDb, eventually};
 use ticketing_types::Strategy;
 
 use crate::shop::{SECTION, Shop, cart, cart_for, outcomes};
 
-const SOON: Duration = Duration::from_secs(60);
-/// As the suite has it: nothing here takes that long.
-const SESSION_TTL: Duration = Duration::from_secs(5);
+/// Outlasts a stall of the machine and the election after it.
+const SESSION_TTL: Duration = Duration::from_secs(60);
 /// Where a holder is paused: short, so that it is soon taken for dead.
 const SESSION_TTL_SHORT: Duration = Duration::from_secs(1);
 
@@ -73,7 +72,7 @@ testkit::for_each_engine! {
         cluster.lose_disk(0);
         cluster.start_all().await;
         for at in 0..2 {
-            eventually(SOON, "an instance that gets locks again", async || {
+            eventually(DEADLINE, "an instance that gets locks again", async || {
                 (shop.send(at, Method::GET, "/readyz", &[], None).await.status == 200).then_some(())
             })
             .await;
@@ -117,7 +116,7 @@ testkit::for_each_engine! {
         stop.reached_by(1).await;
         let others = join(shop.burst("e", 60, Strategy::Raft), shop.place(0, "ann", &wish, Strategy::Raft));
         let sells = async {
-            eventually(SOON, "all requests to wait", async || (shop.open_requests().await >= 62).then_some(())).await;
+            eventually(DEADLINE, "all requests to wait", async || (shop.open_requests().await >= 62).then_some(())).await;
             stop.release().await;
             first.await.expect("no panic")
         };
@@ -142,7 +141,7 @@ testkit::for_each_engine! {
         let shop = open_shop(&cluster, &db).await;
         let ready = async || shop.send(0, Method::GET, "/readyz", &[], None).await;
         // On a busy machine, a check can time out although the cluster runs.
-        eventually(SOON, "a ready instance", async || (ready().await.status == 200).then_some(())).await;
+        eventually(DEADLINE, "a ready instance", async || (ready().await.status == 200).then_some(())).await;
         cluster.stop_all().await;
         let refused = ready().await;
         let refused = refused.problem(503, "not-ready");
@@ -150,7 +149,7 @@ testkit::for_each_engine! {
         assert!(why.contains("the lock cluster did not answer"), "{why}");
         assert_eq!(refused.body["checks"]["database"]["ok"], true);
         cluster.start_all().await;
-        eventually(SOON, "a ready instance", async || (ready().await.status == 200).then_some(())).await;
+        eventually(DEADLINE, "a ready instance", async || (ready().await.status == 200).then_some(())).await;
         shop.close().await;
         cluster.stop_all().await;
     }
@@ -202,7 +201,7 @@ testkit::for_each_engine! {
     async fn a_holder_whose_read_is_outdated_by_an_older_one_reads_again(db: TestDb) {
         let mut cluster = LockCluster::start(3).await;
         let shop = open_shop_with(&cluster, &db, SESSION_TTL_SHORT).await;
-        let patient = open_shop_with(&cluster, &db, SOON).await;
+        let patient = open_shop(&cluster, &db).await;
         shop.event("e", 1).await;
         // Ann reads 1 and is paused until her session has expired.
         let anns_stop = Breakpoint::pausing_at(&shop.urls[..1], SECTION).await;
@@ -309,7 +308,7 @@ testkit::for_each_engine! {
         .await
         .into_iter()
         .sum();
-        let stock = eventually(SOON, "no hold is left", async || {
+        let stock = eventually(DEADLINE, "no hold is left", async || {
             let stock = shop.stock("e").await;
             (stock.held == 0).then_some(stock)
         })
@@ -331,7 +330,7 @@ testkit::for_each_engine! {
         cluster.stop_all().await;
 
         shop.release(0, "released").await.is(204);
-        eventually(SOON, "the other hold expires", async || {
+        eventually(DEADLINE, "the other hold expires", async || {
             let stock = shop.stock("e").await;
             (stock.available == 5 && stock.held == 0).then_some(())
         })

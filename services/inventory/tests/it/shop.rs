@@ -8,7 +8,7 @@ use reqwest::{Client, Method};
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{Running, ServiceArgs};
-use testkit::{Breakpoint, Reply, TestDb, send};
+use testkit::{Breakpoint, DEADLINE, Reply, TestDb, send};
 use ticketing_types::Strategy;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -71,7 +71,7 @@ impl Shop {
         body: Option<&Value>,
     ) -> Reply {
         let url = format!("{}{path}", self.urls[at % self.urls.len()]);
-        let mut request = self.client.request(method, url).timeout(Duration::from_secs(90));
+        let mut request = self.client.request(method, url).timeout(DEADLINE);
         for (name, value) in headers {
             request = request.header(*name, *value);
         }

@@ -2,20 +2,17 @@
 
 use std::path::Path;
 use std::process::Stdio;
-use std::time::Duration;
 
 use reqwest::Method;
 use serde_json::json;
-use testkit::{Program, eventually};
+use testkit::{DEADLINE, Program, eventually};
 use ticketing_types::EventId;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::support::door::{assert_kept, send};
+use crate::support::door::{BEFORE_HOLDS_EXPIRE, assert_kept, send};
 use crate::support::{AllInOne, Door, Reply, free_ports, program};
-
-const SOON: Duration = Duration::from_secs(30);
 
 async fn buy(door: &Door, event: &EventId, buyer: &str, strategy: &str) -> Reply {
     let order = json!({ "buyer": buyer, "items": [{ "event_id": event, "quantity": 1 }], "card": "card_ok" });
@@ -28,7 +25,7 @@ async fn all_answer(door: &Door, status: u16) {
     for port in
         [&ports.checkout[..], &ports.inventory, &ports.billing, &[ports.gateway, ports.front_door]].concat()
     {
-        eventually(SOON, &format!("{status} from /readyz on port {port}"), async || {
+        eventually(DEADLINE, &format!("{status} from /readyz on port {port}"), async || {
             (send(door.request_on(port, Method::GET, "/readyz")).await.status == status).then_some(())
         })
         .await;
@@ -45,7 +42,7 @@ async fn pauses(
 ) {
     let event = door.event(name, 10).await;
     buy(door, &event, name, "raft").await.is(201);
-    door.at_rest(&event, SOON).await;
+    door.at_rest(&event, BEFORE_HOLDS_EXPIRE).await;
     stop().await;
     all_answer(door, 503).await;
     for strategy in strategies {
@@ -59,7 +56,7 @@ async fn pauses(
     for strategy in strategies {
         buy(door, &event, &format!("{name}-{strategy}"), strategy).await.is(201);
     }
-    let audit = door.at_rest(&event, SOON).await;
+    let audit = door.at_rest(&event, BEFORE_HOLDS_EXPIRE).await;
     assert_kept(&audit);
     assert_eq!(audit.sold, 1 + strategies.len() as i64);
 }
@@ -110,7 +107,7 @@ async fn on_a_full_disk_nothing_is_done_and_no_part_is_ready() {
     let (mut command, roomy) = (with_a_small_disk(&data, START), program::command(&data, &ports));
     command.arg(roomy.as_std().get_program()).args(roomy.as_std().get_args()).env("RUST_LOG", "error");
     let mut shop = Program::spawn("last-ticket", command).unwrap();
-    shop.ready(program::READY_WITHIN).await;
+    shop.ready(DEADLINE).await;
 
     let filler = format!("/proc/{}/root{}/filler", shop.pid().unwrap(), data.display());
     let fill = async || {
@@ -147,7 +144,7 @@ async fn a_start_on_a_disk_with_too_little_room_says_so() {
             let mut shop = command.stderr(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
             let (mut log, mut seen) = (BufReader::new(shop.stderr.take().unwrap()), String::new());
             while !seen.contains(words) {
-                let read = timeout(2 * program::READY_WITHIN, log.read_line(&mut seen)).await;
+                let read = timeout(DEADLINE, log.read_line(&mut seen)).await;
                 assert!(matches!(read, Ok(Ok(1..))), "no {words:?} in {seen}");
             }
             assert!(seen.lines().last().unwrap().contains("its disk"), "{seen}");
@@ -167,7 +164,7 @@ async fn a_shop_whose_files_cannot_grow_is_not_ready() {
             break;
         }
     }
-    eventually(SOON, "not ready", async || (door.get("/readyz").await.status == 503).then_some(())).await;
+    eventually(DEADLINE, "not ready", async || (door.get("/readyz").await.status == 503).then_some(())).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -199,7 +196,7 @@ async fn a_shop_whose_folder_is_emptied_or_removed_exits_and_says_why() {
         if keeps_folder {
             std::fs::create_dir(&data).unwrap();
         }
-        assert_eq!(shop.wait(SOON).await.code(), Some(1));
+        assert_eq!(shop.wait(DEADLINE).await.code(), Some(1));
         let log = std::fs::read_to_string(log).unwrap();
         assert!(log.lines().last().unwrap().contains("deleted, emptied or replaced"), "{log}");
     }

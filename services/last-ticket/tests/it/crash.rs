@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 use buyers::{Order, Record};
 use last_ticket::ShopConfig;
 use service_kit::args::defaults;
+use testkit::DEADLINE;
 use ticketing_types::Strategy;
 use ticketing_types::billing::Card;
 
 use crate::support::crowd::{assert_allowed, outcomes};
-use crate::support::door::{WITHIN, assert_kept};
+use crate::support::door::assert_kept;
 use crate::support::{Crowd, Door, Manner, free_ports, order, program};
 
 const CAPACITY: u32 = if thorough::enabled!() { 60 } else { 30 };
@@ -64,14 +65,14 @@ async fn after_kill_9_of_everything_the_books_are_in_order_by_themselves() {
     let late = (0..CAPACITY).map(|index| order(Strategy::Raft, "late", index, &[(&event, 1)]));
     let late = Crowd::release(&door.shop, late.collect(), Manner::UntilKnown);
     assert_allowed(&late.records().await);
-    let audit = door.at_rest(&event, WITHIN).await;
+    let audit = door.at_rest(&event, DEADLINE).await;
     assert_kept(&audit);
     assert_eq!(audit.sold, i64::from(CAPACITY));
     let charges = door.charges_by_key(&event).await;
     assert!(charges.values().all(|&captures| captures <= 1), "{charges:?}");
     assert_every_sale_stands(&door, &[seen, told].concat(), SALES).await;
 
-    assert!(program.terminate(WITHIN).await.success());
+    assert!(program.terminate(DEADLINE).await.success());
 }
 
 #[thorough::only]
@@ -116,7 +117,7 @@ async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
         (BUYERS as usize, rejected, BUYERS as usize + rejected)
     );
     assert_every_sale_stands(&door, &[seen, again].concat(), BUYERS.into()).await;
-    assert!(program.terminate(WITHIN).await.success());
+    assert!(program.terminate(DEADLINE).await.success());
 }
 
 /// The tests above leave time for a busy machine. Of the promised 30 seconds, the waits with a setting may use 20. The rest is

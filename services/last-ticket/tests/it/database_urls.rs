@@ -4,9 +4,9 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
-use testkit::Program;
+use testkit::{DEADLINE, Program};
 
-use crate::support::program::{self, READY_WITHIN};
+use crate::support::program::{self};
 use crate::support::{Door, free_ports};
 
 const DATABASES: [&str; 4] = ["billing.db", "checkout.db", "gateway.db", "inventory.db"];
@@ -17,9 +17,9 @@ async fn run_in(dir: &Path, data_dir: &OsStr, variables: &[(&str, &str)], work: 
     let mut command = program::command(Path::new(data_dir), &ports);
     command.current_dir(dir).envs(variables.iter().copied());
     let mut shop = Program::spawn("last-ticket", command).unwrap();
-    shop.ready(READY_WITHIN).await;
+    shop.ready(DEADLINE).await;
     work(Door::at(&ports)).await;
-    assert!(shop.terminate(READY_WITHIN).await.success());
+    assert!(shop.terminate(DEADLINE).await.success());
 }
 
 fn names_in(dir: &Path) -> Vec<OsString> {
@@ -59,7 +59,7 @@ async fn an_empty_variable_counts_as_not_set() {
 
     let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
     command.args(["gateway", "--listen", "127.0.0.1:0"]).env("DATABASE_URL", "").current_dir(&dir);
-    Program::spawn("gateway", command).unwrap().ready(READY_WITHIN).await;
+    Program::spawn("gateway", command).unwrap().ready(DEADLINE).await;
     assert!(dir.path().join("data/gateway.db").exists());
 }
 

@@ -1,12 +1,11 @@
 //! The shop with embedded members that are 150 ms apart, as on two continents.
 
 use std::cell::Cell;
-use std::time::Duration;
 
 use buyers::{Answer, Order};
 use futures::future::join_all;
 use reqwest::Method;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use ticketing_types::{EventId, Strategy};
 
 use crate::support::door::assert_kept;
@@ -15,8 +14,6 @@ use crate::support::{Door, order};
 
 const SEATS: u32 = 12;
 const BUYERS: u32 = 4;
-/// The limit of a wait for several purchases and an election.
-const SERVED_WITHIN: Duration = Duration::from_secs(120);
 
 struct Sale {
     door: Door,
@@ -31,7 +28,7 @@ impl Sale {
         loop {
             let number = self.orders.replace(self.orders.get() + 1);
             let order = order(Strategy::Raft, "far", number, &[(&self.event, 1)]);
-            let answer = eventually(SERVED_WITHIN, "the end of a purchase", async || {
+            let answer = eventually(DEADLINE, "the end of a purchase", async || {
                 let request = order.apply(self.door.request(Method::POST, Order::PATH));
                 Some(Answer::read(request.send().await).await).filter(Answer::is_final)
             })
@@ -54,15 +51,15 @@ async fn exactly_the_seats_are_sold_although_the_host_of_the_leader_is_killed() 
     let sale = Sale { door: door.clone(), event, orders: Cell::new(0), tickets: Cell::new(0) };
 
     let kill = async {
-        eventually(SERVED_WITHIN, "a first ticket", async || (sale.tickets.get() > 0).then_some(())).await;
+        eventually(DEADLINE, "a first ticket", async || (sale.tickets.get() > 0).then_some(())).await;
         let host = HOSTS[door.lock_leader().await as usize - 1];
         programs.kill(host).await;
     };
     tokio::join!(join_all((0..BUYERS).map(|_| sale.buy_until_sold_out())), kill);
 
     // A purchase that the kill has interrupted can be undone, which frees its seat.
-    door.at_rest(&sale.event, SERVED_WITHIN).await;
+    door.at_rest(&sale.event, DEADLINE).await;
     sale.buy_until_sold_out().await;
     assert_eq!(sale.tickets.get(), SEATS);
-    assert_kept(&door.at_rest(&sale.event, SERVED_WITHIN).await);
+    assert_kept(&door.at_rest(&sale.event, DEADLINE).await);
 }

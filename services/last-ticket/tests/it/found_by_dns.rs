@@ -6,11 +6,10 @@ use std::path::Path;
 use last_ticket::Ports;
 use reqwest::Method;
 use serde_json::{Value, json};
-use testkit::{Program, end_of, eventually};
+use testkit::{DEADLINE, Program, end_of, eventually};
 use tokio::process::Command;
 
 use crate::support::door::{on, send};
-use crate::support::program::READY_WITHIN;
 use crate::support::{Door, free_ports};
 
 #[tokio::test]
@@ -18,7 +17,7 @@ async fn an_instance_is_found_announces_its_stop_and_is_replaced() {
     let (ports, dir) = (free_ports(), tempfile::tempdir().unwrap());
     let door = Door::at(&ports);
     let _front_door = start(front_door(&ports, &on(ports.lock_clients[0]))).await;
-    eventually(READY_WITHIN, "the refusal names its cause", async || {
+    eventually(DEADLINE, "the refusal names its cause", async || {
         let refused = door.get("/openapi/gateway.json").await.problem(503, "gateway-unavailable");
         refused.body["detail"].as_str().unwrap().contains("does not answer").then_some(())
     })
@@ -32,10 +31,10 @@ async fn an_instance_is_found_announces_its_stop_and_is_replaced() {
     testkit::signal(first.pid().unwrap(), "TERM");
     wait_for_gateways(&door, json!([["gateway-abc", "unready"]])).await;
     let is_stopping = async || (ask("/instance").await.body["stopping"] == true).then_some(());
-    eventually(READY_WITHIN, "the instance announces its stop", is_stopping).await;
+    eventually(DEADLINE, "the instance announces its stop", is_stopping).await;
     assert_eq!(ask("/readyz").await.is(503).header("connection"), Some("close"));
     door.get("/openapi/gateway.json").await.is(200);
-    assert_eq!(first.terminate(READY_WITHIN).await.code(), Some(130), "a second signal ends the delay");
+    assert_eq!(first.terminate(DEADLINE).await.code(), Some(130), "a second signal ends the delay");
 
     let _second = start(gateway("gateway-xyz", &ports, dir.path())).await;
     wait_for_gateways(&door, json!([["gateway-xyz", "up"]])).await;
@@ -57,7 +56,7 @@ async fn the_members_of_the_lock_cluster_must_be_listed() {
 }
 
 async fn wait_for_gateways(door: &Door, expected: Value) {
-    eventually(READY_WITHIN, &expected.to_string(), async || {
+    eventually(DEADLINE, &expected.to_string(), async || {
         let topology = door.get("/v1/topology").await.body;
         let instances = topology["services"][3]["instances"].as_array().unwrap();
         let shown: Value = instances.iter().map(|it| json!([it["instance"], it["health"]])).collect();
@@ -89,6 +88,6 @@ fn service(name: &str, port: u16) -> Command {
 
 async fn start(command: Command) -> Program {
     let mut program = Program::spawn("service", command).unwrap();
-    program.ready(READY_WITHIN).await;
+    program.ready(DEADLINE).await;
     program
 }

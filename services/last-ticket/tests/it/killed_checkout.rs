@@ -3,9 +3,9 @@
 use std::os::unix::process::ExitStatusExt as _;
 
 use reqwest::Method;
-use testkit::{TestDb, eventually, for_each_engine, send};
+use testkit::{DEADLINE, TestDb, eventually, for_each_engine, send};
 
-use crate::support::door::{WITHIN, assert_kept, cart};
+use crate::support::door::{assert_kept, cart};
 use crate::support::programs::{Name, Programs, Wiring};
 
 const CHECKOUT: Name = ("checkout", 1);
@@ -40,11 +40,11 @@ for_each_engine! {
                 send(buy()).await.is(201);
             }
             // The other purchases are completed without any request of their buyers.
-            let audit = door.at_rest(&event, WITHIN).await;
+            let audit = door.at_rest(&event, DEADLINE).await;
             assert_kept(&audit);
             assert_eq!(audit.sold, sales, "{point}");
             assert_eq!(door.charges_by_key(&event).await.values().sum::<i64>(), sales, "{point}");
-            let replay = eventually(WITHIN, "the answer", async || {
+            let replay = eventually(DEADLINE, "the answer", async || {
                 Some(send(buy()).await).filter(|answer| answer.slug() != "purchase-in-progress")
             })
             .await;

@@ -2,9 +2,10 @@
 
 use reqwest::Method;
 use serde_json::json;
+use testkit::DEADLINE;
 use ticketing_types::EventId;
 
-use crate::support::door::{WITHIN, assert_kept, send, try_send};
+use crate::support::door::{assert_kept, send, try_send};
 use crate::support::{Door, free_ports, program};
 
 fn cart(event: &EventId, card: &str) -> serde_json::Value {
@@ -19,17 +20,17 @@ async fn a_second_start_goes_on_with_the_same_data() {
     let mut program = program::start(dir.path(), &ports).await;
     let event = door.event("kept", 10).await;
     let first = send(door.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
-    assert!(program.terminate(WITHIN).await.success(), "SIGTERM is a way to end well");
+    assert!(program.terminate(DEADLINE).await.success(), "SIGTERM is a way to end well");
 
     let mut program = program::start(dir.path(), &ports).await;
     let again = send(door.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
     assert_eq!(again.header("idempotent-replayed"), Some("true"));
     assert_eq!(again.body, first.body);
     send(door.purchase("k2", &cart(&event, "card_ok"))).await.is(201);
-    let audit = door.at_rest(&event, WITHIN).await;
+    let audit = door.at_rest(&event, DEADLINE).await;
     assert_kept(&audit); // tokens that started again from 1 would be refused, or fall (I8)
     assert_eq!((audit.sold, audit.available, audit.charged), (4, 6, 2));
-    assert!(program.interrupt(WITHIN).await.success(), "so is Ctrl-C");
+    assert!(program.interrupt(DEADLINE).await.success(), "so is Ctrl-C");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -44,17 +45,17 @@ async fn a_start_without_the_lock_clusters_data_sells_at_once() {
     assert!(opened.is_success(), "{opened:?}");
     let event = door.event("kept", 10).await;
     send(door.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
-    assert!(program.terminate(WITHIN).await.success());
+    assert!(program.terminate(DEADLINE).await.success());
 
     for member in 1..=3 {
         std::fs::remove_dir_all(dir.path().join(format!("lock-node-{member}"))).unwrap();
     }
     let mut program = program::start(dir.path(), &ports).await;
     send(door.purchase("k2", &cart(&event, "card_ok"))).await.is(201);
-    let audit = door.at_rest(&event, WITHIN).await;
+    let audit = door.at_rest(&event, DEADLINE).await;
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.charged), (4, 2));
-    assert!(program.terminate(WITHIN).await.success());
+    assert!(program.terminate(DEADLINE).await.success());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -70,21 +71,21 @@ async fn a_stop_waits_neither_for_watchers_nor_for_slow_cards_and_loses_no_purch
     watcher.chunk().await.unwrap();
     // A purchase with a slow card.
     let buyer = tokio::spawn(try_send(door.purchase("slow", &cart(&event, "card_slow"))));
-    testkit::eventually(WITHIN, "the purchase to be under way", async || {
+    testkit::eventually(DEADLINE, "the purchase to be under way", async || {
         (!door.checkout_book(&event).await.purchases.is_empty()).then_some(())
     })
     .await;
-    assert!(program.terminate(WITHIN).await.success());
+    assert!(program.terminate(DEADLINE).await.success());
     // A stream for which the stop had waited would be cut in the middle.
     watcher.bytes().await.expect("the stream has a proper end");
     let told = buyer.await.unwrap().expect("a purchase under way is answered");
     assert!(matches!(told.status, 201 | 202), "{} {}", told.status, told.body);
 
     let mut program = program::start(dir.path(), &ports).await;
-    let audit = door.at_rest(&event, WITHIN).await;
+    let audit = door.at_rest(&event, DEADLINE).await;
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.charged), (2, 1), "finished without the client's help");
-    assert!(program.terminate(WITHIN).await.success());
+    assert!(program.terminate(DEADLINE).await.success());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -93,7 +94,7 @@ async fn a_taken_port_is_named() {
     for port in [ports.front_door, ports.billing[1], ports.lock_clients[2], ports.lock_peers[0]] {
         let _taken = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
         let run = program::command(dir.path(), &ports).kill_on_drop(true).output();
-        let run = tokio::time::timeout(program::READY_WITHIN, run).await.expect("it gives up").unwrap();
+        let run = tokio::time::timeout(DEADLINE, run).await.expect("it gives up").unwrap();
         let said = String::from_utf8_lossy(&run.stderr);
         assert!(!run.status.success(), "port {port}: {said}");
         assert!(said.contains(&format!("127.0.0.1:{port}")), "port {port}: {said}");
@@ -107,7 +108,7 @@ async fn the_whole_shop_answers_to_its_allowed_host_names() {
     let mut command = program::command(dir.path(), &ports);
     command.args(["--allowed-hosts", "shop.example"]);
     let mut program = testkit::Program::spawn("last-ticket", command).unwrap();
-    program.ready(program::READY_WITHIN).await;
+    program.ready(DEADLINE).await;
     let door = Door::at(&ports);
     for port in [ports.front_door, ports.billing[1], ports.lock_clients[0]] {
         for (host, status) in [("shop.example", 200), ("other.example", 421)] {

@@ -1,15 +1,11 @@
 //! The logs of the lock nodes and their majority, as the page gets them.
 
-use std::time::Duration;
-
 use reqwest::Method;
 use serde_json::{Value, json};
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 
 use crate::support::AllInOne;
 use crate::support::door::send;
-
-const WITHIN: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
@@ -20,7 +16,7 @@ async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
     let purchase = send(door.purchase("key", &order)).await.is(201).body;
     let row = send(door.request_on(door.ports().inventory[0], Method::GET, "/v1/events/gala/row")).await.body;
 
-    let logs = eventually(WITHIN, "the payment's lock on three nodes", async || {
+    let logs = eventually(DEADLINE, "the payment's lock on three nodes", async || {
         let logs = door.get("/v1/cluster/log").await.is(200).body["nodes"].as_array()?.clone();
         (logs.iter().filter(|log| log.to_string().contains("payment/…")).count() == 3).then_some(logs)
     })
@@ -33,7 +29,7 @@ async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
         assert!(log["entries"].as_array().unwrap().iter().any(has_token), "{log}");
     }
     // The front door leaves out a node that is slow.
-    eventually(WITHIN, "three nodes to answer beyond the end of their logs", async || {
+    eventually(DEADLINE, "three nodes to answer beyond the end of their logs", async || {
         let beyond = door.get(&format!("/v1/cluster/log?from={}", i64::MAX)).await.is(200).body;
         (beyond["nodes"].as_array()?.len() == 3).then_some(())
     })
@@ -50,7 +46,7 @@ async fn a_leader_without_its_followers_has_no_majority() {
     let leader = door.lock_leader().await;
     for (follower, connected) in (1..=3).filter(|id| *id != leader).zip([2, 1]) {
         door.shop.cut_off(follower, None).await.unwrap();
-        eventually(WITHIN, "one node less", async || {
+        eventually(DEADLINE, "one node less", async || {
             let cluster = door.get("/v1/topology?fresh=true").await.body["cluster"].take();
             (cluster["connected"] == connected && cluster["voters"] == 3).then_some(())
         })

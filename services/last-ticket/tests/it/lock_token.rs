@@ -1,21 +1,19 @@
 //! A lock cluster that requires a token from its clients: services with the token work, services without it say why they do
 //! not, and no response shows the token.
 
-use std::time::Duration;
-
 use guard::GuardArgs;
 use reqwest::{Method, RequestBuilder};
 use serde_json::json;
 use service_kit::args::defaults;
 use service_kit::{LockArgs, Running, Secret, ServiceArgs};
+use testkit::DEADLINE;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use crate::support::AllInOne;
-use crate::support::door::{Door, assert_kept, send};
+use crate::support::door::{BEFORE_HOLDS_EXPIRE, Door, assert_kept, send};
 
 const TOKEN: &str = "what-the-clients-say";
-const SOON: Duration = Duration::from_secs(30);
 
 fn token() -> Secret {
     Secret::new(TOKEN).unwrap()
@@ -42,7 +40,7 @@ async fn the_shop_sells_over_a_cluster_that_wants_a_token_and_lends_it_to_nobody
         json!({ "buyer": "ann", "card": "card_ok", "items": [{ "event_id": "gala", "quantity": 2 }] });
     let bought = send(door.purchase("k-1", &order).header("lock-strategy", "raft")).await;
     bought.is(201);
-    assert_kept(&door.at_rest(&event, SOON).await);
+    assert_kept(&door.at_rest(&event, BEFORE_HOLDS_EXPIRE).await);
 
     // A node answers only requests with the token.
     let session = format!("/v1/sessions/{}", Uuid::new_v4());
@@ -62,7 +60,7 @@ async fn the_shop_sells_over_a_cluster_that_wants_a_token_and_lends_it_to_nobody
         assert!(allowed.is_success(), "{allowed:?}");
     }
 
-    let topology = testkit::eventually(SOON, "a topology with the leader", async || {
+    let topology = testkit::eventually(DEADLINE, "a topology with the leader", async || {
         let topology = door.get("/v1/topology").await.is(200).body;
         topology["cluster"]["leader"].is_u64().then_some(topology)
     })
@@ -96,7 +94,7 @@ async fn an_instance_without_the_token_says_503_and_sells_by_what_needs_no_clust
 
         let stranger_door = boxoffice::Config { listen: ([127, 0, 0, 1], 0).into(), cluster, ..defaults() };
         let stranger_door = boxoffice::start(stranger_door, shutdown.clone()).await.unwrap();
-        let told = testkit::eventually(SOON, "a front door that is refused to say so", async || {
+        let told = testkit::eventually(DEADLINE, "a front door that is refused to say so", async || {
             let ready = send(door.request_on(port(&stranger_door), Method::GET, "/readyz")).await;
             let why = ready.body["checks"]["suite"]["detail"].as_str().unwrap_or_default();
             why.contains("LOCK_CLIENT_TOKEN").then_some(ready.status)

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use testkit::{LockServer, TestDb};
+use testkit::{DEADLINE, LockServer, TestDb};
 use ticketing_types::Strategy;
 
 use crate::support::crowd::{assert_allowed, outcomes};
-use crate::support::door::{WITHIN, assert_kept};
+use crate::support::door::assert_kept;
 use crate::support::{AllInOne, Crowd, Manner, order};
 
 /// More seats than the buyers of two strategies want, so the third one must sell some, too.
@@ -50,7 +50,7 @@ async fn sells_every_seat_once(shop: AllInOne) {
             *sold_under.entry(strategy(record.index)).or_insert(0) += 1;
         }
         assert_eq!(sold_under.len(), 3, "round {round}: {:?}, sold under {sold_under:?}", outcomes(&records));
-        let audit = shop.door.at_rest(&event, WITHIN).await;
+        let audit = shop.door.at_rest(&event, DEADLINE).await;
         assert_kept(&audit);
         assert_eq!((audit.sold, audit.charged), (i64::from(SEATS), i64::from(SEATS)), "round {round}");
     }
@@ -78,7 +78,7 @@ impl Rivals {
         .await;
         let offered = shop.door.get("/v1/strategies").await.body["strategies"].take();
         let mut strategies: Vec<Strategy> = serde_json::from_value(offered).unwrap();
-        strategies.retain(|strategy| strategy.promises());
+        strategies.retain(|strategy| strategy.never_oversells());
         assert!(strategies.len() >= 6, "{strategies:?}");
         (shop, strategies)
     }
@@ -113,7 +113,7 @@ async fn pair_sells_every_seat_at_once(shop: &AllInOne, pair: [Strategy; 2]) {
         "{event}: {:?}",
         outcomes(&records)
     );
-    let audit = shop.door.at_rest(&event, WITHIN).await;
+    let audit = shop.door.at_rest(&event, DEADLINE).await;
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.stale_tokens_rejected), (12, 0), "{event}");
 }

@@ -1,17 +1,13 @@
 //! Whatever the card gateway or a service answers, a purchase ends with tickets that are paid, or with nothing open.
 
-use std::time::Duration;
-
 use futures::future::join_all;
 use reqwest::{Method, RequestBuilder};
 use serde_json::json;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use ticketing_types::EventId;
 
-use crate::support::door::{assert_kept, send};
+use crate::support::door::{BEFORE_HOLDS_EXPIRE, assert_kept, send};
 use crate::support::{AllInOne, Door};
-
-const SOON: Duration = Duration::from_secs(40);
 
 fn buy(door: &Door, key: &str, event: &EventId, card: &str) -> RequestBuilder {
     door.purchase(
@@ -29,10 +25,10 @@ async fn tickets_whose_authorization_has_expired_are_counted_and_then_cancelled(
     send(fault(Method::PUT).json(&json!({ "effect": "delay=3s" }))).await.is(200);
     let bought = send(buy(door, "k", &event, "card_expiring")).await.is(201).body;
     let counted = async || (door.shop.audit(&event).await.ok()?.ticket_without_charge == 1).then_some(());
-    eventually(SOON, "the audit to count the ticket", counted).await;
+    eventually(DEADLINE, "the audit to count the ticket", counted).await;
     send(fault(Method::DELETE)).await.is(204);
 
-    assert_kept(&door.at_rest(&event, SOON).await);
+    assert_kept(&door.at_rest(&event, BEFORE_HOLDS_EXPIRE).await);
     let ended = door.get(&format!("/v1/purchases/{}", bought["id"].as_str().unwrap())).await.body;
     assert_eq!((&ended["status"], &ended["reason"]), (&json!("cancelled"), &json!("payment-voided")));
     shop.stop().await;
@@ -57,7 +53,7 @@ async fn an_error_after_a_commit_and_a_slow_processor_still_sell_the_seat_once()
         let first = send(buy(door, event.as_str(), &event, "card_ok").header("fault", &fault)).await;
         assert_eq!(first.status, 201, "{fault}: {first:?}");
         assert_eq!(send(buy(door, event.as_str(), &event, "card_ok")).await.body, first.body, "{fault}");
-        let audit = door.at_rest(&event, SOON).await;
+        let audit = door.at_rest(&event, BEFORE_HOLDS_EXPIRE).await;
         assert_kept(&audit);
         assert_eq!((audit.sold, audit.charged), (1, 1), "{fault}");
     }))

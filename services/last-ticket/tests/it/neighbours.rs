@@ -2,13 +2,13 @@
 
 use reqwest::Method;
 use serde_json::{Value, json};
-use testkit::{TestDb, eventually};
+use testkit::{DEADLINE, TestDb, eventually};
 use ticketing_types::{Buyer, PaymentId, idempotency};
 
 use crate::audit::tables::Connection;
 use crate::scene;
 use crate::support::AllInOne;
-use crate::support::door::{Door, WITHIN, assert_kept, cart, send, try_send};
+use crate::support::door::{Door, LOCK_WAIT, assert_kept, cart, send, try_send};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_stranger_buys_the_event_of_a_scene() {
@@ -19,7 +19,7 @@ async fn no_stranger_buys_the_event_of_a_scene() {
     scene::click(door, "aa").await;
     let event = started["scene"]["event_id"].as_str().unwrap();
     for events in [&["gala", event][..], &[event, "gala"], &[event]] {
-        let stranger = door.purchase("cart", &cart("stranger", "card_ok", events)).timeout(WITHIN);
+        let stranger = door.purchase("cart", &cart("stranger", "card_ok", events)).timeout(DEADLINE);
         send(stranger).await.problem(503, "event-on-stage");
     }
     send(door.purchase("k", &cart("ann", "card_ok", &["gala"]))).await.is(201);
@@ -51,7 +51,8 @@ async fn gala_sells_while_opera_is_at_a_breakpoint(door: &Door, strategy: &str) 
     send(buy("earlier", &both)).await.is(201);
     order(wait.clone()).await;
     let ana = tokio::spawn(try_send(buy("ana", &["opera"]).header("breakpoints", &name)));
-    eventually(WITHIN, "the breakpoint", async || order(wait.clone()).await.is_object().then_some(())).await;
+    eventually(DEADLINE, "the breakpoint", async || order(wait.clone()).await.is_object().then_some(()))
+        .await;
     // The purchase continues to wait without its client.
     ana.abort();
 
@@ -110,14 +111,14 @@ async fn in_each_service_a_waiter_that_disconnects_leaves_the_queue_and_does_not
         ("event/gala", door.request_on(ports.inventory[0], Method::PUT, "/v1/holds/left").json(&order)),
         (key.as_str(), door.purchase("k", &order)),
     ] {
-        let grant = client.acquire(&[lock.to_owned()], WITHIN).await.unwrap();
+        let grant = client.acquire(&[lock.to_owned()], LOCK_WAIT).await.unwrap();
         let request = tokio::spawn(try_send(request));
-        eventually(WITHIN, &format!("a waiter for {lock}"), async || {
+        eventually(DEADLINE, &format!("a waiter for {lock}"), async || {
             (waiters(door).await? == 1).then_some(())
         })
         .await;
         request.abort();
-        eventually(WITHIN, &format!("no waiter for {lock}"), async || {
+        eventually(DEADLINE, &format!("no waiter for {lock}"), async || {
             (waiters(door).await? == 0).then_some(())
         })
         .await;
@@ -153,10 +154,10 @@ testkit::for_each_engine! {
             }
         }
         for url in &urls {
-            eventually(WITHIN, "an empty fence", async || fence_rows(url).await.is_empty().then_some(())).await;
+            eventually(DEADLINE, "an empty fence", async || fence_rows(url).await.is_empty().then_some(())).await;
         }
         send(buy("no-server-raft")).await.is(201);
-        assert_kept(&door.at_rest(&gala, WITHIN).await);
+        assert_kept(&door.at_rest(&gala, DEADLINE).await);
         shop.stop().await;
     }
 
@@ -169,7 +170,7 @@ testkit::for_each_engine! {
         let urls = ["checkout", "billing"].map(|service| db.url_for(service));
         let shop = AllInOne::in_database(db).await;
         for url in &urls {
-            eventually(WITHIN, "only the row with an owner", async || {
+            eventually(DEADLINE, "only the row with an owner", async || {
                 (fence_rows(url).await == ["used"]).then_some(())
             })
             .await;

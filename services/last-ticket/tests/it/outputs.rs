@@ -1,16 +1,15 @@
 //! Outputs that are closed, stalled or on a full disk. `loadtest` has more tests in its crate.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use reqwest::Method;
 use serde_json::{Value, json};
-use testkit::{binary, closed_pipe, end_of, eventually, full_disk, full_pipe, wait_ready};
+use testkit::{DEADLINE, binary, closed_pipe, end_of, eventually, full_disk, full_pipe, wait_ready};
 use tokio::io::AsyncReadExt as _;
 use tokio::process::{Child, Command};
 
 use crate::support::door::{assert_kept, send, try_send};
-use crate::support::program::{self, READY_WITHIN};
+use crate::support::program::{self};
 use crate::support::{Door, free_ports};
 
 const PROGRAMS: [&str; 4] = ["last-ticket", "loadtest", "lockctl", "lock-node"];
@@ -43,10 +42,8 @@ async fn with_closed_outputs_an_open_purchase_is_answered_after_ctrl_c_and_lost_
 
     let event = door.event("gala", 10).await;
     let buyer = tokio::spawn(try_send(door.purchase("k", &cart("ana", "card_slow"))));
-    eventually(READY_WITHIN, "the purchase to begin", async || {
-        door.checkout_book(&event).await.purchases.pop()
-    })
-    .await;
+    eventually(DEADLINE, "the purchase to begin", async || door.checkout_book(&event).await.purchases.pop())
+        .await;
     assert_eq!(end_of(shop, Some("INT")).await.status.code(), Some(0));
     let answer = buyer.await.unwrap().expect("an answer");
     assert!(matches!(answer.status, 201 | 202), "{answer:?}");
@@ -60,12 +57,12 @@ async fn with_stalled_outputs_the_shop_sells_and_sigterm_stops_it() {
     let (door, mut command) = (Door::at(&ports), program::command(dir.path(), &ports));
     let ((_out, stdout), (_log, stderr)) = (full_pipe().await, full_pipe().await);
     let shop = spawn(command.env("RUST_LOG", "info"), stdout, stderr);
-    wait_ready(READY_WITHIN, &format!("http://127.0.0.1:{}", ports.front_door)).await;
+    wait_ready(DEADLINE, &format!("http://127.0.0.1:{}", ports.front_door)).await;
     let event = door.event("gala", 10).await;
     for buyer in 0..10 {
         send(door.purchase("k", &cart(&format!("buyer-{buyer}"), "card_ok"))).await.is(201);
     }
-    assert_kept(&door.at_rest(&event, READY_WITHIN).await);
+    assert_kept(&door.at_rest(&event, DEADLINE).await);
     assert_eq!(end_of(shop, Some("TERM")).await.status.code(), Some(0));
 }
 
@@ -83,7 +80,7 @@ async fn a_single_server_needs_no_output() {
             let mut command = testkit::command(binary(program));
             command.args(words.split(' ')).current_dir(&dir);
             let server = spawn(&mut command, output.try_clone().unwrap(), output.try_clone().unwrap());
-            wait_ready(READY_WITHIN, &format!("http://{addr}")).await;
+            wait_ready(DEADLINE, &format!("http://{addr}")).await;
             assert_eq!(end_of(server, Some("TERM")).await.status.code(), Some(0), "{program}");
         }))
         .await;
@@ -150,6 +147,6 @@ async fn sigterm_stops_a_judge_whose_verdict_is_not_read() {
             assert_ne!(log.read_buf(&mut text).await.unwrap(), 0);
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), has_judged).await.expect("the judge continues");
+    tokio::time::timeout(DEADLINE, has_judged).await.expect("the judge continues");
     assert_eq!(end_of(judge, Some("TERM")).await.status.code(), Some(1));
 }

@@ -1,9 +1,10 @@
 //! The same burst with every strategy. Those that promise to sell each seat once do, and the others oversell.
 
 use buyers::{Plan, Progress, RoundReport, RunId, StrategyVerdict, round};
+use testkit::DEADLINE;
 use ticketing_types::Strategy;
 
-use crate::support::door::{WITHIN, cart, send};
+use crate::support::door::{cart, send};
 use crate::support::{AllInOne, Door};
 
 const CAPACITY: u32 = if thorough::enabled!() { 20 } else { 10 };
@@ -77,17 +78,11 @@ pub(crate) async fn oversells(door: &Door, strategy: Strategy) {
         tickets += i64::from(buyer.await.unwrap().status == 201);
     }
     assert!(tickets >= 2, "{strategy} sold {tickets} tickets");
-    assert_eq!(door.at_rest(&event, WITHIN).await.oversold, tickets - 1, "{strategy}");
+    assert_eq!(door.at_rest(&event, DEADLINE).await.oversold, tickets - 1, "{strategy}");
 }
 
 async fn run(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32) -> RoundReport {
-    let plan = Plan {
-        seed: 1,
-        capacity,
-        buyers,
-        storm: None,
-        rest_timeout: WITHIN,
-        ..Plan::new(RunId::named(strategy.name()), strategy)
-    };
+    let plan =
+        Plan { seed: 1, capacity, buyers, storm: None, ..Plan::new(RunId::named(strategy.name()), strategy) };
     round::run(&shop.door.shop, &plan, &Progress::default()).await.expect("a round")
 }

@@ -4,11 +4,11 @@
 
 use reqwest::Method;
 use serde_json::json;
-use testkit::Breakpoint;
+use testkit::{Breakpoint, DEADLINE};
 use ticketing_types::audit::AuditReport;
 use ticketing_types::{EventId, Strategy};
 
-use crate::support::door::{WITHIN, assert_kept, on, send};
+use crate::support::door::{assert_kept, on, send};
 use crate::support::programs::{Name, Programs, Wiring};
 use crate::support::{Door, Reply};
 
@@ -81,7 +81,7 @@ fn purchase_at(door: &Door, event: &EventId, checkout: usize, buyer: &str) -> re
 }
 
 async fn at_rest(door: &Door, event: &EventId) -> AuditReport {
-    door.at_rest(event, WITHIN).await
+    door.at_rest(event, DEADLINE).await
 }
 
 #[track_caller]

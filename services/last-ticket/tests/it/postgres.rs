@@ -1,14 +1,14 @@
 //! The same tests on PostgreSQL, where transactions run in parallel, and each instance has a pool of connections.
 
 use buyers::StormPlan;
-use testkit::Program;
+use testkit::{DEADLINE, Program};
 use ticketing_types::Strategy;
 
 use crate::last_ticket::sells_the_last_ticket_once;
 use crate::oversell::{oversells, sells_every_seat_once};
 use crate::retry_storm::{charges_each_click, charges_once};
 use crate::support::crowd::outcomes;
-use crate::support::door::{WITHIN, assert_kept};
+use crate::support::door::assert_kept;
 use crate::support::{AllInOne, Crowd, Door, Manner, free_ports, order, program};
 
 const CAPACITY: u32 = 10;
@@ -58,7 +58,7 @@ async fn all_succeed(door: &Door, strategy: Strategy, name: &str, seats: u32) {
     });
     let records = Crowd::release(&door.shop, orders.collect(), Manner::Once).records().await;
     assert_eq!(outcomes(&records), [("201".to_owned(), seats as usize)].into(), "{event}");
-    assert_kept(&door.at_rest(&event, WITHIN).await);
+    assert_kept(&door.at_rest(&event, DEADLINE).await);
 }
 
 #[thorough::only]
@@ -72,7 +72,7 @@ async fn each_buyer_gets_a_seat_whatever_the_default_isolation_is() {
         let mut command = program::command(dir.path(), &ports);
         command.env("DATABASE_URL", db.url()).env("PGOPTIONS", options);
         let mut shop = Program::spawn("last-ticket", command).unwrap();
-        shop.ready(program::READY_WITHIN).await;
+        shop.ready(DEADLINE).await;
         for strategy in
             [Strategy::Row, Strategy::Advisory, Strategy::Raft, Strategy::Atomic, Strategy::Optimistic]
         {

@@ -3,12 +3,12 @@
 use std::process::Stdio;
 
 use futures::future::join_all;
+use testkit::DEADLINE;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::time::timeout;
 
 use crate::support::AllInOne;
 use crate::support::door::send;
-use crate::support::program::READY_WITHIN;
 
 const TOKEN: &str = "the-lasting-token";
 
@@ -32,7 +32,7 @@ async fn the_printed_link_gives_the_token_to_one_request() {
     let mut door = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
     let mut lines = BufReader::new(door.stdout.take().unwrap()).lines();
     let code = loop {
-        let line = timeout(READY_WITHIN, lines.next_line()).await.unwrap().unwrap().expect("a link");
+        let line = timeout(DEADLINE, lines.next_line()).await.unwrap().unwrap().expect("a link");
         assert!(!line.contains(TOKEN), "{line}");
         if let Some((_, rest)) = line.split_once("http://shop.example/#code=") {
             break rest.split(' ').next().unwrap().to_owned();

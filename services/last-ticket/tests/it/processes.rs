@@ -1,10 +1,9 @@
 //! Services as separate programs: their members of the lock cluster, and their threads.
 
 use reqwest::Method;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 
 use crate::support::door::{Reply, cart, send};
-use crate::support::program::READY_WITHIN;
 use crate::support::programs::{HOSTS, Programs, Wiring};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -12,14 +11,14 @@ async fn three_services_are_the_lock_cluster_and_none_runs_without_its_member() 
     let mut programs = Programs::start(Wiring::Embedded).await;
     // It has no --lock-urls, and is only ready if it can acquire locks.
     programs.wait_ready(HOSTS[0]).await;
-    eventually(READY_WITHIN, "the front door to know each host", async || {
+    eventually(DEADLINE, "the front door to know each host", async || {
         let nodes = programs.door.get("/v1/topology").await.body["cluster"]["nodes"].take();
         (0..3).all(|at| nodes[at]["hosted_by"].is_string()).then_some(())
     })
     .await;
 
     programs.kill(HOSTS[1]).await;
-    let nodes = eventually(READY_WITHIN, "the front door to miss member 2", async || {
+    let nodes = eventually(DEADLINE, "the front door to miss member 2", async || {
         let nodes = programs.door.get("/v1/topology").await.body["cluster"]["nodes"].take();
         nodes[1]["status"].is_null().then_some(nodes)
     })
@@ -64,12 +63,12 @@ async fn the_front_door_is_not_ready_while_an_instance_has_a_wrong_url() {
             let order = cart(&format!("buyer-{case}-{buyer}"), "card_ok", &[event]);
             // A new instance may still lack its lock session.
             let is_final = |reply: &Reply| reply.status != 503 && reply.status != 202 && reply.status != 409;
-            let reply = eventually(READY_WITHIN, "an answer", async || {
+            let reply = eventually(DEADLINE, "an answer", async || {
                 Some(send(buy().json(&order)).await).filter(is_final)
             });
             reply.await.is(201);
         }
-        eventually(READY_WITHIN, why, async || {
+        eventually(DEADLINE, why, async || {
             let answer = programs.door.get("/readyz").await;
             (answer.status == 503 && answer.body["checks"]["suite"]["detail"].as_str()?.contains(why))
                 .then_some(())
@@ -90,7 +89,7 @@ async fn a_service_has_as_many_worker_threads_as_it_was_given() {
         let mut command = testkit::command(testkit::binary("last-ticket"));
         command.args(["gateway", "--listen", "127.0.0.1:0"]).env("WORKER_THREADS", threads).current_dir(&dir);
         let mut gateway = testkit::Program::spawn("gateway", command).unwrap();
-        gateway.ready(READY_WITHIN).await;
+        gateway.ready(DEADLINE).await;
         counts.push(std::fs::read_dir(format!("/proc/{}/task", gateway.pid().unwrap())).unwrap().count());
     }
     // The log and the database have threads, too.

@@ -10,7 +10,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{LockArgs, PresenterArgs, Running, Secret};
-use testkit::{eventually, wait_ready};
+use testkit::{DEADLINE, eventually, wait_ready};
 use ticketing_types::{EventId, Strategy};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -20,8 +20,6 @@ use crate::support::door::{Door, assert_kept, send};
 use crate::support::{AllInOne, order};
 
 const TOKEN: &str = "what-the-presenter-knows";
-/// Longer than any answer to a buyer takes.
-const WITHIN: Duration = Duration::from_secs(60);
 
 /// The callers of a route through the public port.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -153,7 +151,7 @@ impl PublicPort {
         let door = boxoffice::start(config, shutdown.clone()).await.unwrap();
         let public = Self { door, shutdown, http: reqwest::Client::builder().no_proxy().build().unwrap() };
         // A front door listens before it has checked the instances and found the leader of the lock cluster.
-        wait_ready(WITHIN, &public.url()).await;
+        wait_ready(DEADLINE, &public.url()).await;
         public
     }
 
@@ -181,7 +179,7 @@ impl PublicPort {
             .map(|part| if part.starts_with('{') { "x" } else { part })
             .collect::<Vec<_>>()
             .join("/");
-        eventually(WITHIN, &format!("the callers of {method} {path} to be known"), async || {
+        eventually(DEADLINE, &format!("the callers of {method} {path} to be known"), async || {
             match self.ask(method, &path, "a-guess").await {
                 (401, _) => Some(Presenter),
                 (200, _) => Some(Anyone),
@@ -274,7 +272,7 @@ async fn a_room_without_a_lock_in_the_cart_does_not_oversell_another_event() {
     let carts = [[&room, &gala], [&gala, &room]];
     let answers = futures::future::join_all((0..30).map(|buyer| buy(buyer, &carts[buyer % 2]))).await;
     assert_eq!(answers.iter().filter(|answer| answer.status == 201).count(), 1, "{answers:#?}");
-    assert_kept(&door.at_rest(&gala, WITHIN).await);
+    assert_kept(&door.at_rest(&gala, DEADLINE).await);
     assert_eq!(buy(30, &[&room]).await.is(201).body["charge_strategy"], "unique");
     public.close().await;
     shop.stop().await;
@@ -306,7 +304,7 @@ async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_sessio
     ] {
         // The front door says 503 during an election.
         let read = async || Some(get(path).await).filter(|reply| reply.status != 503);
-        let text = eventually(WITHIN, path, read).await.is(200).body.to_string();
+        let text = eventually(DEADLINE, path, read).await.is(200).body.to_string();
         assert!(
             text.contains(shown) && !text.contains(purchase) && !text.contains(&session),
             "{path}: {text}"
@@ -384,7 +382,7 @@ async fn buy_tickets(shop: Shop, event: EventId, fan: u32, until: Instant) -> Ve
         let order = order(Strategy::Raft, "fan", fan, &[(&event, 1)]);
         let order = Order { idempotency_key: Uuid::new_v4().to_string(), ..order };
         let sent = Instant::now();
-        let answer = shop.buy(&order, WITHIN).await;
+        let answer = shop.buy(&order, DEADLINE).await;
         records.push(Record::new(&order, 0, Duration::ZERO, sent.elapsed(), answer));
     }
     records
@@ -425,7 +423,7 @@ async fn a_stranger_on_the_public_port_changes_nothing_but_their_own_purchases()
         let id = record.answer.purchase_id.as_ref().expect("a sale has an id").as_str();
         assert!(!seen.0.lock().unwrap().contains(id), "the stranger has seen {id}");
     }
-    assert_kept(&door.at_rest(&event, WITHIN).await);
+    assert_kept(&door.at_rest(&event, DEADLINE).await);
     let events = door.get("/v1/events").await.is(200).body;
     assert_eq!(events["events"].as_array().map(Vec::len), Some(1), "{events}");
     let faults = door.get("/v1/faults").await.is(200).body;

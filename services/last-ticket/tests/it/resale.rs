@@ -1,17 +1,14 @@
 //! An event with `resell_cancelled` sells the seats of cancelled purchases again, each exactly once.
 
-use std::time::Duration;
-
 use futures::future::join_all;
 use serde_json::{Value, json};
-use testkit::{TestDb, eventually};
+use testkit::{DEADLINE, TestDb, eventually};
 use ticketing_types::Strategy;
 
 use crate::mixed::Rivals;
 use crate::support::AllInOne;
 use crate::support::door::{Door, assert_kept, cart, send, try_send};
 
-const WITHIN: Duration = Duration::from_secs(60);
 const SEATS: usize = 8;
 
 async fn numbers(door: &Door, event: &str) -> Value {
@@ -45,13 +42,13 @@ testkit::for_each_engine! {
 
         // A ticket that cannot be paid returns its seat, too.
         buy("ben", "card_expiring", &["again"]).await.is(201);
-        assert_kept(&door.at_rest(&again, WITHIN).await);
+        assert_kept(&door.at_rest(&again, DEADLINE).await);
         assert_eq!(door.purchase_of("ben").await.unwrap()["tickets"][0]["invalid"], true);
         buy("cem", "card_ok", &["again"]).await.is(201);
         buy("cem", "card_ok", &["once"]).await.problem(409, "sold-out");
         assert_eq!(numbers(door, "again").await, json!([0, 1, 2]));
         for event in [again, once] {
-            assert_kept(&door.at_rest(&event, WITHIN).await);
+            assert_kept(&door.at_rest(&event, DEADLINE).await);
         }
         shop.stop().await;
     }
@@ -62,10 +59,10 @@ testkit::for_each_engine! {
         let event = door.event_with("again", json!({ "capacity": 1, "resell_cancelled": true })).await;
         let request = || door.purchase("k", &cart("ann", "card_ok", &["again"]));
         let first = tokio::spawn(try_send(request().header("fault", "checkout.after-confirm=delay=300s")));
-        eventually(WITHIN, "the tickets", async || (door.fired("checkout.after-confirm").await > 0).then_some(())).await;
+        eventually(DEADLINE, "the tickets", async || (door.fired("checkout.after-confirm").await > 0).then_some(())).await;
         door.cancel(&door.purchase_of("ann").await.unwrap()["id"]).await.is(200);
         assert_eq!(send(request()).await.is(201).body["tickets"][0]["invalid"], true);
-        let audit = door.at_rest(&event, WITHIN).await;
+        let audit = door.at_rest(&event, DEADLINE).await;
         assert_kept(&audit);
         assert_eq!((audit.sold, audit.returned), (0, 1));
         first.abort();
@@ -89,7 +86,7 @@ async fn cancellations_race_with_buyers(door: &Door, strategy: Strategy) {
         door.event_with(strategy.name(), json!({ "capacity": SEATS, "resell_cancelled": true })).await;
     let buy = async |buyer: String| {
         let (order, mut tries) = (cart(&buyer, "card_ok", &[event.as_str()]), 0);
-        eventually(WITHIN, &format!("a seat for {buyer} under {strategy}"), async || {
+        eventually(DEADLINE, &format!("a seat for {buyer} under {strategy}"), async || {
             tries += 1;
             let request = door
                 .purchase(&format!("{strategy}-{tries}"), &order)
@@ -110,6 +107,6 @@ async fn cancellations_race_with_buyers(door: &Door, strategy: Strategy) {
         }
     };
     tokio::join!(cancel_all, join_all((0..SEATS).map(|number| buy(format!("second-{number}")))));
-    assert_kept(&door.at_rest(&event, WITHIN).await);
+    assert_kept(&door.at_rest(&event, DEADLINE).await);
     assert_eq!(numbers(door, event.as_str()).await, json!([0, SEATS, SEATS]), "{strategy}");
 }

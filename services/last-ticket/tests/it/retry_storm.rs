@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 
 use buyers::{Answer, Plan, Progress, RunId, StormPlan, storm};
 use reqwest::Method;
+use testkit::DEADLINE;
 use ticketing_types::Strategy;
 
 use crate::support::crowd::outcomes;
-use crate::support::door::{WITHIN, assert_kept, cart, send};
+use crate::support::door::{assert_kept, cart, send};
 use crate::support::{AllInOne, Door};
 
 const BUYERS: u32 = if thorough::enabled!() { 20 } else { 5 };
@@ -34,7 +35,7 @@ pub(crate) async fn charges_once(shop: &AllInOne, size: StormPlan) {
     let records = storm::release(&shop.door.shop, &plan, &Progress::default()).await;
     eprintln!("{:?}", outcomes(&records));
     let event = plan.storm_event_id();
-    assert_kept(&shop.door.at_rest(&event, WITHIN).await);
+    assert_kept(&shop.door.at_rest(&event, DEADLINE).await);
 
     let charges = shop.door.charges_by_key(&event).await;
     assert_eq!(charges.len() as u32, size.triples + size.lost_replies);
@@ -75,7 +76,7 @@ pub(crate) async fn charges_each_click(door: &Door, buyers: u32) {
     for request in requests {
         request.await.unwrap().is(201);
     }
-    let audit = door.at_rest(&event, WITHIN).await;
+    let audit = door.at_rest(&event, DEADLINE).await;
     let charges = door.charges_by_key(&event).await;
     assert_eq!(charges.into_values().collect::<Vec<_>>(), vec![3; buyers as usize]);
     assert_eq!(door.checkout_book(&event).await.purchases.len() as u64, clicks);

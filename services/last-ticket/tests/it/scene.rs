@@ -1,19 +1,15 @@
 //! Two purchases that the presenter runs step by step. `npm test` plays the scenes of the demo in a browser; these
 //! tests have the other orders, and services in separate processes.
 
-use std::time::Duration;
-
 use reqwest::Method;
 use serde_json::{Value, json};
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use ticketing_types::EventId;
 use ticketing_types::inventory::InventoryRecords;
 
 use crate::support::AllInOne;
 use crate::support::door::{Door, Reply, assert_kept, send};
 use crate::support::programs::{Programs, Wiring};
-
-const WITHIN: Duration = Duration::from_secs(60);
 
 pub(crate) async fn start(door: &Door, challenge: &str, protection: &str, payment_key: &str) -> Reply {
     let setup = json!({ "challenge": challenge, "protection": protection, "payment_key": payment_key });
@@ -25,7 +21,7 @@ async fn act(door: &Door, action: &str) -> Reply {
 }
 
 async fn scene_when(door: &Door, what: &str, is: impl Fn(&Value) -> bool) -> Value {
-    eventually(WITHIN, what, async || Some(door.get("/v1/scene").await.body["scene"].take()).filter(&is))
+    eventually(DEADLINE, what, async || Some(door.get("/v1/scene").await.body["scene"].take()).filter(&is))
         .await
 }
 
@@ -171,7 +167,7 @@ async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
     act(door, "step-second").await.problem(409, "action-refused");
 
     start(door, "sell-twice", "none", "stable").await.is(200);
-    let audit = door.at_rest(&EventId::parse(scene["event_id"].as_str().unwrap()).unwrap(), WITHIN).await;
+    let audit = door.at_rest(&EventId::parse(scene["event_id"].as_str().unwrap()).unwrap(), DEADLINE).await;
     assert_kept(&audit);
     assert_eq!(audit.sold, 1);
 

@@ -1,10 +1,10 @@
 //! The program among servers that are secured.
 
 use serde_json::json;
-use testkit::{LockServer, Program};
+use testkit::{DEADLINE, LockServer, Program};
 
 use crate::support::door::send;
-use crate::support::program::{READY_WITHIN, command};
+use crate::support::program::command;
 use crate::support::{Door, free_ports};
 
 /// Starts the shop with these variables, and buys a ticket.
@@ -13,7 +13,7 @@ async fn sells_with(strategy: &str, variables: &[(&str, &str)]) {
     let mut command = command(dir.path(), &ports);
     command.envs(variables.iter().copied());
     let mut program = Program::spawn("last-ticket", command).unwrap();
-    program.ready(READY_WITHIN).await;
+    program.ready(DEADLINE).await;
     let door = Door::at(&ports);
     let order = json!({ "buyer": "ana", "items": [{ "event_id": door.event("e", 1).await, "quantity": 1 }], "card": "card_ok" });
     send(door.purchase("k", &order).header("lock-strategy", strategy)).await.is(201);

@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use serde_json::Value;
-use testkit::{TestDb, eventually, wait_ready};
+use testkit::{DEADLINE, TestDb, eventually, wait_ready};
 use tokio_util::sync::CancellationToken;
 
-use crate::support::door::{WITHIN, assert_kept, cart, on, send};
+use crate::support::door::{assert_kept, cart, on, send};
 use crate::support::{Door, free_ports, program};
 
 /// The strategy of each buyer.
@@ -42,7 +42,7 @@ async fn no_sold_ticket_is_lost_in_a_switchover() {
         (primary, standby) = (standby, primary);
     }
     for (event, sale) in sales {
-        let (audit, sold) = (door.at_rest(&event, WITHIN).await, sale.sold.lock().unwrap().clone());
+        let (audit, sold) = (door.at_rest(&event, DEADLINE).await, sale.sold.lock().unwrap().clone());
         for answer in &sold {
             let now =
                 door.get(&format!("/v1/purchases/{}", answer["id"].as_str().unwrap())).await.is(200).body;
@@ -81,12 +81,13 @@ impl Sale {
         for port in
             [ports.checkout, ports.inventory, ports.billing, [ports.gateway, ports.front_door]].concat()
         {
-            wait_ready(WITHIN, &on(port)).await;
+            wait_ready(DEADLINE, &on(port)).await;
         }
         let took = began.elapsed();
 
         end.cancel();
-        let ended = tokio::time::timeout(WITHIN, join_all(buyers)).await.expect("each buyer gets an answer");
+        let ended =
+            tokio::time::timeout(DEADLINE, join_all(buyers)).await.expect("each buyer gets an answer");
         ended.into_iter().for_each(Result::unwrap);
         println!("{}: {} tickets; selling and ready again after {took:.1?}", self.event, self.count());
     }
@@ -111,7 +112,7 @@ impl Sale {
 
     async fn sells_more(&self) {
         let goal = self.count() + SALES;
-        eventually(WITHIN, "more sales", async || (self.count() >= goal).then_some(())).await;
+        eventually(DEADLINE, "more sales", async || (self.count() >= goal).then_some(())).await;
     }
 
     fn count(&self) -> usize {

@@ -6,10 +6,10 @@ use std::time::Duration;
 use futures::future::join_all;
 use reqwest::{Method, RequestBuilder};
 use serde_json::json;
-use testkit::{Breakpoint, TestDb, eventually, for_each_engine};
+use testkit::{Breakpoint, DEADLINE, TestDb, eventually, for_each_engine};
 use ticketing_types::{EventId, PaymentId};
 
-use crate::support::door::{WITHIN, assert_kept, cart, on, send};
+use crate::support::door::{assert_kept, cart, on, send};
 use crate::support::{AllInOne, Door};
 
 const SERVICES: [&str; 3] = ["checkout", "inventory", "billing"];
@@ -138,7 +138,7 @@ async fn paused_holder(door: &Door, strategy: &str, first: First) -> Vec<i64> {
             stop.release().await;
             // A request whose write was refused may wait for the lock of the other one.
             let has_written = async || request.is_finished() || race.refused_writes(strategy).await > 0;
-            eventually(WITHIN, "a write", async || has_written().await.then_some(())).await;
+            eventually(DEADLINE, "a write", async || has_written().await.then_some(())).await;
             requests.push(request);
         }
         for request in requests {
@@ -240,7 +240,7 @@ async fn the_audit_counts_the_second_authorization_of_a_payment_request_that_is_
         stop.reached_by(inside).await;
         stop.release().await;
         purchase.await.unwrap().is(201);
-        let audit = door.at_rest(&event, WITHIN).await;
+        let audit = door.at_rest(&event, DEADLINE).await;
         assert_eq!(audit.double_charged, too_many, "{strategy}, {key}");
         if too_many == 0 {
             assert_kept(&audit);

@@ -2,19 +2,15 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use axum::routing::post;
 use axum::{Json, Router};
 use serde_json::Value;
-use testkit::{Program, eventually};
+use testkit::{DEADLINE, Program, eventually};
 use ticketing_types::Strategy;
 
-use crate::support::program::{READY_WITHIN, command};
+use crate::support::program::command;
 use crate::support::{Crowd, Door, Manner, free_ports, order};
-
-/// The first spans of a batch wait five seconds for others.
-const EXPORTED_WITHIN: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone)]
 struct Span {
@@ -70,7 +66,7 @@ async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_c
     let mut command = command(dir.path(), &ports);
     command.env("OTEL_EXPORTER_OTLP_ENDPOINT", collect(spans.clone()).await);
     let mut program = Program::spawn("last-ticket", command).unwrap();
-    program.ready(READY_WITHIN).await;
+    program.ready(DEADLINE).await;
     let door = Door::at(&ports);
     let event = door.event("traced", 1).await;
     let order = order(Strategy::Raft, "buyer", 0, &[(&event, 1)]);
@@ -78,7 +74,7 @@ async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_c
     assert!(records[0].answer.is_completed(), "{records:?}");
 
     let (trace, paths) =
-        eventually(EXPORTED_WITHIN, "three spans of the leader and all of their parents", async || {
+        eventually(DEADLINE, "three spans of the leader and all of their parents", async || {
             let spans = spans.lock().unwrap();
             let (mut trace, mut paths) = (String::new(), BTreeSet::new());
             for leader in spans.values().filter(|span| span.name == "acquire" && span.has_token) {
@@ -105,7 +101,7 @@ async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_c
     assert_eq!(Vec::from_iter(paths), expected.map(whole));
 
     // The last spans are exported before the program ends.
-    assert!(program.terminate(READY_WITHIN).await.success());
+    assert!(program.terminate(DEADLINE).await.success());
     let spans = spans.lock().unwrap();
     let of_purchase = spans.values().filter(|span| span.trace == trace);
     let services: BTreeSet<_> = of_purchase.map(|span| span.service.as_str()).collect();
@@ -121,12 +117,12 @@ async fn a_5xx_is_exported_as_an_error_unless_the_sampler_is_off() {
         command.env("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", collect(spans.clone()).await + "/v1/traces");
         command.env("OTEL_TRACES_SAMPLER", sampler);
         let mut program = Program::spawn("last-ticket", command).unwrap();
-        program.ready(READY_WITHIN).await;
+        program.ready(DEADLINE).await;
         let order = serde_json::json!({ "buyer": "ana", "items": [{ "event_id": "e", "quantity": 1 }], "card": "card_ok" });
         let purchase =
             Door::at(&ports).purchase("k", &order).header("fault", "checkout.critical-section=error=503");
         crate::support::door::send(purchase).await.is(503);
-        assert!(program.terminate(READY_WITHIN).await.success());
+        assert!(program.terminate(DEADLINE).await.success());
         let spans = spans.lock().unwrap();
         assert_eq!(
             Vec::from_iter(spans.values().filter_map(|span| span.error.as_deref())),

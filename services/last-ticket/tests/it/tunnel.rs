@@ -2,6 +2,7 @@
 
 use reqwest::Method;
 use serde_json::json;
+use testkit::DEADLINE;
 
 use crate::public_port::presenters_routes;
 use crate::support::door::{cart, send};
@@ -89,7 +90,7 @@ async fn a_public_url_that_cannot_work_is_refused() {
         "https://me:hunter2@talk.example",
     ] {
         let run = program::command(dir.path(), &ports).env("PUBLIC_URL", url).kill_on_drop(true).output();
-        let run = tokio::time::timeout(program::READY_WITHIN, run).await.expect(url).unwrap();
+        let run = tokio::time::timeout(DEADLINE, run).await.expect(url).unwrap();
         assert_eq!(run.status.code(), Some(2), "{url}");
         let why = String::from_utf8_lossy(&run.stderr);
         assert!(why.contains("PUBLIC_URL") && !why.contains("hunter2"), "{why}");

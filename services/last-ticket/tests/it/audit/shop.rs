@@ -10,13 +10,13 @@ use serde::Deserialize;
 use serde_json::json;
 use service_kit::args::defaults;
 use service_kit::{LockArgs, Running, ServiceArgs};
-use testkit::{Breakpoint, LockCluster, TestDb, eventually, wait_ready};
+use testkit::{Breakpoint, DEADLINE, LockCluster, TestDb, eventually, wait_ready};
 use ticketing_types::HoldTtlMs;
 use ticketing_types::audit::{Invariant, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use super::tables::Database;
-use crate::support::door::{WITHIN, assert_kept, cart, on, send};
+use crate::support::door::{assert_kept, cart, on, send};
 use crate::support::{Door, free_ports};
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -65,10 +65,10 @@ impl<'a> QuietShop<'a> {
         shop.buy("revoked", "card_expiring", &[("gala", 1)], Some("checkout.after-hold=delay=1ms")).await;
         shop.cancel_after_its_authorization("voided").await;
 
-        let audit = shop.door.at_rest(&gala, WITHIN).await;
+        let audit = shop.door.at_rest(&gala, DEADLINE).await;
         assert_kept(&audit);
         assert_eq!((audit.purchases.completed, audit.purchases.declined, audit.purchases.other), (2, 1, 3));
-        assert_kept(&shop.door.at_rest(&ball, WITHIN).await);
+        assert_kept(&shop.door.at_rest(&ball, DEADLINE).await);
         shop
     }
 
@@ -170,7 +170,7 @@ impl<'a> QuietShop<'a> {
             boxoffice::start(front_door, shutdown.clone()).await.unwrap(),
         ];
         for port in [ports.inventory[0], ports.billing[0], ports.checkout[0], ports.front_door] {
-            wait_ready(WITHIN, &on(port)).await;
+            wait_ready(DEADLINE, &on(port)).await;
         }
         Self { purchases: BTreeMap::new(), db, door: Door::at(&ports), services, shutdown, nodes }
     }
@@ -214,6 +214,6 @@ impl<'a> QuietShop<'a> {
     async fn wait_for(&self, buyer: &str, condition: &str) {
         let sql = format!("select purchase_id from purchase where buyer = '{buyer}' and {condition}");
         let mut connection = super::tables::Connection::open(&self.db.url_for("checkout")).await;
-        eventually(WITHIN, &sql, async || connection.texts(&sql).await.pop()).await;
+        eventually(DEADLINE, &sql, async || connection.texts(&sql).await.pop()).await;
     }
 }

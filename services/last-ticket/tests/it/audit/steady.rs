@@ -1,12 +1,11 @@
 //! Audits while buyers buy and cancel. The services are read one after the other, so their records are of different moments.
 
 use std::cell::{Cell, RefCell};
-use std::time::Duration;
 
 use futures::future::join_all;
 use reqwest::Method;
 use serde_json::json;
-use testkit::TestDb;
+use testkit::{DEADLINE, TestDb};
 use ticketing_types::EventId;
 use tokio::sync::Notify;
 
@@ -58,7 +57,7 @@ testkit::for_each_engine! {
         let buyers = join_all([buyer("ann", &["card_ok"]), buyer("bob", &["card_declined", "card_ok", "card_flaky"])]);
         tokio::join!(buyers, audits);
 
-        let audit = door.at_rest(&gala, Duration::from_secs(60)).await;
+        let audit = door.at_rest(&gala, DEADLINE).await;
         assert_kept(&audit);
         assert!(audit.purchases.completed > 0 && audit.purchases.other > 0, "{audit:?}");
 

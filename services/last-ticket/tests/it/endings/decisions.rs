@@ -2,7 +2,7 @@
 
 use reqwest::Method;
 use serde_json::json;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 
 use super::{ENDS_WITHIN, Purchase};
 use crate::support::door::send;
@@ -34,7 +34,7 @@ async fn a_cancellation_that_billing_refuses_asks_for_a_person_and_ends_after_th
         audit["invariants"]["I6"]["detail"].as_str().unwrap().contains("needs the decision of a person"),
         "{audit}"
     );
-    eventually(ENDS_WITHIN, "the metric", async || {
+    eventually(DEADLINE, "the metric", async || {
         let metrics = door.get("/metrics").await.text;
         metrics
             .lines()

@@ -16,7 +16,7 @@ mod rig;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use ticketing_types::EventId;
 use tokio::sync::Semaphore;
 
@@ -60,9 +60,8 @@ impl Purchase {
             reply.status < 500 && reply.status != 202 && reply.slug() != "purchase-in-progress"
         };
         let end = async {
-            let answer = eventually(2 * ENDS_WITHIN, name, async || {
-                try_send(self.request(door)).await.filter(is_final)
-            });
+            let answer =
+                eventually(DEADLINE, name, async || try_send(self.request(door)).await.filter(is_final));
             let answer = answer.await;
             // The front door waits with longer pauses than a test does, which matters with many purchases at once.
             door.get(&format!("/v1/audit/{name}?wait=30s")).await;

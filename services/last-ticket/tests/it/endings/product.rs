@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use reqwest::{Method, RequestBuilder};
-use testkit::{TestDb, eventually};
+use testkit::{DEADLINE, TestDb, eventually};
 use ticketing_types::EventId;
 use ticketing_types::billing::Card;
 use ticketing_types::checkout::PurchaseStatus;
 use tokio::task::JoinSet;
 
-use super::{ENDS_WITHIN, PROCESSORS, Purchase};
+use super::{PROCESSORS, Purchase};
 use crate::support::door::{Door, send, try_send};
 use crate::support::programs::{Programs, Wiring};
 
@@ -57,7 +57,7 @@ testkit::for_each_engine! {
             for &(_, mishap) in cases.iter().filter(|case| case.0 == point) {
                 let (before, mut round) = (door.fired(point).await, 0);
                 // On a busy machine, the recovery worker may finish all purchases. It does not have their fault.
-                eventually(10 * ENDS_WITHIN, &format!("a purchase to reach {point}"), async || {
+                eventually(2 * DEADLINE, &format!("a purchase to reach {point}"), async || {
                     round += 1;
                     for card in cards().filter(|&card| thorough::enabled!() || card == "card_ok") {
                         ends_after(door, point, card, mishap, round).await;
@@ -120,7 +120,7 @@ async fn cancel_at(door: &Door, point: &str, purchase: &Purchase, request: Reque
     let request = tokio::spawn(try_send(stop.holds(request)));
     // A declined card does not reach the later points.
     let is_there = async || (stop.is_reached() || request.is_finished()).then_some(());
-    eventually(2 * ENDS_WITHIN, &purchase.name, is_there).await;
+    eventually(DEADLINE, &purchase.name, is_there).await;
     let is_cancelled = cancel().await;
     stop.release().await;
     request.await.unwrap();
@@ -142,7 +142,7 @@ async fn all_cards_end_after_a_kill(programs: &mut Programs, point: &str) {
         }
         buyers.spawn(keep_buying(door.clone(), purchase.name.clone(), request));
     }
-    eventually(2 * ENDS_WITHIN, &format!("all cards to reach {point}, or to end before it"), async || {
+    eventually(DEADLINE, &format!("all cards to reach {point}, or to end before it"), async || {
         let (there, ended) = (
             door.fired(point).await,
             join_all(purchases.iter().map(|purchase| has_ended(door, purchase))).await,

@@ -6,7 +6,7 @@ use futures::future::join_all;
 use last_ticket::{Ports, Shop};
 use reqwest::Method;
 use serde_json::json;
-use testkit::{LockServer, Program, TestDb, WallClock, eventually};
+use testkit::{DEADLINE, LockServer, Program, TestDb, WallClock, eventually};
 use ticketing_types::PaymentId;
 use tokio_util::sync::CancellationToken;
 
@@ -25,7 +25,7 @@ async fn hold_at(door: &Door, point: &str, request: reqwest::RequestBuilder) {
     let request = request.header("fault", format!("{point}=delay=300s"));
     let send_once = || tokio::spawn(try_send(request.try_clone().unwrap()));
     let mut sent = send_once();
-    eventually(2 * ENDS_WITHIN, point, async || {
+    eventually(DEADLINE, point, async || {
         let (has_ended, is_held) = (sent.is_finished(), door.fired(point).await > before);
         if has_ended && !is_held {
             sent = send_once();

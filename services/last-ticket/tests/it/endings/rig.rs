@@ -15,7 +15,7 @@ use guard::{ChargeArgs, GuardArgs};
 use service_db::interception::{Decide, WriteFault, intercept_writes};
 use service_kit::args::defaults;
 use service_kit::{LockArgs, Problem, Running, ServiceArgs};
-use testkit::TestDb;
+use testkit::{DEADLINE, TestDb};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -151,7 +151,7 @@ impl Rig {
         ] {
             services.push(start.await.unwrap());
         }
-        testkit::wait_ready(crate::support::door::WITHIN, &on(ports.front_door)).await;
+        testkit::wait_ready(DEADLINE, &on(ports.front_door)).await;
         Self { door: Door::at(&ports), script, services, shutdown, _writes: writes, _db: db }
     }
 

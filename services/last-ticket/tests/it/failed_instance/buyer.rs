@@ -25,7 +25,7 @@ pub(super) const EVENTS: [&str; 3] = ["gala", "opera", CLUB];
 /// The only event that can sell out. Its buyers always cancel, so they compete for its last seats during each outage.
 const CLUB: &str = "club";
 const CLUB_SEATS: u64 = 4;
-/// The limit of a wait for many requests.
+/// The limit of a wait for several requests in a row, each of which may take [`ANSWER_WITHIN`].
 const SERVED_WITHIN: Duration = Duration::from_secs(300);
 
 /// What a buyer knows about one purchase.

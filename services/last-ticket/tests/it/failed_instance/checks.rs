@@ -3,21 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use reqwest::Method;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use ticketing_types::EventId;
 use ticketing_types::checkout::{PurchaseStatus, PurchaseView};
 use ticketing_types::inventory::{InventoryRecords, Ticket};
 
 use super::buyer::{EVENTS, Receipt};
 use crate::support::Door;
-use crate::support::door::{WITHIN, assert_kept, try_send};
+use crate::support::door::{assert_kept, try_send};
 
 /// Each purchase that was answered with 201 still shows its tickets. They are valid unless the buyer has cancelled.
 pub(super) async fn purchases_match(door: &Door, receipts: &[Receipt]) {
     for Receipt { answer, is_cancelled, .. } in receipts.iter().filter(|it| it.answer.is_completed()) {
         let id = answer.purchase_id.as_ref().unwrap();
         let status = if *is_cancelled { PurchaseStatus::Cancelled } else { PurchaseStatus::Completed };
-        let purchase = eventually(WITHIN, &format!("purchase {id} to be {status:?}"), async || {
+        let purchase = eventually(DEADLINE, &format!("purchase {id} to be {status:?}"), async || {
             let body = door.get(&format!("/v1/purchases/{id}")).await.body;
             serde_json::from_value::<PurchaseView>(body).ok().filter(|purchase| purchase.status == status)
         })
@@ -30,7 +30,7 @@ pub(super) async fn purchases_match(door: &Door, receipts: &[Receipt]) {
 /// Inventory has exactly the tickets that the buyers have kept. The card gateway has one charge for each sale, and no other.
 pub(super) async fn tickets_and_charges_match(door: &Door, receipts: &[Receipt]) {
     for event in EVENTS.map(|event| EventId::parse(event).unwrap()) {
-        assert_kept(&door.at_rest(&event, WITHIN).await);
+        assert_kept(&door.at_rest(&event, DEADLINE).await);
 
         let (mut tickets, mut charges) = (BTreeSet::new(), BTreeMap::new());
         for Receipt { order, answer, is_cancelled } in receipts {
@@ -51,7 +51,7 @@ pub(super) async fn tickets_and_charges_match(door: &Door, receipts: &[Receipt])
 
 async fn valid_tickets(door: &Door, event: &EventId) -> BTreeSet<String> {
     let path = format!("/v1/audit-records/{event}");
-    let records: InventoryRecords = eventually(WITHIN, "inventory's records", async || {
+    let records: InventoryRecords = eventually(DEADLINE, "inventory's records", async || {
         let reply = try_send(door.request_on(door.ports().inventory[0], Method::GET, &path)).await?;
         serde_json::from_value(reply.body).ok()
     })

@@ -7,9 +7,8 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use sqlx::{ConnectOptions as _, Connection as _};
 use sqlx_sqlite::SqliteConnectOptions;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 
-use crate::support::door::WITHIN;
 use crate::support::programs::{HOSTS, Name, Programs};
 
 const SERVICES: [&str; 3] = ["inventory", "billing", "checkout"];
@@ -73,7 +72,7 @@ impl Outage {
             Self::Kill(_) | Self::Restart(_) => programs.restart(name).await,
         }
         programs.wait_ready(name).await;
-        eventually(WITHIN, "all three members to be connected", async || {
+        eventually(DEADLINE, "all three members to be connected", async || {
             let topology = programs.door.get("/v1/topology").await.body;
             (topology["cluster"]["connected_ids"].as_array()?.len() == HOSTS.len()).then_some(())
         })
@@ -94,7 +93,7 @@ impl Victim {
 /// frozen again.
 async fn freeze(programs: &Programs, name: Name) {
     let (program, database) = (programs.get(name), programs.database(name.0));
-    eventually(5 * WITHIN, "a freeze outside of a write to SQLite", async || {
+    eventually(DEADLINE, "a freeze outside of a write to SQLite", async || {
         program.pause().await;
         if database.starts_with("sqlite:") && is_locked(&database).await {
             eprintln!("{name:?} was frozen while its SQLite file was locked, and continues");

@@ -6,11 +6,12 @@
 use std::process::Stdio;
 
 use exercises::plan;
+use testkit::DEADLINE;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::learner::{Learner, SOON, folder};
+use super::learner::{Learner, folder};
 use super::{WITHOUT_REDIS, command};
 
 const WORDS_MAX: usize = 300;
@@ -56,7 +57,7 @@ async fn each_lab_also_answers_first_in_its_other_language() {
         let mut output = BufReader::new(lab.stdout.take().unwrap());
         let mut said = String::new();
         while before_the_answer(&said).is_none() {
-            assert_ne!(timeout(SOON, output.read_line(&mut said)).await.unwrap().unwrap(), 0, "{said}");
+            assert_ne!(timeout(DEADLINE, output.read_line(&mut said)).await.unwrap().unwrap(), 0, "{said}");
         }
         lab.kill().await.unwrap();
         assert_answers_first(&said);

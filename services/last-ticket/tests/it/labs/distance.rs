@@ -1,10 +1,9 @@
 //! Lab 3, whose second half delays the messages between the members of the lock cluster.
 
 use reqwest::Method;
-use testkit::{Program, eventually};
+use testkit::{DEADLINE, Program, eventually};
 
 use super::answer_first::assert_answers_first;
-use super::learner::SOON;
 use super::{TOKENS, command, shop_with_a_race};
 use crate::support::AllInOne;
 use crate::support::door::send;
@@ -22,7 +21,7 @@ async fn lab_3_sells_every_seat_once_and_pays_a_round_trip_for_each_lock() {
     let mut lab = tokio::process::Command::from(command(&["3", "--no-pause", "--target", &url]));
     // Only the first half needs help with its race.
     let end_help = async {
-        eventually(SOON, "the delay", async || is_delayed(&shop).await.then_some(())).await;
+        eventually(DEADLINE, "the delay", async || is_delayed(&shop).await.then_some(())).await;
         let rule = shop.door.request(Method::DELETE, "/v1/faults/inventory.critical-section");
         send(rule.bearer_auth(TOKENS[0].1)).await.is(204);
     };
@@ -51,9 +50,9 @@ async fn lab_3_sells_every_seat_once_and_pays_a_round_trip_for_each_lock() {
 async fn ctrl_c_ends_the_delay_in_the_target() {
     let (shop, url) = shop_with_a_race().await;
     let mut lab = Program::spawn("lab", command(&["3", "--no-pause", "--target", &url]).into()).unwrap();
-    eventually(SOON, "the delay", async || is_delayed(&shop).await.then_some(())).await;
-    assert_eq!(lab.interrupt(SOON).await.code(), Some(3));
+    eventually(DEADLINE, "the delay", async || is_delayed(&shop).await.then_some(())).await;
+    assert_eq!(lab.interrupt(DEADLINE).await.code(), Some(3));
     // A request that sets the delay may have been on its way.
-    eventually(SOON, "the end of the delay", async || (!is_delayed(&shop).await).then_some(())).await;
+    eventually(DEADLINE, "the end of the delay", async || (!is_delayed(&shop).await).then_some(())).await;
     shop.stop().await;
 }

@@ -5,15 +5,12 @@ use std::io::ErrorKind;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Stdio;
-use std::time::Duration;
 
 use tempfile::{TempDir, tempdir};
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 
 use super::command;
 use crate::support::AllInOne;
-
-const SOON: Duration = Duration::from_secs(180);
 
 /// Returns a folder for the `PATH`. Its `redis-server` notes its process id in `ids`, and becomes the real one.
 fn watched_redis() -> Option<TempDir> {
@@ -27,7 +24,7 @@ fn watched_redis() -> Option<TempDir> {
 
 async fn servers_end(programs: &TempDir) {
     for id in fs::read_to_string(programs.path().join("ids")).unwrap().lines() {
-        eventually(SOON, "the end of a Redis server", async || {
+        eventually(DEADLINE, "the end of a Redis server", async || {
             testkit::has_ended(id.parse().unwrap()).then_some(())
         })
         .await;
@@ -73,7 +70,7 @@ async fn sigkill_leaves_no_redis_server() {
     lab.env("PATH", programs.path()).env("TMPDIR", temporary.path()).stdout(Stdio::null()).kill_on_drop(true);
     let mut running = lab.spawn().unwrap();
     let servers = || fs::read_to_string(programs.path().join("ids")).unwrap_or_default().lines().count();
-    eventually(SOON, "two Redis servers", async || (servers() >= 2).then_some(())).await;
+    eventually(DEADLINE, "two Redis servers", async || (servers() >= 2).then_some(())).await;
     running.kill().await.unwrap();
     servers_end(&programs).await;
 }

@@ -10,14 +10,14 @@ use exercises::plan::SHORT;
 use sqlx::{Connection as _, Executor as _};
 use sqlx_postgres::PgConnection;
 use tempfile::TempDir;
-use testkit::{TestDb, eventually};
+use testkit::{DEADLINE, TestDb, eventually};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::answer_first::assert_answers_first;
-use super::learner::{Learner, SOON, folder};
+use super::learner::{Learner, folder};
 use super::workshop::{read, take_lab};
 use crate::support::AllInOne;
 
@@ -32,7 +32,7 @@ fn lab(flags: &[&str]) -> Command {
 
 /// Returns all that the lab has printed, with one space between the words.
 async fn ends_with(status: i32, lab: &mut Command) -> String {
-    let run = timeout(SOON, lab.output()).await.unwrap().unwrap();
+    let run = timeout(DEADLINE, lab.output()).await.unwrap().unwrap();
     let said = String::from_utf8([run.stdout, run.stderr].concat()).unwrap();
     assert_eq!(run.status.code(), Some(status), "{said}");
     if status == 0 && said.starts_with("Lab") {
@@ -127,17 +127,17 @@ async fn ctrl_c_deletes_the_schema() {
     let mut lab = lab(&["--database-url", &url]).stdout(Stdio::piped()).spawn().unwrap();
     let (mut output, mut said) = (BufReader::new(lab.stdout.take().unwrap()), String::new());
     while !said.contains("http://") {
-        assert_ne!(timeout(SOON, output.read_line(&mut said)).await.unwrap().unwrap(), 0, "{said}");
+        assert_ne!(timeout(DEADLINE, output.read_line(&mut said)).await.unwrap().unwrap(), 0, "{said}");
     }
     let shop = said.split("http://").nth(1).unwrap().split('/').next().unwrap();
     let schemas = async || number(SCHEMAS, &mut PgConnection::connect(db.url()).await.unwrap()).await;
-    eventually(SOON, "the schema", async || (schemas().await == 1).then_some(())).await;
+    eventually(DEADLINE, "the schema", async || (schemas().await == 1).then_some(())).await;
 
     testkit::signal(lab.id().unwrap(), "INT");
-    eventually(SOON, "the end of the shop", async || TcpStream::connect(shop).await.err()).await;
+    eventually(DEADLINE, "the end of the shop", async || TcpStream::connect(shop).await.err()).await;
     timeout(Duration::from_secs(2), lab.wait()).await.expect_err("the lab stays until it can clean up");
     user.close().await.unwrap();
-    assert_eq!(timeout(SOON, lab.wait()).await.unwrap().unwrap().code(), Some(3));
+    assert_eq!(timeout(DEADLINE, lab.wait()).await.unwrap().unwrap().code(), Some(3));
     assert_eq!(schemas().await, 0);
 }
 
@@ -171,7 +171,7 @@ async fn an_installed_server_is_private_and_ends_with_a_killed_lab() {
     let mut lab = lab.stdout(Stdio::null()).spawn().unwrap();
     let state = |folder: &Path| read(folder, "data/postmaster.pid");
     let ready = async || files_in(&temporary).into_iter().find(|folder| state(folder).contains("\nready"));
-    let folder = eventually(SOON, "the server", ready).await;
+    let folder = eventually(DEADLINE, "the server", ready).await;
     let state = state(&folder);
     assert_eq!(state.lines().nth(5), Some(""), "the server has a TCP address");
     assert_eq!(folder.metadata().unwrap().permissions().mode() & 0o077, 0);
@@ -180,7 +180,7 @@ async fn an_installed_server_is_private_and_ends_with_a_killed_lab() {
     // A process that has ended has no command line, even before its parent has waited for it.
     let process = Path::new("/proc").join(state.lines().next().unwrap());
     let is_gone = || !folder.exists() && read(&process, "cmdline").is_empty();
-    eventually(SOON, "the end of the server", async || is_gone().then_some(())).await;
+    eventually(DEADLINE, "the end of the server", async || is_gone().then_some(())).await;
 }
 
 #[tokio::test]

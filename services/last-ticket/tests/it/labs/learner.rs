@@ -2,14 +2,13 @@
 
 use std::path::Path;
 use std::process::Stdio;
-use std::time::Duration;
 
 use tempfile::TempDir;
+use testkit::DEADLINE;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::Child;
 use tokio::time::timeout;
 
-pub(super) const SOON: Duration = Duration::from_secs(180);
 const CLEAR: &str = "\x1b[H\x1b[2J";
 /// Connects its pipes with a pseudo-terminal, in which it runs its arguments.
 const TERMINAL: &str = "import pty, sys; status = pty.spawn(sys.argv[1:]); sys.exit(status >> 8 or status)";
@@ -94,7 +93,8 @@ impl Learner {
                 self.scrollback += screen;
                 return screen.to_owned();
             }
-            let read = timeout(SOON, self.terminal.stdout.as_mut().unwrap().read_buf(&mut self.unread)).await;
+            let read =
+                timeout(DEADLINE, self.terminal.stdout.as_mut().unwrap().read_buf(&mut self.unread)).await;
             assert!(matches!(read, Ok(Ok(1..))), "expected {text:?}:\n{said}");
         }
     }
@@ -115,7 +115,7 @@ impl Learner {
     /// Waits for the end of the workshop. Returns its last words.
     pub(super) async fn ends_with(mut self, status: i32) -> String {
         let _keyboard = self.terminal.stdin.take();
-        let output = timeout(SOON, self.terminal.wait_with_output()).await.unwrap().unwrap();
+        let output = timeout(DEADLINE, self.terminal.wait_with_output()).await.unwrap().unwrap();
         let said = String::from_utf8_lossy(&output.stdout).into_owned();
         assert_eq!(output.status.code(), Some(status), "{said}");
         said

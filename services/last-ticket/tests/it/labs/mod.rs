@@ -18,9 +18,10 @@ use exercises::plan::{self, Part};
 use reqwest::Method;
 use serde_json::{Value, json};
 use service_kit::Secret;
+use testkit::DEADLINE;
 
 use crate::support::AllInOne;
-use crate::support::door::{WITHIN, send};
+use crate::support::door::send;
 
 /// The variables of a learner who has the tokens of [`guarded_shop`].
 const TOKENS: [(&str, &str); 2] = [
@@ -98,7 +99,7 @@ async fn page_receives(shop: &AllInOne, text: &str) -> String {
             received.extend(stream.chunk().await.unwrap().unwrap());
         }
     };
-    tokio::time::timeout(WITHIN, reading).await.expect(text);
+    tokio::time::timeout(DEADLINE, reading).await.expect(text);
     String::from_utf8_lossy(&received).into_owned()
 }
 

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::process::Stdio;
 use std::time::Duration;
 
-use testkit::{Program, eventually};
+use testkit::{DEADLINE, Program, eventually};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::Command;
@@ -13,7 +13,8 @@ use tokio::time::timeout;
 
 use super::{command, guarded_shop};
 
-const SOON: Duration = Duration::from_secs(40);
+/// Shorter than the sleep of [`SLOW_GO`], after which the programs would end by themselves.
+const ENDED_WITHIN: Duration = Duration::from_secs(40);
 /// A `go` that keeps lab 11 waiting. Like the real one, it starts another program.
 const SLOW_GO: &str = "#!/bin/sh\nsleep 60 &\necho go is running\nwait\n";
 
@@ -32,15 +33,18 @@ async fn stop_with(signal: &str) -> (Option<i32>, usize) {
         .unwrap();
     let (mut output, mut said) = (BufReader::new(lab.stdout.take().unwrap()), String::new());
     while !said.contains("go is running") {
-        assert_ne!(timeout(SOON, output.read_line(&mut said)).await.unwrap().unwrap(), 0, "{said}");
+        assert_ne!(timeout(DEADLINE, output.read_line(&mut said)).await.unwrap().unwrap(), 0, "{said}");
     }
     let shop = said.split("http://").nth(1).unwrap().split('/').next().unwrap().to_owned();
     TcpStream::connect(&shop).await.expect("the shop runs");
 
     testkit::signal(lab.id().unwrap(), signal);
-    let status = timeout(SOON, lab.wait()).await.expect("the lab ends").unwrap();
+    let status = timeout(ENDED_WITHIN, lab.wait()).await.expect("the lab ends").unwrap();
     // The programs have inherited the pipe, so it ends with the last of them.
-    timeout(SOON, output.read_to_string(&mut said)).await.expect("the programs of the lab end").unwrap();
+    timeout(ENDED_WITHIN, output.read_to_string(&mut said))
+        .await
+        .expect("the programs of the lab end")
+        .unwrap();
     TcpStream::connect(&shop).await.expect_err("the shop has ended");
     assert!(!said.contains("The right answer"), "{said}");
     (status.code(), fs::read_dir(temporary.path()).unwrap().count())
@@ -69,8 +73,8 @@ async fn ctrl_c_reconnects_the_lock_nodes_of_the_target() {
     let is_isolated = async || shop.door.get("/v1/faults").await.body.to_string().contains("error=503");
     assert!(!is_isolated().await);
     let mut lab = Program::spawn("lab", command(&["4", "--target", &url]).into()).unwrap();
-    eventually(SOON, "an isolated node", async || is_isolated().await.then_some(())).await;
-    assert_eq!(lab.interrupt(SOON).await.code(), Some(3));
+    eventually(DEADLINE, "an isolated node", async || is_isolated().await.then_some(())).await;
+    assert_eq!(lab.interrupt(ENDED_WITHIN).await.code(), Some(3));
     assert!(!is_isolated().await);
     shop.stop().await;
 }

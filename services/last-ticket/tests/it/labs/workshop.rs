@@ -5,10 +5,10 @@ use std::path::Path;
 
 use exercises::plan::Part::{self, Exercise, Lab};
 use exercises::plan::{SHORT, WHOLE};
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 
 use super::answer_first::{assert_answers_first, tables_in};
-use super::learner::{Learner, SOON, folder};
+use super::learner::{Learner, folder};
 
 pub(super) const STEPS: usize = WHOLE.len();
 /// Each step but the worksheet can get a tick.
@@ -243,14 +243,14 @@ async fn starts_an_endless_program(folder: &Path) -> Learner {
     let mut learner = Learner::starts(folder, "C", &["--language", "python"]);
     learner.sees("start step 1").await;
     learner.types(&format!("{}\n", step(Exercise(1)))).await;
-    eventually(SOON, "a program", async || read(folder, "pids").contains(' ').then_some(())).await;
+    eventually(DEADLINE, "a program", async || read(folder, "pids").contains(' ').then_some(())).await;
     learner
 }
 
 async fn programs_end(folder: &Path) {
     for pid in read(folder, "pids").split_whitespace() {
         let pid = pid.parse().unwrap();
-        eventually(SOON, "the end of the program", async || testkit::has_ended(pid).then_some(())).await;
+        eventually(DEADLINE, "the end of the program", async || testkit::has_ended(pid).then_some(())).await;
     }
 }
 

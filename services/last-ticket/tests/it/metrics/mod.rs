@@ -6,19 +6,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use reqwest::Method;
-use testkit::{TestDb, eventually, for_each_engine};
+use testkit::{DEADLINE, TestDb, eventually, for_each_engine};
 use ticketing_types::EventId;
 use ticketing_types::checkout::PurchaseStatus;
 
 use self::sales::{Sale, double_charges, races};
-use crate::support::door::{WITHIN, cart, send};
+use crate::support::door::{LASTING_SESSIONS, cart, send};
 use crate::support::programs::{Programs, Wiring};
 use crate::support::{AllInOne, Door};
 
 const RULES: &str = include_str!("../../../../../docker/prometheus-rules.yml");
 const COUNTED: [&str; 3] = ["tickets_sold", "seats_oversold", "cards_charged_twice"];
-/// On a busy machine, the pause after a count can be 30 seconds.
-const COUNTED_WITHIN: Duration = Duration::from_secs(120);
 
 /// Values by their name and their own labels, such as `seats_oversold none`.
 type Series = BTreeMap<String, i64>;
@@ -39,7 +37,7 @@ async fn scrape(door: &Door) -> Series {
 }
 
 async fn scrape_until(door: &Door, what: &str, is_reached: impl Fn(&Series) -> bool) -> Series {
-    eventually(COUNTED_WITHIN, what, async || Some(scrape(door).await).filter(&is_reached)).await
+    eventually(DEADLINE, what, async || Some(scrape(door).await).filter(&is_reached)).await
 }
 
 /// Returns `None` if the metric is absent.
@@ -51,7 +49,7 @@ fn sum(series: &Series, name: &str) -> Option<i64> {
 pub(crate) async fn assert_sums_fit_the_audits(door: &Door) {
     let (mut sold, mut oversold, mut double_charged) = (0, 0, 0);
     for event in door.get("/v1/events?limit=500").await.is(200).body["events"].as_array().unwrap() {
-        let audit = door.at_rest(&EventId::parse(event["id"].as_str().unwrap()).unwrap(), WITHIN).await;
+        let audit = door.at_rest(&EventId::parse(event["id"].as_str().unwrap()).unwrap(), DEADLINE).await;
         sold += audit.sold;
         oversold += audit.oversold;
         double_charged += audit.double_charged;
@@ -67,7 +65,7 @@ async fn audited(door: &Door, sales: &[Sale]) -> Series {
     let mut add = |name: String, value: i64| *series.entry(name).or_default() += value;
     for sale in sales {
         for event in &sale.events {
-            let audit = door.at_rest(event, WITHIN).await;
+            let audit = door.at_rest(event, DEADLINE).await;
             add(format!("seats_oversold {}", sale.labels), audit.oversold);
             // The audit of each event of a cart shows the same double charge.
             if *event == sale.events[0] {
@@ -90,13 +88,13 @@ async fn audited(door: &Door, sales: &[Sale]) -> Series {
 
 for_each_engine! {
     async fn each_series_begins_at_0_and_then_has_the_number_of_the_audit(db: TestDb) {
-        let shop = AllInOne::start(Some(db), |config| config.session_ttl = WITHIN).await;
+        let shop = AllInOne::start(Some(db), |config| config.session_ttl = LASTING_SESSIONS).await;
         let door = &shop.door;
         let empty = scrape_until(door, "zeros", |series| COUNTED.map(|name| sum(series, name)) == [Some(0); 3]).await;
 
         let (mut sales, more) = tokio::join!(races(door), double_charges(door));
         sales.extend(more);
-        let series = eventually(COUNTED_WITHIN, "the metrics to equal the audits", async || {
+        let series = eventually(DEADLINE, "the metrics to equal the audits", async || {
             // Also the audits are read again: on a busy machine, a late call with a fresh key can still charge.
             let audited = audited(door, &sales).await;
             tokio::time::sleep(Duration::from_secs(1)).await;
@@ -157,6 +155,6 @@ async fn assert_rules_name_exported_metrics(door: &Door) {
         let ports = door.ports();
         let port = if selector.contains("lock-node") { ports.lock_clients[1] } else { ports.front_door };
         let line = format!("\n{selector}");
-        eventually(COUNTED_WITHIN, selector, async || text_of(door, port).await.find(&line)).await;
+        eventually(DEADLINE, selector, async || text_of(door, port).await.find(&line)).await;
     }
 }

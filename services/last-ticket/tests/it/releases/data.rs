@@ -14,13 +14,13 @@ use sqlx::{AssertSqlSafe, Connection as _};
 use sqlx_postgres::{PgConnection, Postgres};
 use sqlx_sqlite::SqliteConnection;
 use tempfile::TempDir;
-use testkit::{TestDb, eventually, wait_ready};
+use testkit::{DEADLINE, TestDb, eventually, wait_ready};
 use ticketing_types::EventId;
 use tokio_util::sync::CancellationToken;
 
 use super::Release;
 use crate::support::Door;
-use crate::support::door::{WITHIN, assert_kept, send};
+use crate::support::door::{LOCK_WAIT, assert_kept, send};
 
 /// A line of `purchases.jsonl`.
 #[derive(Deserialize)]
@@ -61,7 +61,7 @@ pub(super) async fn assert_shop_continues(dir: &Path, config: ShopConfig) {
         let order = json!({"buyer": "cancelled", "items": items, "card": "card_ok"});
         send(door.purchase(event, &order)).await.is(status);
         // The audit also checks that the new fencing token is not below the stored ones.
-        assert_kept(&door.at_rest(&EventId::parse(event).unwrap(), WITHIN).await);
+        assert_kept(&door.at_rest(&EventId::parse(event).unwrap(), DEADLINE).await);
     }
     door.assert_shop_passes().await;
     crate::metrics::assert_sums_fit_the_audits(&door).await;
@@ -70,14 +70,15 @@ pub(super) async fn assert_shop_continues(dir: &Path, config: ShopConfig) {
 
 async fn ends_and_replays(door: &Door, recorded: &Recorded) {
     let buyer = recorded.request["buyer"].as_str().unwrap();
-    let ended = eventually(WITHIN, &format!("the purchase of {buyer} to be {}", recorded.ends), async || {
-        Some(purchase_of(door, buyer).await).filter(|purchase| purchase["status"] == recorded.ends)
-    })
-    .await;
+    let ended =
+        eventually(DEADLINE, &format!("the purchase of {buyer} to be {}", recorded.ends), async || {
+            Some(purchase_of(door, buyer).await).filter(|purchase| purchase["status"] == recorded.ends)
+        })
+        .await;
     assert_eq!(ended["items"], recorded.request["items"]);
 
     // A purchase that was interrupted during its capture is `completed` a moment before it has an answer.
-    let again = eventually(WITHIN, &format!("an answer for {buyer}"), async || {
+    let again = eventually(DEADLINE, &format!("an answer for {buyer}"), async || {
         let again = send(door.purchase(buyer, &recorded.request)).await;
         (again.slug() != "purchase-in-progress").then_some(again)
     })
@@ -93,10 +94,11 @@ async fn ends_and_replays(door: &Door, recorded: &Recorded) {
 pub(super) async fn assert_node_continues(dir: &Path) {
     let config = NodeConfig { admin_token: Secret::new("admin"), ..NodeConfig::alone(dir.join("node")) };
     let node = Node::start(config).await.unwrap();
-    wait_ready(WITHIN, node.client_url()).await;
+    wait_ready(DEADLINE, node.client_url()).await;
     let config = || ClientConfig::new([node.client_url()]);
     let client = LockClient::connect(config()).await.unwrap();
-    let next_token = async || client.acquire(&["released".to_owned()], WITHIN).await.unwrap().fencing_token();
+    let next_token =
+        async || client.acquire(&["released".to_owned()], LOCK_WAIT).await.unwrap().fencing_token();
 
     let cluster = ClusterClient::new(config()).unwrap();
     for (name, token) in [("early", 2), ("late", 3)] {
@@ -109,7 +111,7 @@ pub(super) async fn assert_node_continues(dir: &Path) {
     restore.args(["--url", node.client_url(), "restore"]).arg(dir.join("backup"));
     assert!(restore.env("LOCK_ADMIN_TOKEN", "admin").status().await.unwrap().success());
     assert_eq!(next_token().await, 4 + (1 << 32));
-    let grant = client.acquire(&["new".to_owned()], WITHIN).await.unwrap();
+    let grant = client.acquire(&["new".to_owned()], LOCK_WAIT).await.unwrap();
     assert_eq!(cluster.lock("new").await.unwrap().unwrap().holder.unwrap().acquire_id, grant.acquire_id());
 
     let backup = fs::read(dir.join("backup")).unwrap();

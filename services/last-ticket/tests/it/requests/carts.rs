@@ -1,10 +1,11 @@
 //! Carts with the same two events in opposite orders. Two separate locks would deadlock; here all locks of a cart are
 //! granted together.
 
+use testkit::DEADLINE;
 use ticketing_types::Strategy;
 
 use crate::support::crowd::outcomes;
-use crate::support::door::{WITHIN, assert_kept};
+use crate::support::door::assert_kept;
 use crate::support::{Crowd, Manner, SharedShop, order};
 
 const CARTS: u32 = if thorough::enabled!() { 200 } else { 30 };
@@ -23,7 +24,7 @@ async fn opposite_carts_are_all_sold_without_a_deadlock() {
     assert_eq!(sold as u32, CARTS, "{:?}", outcomes(&records));
     assert!(records.iter().all(|record| record.answer.tickets.len() == 2));
     for event in [&a, &b] {
-        let audit = shop.door.at_rest(event, WITHIN).await;
+        let audit = shop.door.at_rest(event, DEADLINE).await;
         assert_kept(&audit);
         assert_eq!(audit.sold, i64::from(CARTS));
     }

@@ -2,10 +2,11 @@
 //! instances, do not exceed it.
 
 use serde_json::json;
+use testkit::DEADLINE;
 use ticketing_types::{Buyer, Strategy};
 
 use crate::support::crowd::outcomes;
-use crate::support::door::{WITHIN, assert_kept};
+use crate::support::door::assert_kept;
 use crate::support::{Crowd, Manner, SharedShop, order};
 
 const PURCHASES: u32 = 30;
@@ -26,7 +27,7 @@ async fn thirty_purchases_at_once_do_not_pass_a_limit_of_two() {
         // No seat is released here, so the two that fit are sold.
         assert_eq!(outcomes.get("201"), Some(&2), "{strategy}: {outcomes:?}");
         assert_eq!(outcomes.get("422 limit-reached"), Some(&28), "{strategy}: {outcomes:?}");
-        let audit = shop.door.at_rest(&event, WITHIN).await;
+        let audit = shop.door.at_rest(&event, DEADLINE).await;
         assert_kept(&audit);
         assert_eq!((audit.sold, audit.charged), (2, 2), "{strategy}");
     }

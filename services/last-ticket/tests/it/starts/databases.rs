@@ -1,10 +1,9 @@
 //! Only one shop at a time runs on a database.
 
 use sqlx_postgres::PgPool;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 
 use super::{buy, refusal};
-use crate::support::door::WITHIN;
 use crate::support::{Door, free_ports, program};
 
 #[thorough::only]
@@ -38,7 +37,7 @@ async fn a_second_shop_is_refused_until_the_first_one_has_ended() {
     // As after a restart of the server, or a switchover.
     db.end_sessions().await;
     let inventory = PgPool::connect(&db.url_for("inventory")).await.unwrap();
-    eventually(WITHIN, "two locks of each instance", async || {
+    eventually(DEADLINE, "two locks of each instance", async || {
         sqlx::query(LOCKS).fetch_one(&inventory).await.ok()
     })
     .await;

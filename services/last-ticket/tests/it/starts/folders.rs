@@ -6,11 +6,12 @@ use std::path::Path;
 
 use last_ticket::Ports;
 use lock_node::{Node, NodeConfig};
+use testkit::DEADLINE;
 use ticketing_types::EventId;
 
 use super::{buy, refusal};
 use crate::support::door::assert_kept;
-use crate::support::program::{self, READY_WITHIN};
+use crate::support::program::{self};
 use crate::support::{Door, free_ports};
 
 async fn shell(script: &str, dir: &Path) {
@@ -23,7 +24,7 @@ async fn sell_one(dir: &Path, ports: &Ports) {
     let (door, mut shop) = (Door::at(ports), program::start(dir, ports).await);
     let event = door.event("gala", 10).await;
     buy(&door, "ana").await;
-    door.at_rest(&event, READY_WITHIN).await;
+    door.at_rest(&event, DEADLINE).await;
     shop.kill().await;
 }
 
@@ -40,7 +41,7 @@ async fn follow_advice(error: &str, dir: &Path, ports: &Ports) {
     shell(command, dir.parent().unwrap()).await;
     let (door, mut shop) = (Door::at(ports), program::start(dir, ports).await);
     buy(&door, "ben").await;
-    let audit = door.at_rest(&EventId::parse("gala").unwrap(), READY_WITHIN).await;
+    let audit = door.at_rest(&EventId::parse("gala").unwrap(), DEADLINE).await;
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.charged), (2, 2));
     shop.kill().await;

@@ -5,11 +5,9 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::PathBuf;
 
 use futures::future::join_all;
-use testkit::{Program, TestDb, binary, wait_ready};
+use testkit::{DEADLINE, Program, TestDb, binary, wait_ready};
 use tokio::process::Command;
 use tokio::time::timeout;
-
-use crate::support::program::READY_WITHIN;
 
 const SECRETS: [&str; 3] = ["LOCK_NODE_PEER_SECRET", "LOCK_NODE_ADMIN_TOKEN", "LOCK_NODE_CLIENT_TOKEN"];
 
@@ -59,7 +57,7 @@ impl Pods {
     /// An instance is only ready when it is admitted to the database, and can take locks.
     async fn start(&self, pod: usize) -> Program {
         let mut program = Program::spawn(&format!("pod-{pod}"), self.command(pod)).unwrap();
-        wait_ready(READY_WITHIN, &program.ready(READY_WITHIN).await).await;
+        wait_ready(DEADLINE, &program.ready(DEADLINE).await).await;
         program
     }
 
@@ -68,7 +66,7 @@ impl Pods {
         let mut command = testkit::command(binary("lockctl"));
         command.args(line.split(' ')).env("LOCK_URLS", urls.join(",")).env("LOCK_ADMIN_TOKEN", SECRETS[1]);
         // Each command may be repeated, and an election on a busy machine can make that necessary.
-        testkit::eventually(READY_WITHIN, line, async || {
+        testkit::eventually(DEADLINE, line, async || {
             let run = command.output().await.unwrap();
             eprintln!("lockctl {line}: {run:?}");
             run.status.success().then(|| String::from_utf8(run.stdout).unwrap())
@@ -90,9 +88,9 @@ async fn a_member_without_its_volume_returns_by_the_steps_in_its_refusal() {
     let token_before = pods.next_token().await;
 
     // Member 1 is the one that may found a cluster.
-    assert!(running[0].terminate(READY_WITHIN).await.success());
+    assert!(running[0].terminate(DEADLINE).await.success());
     fs::remove_dir_all(pods.volume(1)).unwrap();
-    let refused = timeout(READY_WITHIN, pods.command(1).output()).await.unwrap().unwrap();
+    let refused = timeout(DEADLINE, pods.command(1).output()).await.unwrap().unwrap();
     let log = String::from_utf8(refused.stderr).unwrap();
     assert!(!refused.status.success() && log.contains("operations.md#a-member-has-lost-its-data"), "{log}");
     let step = |start: &str| log.lines().find_map(|line| line.trim().strip_prefix(start)).expect(&log);
@@ -103,7 +101,7 @@ async fn a_member_without_its_volume_returns_by_the_steps_in_its_refusal() {
 
     // A rolling restart. While pod 3 or pod 2 is down, a lock needs the vote of member 1.
     for pod in (1..=4).rev() {
-        assert!(running[pod - 1].terminate(READY_WITHIN).await.success());
+        assert!(running[pod - 1].terminate(DEADLINE).await.success());
         assert!(pods.next_token().await > token_before);
         running[pod - 1] = pods.start(pod).await;
     }
@@ -112,6 +110,6 @@ async fn a_member_without_its_volume_returns_by_the_steps_in_its_refusal() {
 #[tokio::test]
 async fn a_replica_without_a_name_is_refused() {
     let pods = Pods::new(testkit::sqlite());
-    let run = timeout(READY_WITHIN, pods.command(1).env_remove("INSTANCE").output()).await.unwrap().unwrap();
+    let run = timeout(DEADLINE, pods.command(1).env_remove("INSTANCE").output()).await.unwrap().unwrap();
     assert!(String::from_utf8_lossy(&run.stderr).contains("--instance"), "{run:?}");
 }

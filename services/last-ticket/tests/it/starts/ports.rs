@@ -8,13 +8,14 @@ use futures::future::join_all;
 use last_ticket::Ports;
 use reqwest::Method;
 use service_kit::args::defaults;
+use testkit::DEADLINE;
 use ticketing_types::EventId;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
 use super::{buy, refusal};
 use crate::support::door::{assert_kept, send};
-use crate::support::program::{self, READY_WITHIN};
+use crate::support::program::{self};
 use crate::support::{Door, free_ports};
 
 /// A shop that has only its front door's port from a flag.
@@ -56,7 +57,7 @@ impl Shop {
             door.event("gala", 10).await;
         }
         buy(door, &format!("buyer-{ticket}")).await;
-        let audit = door.at_rest(&EventId::parse("gala").unwrap(), READY_WITHIN).await;
+        let audit = door.at_rest(&EventId::parse("gala").unwrap(), DEADLINE).await;
         assert_kept(&audit);
         assert_eq!(u64::try_from(audit.sold).ok(), Some(ticket));
         let cluster = cluster_at_its_ports(door).await;
@@ -76,7 +77,7 @@ async fn cluster_at_its_ports(door: &Door) -> String {
     let ports = door.ports().lock_clients;
     let mut id = String::new();
     for port in ports {
-        let cluster = testkit::eventually(READY_WITHIN, "the node to know its cluster", async || {
+        let cluster = testkit::eventually(DEADLINE, "the node to know its cluster", async || {
             let cluster = send(door.request_on(port, Method::GET, "/v1/cluster")).await.body;
             cluster["cluster_id"].is_string().then_some(cluster)
         })

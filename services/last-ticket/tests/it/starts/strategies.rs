@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use reqwest::Method;
-use testkit::{LockServer, Program, eventually, wait_ready};
+use testkit::{DEADLINE, LockServer, Program, eventually, wait_ready};
 use ticketing_types::Strategy;
 use ticketing_types::strategy::Server;
 use tokio::process::Command;
 
 use super::{buy, refusal};
-use crate::support::program::{self, READY_WITHIN};
+use crate::support::program::{self};
 use crate::support::{AllInOne, Door, free_ports};
 
 fn inventory(dir: &Path) -> Command {
@@ -74,7 +74,7 @@ async fn a_strategy_with_its_server_sells() {
     let mut command = program::command(dir.path(), &ports);
     command.args(["--strategy", "row", "--database-url", db.url()]);
     let mut shop = Program::spawn("last-ticket", command).unwrap();
-    shop.ready(READY_WITHIN).await;
+    shop.ready(DEADLINE).await;
     Door::at(&ports).event("gala", 1).await;
     buy(&Door::at(&ports), "ana").await;
     shop.kill().await;
@@ -88,20 +88,20 @@ async fn a_strategy_whose_server_is_down_is_refused_by_the_shop_and_makes_invent
     let mut command = inventory(dir.path());
     command.args(flags);
     let mut inventory = Program::spawn("inventory", command).unwrap();
-    let url = inventory.ready(READY_WITHIN).await;
-    wait_ready(READY_WITHIN, &url).await;
+    let url = inventory.ready(DEADLINE).await;
+    wait_ready(DEADLINE, &url).await;
 
     redis.kill().await;
     let error = refusal(program::command(&dir.path().join("shop"), &free_ports()).args(flags)).await;
     assert!(error.contains("--redis-url") && !dir.path().join("shop").exists(), "{error}");
     let ask = service_kit::http_client().request(Method::GET, format!("{url}/readyz"));
-    eventually(READY_WITHIN, "inventory not to be ready", async || {
+    eventually(DEADLINE, "inventory not to be ready", async || {
         (ask.try_clone()?.send().await.ok()?.status() == 503).then_some(())
     })
     .await;
 
     redis.start_again().await;
-    wait_ready(READY_WITHIN, &url).await;
+    wait_ready(DEADLINE, &url).await;
 }
 
 #[tokio::test]
@@ -112,11 +112,11 @@ async fn checkout_is_not_ready_with_a_strategy_that_inventory_cannot_serve() {
     let mut inventory = Program::spawn("inventory", command).unwrap();
     let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
     command.args(["checkout", "--listen", "127.0.0.1:0", "--strategy", "row"]).current_dir(&dir);
-    let url = inventory.ready(READY_WITHIN).await;
+    let url = inventory.ready(DEADLINE).await;
     command.args(["--inventory-urls", &url, "--billing-urls", &url]);
     let mut checkout = Program::spawn("checkout", command).unwrap();
-    let ask = service_kit::http_client().get(checkout.ready(READY_WITHIN).await + "/readyz");
-    eventually(READY_WITHIN, "checkout to name the flag", async || {
+    let ask = service_kit::http_client().get(checkout.ready(DEADLINE).await + "/readyz");
+    eventually(DEADLINE, "checkout to name the flag", async || {
         let answer = ask.try_clone()?.send().await.ok().filter(|answer| answer.status() == 503)?;
         answer.text().await.ok()?.contains("--strategy row").then_some(())
     })

@@ -1,10 +1,9 @@
 //! A command is not stopped by variables that are meant for another one, and names those that it uses.
 
-use testkit::{Program, binary};
+use testkit::{DEADLINE, Program, binary};
 use tokio::process::Command;
 
 use super::refusal;
-use crate::support::program::READY_WITHIN;
 use crate::support::started::Started;
 use crate::support::{free_ports, program};
 
@@ -51,7 +50,7 @@ async fn a_subcommand_ignores_the_variables_of_the_main_command() {
 
     let mut gateway = command("last-ticket gateway --listen 127.0.0.1:0");
     gateway.envs(foreign).env("PRESENTER_TOKEN_FILE", "not-mounted").current_dir(&dir);
-    Program::spawn("gateway", gateway).unwrap().ready(READY_WITHIN).await;
+    Program::spawn("gateway", gateway).unwrap().ready(DEADLINE).await;
 }
 
 #[tokio::test]

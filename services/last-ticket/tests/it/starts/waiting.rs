@@ -2,14 +2,13 @@
 
 use std::process::Stdio;
 
-use testkit::free_ports;
+use testkit::{DEADLINE, free_ports};
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use super::refusal;
-use crate::support::door::WITHIN;
 
 fn command(service: &str, url: &str) -> Command {
     let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
@@ -21,7 +20,7 @@ fn command(service: &str, url: &str) -> Command {
 async fn line_with(text: &str, output: impl AsyncRead + Unpin) -> String {
     let mut lines = BufReader::new(output).lines();
     loop {
-        let line = timeout(WITHIN, lines.next_line()).await.expect(text).unwrap().expect(text);
+        let line = timeout(DEADLINE, lines.next_line()).await.expect(text).unwrap().expect(text);
         if line.contains(text) {
             return line;
         }
@@ -73,7 +72,7 @@ async fn the_wait_names_the_server_and_ends_at_sigterm_or_at_its_limit() {
         let (mut child, line) = waiting(service, &url).await;
         assert!(line.contains(host) && line.contains("120s") && !line.contains("QZX"), "{line}");
         testkit::signal(child.id().unwrap(), "TERM");
-        assert!(timeout(WITHIN, child.wait()).await.unwrap().unwrap().success());
+        assert!(timeout(DEADLINE, child.wait()).await.unwrap().unwrap().success());
 
         let why = refusal(command(service, &url).env("DATABASE_WAIT_MS", "1")).await;
         assert!(why.contains("not available within 1ms") && !why.contains("QZX"), "{why}");

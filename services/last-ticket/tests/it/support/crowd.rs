@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use buyers::{Order, Record, Shop};
+use testkit::DEADLINE;
 use ticketing_types::billing::Card;
 use ticketing_types::{Buyer, Cart, EventId, Line, Quantity, Strategy};
 use tokio::sync::{Barrier, watch};
@@ -12,12 +13,8 @@ use tokio::task::JoinSet;
 
 /// Timeout of one request: longer than those of the services, so that they can report the outcome.
 const PATIENCE: Duration = Duration::from_secs(75);
-/// How long a buyer retries.
-const ASKING: Duration = Duration::from_secs(90);
 /// Longest pause between two requests, whatever `Retry-After` says.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// Waiting for one more sale fails after this.
-const SALE_WITHIN: Duration = Duration::from_secs(60);
 
 /// How the buyers behave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,8 +49,8 @@ impl Crowd {
 
     /// Waits until this many buyers have a ticket.
     pub(crate) async fn has_sold(&mut self, tickets: u64) {
-        let enough = tokio::time::timeout(SALE_WITHIN, self.sold.wait_for(|&sold| sold >= tickets)).await;
-        assert!(matches!(enough, Ok(Ok(_))), "fewer than {tickets} sales within {SALE_WITHIN:?}");
+        let enough = tokio::time::timeout(DEADLINE, self.sold.wait_for(|&sold| sold >= tickets)).await;
+        assert!(matches!(enough, Ok(Ok(_))), "fewer than {tickets} sales within {DEADLINE:?}");
     }
 
     /// Waits for all buyers, and returns a record of each request.
@@ -74,7 +71,7 @@ async fn buy(shop: &Shop, order: &Order, manner: Manner, sold: &watch::Sender<u6
         let known = answer.is_final();
         let pause = answer.retry_after_s.map_or(Duration::from_millis(100), Duration::from_secs);
         records.push(Record::new(order, attempt, sent - started, sent.elapsed(), answer));
-        if known || manner == Manner::Once || started.elapsed() > ASKING {
+        if known || manner == Manner::Once || started.elapsed() > DEADLINE {
             break;
         }
         tokio::time::sleep(pause.min(PAUSE_MAX)).await;

@@ -8,17 +8,19 @@ use last_ticket::Ports;
 use reqwest::{Method, RequestBuilder};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use testkit::{Breakpoint, eventually};
+use testkit::{Breakpoint, DEADLINE, eventually};
 pub(crate) use testkit::{Reply, send, try_send};
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::checkout::{CheckoutRecords, PurchaseStatus};
 use ticketing_types::gateway::{Ledger, LedgerLookup, LedgerTotals};
 use ticketing_types::{EventId, PaymentId};
 
-/// How long a test waits for a condition. It is generous, because only a test that fails waits so long.
-pub(crate) const WITHIN: Duration = Duration::from_secs(60);
-/// Longer than any answer may take.
-const ANSWER_WITHIN: Duration = Duration::from_secs(90);
+/// For a test in which the shop must end each hold itself. After 60 seconds, a forgotten hold would expire.
+pub(crate) const BEFORE_HOLDS_EXPIRE: Duration = Duration::from_secs(40);
+/// How long a test's own lock client waits. The lock cluster limits this time.
+pub(crate) const LOCK_WAIT: Duration = Duration::from_secs(60);
+/// A lock session with this time to live outlasts a stall of the machine and the election after it.
+pub(crate) const LASTING_SESSIONS: Duration = Duration::from_secs(60);
 
 /// The ports of a shop.
 #[derive(Debug, Clone)]
@@ -48,7 +50,7 @@ impl Door {
 
     /// A request to this port.
     pub(crate) fn request_on(&self, port: u16, method: Method, path: &str) -> RequestBuilder {
-        self.http.request(method, format!("{}{path}", on(port))).timeout(ANSWER_WITHIN)
+        self.http.request(method, format!("{}{path}", on(port))).timeout(DEADLINE)
     }
 
     /// A purchase under this key.
@@ -106,7 +108,7 @@ impl Door {
 
     /// Fails if something of this event was held, sold or charged.
     pub(crate) async fn assert_untouched(&self, event: &EventId) {
-        let audit = self.at_rest(event, WITHIN).await;
+        let audit = self.at_rest(event, DEADLINE).await;
         assert_kept(&audit);
         let numbers = (audit.available, audit.held, audit.sold, audit.charged);
         assert_eq!(numbers, (audit.capacity, 0, 0, 0), "{audit:?}");
@@ -131,7 +133,7 @@ impl Door {
     /// Counts the charges per buyer and key, from checkout's records and the gateway's ledger. Waits until all purchases have
     /// ended: the money is captured after the answer.
     pub(crate) async fn charges_by_key(&self, event: &EventId) -> BTreeMap<(String, String), i64> {
-        let book = eventually(WITHIN, "the end of all purchases", async || {
+        let book = eventually(DEADLINE, "the end of all purchases", async || {
             let book = self.checkout_book(event).await;
             let ended = book.purchases.iter().all(|purchase| purchase.status != PurchaseStatus::Pending);
             ended.then_some(book)
@@ -199,7 +201,7 @@ impl Door {
         path: &str,
         complete: impl Fn(RequestBuilder) -> RequestBuilder,
     ) -> Reply {
-        eventually(WITHIN, &format!("the lock cluster's leader to answer {method} {path}"), async || {
+        eventually(DEADLINE, &format!("the lock cluster's leader to answer {method} {path}"), async || {
             let port = self.ports.lock_clients[self.lock_leader().await as usize - 1];
             let reply = send(complete(self.request_on(port, method.clone(), path))).await;
             (!matches!(reply.slug(), "not-leader" | "no-leader" | "outcome-unknown")).then_some(reply)
@@ -209,7 +211,7 @@ impl Door {
 
     /// Waits for a leader of the lock cluster, and returns its id.
     pub(crate) async fn lock_leader(&self) -> u64 {
-        eventually(WITHIN, "the lock cluster to have a leader", async || self.shop.leader().await.unwrap())
+        eventually(DEADLINE, "the lock cluster to have a leader", async || self.shop.leader().await.unwrap())
             .await
     }
 }

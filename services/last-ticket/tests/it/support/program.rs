@@ -1,14 +1,10 @@
 //! The program `last-ticket`.
 
 use std::path::Path;
-use std::time::Duration;
 
 use last_ticket::Ports;
-use testkit::Program;
+use testkit::{DEADLINE, Program};
 use tokio::process::Command;
-
-/// How long a start may take. A debug build on a busy machine.
-pub(crate) const READY_WITHIN: Duration = Duration::from_secs(60);
 
 /// The command line of a shop in this folder, on these ports.
 pub(crate) fn command(data_dir: &Path, ports: &Ports) -> Command {
@@ -46,7 +42,7 @@ pub(crate) async fn start_without_room(data_dir: &Path, ports: &Ports) -> Progra
 /// Starts this command line of a shop, and waits until a purchase would succeed.
 pub(crate) async fn spawn(command: Command, ports: &Ports) -> Program {
     let mut program = Program::spawn("last-ticket", command).unwrap();
-    let url = program.ready(READY_WITHIN).await;
+    let url = program.ready(DEADLINE).await;
     assert_eq!(url, format!("http://127.0.0.1:{}", ports.front_door));
     program
 }

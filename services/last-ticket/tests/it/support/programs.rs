@@ -5,10 +5,9 @@ use std::path::Path;
 use std::process::ExitStatus;
 
 use last_ticket::Ports;
-use testkit::{Program, TestDb, wait_ready};
+use testkit::{DEADLINE, Program, TestDb, wait_ready};
 use tokio::process::Command;
 
-use super::program::READY_WITHIN;
 use super::{Door, free_ports, log_filter};
 
 /// A service or `lock-node`, and the number of its instance.
@@ -83,7 +82,7 @@ impl Programs {
             programs.restart(name).await;
         }
         let front_door = programs.door.shop.base().to_owned();
-        wait_ready(READY_WITHIN, &front_door).await;
+        wait_ready(DEADLINE, &front_door).await;
         programs
     }
 
@@ -91,7 +90,7 @@ impl Programs {
     pub(crate) async fn restart(&mut self, name: Name) {
         let label = format!("{}-{}", name.0, name.1);
         let mut program = Program::spawn(&label, self.command(name)).unwrap();
-        program.ready(READY_WITHIN).await;
+        program.ready(DEADLINE).await;
         self.running.insert(name, program);
     }
 
@@ -106,7 +105,7 @@ impl Programs {
         let mut command = testkit::command(usual.get_program());
         command.args(args).envs(usual.get_envs().filter_map(|(name, value)| Some((name, value?))));
         self.running.insert(name, Program::spawn(name.0, command).unwrap());
-        self.running.get_mut(&name).unwrap().ready(READY_WITHIN).await;
+        self.running.get_mut(&name).unwrap().ready(DEADLINE).await;
     }
 
     /// `kill -9`.
@@ -117,18 +116,18 @@ impl Programs {
 
     /// Sends SIGTERM, and waits for the end.
     pub(crate) async fn terminate(&mut self, name: Name) -> ExitStatus {
-        self.running.remove(&name).expect("it runs").terminate(READY_WITHIN).await
+        self.running.remove(&name).expect("it runs").terminate(DEADLINE).await
     }
 
     /// Waits until one ends by itself.
     pub(crate) async fn end_of(&mut self, name: Name) -> ExitStatus {
-        self.running.remove(&name).expect("it runs").wait(READY_WITHIN).await
+        self.running.remove(&name).expect("it runs").wait(DEADLINE).await
     }
 
     /// Starts a host again without the data of its member, and waits for its end.
     pub(crate) async fn run_without_lock_data(&self, member: usize) -> ExitStatus {
         std::fs::remove_dir_all(self.dir.path().join(format!("lock-node-{member}"))).unwrap();
-        Program::spawn("host", self.command(HOSTS[member - 1])).unwrap().wait(READY_WITHIN).await
+        Program::spawn("host", self.command(HOSTS[member - 1])).unwrap().wait(DEADLINE).await
     }
 
     /// Returns a running program.
@@ -138,8 +137,8 @@ impl Programs {
 
     /// Waits until a running program says that it can do its work.
     pub(crate) async fn wait_ready(&mut self, name: Name) {
-        let url = self.running.get_mut(&name).expect("it runs").ready(READY_WITHIN).await;
-        wait_ready(READY_WITHIN, &url).await;
+        let url = self.running.get_mut(&name).expect("it runs").ready(DEADLINE).await;
+        wait_ready(DEADLINE, &url).await;
     }
 
     fn command(&self, name: Name) -> Command {

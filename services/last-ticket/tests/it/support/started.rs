@@ -3,11 +3,10 @@
 use std::process::Stdio;
 
 use serde_json::Value;
+use testkit::DEADLINE;
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 use tokio::time::timeout;
-
-use super::program::READY_WITHIN;
 
 /// A shop that has printed its start message.
 pub(crate) struct Started {
@@ -29,7 +28,7 @@ impl Started {
         let mut stdout = BufReader::new(child.stdout.take().unwrap()).lines();
         let mut message = String::new();
         while !message.contains("sold out") {
-            match timeout(READY_WITHIN, stdout.next_line()).await.unwrap().unwrap() {
+            match timeout(DEADLINE, stdout.next_line()).await.unwrap().unwrap() {
                 Some(line) => message += &(line + "\n"),
                 None => panic!("no start: {:?}", child.wait_with_output().await),
             }
@@ -48,7 +47,7 @@ impl Started {
     pub(crate) async fn warnings_until(&mut self, words: &str) -> String {
         let mut all = String::new();
         while !all.contains(words) {
-            let read = timeout(READY_WITHIN, self.stderr.read_line(&mut all)).await;
+            let read = timeout(DEADLINE, self.stderr.read_line(&mut all)).await;
             assert!(matches!(read, Ok(Ok(1..))), "no {words} in {all}");
         }
         all
