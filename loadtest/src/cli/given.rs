@@ -1,4 +1,7 @@
 //! [`Given`]: tells the value of a flag from its default. A script of a sale replaces only the default.
+//!
+//! A value from a variable counts as given. `Typed` has another job: it keeps only the words of the command
+//! line, to suggest the next command.
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, Error};

@@ -14,11 +14,12 @@ use signal_hook::flag;
 use ticketing_types::plural;
 use tokio::runtime::Builder;
 
-use crate::drive_goose::output_filter::Quiet;
-use crate::judge::conclusion::{Check, Conclusion, State};
+use crate::drive_goose::output_filter::OutputFilter;
+use crate::judge::conclusion::{Check, Conclusion};
+use crate::judge::k6_outcome;
 use crate::measurements::figures::Figures;
 use crate::report::goose_files::GooseReports;
-use crate::report::reserved_files::{self, Claim, Format, ReportFile};
+use crate::report::reserved_files::{self, Format, ReportFile, ReservedFiles};
 
 /// Runs the script, prints its summary, and returns the exit status. Takes over the signals and the standard output of the
 /// process.
@@ -56,13 +57,13 @@ pub fn run(mut args: RunArgs) -> anyhow::Result<u8> {
     if args.script != Path::new("-") && !args.script.exists() {
         files.clear();
     }
-    let (outcome, claim) = run_script(args, &interrupted, files)?;
+    let (outcome, reserved) = run_script(args, &interrupted, files)?;
     let status = outcome.failure.as_ref().map_or(0, |failure| failure.exit as u8);
     let conclusion = conclude(&outcome, status);
-    // Without a claim, the files cannot be written, and the failure says so.
-    let Some(mut claim) = claim else { return Ok(status) };
-    let written = report(outcome, &script, &conclusion, &reports, &mut claim);
-    claim.settle_error(written).map(|()| status)
+    // If the files are not reserved, they cannot be written, and the failure says so.
+    let Some(mut reserved) = reserved else { return Ok(status) };
+    let written = report(outcome, &script, &conclusion, &reports, &mut reserved);
+    reserved.settle_error(written).map(|()| status)
 }
 
 /// Runs the script, and prints its summary and its failure.
@@ -70,25 +71,26 @@ fn run_script(
     args: RunArgs,
     interrupted: &AtomicBool,
     mut files: Vec<ReportFile>,
-) -> anyhow::Result<(Outcome, Option<Claim>)> {
-    // The init code may open the report of the previous run as its baseline, so the claim begins after it.
-    let (claimed, claim) = mpsc::channel();
+) -> anyhow::Result<(Outcome, Option<ReservedFiles>)> {
+    // The init code may open the report of the previous run as its baseline, so the files are reserved after it.
+    let (sender, receiver) = mpsc::channel();
     let begin = move |opened: &[PathBuf]| {
         files.iter_mut().for_each(|file| opened.iter().for_each(|path| file.keep_if_it_is(path)));
-        let claim = Claim::begin(files, Exit::Other as u8);
-        let claim = claim.map_err(|error| Failure { exit: Exit::Other, message: format!("{error:#}") })?;
-        let _ = claimed.send(claim);
+        let reserved = ReservedFiles::reserve(files, Exit::Other as u8);
+        let reserved =
+            reserved.map_err(|error| Failure { exit: Exit::Other, message: format!("{error:#}") })?;
+        let _ = sender.send(reserved);
         Ok(())
     };
     // A program may read the JSON that `handleSummary` writes to the standard output.
-    let quiet = Quiet::begin()?;
+    let filter = OutputFilter::hide_all()?;
     let outcome = goose_k6::run_with(args, None, interrupted, begin);
-    drop(quiet);
+    drop(filter);
     out!("{}", outcome.summary);
     if let Some(failure) = &outcome.failure {
         errln!("loadtest: {}", failure.message);
     }
-    Ok((outcome, claim.try_recv().ok()))
+    Ok((outcome, receiver.try_recv().ok()))
 }
 
 /// k6 passes a test whose iterations have thrown exceptions, or whose `handleSummary` has not written its files. The exit status
@@ -103,7 +105,7 @@ fn conclude(outcome: &Outcome, status: u8) -> Conclusion {
     ];
     let doubts: Vec<_> = doubts.into_iter().flatten().collect();
     let sentences: String = doubts.iter().map(|doubt| format!("{}. ", doubt.observed)).collect();
-    let mut conclusion = Conclusion::of_script(status, [doubts, checks(outcome)].concat());
+    let mut conclusion = Conclusion::of_script(status, [doubts, k6_outcome::checks(outcome)].concat());
     conclusion.reason.insert_str(0, &sentences);
     if !sentences.is_empty() {
         errln!("{}", conclusion.result());
@@ -117,7 +119,7 @@ fn report(
     script: &str,
     conclusion: &Conclusion,
     reports: &GooseReports,
-    claim: &mut Claim,
+    reserved: &mut ReservedFiles,
 ) -> anyhow::Result<()> {
     let figures = outcome.recording.as_ref().map(|recording| Figures {
         title: format!("The k6 script {script}"),
@@ -126,26 +128,7 @@ fn report(
     });
     let mut contents = reports.render(conclusion, figures.as_ref())?;
     contents.push(outcome.export.map(|export| reserved_files::with_result(export, conclusion)));
-    claim.write(conclusion, contents)
-}
-
-/// Returns a check for each threshold of a script, and last one for a failure that these do not explain.
-pub(crate) fn checks(outcome: &Outcome) -> Vec<Check> {
-    let thresholds = outcome.thresholds.iter().map(|it| {
-        let verdict = match (it.is_met, it.value) {
-            (false, _) => State::Fail,
-            (true, Some(_)) => State::Pass,
-            // k6 accepts this, but it proves nothing.
-            (true, None) => State::Untested,
-        };
-        Check::threshold(it.rule.clone(), verdict, it.observed.clone(), it.value)
-    });
-    let end = outcome.failure.as_ref().and_then(|failure| match failure.exit {
-        Exit::Thresholds if outcome.thresholds.iter().any(|it| !it.is_met) => None,
-        Exit::Thresholds | Exit::MarkedFailed => Some(Check::end(State::Fail, &failure.message)),
-        _ => Some(Check::end(State::Incomplete, &failure.message)),
-    });
-    thresholds.chain(end).collect()
+    reserved.write(conclusion, contents)
 }
 
 /// Takes `--summary-export` out of the flags, because the export gets the conclusion.

@@ -1,10 +1,10 @@
 //! Keeps goose's own lines from the outputs of the program.
 //!
-//! goose prints "1000 users launched." whatever its options say, and it panics if an output is closed. While a [`Quiet`]
+//! goose prints "1000 users launched." whatever its options say, and it panics if an output is closed. While an [`OutputFilter`]
 //! exists, both outputs of the whole process are pipes, and threads pass the wanted lines on to [`kit_output`].
 //!
 //! One line needs an answer. If a browser shows goose's dashboard at the end of a run, goose waits for Ctrl-C. But the audit
-//! and the reports must follow, so a `Quiet` ends this wait.
+//! and the reports must follow, so the filter ends this wait.
 
 use std::io::{self, BufRead as _, BufReader};
 use std::os::fd::{BorrowedFd, OwnedFd};
@@ -19,19 +19,19 @@ use rustix::stdio::{dup2_stderr, dup2_stdout, stderr, stdout};
 const WAITS_FOR_DASHBOARD: &str = "Run finished.";
 
 /// Restores the outputs when it is dropped. Start no program meanwhile: it would keep the pipes open.
-pub(crate) struct Quiet {
-    outputs: Option<[Filter; 2]>,
+pub(crate) struct OutputFilter {
+    outputs: Option<[Pipe; 2]>,
     has_ended_wait: Arc<AtomicBool>,
 }
 
-impl Quiet {
+impl OutputFilter {
     /// Discards all lines of the standard output.
-    pub(crate) fn begin() -> io::Result<Self> {
-        Self::except(|_| None)
+    pub(crate) fn hide_all() -> io::Result<Self> {
+        Self::show_only(|_| None)
     }
 
     /// Prints only what `wanted` returns for a line of the standard output.
-    pub(crate) fn except(
+    pub(crate) fn show_only(
         mut wanted: impl FnMut(&str) -> Option<String> + Send + 'static,
     ) -> io::Result<Self> {
         let has_ended_wait = Arc::new(AtomicBool::new(false));
@@ -44,14 +44,14 @@ impl Quiet {
             goose::trigger_killswitch("the run has ended");
             None
         };
-        let results = Filter::start(stdout(), |to| dup2_stdout(to), kit_output::stdout(), result)?;
+        let results = Pipe::start(stdout(), |to| dup2_stdout(to), kit_output::stdout(), result)?;
         let warning = |line: &str| Some(line.to_owned());
-        let warnings = Filter::start(stderr(), |to| dup2_stderr(to), kit_output::stderr(), warning)?;
+        let warnings = Pipe::start(stderr(), |to| dup2_stderr(to), kit_output::stderr(), warning)?;
         Ok(Self { outputs: Some([results, warnings]), has_ended_wait })
     }
 }
 
-impl Drop for Quiet {
+impl Drop for OutputFilter {
     fn drop(&mut self) {
         drop(self.outputs.take());
         // The killswitch would otherwise mean that the user has cut the run short.
@@ -65,13 +65,13 @@ impl Drop for Quiet {
 type Redirect = fn(&OwnedFd) -> rustix::io::Result<()>;
 
 /// One output that is replaced by a pipe.
-struct Filter {
+struct Pipe {
     original: OwnedFd,
     redirect: Redirect,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Filter {
+impl Pipe {
     fn start(
         output: BorrowedFd<'_>,
         redirect: Redirect,
@@ -92,7 +92,7 @@ impl Filter {
     }
 }
 
-impl Drop for Filter {
+impl Drop for Pipe {
     fn drop(&mut self) {
         // This closes the pipe, which ends the thread after its last line.
         if (self.redirect)(&self.original).is_ok() {

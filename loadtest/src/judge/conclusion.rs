@@ -1,7 +1,7 @@
 //! [`Conclusion`]: the one result of a run of `sale`, `run` or `compare`.
 //!
 //! A command judges each threshold and each promise of the shop as a [`Check`], and makes one conclusion from them. The exit
-//! status, the terminal and every report only show this value, so they cannot disagree. `show` has its texts, and `story`
+//! status, the terminal and every report only show this value, so they cannot disagree. `report` has its texts, and `story`
 //! the sentences that come first.
 
 use buyers::{StrategyReport, StrategyVerdict, judge};

@@ -6,5 +6,6 @@
 
 pub(crate) mod comparison;
 pub(crate) mod conclusion;
+pub(crate) mod k6_outcome;
 pub(crate) mod story;
 pub(crate) mod threshold;

@@ -1,8 +1,8 @@
-//! [`Claim`]: the report files of a run, from its start to its end.
+//! [`ReservedFiles`]: the report files of a run, from its start to its end.
 //!
-//! Without a claim, a run that fails or is killed would leave the report of the previous run, which CI then publishes as new.
-//! So a run first replaces each file with a dated notice that it has no result yet. At its end, the report or the error
-//! replaces the notice. Files are written in place, so a symbolic link stays a link.
+//! A run that fails or is killed must not leave the report of the previous run, which CI would publish as new.
+//! So a run first *reserves* each file: it writes a dated notice that there is no result yet. At its end, the
+//! report or the error replaces the notice. Files are written in place, so a symbolic link stays a link.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, BufReader, Read, Write as _};
@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 use crate::judge::conclusion::{Conclusion, State};
 
 /// The files of a run in progress. If it is dropped before they are written, they say that the run was interrupted.
-pub(crate) struct Claim {
+pub(crate) struct ReservedFiles {
     files: Vec<ReportFile>,
     /// The exit status after an error.
     failed: u8,
@@ -49,14 +49,14 @@ pub(crate) enum Format {
     Json,
 }
 
-impl Claim {
+impl ReservedFiles {
     /// Replaces each file with a notice. Call it after the flags are checked: a typing error must not destroy a report.
-    pub(crate) fn begin(files: Vec<ReportFile>, failed: u8) -> anyhow::Result<Self> {
-        let mut claim = Self { files, failed, is_settled: false };
+    pub(crate) fn reserve(files: Vec<ReportFile>, failed: u8) -> anyhow::Result<Self> {
+        let mut reserved = Self { files, failed, is_settled: false };
         let why = "the run has begun, but not ended: it is in progress, or it was killed";
-        let begun = claim.write_notices(&Conclusion::incomplete(None, why));
-        claim.settle_error(begun)?;
-        Ok(claim)
+        let begun = reserved.write_notices(&Conclusion::incomplete(None, why));
+        reserved.settle_error(begun)?;
+        Ok(reserved)
     }
 
     /// Writes the reports, in the order of the files. A file without a report gets only the conclusion.
@@ -88,7 +88,7 @@ impl Claim {
     }
 }
 
-impl Drop for Claim {
+impl Drop for ReservedFiles {
     fn drop(&mut self) {
         if !std::thread::panicking() {
             self.give_up("interrupted");

@@ -1,7 +1,8 @@
 //! `loadtest compare`: runs rounds of the experiments, and reports their sides next to each other.
 //!
-//! `rounds` runs one experiment, `traffic` the one of that name, and `meter` shows the progress. A pipe gets the details of
-//! each experiment when it has ended. The ending has the story, the table and the result. `scripted` runs a k6 script instead.
+//! `round_plans` plans the sides of an experiment, and `rounds` runs them. `rounds_by_rate` runs those of the
+//! experiment `traffic`. A pipe gets the details of each experiment when it has ended. The ending has the
+//! story, the table and the result. `scripted` runs a k6 script instead.
 
 mod progress_meter;
 pub(crate) mod round_plans;
@@ -21,7 +22,7 @@ use self::rounds::Rounds;
 use crate::cli::CompareArgs;
 use crate::experiment::Experiment;
 use crate::judge::conclusion::{Conclusion, EXIT_INCOMPLETE};
-use crate::report::reserved_files::Claim;
+use crate::report::reserved_files::ReservedFiles;
 use crate::report::{self, Comparison, Profiles};
 use crate::target::Target;
 
@@ -35,12 +36,12 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
     if let Some(script) = &args.script {
         return scripted::run(args, script).await;
     }
-    let mut claim = Claim::begin(report::files(&args.out).into(), EXIT_INCOMPLETE)?;
-    let status = compare(args, &mut claim).await;
-    claim.settle_error(status)
+    let mut reserved = ReservedFiles::reserve(report::files(&args.out).into(), EXIT_INCOMPLETE)?;
+    let status = compare(args, &mut reserved).await;
+    reserved.settle_error(status)
 }
 
-async fn compare(args: &CompareArgs, claim: &mut Claim) -> anyhow::Result<u8> {
+async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Result<u8> {
     let target = Target::open(&args.shop).await?;
     let profiles = Profiles::with_shop(target.profile().await);
     let mut experiments = Vec::new();
@@ -75,7 +76,7 @@ async fn compare(args: &CompareArgs, claim: &mut Claim) -> anyhow::Result<u8> {
         timelines,
     };
     let conclusion = comparison.conclude(args.max_p99_ms, args.typed.line_of("compare"));
-    claim.write(&conclusion, report::contents(&comparison, &conclusion)?.map(Some))?;
+    reserved.write(&conclusion, report::contents(&comparison, &conclusion)?.map(Some))?;
     print(&comparison, &conclusion, &args.out, has_details);
     Ok(conclusion.status())
 }

@@ -92,10 +92,9 @@ impl Rounds<'_> {
         let progress = Progress::default();
         let mut goose_requests = None;
         let burst = async || {
-            let (burst, requests) =
-                send_buyers::burst(self.shop, plan, self.args.retry_for, &progress).await?;
-            goose_requests = Some(requests);
-            anyhow::Ok(burst)
+            let sent = send_buyers::burst(self.shop, plan, self.args.retry_for, &progress).await?;
+            goose_requests = Some(sent.goose_requests);
+            anyhow::Ok(sent.burst)
         };
         let evidence =
             self.meter.during(label, &progress, round::play(self.shop, plan, &progress, burst)).await?;
@@ -123,10 +122,10 @@ impl Rounds<'_> {
         let mut goose_requests = None;
         let mut course = None;
         let send = async |arrivals| {
-            let (burst, requests) =
+            let sent =
                 send_buyers::one_by_one(self.shop, &plan, self.args.retry_for, &progress, arrivals).await?;
-            goose_requests = Some(requests);
-            anyhow::Ok(burst)
+            goose_requests = Some(sent.goose_requests);
+            anyhow::Ok(sent.burst)
         };
         let round = failover::run(self.shop, &plan, &progress, send);
         match self.meter.during(&self.experiment.name(), &progress, round).await {

@@ -10,7 +10,7 @@ use buyers::{Plan, Record};
 use ticketing_types::plural;
 
 use crate::cli::CommandLine;
-use crate::drive_goose::send_buyers::{is_error, is_sale};
+use crate::drive_goose::purchases::{is_error, is_sale};
 
 /// Why a sale has tested nothing, and which flags would change that.
 pub(super) struct Advice {

@@ -17,7 +17,7 @@ use ticketing_types::plural;
 use super::schedule::Schedule;
 use super::selling::Selling;
 use super::tally::Tally;
-use crate::drive_goose::send_buyers::is_sale;
+use crate::drive_goose::purchases::is_sale;
 use crate::measurements::figures::{LABEL_WIDTH, TIME_TO_SOLD_OUT, TIME_TO_TICKET, time};
 
 const DRAW_EVERY: Duration = Duration::from_millis(200);

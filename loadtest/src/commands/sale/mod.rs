@@ -11,7 +11,7 @@
 //! | `contest` | decides whether the sale has tested anything |
 //! | `story` | says in plain words what the sale has shown |
 //! | `schedule`, `signals`, `tally` | the users over time, Ctrl-C, and the counts from the answers |
-//! | `transaction_time` | reports the time of each purchase to goose |
+//! | `toml_script` | reads the file of `--script` |
 
 mod buyers;
 mod contest;
@@ -46,18 +46,16 @@ use self::selling::Selling;
 use self::signals::Signals;
 use self::story::Facts;
 use self::toml_script::Script;
-use crate::cli::SaleArgs;
-use crate::cli::parse;
-use crate::drive_goose::output_filter::Quiet;
-use crate::drive_goose::send_buyers;
+use crate::cli::{SaleArgs, parse};
+use crate::drive_goose::output_filter::OutputFilter;
+use crate::drive_goose::{purchases, runner};
 use crate::judge::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
 use crate::judge::threshold::Threshold;
 use crate::measurements::figures::{Figures, LABEL_WIDTH, Tickets, Times};
 use crate::measurements::traffic::Stock;
-use crate::report;
-use crate::report::Profiles;
 use crate::report::goose_files::{GooseReports, Tables};
-use crate::report::reserved_files::Claim;
+use crate::report::reserved_files::ReservedFiles;
+use crate::report::{self, Profiles};
 use crate::target::Target;
 
 const CUT_SHORT: &str = "the sale was stopped before its end";
@@ -98,7 +96,7 @@ async fn check_and_sell(args: SaleArgs, begun: Arc<AtomicU32>) -> anyhow::Result
     // With these options goose sends no buyer, so it needs no shop.
     if goose.list || goose.scenarios_list || goose.version {
         let nothing = Transaction::new(Arc::new(|_| Box::pin(async { Ok(()) })));
-        return send_buyers::run(args.goose, selling::scenario(nothing)).await.map(|_| 0);
+        return runner::run(args.goose, selling::scenario(nothing)).await.map(|_| 0);
     }
     if let Some(source) = &goose.render_report {
         return GooseReports::render_again(goose.clone(), Path::new(source)).await.map(|()| 0);
@@ -110,13 +108,13 @@ async fn check_and_sell(args: SaleArgs, begun: Arc<AtomicU32>) -> anyhow::Result
     };
     let mut settings = settings(&args, script)?;
     let reports = GooseReports::take_over(&mut settings.config).await?;
-    let mut claim = Claim::begin(reports.files.clone(), EXIT_INCOMPLETE)?;
-    claim.settle_error(readable)?;
+    let mut reserved = ReservedFiles::reserve(reports.files.clone(), EXIT_INCOMPLETE)?;
+    reserved.settle_error(readable)?;
     let status = async {
         let ended = sell_and_audit(&args, settings, begun).await?;
         let conclusion = &ended.conclusion;
         out!("{}", text(&args, &ended));
-        claim.write(conclusion, reports.render(conclusion, Some(&ended.figures))?)?;
+        reserved.write(conclusion, reports.render(conclusion, Some(&ended.figures))?)?;
         reports.files.iter().for_each(|file| errln!("wrote {}", file.path.display()));
         // In a terminal, the story has just said so.
         if conclusion.verdict == State::Incomplete && !kit_output::stderr().is_terminal() {
@@ -126,7 +124,7 @@ async fn check_and_sell(args: SaleArgs, begun: Arc<AtomicU32>) -> anyhow::Result
         Ok(conclusion.status())
     }
     .await;
-    claim.settle_error(status)
+    reserved.settle_error(status)
 }
 
 fn settings(args: &SaleArgs, script: Option<Script>) -> anyhow::Result<Settings> {
@@ -262,10 +260,10 @@ async fn run_goose(config: GooseConfiguration, sale: &Arc<Selling>) -> anyhow::R
     let prints = prints_tables_itself(&config);
     let seen = Arc::clone(sale);
     let mut tables = Tables::default();
-    let _quiet = Quiet::except(move |line| {
+    let _filter = OutputFilter::show_only(move |line| {
         (prints && !line.contains("users launched")).then(|| tables.correct(line, || seen.seconds()))
     })?;
-    send_buyers::run(config, sale.scenario()).await
+    runner::run(config, sale.scenario()).await
 }
 
 fn prints_tables_itself(config: &GooseConfiguration) -> bool {
@@ -286,7 +284,7 @@ fn tickets(Evidence { plan, burst, .. }: &Evidence, report: &RoundReport) -> Tic
         contested: contest::contested(plan, &burst.records),
         double_clicks: contest::double_clicks(&burst.records),
         double_charged: report.is_counted().then_some(report.double_charged),
-        ticket_ms: times_of(send_buyers::is_sale),
+        ticket_ms: times_of(purchases::is_sale),
         sold_out_ms: times_of(Answer::is_sold_out),
     }
 }

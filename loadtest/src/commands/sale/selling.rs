@@ -10,7 +10,7 @@ use goose::prelude::*;
 
 use super::buyers::Buyers;
 use super::tally::Tally;
-use crate::drive_goose::send_buyers::{Purchases, is_error, is_sale};
+use crate::drive_goose::purchases::{Purchases, is_error, is_sale};
 use crate::drive_goose::transaction_time;
 use crate::measurements::figures::{Course, Sample};
 

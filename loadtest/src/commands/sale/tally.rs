@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use buyers::{Plan, Record};
 
-use crate::drive_goose::send_buyers::{is_error, is_sale};
+use crate::drive_goose::purchases::{is_error, is_sale};
 
 pub(super) struct Tally {
     /// The answers that were added.

@@ -153,7 +153,7 @@ impl Run<'_> {
 
     async fn burst(&self) -> anyhow::Result<Vec<(Figure, f64)>> {
         let plan = Plan { buyers: BURST_BUYERS, ..self.prepare(1, BURST_SEATS).await? };
-        let (burst, _) = send_buyers::burst(self.shop, &plan, REQUEST_TIMEOUT, &Progress::default()).await?;
+        let burst = send_buyers::burst(self.shop, &plan, REQUEST_TIMEOUT, &Progress::default()).await?.burst;
         let unserved = burst.served_after_ms().values().filter(|ms| ms.is_none()).count();
         ensure!(unserved == 0, "{}: {unserved} buyers of the burst were not served", self.strategy);
         let mut tally = Tally::default();

@@ -1,6 +1,6 @@
 //! The question of each experiment, and its answer in plain words.
 //!
-//! An answer is made from the cells of the summary. It teaches the lesson of its experiment only if this run has shown it: damage
+//! An answer is made from the damage of each side. It teaches the lesson of its experiment only if this run has shown it: damage
 //! without the protection, and none with it. Otherwise it lists what each side has done.
 
 use buyers::RoundReport;

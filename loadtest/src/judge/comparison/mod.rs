@@ -1,7 +1,9 @@
 //! Concludes a comparison: one check for each experiment, and one for each side that `--max-p99-ms` limits.
 
+pub(crate) mod damage;
 pub(crate) mod finding;
 pub(crate) mod story;
+pub(crate) mod traffic_curve;
 
 use super::conclusion::{Check, Conclusion, State};
 use crate::cli::CommandLine;

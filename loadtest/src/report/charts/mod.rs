@@ -5,3 +5,4 @@
 pub(crate) mod axis;
 pub(crate) mod bars;
 pub(crate) mod lines;
+pub(crate) mod over_time;

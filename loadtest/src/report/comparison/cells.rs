@@ -2,16 +2,10 @@
 
 use buyers::StrategyReport;
 
+use crate::judge::comparison::damage::range;
+
 /// The cell of a side that was not run.
 pub(super) const NOT_RUN: &str = "–";
-
-/// Returns the lowest and the highest value.
-pub(super) fn range(values: impl Iterator<Item = i64> + Clone) -> String {
-    match (values.clone().min().unwrap_or(0), values.max().unwrap_or(0)) {
-        (min, max) if min == max => min.to_string(),
-        (min, max) => format!("{min}–{max}"),
-    }
-}
 
 /// Returns the refused writes of a service, from the round with the fewest to that with the most.
 pub(super) fn refused(side: &StrategyReport, service: &str) -> String {

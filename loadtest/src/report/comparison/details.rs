@@ -5,8 +5,9 @@ use buyers::{LockPrice, RoundReport, StrategyReport, StrategyVerdict};
 use service_kit::table_of_numbers;
 use ticketing_types::Strategy;
 
-use super::cells::{range, refused};
+use super::cells::refused;
 use crate::experiment::Experiment;
+use crate::judge::comparison::damage::range;
 use crate::judge::conclusion::State;
 use crate::measurements::comparison::ExperimentReport;
 use crate::report::wrap::wrap;

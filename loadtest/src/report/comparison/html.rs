@@ -1,6 +1,6 @@
 //! `report.html`: a single file without scripts, fonts or requests to other hosts, for a projector and for a phone.
 //!
-//! `bars` and `plots` calculate the charts, and `run` is the page of a sale or a script. The folder `templates` has the markup, which escapes all text.
+//! `charts` draws its charts. The folder `templates` has the markup, which escapes all text.
 
 use askama::Template;
 

@@ -1,10 +1,10 @@
 //! Writes `report.json` and `report.html`.
 
 mod cells;
-mod curve;
 pub(super) mod details;
 mod html;
 pub(super) mod summary;
+mod traffic_table;
 
 use std::path::Path;
 

@@ -20,9 +20,9 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 pub(crate) use self::rates::Tables;
-use super::RunReport;
 use super::reserved_files::{self, Format, ReportFile};
-use crate::drive_goose::send_buyers;
+use super::single_run::RunReport;
+use crate::drive_goose::runner;
 use crate::judge::conclusion::Conclusion;
 use crate::measurements::figures::Figures;
 
@@ -103,7 +103,7 @@ impl GooseReports {
         let Some(conclusion) = conclusion.filter(|_| config.report_file.iter().any(|it| it != RUN_FOLDER))
         else {
             // A report without a conclusion, or a mistake that goose explains.
-            return send_buyers::run(config, idle()).await.map(drop);
+            return runner::run(config, idle()).await.map(drop);
         };
         let reports = Self::take_over(&mut config).await?;
         let contents = match Figures::of_report(&report) {
@@ -181,10 +181,10 @@ async fn check_options(
         config.notes = None;
         config.report_graph_data = false;
     }
-    let attack = GooseAttack::initialize_with_config(config).map_err(send_buyers::explain)?;
+    let attack = GooseAttack::initialize_with_config(config).map_err(runner::explain)?;
     match attack.register_scenario(idle()).execute().await {
         Err(GooseError::InvalidOption { option, .. }) if option == "--render-report" => Ok(()),
-        result => result.map(drop).map_err(send_buyers::explain),
+        result => result.map(drop).map_err(runner::explain),
     }
 }
 

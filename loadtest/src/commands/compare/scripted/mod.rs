@@ -1,7 +1,7 @@
 //! `loadtest compare --script`: runs a k6 script with each strategy, and audits the events that it has created or bought from.
 //!
 //! Without `--target` each run gets a new shop, so a script may use fixed ids and keys. The counts come from the audit, not
-//! from the script. `traffic` watches the requests, for `events` and `answers`; `verdict` judges what they have found, and `story` says it in words.
+//! from the script. `request_watcher` reads the requests, for `events` and `answers`; `verdict` judges what they have found, and `story` says it in words.
 //!
 //! In `script.json`, each run has the `result` of the whole command, and its own `checks` beside it.
 
@@ -26,13 +26,14 @@ use ticketing_types::Strategy;
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::plural;
 
-use self::request_watcher::Traffic;
+use self::request_watcher::RequestWatcher;
 use self::verdict::Added;
 use crate::cli::CompareArgs;
-use crate::drive_goose::output_filter::Quiet;
+use crate::drive_goose::output_filter::OutputFilter;
 use crate::judge::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
+use crate::judge::k6_outcome;
 use crate::report;
-use crate::report::reserved_files::{Claim, Format, ReportFile};
+use crate::report::reserved_files::{Format, ReportFile, ReservedFiles};
 use crate::target::Target;
 
 /// One run of the script: a row of the table, and an element of `script.json`.
@@ -67,12 +68,17 @@ pub(super) async fn run(args: &CompareArgs, script: &Path) -> anyhow::Result<u8>
         "a TOML script is for `loadtest sale --script`"
     );
     let file = args.out.join("script.json");
-    let mut claim = Claim::begin(vec![ReportFile::new(&file, Format::Json)], EXIT_INCOMPLETE)?;
-    let status = compare(args, script, &file, &mut claim).await;
-    claim.settle_error(status)
+    let mut reserved = ReservedFiles::reserve(vec![ReportFile::new(&file, Format::Json)], EXIT_INCOMPLETE)?;
+    let status = compare(args, script, &file, &mut reserved).await;
+    reserved.settle_error(status)
 }
 
-async fn compare(args: &CompareArgs, script: &Path, file: &Path, claim: &mut Claim) -> anyhow::Result<u8> {
+async fn compare(
+    args: &CompareArgs,
+    script: &Path,
+    file: &Path,
+    reserved: &mut ReservedFiles,
+) -> anyhow::Result<u8> {
     let mut runs = Vec::new();
     let mut strategies = args.strategies.clone();
     for round in 1..=args.rounds {
@@ -101,7 +107,7 @@ async fn compare(args: &CompareArgs, script: &Path, file: &Path, claim: &mut Cla
     out!("\n{}\n{}{}", conclusion.story_text(), table(&runs), report::wrap(&money, 0));
     let result = Conclusion { checks: Vec::new(), ..conclusion.clone() };
     runs.iter_mut().for_each(|run| run.result = Some(result.clone()));
-    claim.write(&conclusion, [Some(serde_json::to_string_pretty(&runs)?)])?;
+    reserved.write(&conclusion, [Some(serde_json::to_string_pretty(&runs)?)])?;
     outln!("The audits are in {}.", file.display());
     out!("\n{}", conclusion.text());
     Ok(conclusion.status())
@@ -132,9 +138,9 @@ async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyho
         }
         probed => probed?,
     }
-    let (outcome, traffic) = play(args, script, &target.shop, &plan).await?;
-    let (events, why_incomplete) = traffic.events.audit().await;
-    let seen = traffic.seen();
+    let (outcome, watcher) = play(args, script, &target.shop, &plan).await?;
+    let (events, why_incomplete) = watcher.events.audit().await;
+    let seen = watcher.seen();
     let added = Added::to(&events);
     let is_counted = !events.is_empty() && events.iter().all(|event| event.after.verdict != Verdict::Unknown);
 
@@ -190,7 +196,7 @@ async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyho
 fn checks(strategy: Strategy, outcome: &Outcome, audit: Check) -> Vec<Check> {
     // Where a race has done its damage, the script is expected to miss a threshold on oversold seats.
     let missed = if audit.verdict == State::Damage { State::Damage } else { State::Fail };
-    let of_script = crate::commands::run::checks(outcome)
+    let of_script = k6_outcome::checks(outcome)
         .into_iter()
         .map(|check| if check.verdict == State::Fail { Check { verdict: missed, ..check } } else { check });
     of_script
@@ -205,7 +211,7 @@ async fn play(
     script: &Path,
     shop: &Shop,
     plan: &Plan,
-) -> anyhow::Result<(Outcome, Arc<Traffic>)> {
+) -> anyhow::Result<(Outcome, Arc<RequestWatcher>)> {
     // The variables of `loadtest run`, such as its limits, apply here too.
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut run = RunArgs::try_parse_from([Path::new("run"), Path::new("--"), script])?;
@@ -217,10 +223,10 @@ async fn play(
     let own = [("BASE_URL", shop.base()), ("STRATEGY", plan.strategy.name()), ("PRESENTER_TOKEN", token)];
     run.env = args.env.iter().cloned().chain(own.map(|(name, value)| format!("{name}={value}"))).collect();
 
-    let traffic = Arc::new(Traffic::new(shop, plan)?);
-    let hook = Arc::clone(&traffic);
+    let watcher = Arc::new(RequestWatcher::new(shop, plan)?);
+    let hook = Arc::clone(&watcher);
     let (done, outcome) = tokio::sync::oneshot::channel();
-    let _quiet = Quiet::begin()?;
+    let _filter = OutputFilter::hide_all()?;
     // Not `spawn_blocking`: after Ctrl-C, the runtime would wait for it.
     std::thread::spawn(move || _ = done.send(goose_k6::run(run, Some(hook), &AtomicBool::new(false))));
     let outcome = outcome.await?;
@@ -234,10 +240,10 @@ async fn play(
         );
         bail!("{message}");
     }
-    if let Some(header) = &traffic.seen().conflict {
+    if let Some(header) = &watcher.seen().conflict {
         bail!("the script sends {header}: leave this header out");
     }
-    Ok((outcome, traffic))
+    Ok((outcome, watcher))
 }
 
 fn table(runs: &[Run]) -> String {

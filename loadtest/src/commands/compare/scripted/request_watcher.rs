@@ -19,7 +19,7 @@ use super::events::Events;
 
 const EVENTS: &str = "/v1/events";
 
-pub(super) struct Traffic {
+pub(super) struct RequestWatcher {
     shop: Url,
     headers: Vec<(&'static str, HeaderValue)>,
     seen: Mutex<Seen>,
@@ -49,7 +49,7 @@ struct Created {
     id: EventId,
 }
 
-impl Traffic {
+impl RequestWatcher {
     pub(super) fn new(shop: &buyers::Shop, plan: &Plan) -> anyhow::Result<Self> {
         let settings = [
             (header::LOCK_STRATEGY, Some(plan.strategy.to_string())),
@@ -76,7 +76,7 @@ impl Traffic {
     }
 }
 
-impl Hook for Traffic {
+impl Hook for RequestWatcher {
     fn before(&self, request: &mut Request) {
         if !is_post(request, Order::PATH) {
             return;

@@ -1,16 +1,13 @@
-//! The table at the end of a comparison: the damage without a lock, with the lock alone, and with the lock and its check.
-//!
-//! A 0 in this table says "this protection has worked". So it is shown only if the audit has counted, the requests have
-//! competed, and the side without the protection, if there is one, has done damage. Otherwise a word takes its place.
+//! The table at the end of a comparison: the damage without a lock, with the lock alone, and with the lock
+//! and its check. `judge/comparison/damage.rs` decides what each cell says.
 
 use std::collections::BTreeSet;
 
-use buyers::{RoundReport, StrategyReport, StrategyVerdict};
+use buyers::StrategyVerdict;
 use comfy_table::ContentArrangement;
 use service_kit::table_of_numbers;
-use ticketing_types::audit::Verdict;
 
-use super::cells::{NOT_RUN, range, refused};
+use super::cells::{NOT_RUN, refused};
 use crate::experiment::Experiment;
 use crate::measurements::comparison::{ExperimentReport, SideReport};
 use crate::measurements::traffic::Curve;
@@ -135,52 +132,6 @@ impl ExperimentReport {
         }
     }
 
-    fn damage(&self, round: &RoundReport) -> i64 {
-        if self.name.is_about_seats() { round.oversold } else { round.double_charged }
-    }
-
-    /// Returns the damage of a side, from its best to its worst round.
-    pub(crate) fn cell(&self, side: &SideReport) -> String {
-        let StrategyReport { verdict, rounds, .. } = &side.result;
-        if self.has_damage(side) {
-            let counted = rounds.iter().filter(|round| is_known(round) || self.damage(round) > 0);
-            let damage = range(counted.map(|round| self.damage(round)));
-            return if *verdict == StrategyVerdict::Fail { format!("{damage} fail") } else { damage };
-        }
-        match verdict {
-            StrategyVerdict::Skipped => "skipped",
-            StrategyVerdict::Fail => "fail",
-            StrategyVerdict::Unknown => "unknown",
-            _ if !rounds.iter().all(is_known) => "unknown",
-            _ if self.why_untested(side).is_some() => "untested",
-            _ => "0",
-        }
-        .to_owned()
-    }
-
-    pub(crate) fn has_damage(&self, side: &SideReport) -> bool {
-        side.result.rounds.iter().any(|round| self.damage(round) > 0)
-    }
-
-    /// Returns why a side without damage has not shown that its protection works.
-    fn why_untested(&self, side: &SideReport) -> Option<&'static str> {
-        let lacks_seats = |round: &RoundReport| round.sold + round.sold_out > round.capacity;
-        if self.name.is_about_seats() && !side.result.rounds.iter().any(lacks_seats) {
-            return Some("there were seats for all buyers who were served, so no seat could be oversold");
-        }
-        let unprotected = self.sides.iter().find(|side| side.setting == self.name.unprotected())?;
-        let rounds = &unprotected.result.rounds;
-        if self.has_damage(unprotected) {
-            None
-        } else if rounds.is_empty() || !rounds.iter().all(is_known) {
-            Some("the side without the protection has no result to compare with")
-        } else if self.name.is_about_seats() {
-            Some("in this run, no seat was oversold without the protection either")
-        } else {
-            Some("in this run, no card was charged twice without the protection either")
-        }
-    }
-
     fn notes_on_untested(&self) -> BTreeSet<String> {
         let untested = self.sides.iter().filter(|side| self.cell(side) == "untested");
         let causes = untested.filter_map(|side| self.why_untested(side));
@@ -201,10 +152,6 @@ impl ExperimentReport {
             )
         })
     }
-}
-
-fn is_known(round: &RoundReport) -> bool {
-    round.checks.values().all(|check| check.verdict != Verdict::Unknown)
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
 use buyers::failover::{Failover, Pause};
-use buyers::judge;
+use buyers::{RoundReport, judge};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;

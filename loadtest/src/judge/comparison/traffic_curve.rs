@@ -1,16 +1,14 @@
-//! The verdict on the experiment `traffic`, its story and its table.
+//! The verdict on the experiment `traffic`, and its story.
 
 use buyers::StrategyVerdict;
-use service_kit::table_of_numbers;
 use ticketing_types::plural;
 
+use super::finding::Finding;
 use crate::cli::CommandLine;
-use crate::judge::comparison::finding::Finding;
 use crate::judge::conclusion::State;
 use crate::judge::story::{Next, Story};
 use crate::measurements::comparison::ExperimentReport;
-use crate::measurements::traffic::{BUYERS, Curve, Estimate, Measured, Point};
-use crate::report::wrap::wrap;
+use crate::measurements::traffic::{Curve, Estimate, Point};
 
 const RULE: &str = "tickets too many ≈ seats × buyers per second × time from read to write";
 
@@ -81,10 +79,10 @@ impl Curve {
                 ],
                 next: with_delay(),
             },
-            (State::Fail, _) => crate::judge::comparison::story::story(std::slice::from_ref(report), line),
+            (State::Fail, _) => super::story::story(std::slice::from_ref(report), line),
             _ => Story {
                 happened: answer,
-                why: crate::judge::comparison::story::reasons(std::slice::from_ref(report)),
+                why: super::story::reasons(std::slice::from_ref(report)),
                 next: Next::details(line),
             },
         }
@@ -118,7 +116,8 @@ impl Curve {
         why
     }
 
-    fn known(&self) -> impl Iterator<Item = &Point> {
+    /// Returns the rates at which both sides were measured.
+    pub(crate) fn known(&self) -> impl Iterator<Item = &Point> {
         self.points.iter().filter(|point| point.none.unknown.is_none() && point.raft.unknown.is_none())
     }
 
@@ -126,52 +125,6 @@ impl Curve {
     fn first_damage(&self) -> Option<(&Point, Estimate)> {
         let estimates = self.known().filter_map(|point| Some((point, point.none.too_many_in_hall?)));
         estimates.into_iter().find(|(_, in_hall)| in_hall.mean > 0.0)
-    }
-
-    /// Returns the table with its title, for a screen of 80 columns.
-    pub(crate) fn text(&self) -> String {
-        const TITLE: &str = "Tickets too many for each 1,000 seats, and the median time to get a ticket:";
-        let heads = [
-            "buyers per\nsecond",
-            "too many,\nno lock",
-            "95 % sure\nbetween",
-            "too many,\nwith lock",
-            "time,\nno lock",
-            "time,\nwith lock",
-            "the lock\nadds",
-        ];
-        let mut table = table_of_numbers(heads, 0);
-        self.points.iter().for_each(|point| _ = table.add_row(point.cells()));
-        let notes: String = self.notes().iter().map(|note| wrap(note, 2)).collect();
-        format!("\n{TITLE}\n{}\n{notes}", table.trim_fmt())
-    }
-
-    pub(crate) fn method(&self) -> String {
-        format!(
-            "Each event has {} seats, and {BUYERS} buyers who arrive at random times. All events together always get {} buyers \
-             per second. An event that has not sold out counts with the tickets that it has not subtracted from its stock. \
-             Compare the times at the low rates: at the high ones, the shop without a lock also sells more tickets.",
-            self.seats, self.load
-        )
-    }
-
-    /// Says why cells are unknown, and which ones understate the damage.
-    pub(crate) fn notes(&self) -> Vec<String> {
-        let sides = self
-            .points
-            .iter()
-            .flat_map(|it| [(it.rate, "no lock", &it.none), (it.rate, "with lock", &it.raft)]);
-        let note = |(rate, name, side): (_, _, &Measured)| {
-            side.unknown.as_ref().map(|why| format!("unknown ({rate} per second, {name}): {why}."))
-        };
-        let mut notes: Vec<_> = sides.filter_map(note).collect();
-        if self.known().any(|point| point.rate > self.load) {
-            notes.push(format!(
-                "This test keeps a rate above {} only for a moment. A long rush can be worse.",
-                self.load
-            ));
-        }
-        notes
     }
 }
 
@@ -184,30 +137,10 @@ impl Point {
             amount(too_many)
         )
     }
-
-    /// Returns the row of the table.
-    pub(crate) fn cells(&self) -> [String; 7] {
-        let Self { rate, none, raft, .. } = self;
-        let too_many =
-            |side: &Measured| side.too_many_per_1000.map_or("unknown".to_owned(), |it| amount(it.mean));
-        let range = none.too_many_per_1000.map_or("–".to_owned(), |it| it.between.map(amount).join("–"));
-        let time = |side: &Measured| side.purchase_ms.map_or("–".to_owned(), |_| side.time() + " ms");
-        // From the rounded times, so that a reader gets the same difference.
-        let tenths = |side: &Measured| side.time().parse::<f64>().ok();
-        let added =
-            tenths(raft).zip(tenths(none)).map_or("–".to_owned(), |(a, b)| format!("{:.1} ms", a - b));
-        [rate.to_string(), too_many(none), range, too_many(raft), time(none), time(raft), added]
-    }
-}
-
-impl Measured {
-    fn time(&self) -> String {
-        self.purchase_ms.map(|ms| format!("{ms:.1}")).unwrap_or_default()
-    }
 }
 
 /// Formats an expected number of tickets. Only exactly 0 is written as 0, because that would mean "safe".
-fn amount(tickets: f64) -> String {
+pub(crate) fn amount(tickets: f64) -> String {
     match tickets {
         0.0 => "0".to_owned(),
         ..0.05 => format!("{tickets:.*}", -tickets.log10().floor() as usize),
@@ -231,7 +164,7 @@ mod tests {
     use super::*;
     use crate::cli::Typed;
     use crate::experiment::Experiment;
-    use crate::measurements::traffic::Stock;
+    use crate::measurements::traffic::{Measured, Stock};
     use crate::report::SideReport;
     use crate::report::wrap::WIDTH;
 

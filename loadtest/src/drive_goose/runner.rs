@@ -1,0 +1,47 @@
+//! Runs goose with a configuration and a scenario, and explains its errors. goose calls one run an *attack*.
+
+use anyhow::anyhow;
+use goose::client::GooseClientBuilder;
+use goose::config::GooseConfiguration;
+use goose::prelude::*;
+
+/// Runs goose. A missed threshold is not an error: the metrics name it.
+pub(crate) async fn run(mut config: GooseConfiguration, scenario: Scenario) -> anyhow::Result<GooseMetrics> {
+    // goose opens its telnet controller by default. The WebSocket controller already needs `--websocket`.
+    let needs_controller = config.no_autostart && !config.websocket;
+    config.no_telnet |= config.telnet_host.is_none() && config.telnet_port.is_none() && !needs_controller;
+    // Without cookies, goose builds one client instead of one for each user. That client sends nothing (see
+    // `Purchases::send`), so it need not load CA certificates, which fails on a machine that has none.
+    let client = GooseClientBuilder::new().without_cookies().accept_invalid_certs(true);
+    let attack = GooseAttack::initialize_with_config(config)
+        .and_then(|attack| attack.set_client_builder_without_cookies(client))
+        .map_err(explain)?;
+    match attack.register_scenario(scenario).execute().await {
+        Ok(metrics) => Ok(metrics),
+        Err(GooseError::ThresholdsFailed { metrics, .. }) => Ok(*metrics.0),
+        Err(error) => Err(explain(error)),
+    }
+}
+
+/// Returns the reason of an error, which goose's own messages leave out.
+pub(crate) fn explain(error: GooseError) -> anyhow::Error {
+    match error {
+        GooseError::InvalidOption { detail, .. }
+        | GooseError::InvalidHost { detail, .. }
+        | GooseError::FeatureNotEnabled { detail, .. }
+        | GooseError::NoScenarios { detail } => anyhow!(with_flags(&detail)),
+        GooseError::Io(error) => error.into(),
+        GooseError::Serde(error) => error.into(),
+        error => anyhow!("{error}"),
+    }
+    .context("goose")
+}
+
+/// goose names the fields of its configuration, and people know the flags: `configuration.run_time` is `--run-time`.
+fn with_flags(message: &str) -> String {
+    let parts = message.split('`').map(|part| match part.strip_prefix("configuration.") {
+        Some(field) => format!("--{}", field.replace('_', "-")),
+        None => part.to_owned(),
+    });
+    parts.collect::<Vec<_>>().join("`")
+}

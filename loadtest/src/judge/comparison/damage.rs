@@ -1,0 +1,70 @@
+//! Judges the damage of one side of an experiment.
+//!
+//! A 0 says "this protection has worked". So a side gets it only if the audit has counted, the requests have
+//! competed, and the side without the protection, if there is one, has done damage. Otherwise a word such as
+//! "untested" takes its place.
+
+use buyers::{RoundReport, StrategyReport, StrategyVerdict};
+use ticketing_types::audit::Verdict;
+
+use crate::measurements::comparison::{ExperimentReport, SideReport};
+
+impl ExperimentReport {
+    fn damage(&self, round: &RoundReport) -> i64 {
+        if self.name.is_about_seats() { round.oversold } else { round.double_charged }
+    }
+
+    /// Returns the damage of a side, from its best to its worst round.
+    pub(crate) fn cell(&self, side: &SideReport) -> String {
+        let StrategyReport { verdict, rounds, .. } = &side.result;
+        if self.has_damage(side) {
+            let counted = rounds.iter().filter(|round| is_known(round) || self.damage(round) > 0);
+            let damage = range(counted.map(|round| self.damage(round)));
+            return if *verdict == StrategyVerdict::Fail { format!("{damage} fail") } else { damage };
+        }
+        match verdict {
+            StrategyVerdict::Skipped => "skipped",
+            StrategyVerdict::Fail => "fail",
+            StrategyVerdict::Unknown => "unknown",
+            _ if !rounds.iter().all(is_known) => "unknown",
+            _ if self.why_untested(side).is_some() => "untested",
+            _ => "0",
+        }
+        .to_owned()
+    }
+
+    pub(crate) fn has_damage(&self, side: &SideReport) -> bool {
+        side.result.rounds.iter().any(|round| self.damage(round) > 0)
+    }
+
+    /// Returns why a side without damage has not shown that its protection works.
+    pub(crate) fn why_untested(&self, side: &SideReport) -> Option<&'static str> {
+        let lacks_seats = |round: &RoundReport| round.sold + round.sold_out > round.capacity;
+        if self.name.is_about_seats() && !side.result.rounds.iter().any(lacks_seats) {
+            return Some("there were seats for all buyers who were served, so no seat could be oversold");
+        }
+        let unprotected = self.sides.iter().find(|side| side.setting == self.name.unprotected())?;
+        let rounds = &unprotected.result.rounds;
+        if self.has_damage(unprotected) {
+            None
+        } else if rounds.is_empty() || !rounds.iter().all(is_known) {
+            Some("the side without the protection has no result to compare with")
+        } else if self.name.is_about_seats() {
+            Some("in this run, no seat was oversold without the protection either")
+        } else {
+            Some("in this run, no card was charged twice without the protection either")
+        }
+    }
+}
+
+/// Returns the lowest and the highest value.
+pub(crate) fn range(values: impl Iterator<Item = i64> + Clone) -> String {
+    match (values.clone().min().unwrap_or(0), values.max().unwrap_or(0)) {
+        (min, max) if min == max => min.to_string(),
+        (min, max) => format!("{min}–{max}"),
+    }
+}
+
+fn is_known(round: &RoundReport) -> bool {
+    round.checks.values().all(|check| check.verdict != Verdict::Unknown)
+}

@@ -1,0 +1,120 @@
+//! The charts of a sale or of a k6 script over time: tickets, users, requests, response times and errors.
+
+use super::axis::Axis;
+use super::lines::{Plot, line};
+use crate::measurements::figures::{Course, Figures, Interval, Tickets};
+
+/// A longer run has minutes on its axis.
+const SECONDS_MAX: f64 = 600.0;
+
+const MILLISECONDS: &str = "milliseconds";
+
+/// A chart over time.
+pub(crate) struct Chart {
+    pub(crate) title: &'static str,
+    /// The CSS class and the name of each line, if there are several.
+    pub(crate) legend: Vec<(&'static str, &'static str)>,
+    pub(crate) plot: Plot,
+}
+
+/// One line of a chart.
+struct Line {
+    css_class: &'static str,
+    name: &'static str,
+    /// One value for each interval. `None` leaves a gap.
+    values: Vec<Option<f64>>,
+}
+
+/// Draws the tickets of a sale against its seats.
+pub(crate) fn tickets(course: &Course, tickets: &Tickets) -> Chart {
+    let (x, unit_s) = time_axis(course);
+    let highest = course.intervals.iter().map(|it| it.tickets as f64).chain([tickets.seats as f64]);
+    let y = Axis::new("tickets so far", highest);
+    let so_far = |of: fn(&Interval) -> u64| {
+        let ends = course.intervals.iter().zip(1..).map(|(it, n)| (f64::from(n), of(it) as f64));
+        let points = [(0.0, 0.0)].into_iter().chain(ends);
+        line(points.map(|(n, count)| Some((x.percent(n * course.interval_s / unit_s), y.percent(count)))))
+    };
+    let mut legend = vec![("good", "tickets with a seat"), ("seats", "seats")];
+    let mut paths = Vec::new();
+    if course.intervals.iter().any(|it| it.oversold > 0) {
+        // The green line covers the red one until the first ticket too many.
+        paths.push(("bad", so_far(|it| it.tickets)));
+        legend.push(("bad", "all tickets, with the oversold ones"));
+    }
+    paths.push(("good", so_far(|it| it.tickets - it.oversold)));
+    paths.push(("seats", format!("M0 {}H100", y.percent(tickets.seats as f64))));
+    Chart { title: "Tickets against seats", legend, plot: Plot { x, y, paths, marks: Vec::new() } }
+}
+
+/// Draws the users. If there were requests, also draws their rate, their times and their errors.
+pub(crate) fn load(figures: &Figures) -> Vec<Chart> {
+    let course = &figures.course;
+    let users = values(course, |it| Some((it.users * 100.0).round() / 100.0));
+    let users = Line { css_class: "p0", name: "users", values: users };
+    let mut charts = vec![draw(course, "Users", "users", &[users])];
+    if figures.total.count == 0 {
+        return charts;
+    }
+
+    let requests = values(course, |it| Some(it.requests as f64 / course.interval_s));
+    let requests = Line { css_class: "p0", name: "requests", values: requests };
+    charts.push(draw(course, "Requests", "per second", &[requests]));
+    charts.push(draw(course, "Response time", MILLISECONDS, &response_times(course)));
+
+    let css_class = if figures.total.errors > 0 { "bad" } else { "good" };
+    let errors = values(course, |it| Some(it.errors as f64 / course.interval_s));
+    let errors = Line { css_class, name: "errors", values: errors };
+    charts.push(draw(course, "Errors", "per second", &[errors]));
+    charts
+}
+
+/// A sale times its tickets and its answers "sold out" separately. A script has only the times of all requests.
+fn response_times(course: &Course) -> [Line; 2] {
+    let has_times_of_sale = |it: &Interval| it.ticket_p50_ms.is_some() || it.sold_out_p50_ms.is_some();
+    if course.intervals.iter().any(has_times_of_sale) {
+        [
+            Line { css_class: "p0", name: "ticket, median", values: values(course, |it| it.ticket_p50_ms) },
+            Line {
+                css_class: "p1",
+                name: "\"sold out\", median",
+                values: values(course, |it| it.sold_out_p50_ms),
+            },
+        ]
+    } else {
+        [
+            Line { css_class: "p1", name: "p95", values: values(course, |it| it.p95_ms) },
+            Line { css_class: "p0", name: "median", values: values(course, |it| it.p50_ms) },
+        ]
+    }
+}
+
+fn values(course: &Course, of: impl Fn(&Interval) -> Option<f64>) -> Vec<Option<f64>> {
+    course.intervals.iter().map(of).collect()
+}
+
+fn draw(course: &Course, title: &'static str, unit: &'static str, lines: &[Line]) -> Chart {
+    let all = lines.iter().flat_map(|it| &it.values).flatten().copied();
+    let y = if unit == MILLISECONDS { Axis::with_fractions(unit, all) } else { Axis::new(unit, all) };
+    let (x, unit_s) = time_axis(course);
+    let mut paths = Vec::new();
+    let mut legend = Vec::new();
+    for Line { css_class, name, values } in lines {
+        let positions = values.iter().enumerate().map(|(n, value)| {
+            let middle = (n as f64 + 0.5) * course.interval_s / unit_s;
+            value.map(|value| (x.percent(middle), y.percent(value)))
+        });
+        paths.push((*css_class, line(positions)));
+        if lines.len() > 1 {
+            legend.push((*css_class, *name));
+        }
+    }
+    Chart { title, legend, plot: Plot { x, y, paths, marks: Vec::new() } }
+}
+
+/// Returns the axis of a run's time, and the seconds of its unit.
+fn time_axis(course: &Course) -> (Axis, f64) {
+    let seconds = course.interval_s * course.intervals.len() as f64;
+    let (label, unit_s) = if seconds > SECONDS_MAX { ("minutes", 60.0) } else { ("seconds", 1.0) };
+    (Axis::until(label, seconds / unit_s), unit_s)
+}

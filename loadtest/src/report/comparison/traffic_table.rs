@@ -1,0 +1,77 @@
+//! The table of the experiment `traffic`, with one row for each rate, and its notes.
+
+use service_kit::table_of_numbers;
+
+use crate::judge::comparison::traffic_curve::amount;
+use crate::measurements::traffic::{BUYERS, Curve, Measured, Point};
+use crate::report::wrap::wrap;
+
+impl Curve {
+    /// Returns the table with its title, for a screen of 80 columns.
+    pub(crate) fn text(&self) -> String {
+        const TITLE: &str = "Tickets too many for each 1,000 seats, and the median time to get a ticket:";
+        let heads = [
+            "buyers per\nsecond",
+            "too many,\nno lock",
+            "95 % sure\nbetween",
+            "too many,\nwith lock",
+            "time,\nno lock",
+            "time,\nwith lock",
+            "the lock\nadds",
+        ];
+        let mut table = table_of_numbers(heads, 0);
+        self.points.iter().for_each(|point| _ = table.add_row(point.cells()));
+        let notes: String = self.notes().iter().map(|note| wrap(note, 2)).collect();
+        format!("\n{TITLE}\n{}\n{notes}", table.trim_fmt())
+    }
+
+    pub(crate) fn method(&self) -> String {
+        format!(
+            "Each event has {} seats, and {BUYERS} buyers who arrive at random times. All events together always get {} buyers \
+             per second. An event that has not sold out counts with the tickets that it has not subtracted from its stock. \
+             Compare the times at the low rates: at the high ones, the shop without a lock also sells more tickets.",
+            self.seats, self.load
+        )
+    }
+
+    /// Says why cells are unknown, and which ones understate the damage.
+    pub(crate) fn notes(&self) -> Vec<String> {
+        let sides = self
+            .points
+            .iter()
+            .flat_map(|it| [(it.rate, "no lock", &it.none), (it.rate, "with lock", &it.raft)]);
+        let note = |(rate, name, side): (_, _, &Measured)| {
+            side.unknown.as_ref().map(|why| format!("unknown ({rate} per second, {name}): {why}."))
+        };
+        let mut notes: Vec<_> = sides.filter_map(note).collect();
+        if self.known().any(|point| point.rate > self.load) {
+            notes.push(format!(
+                "This test keeps a rate above {} only for a moment. A long rush can be worse.",
+                self.load
+            ));
+        }
+        notes
+    }
+}
+
+impl Point {
+    /// Returns the row of the table.
+    pub(crate) fn cells(&self) -> [String; 7] {
+        let Self { rate, none, raft, .. } = self;
+        let too_many =
+            |side: &Measured| side.too_many_per_1000.map_or("unknown".to_owned(), |it| amount(it.mean));
+        let range = none.too_many_per_1000.map_or("–".to_owned(), |it| it.between.map(amount).join("–"));
+        let time = |side: &Measured| side.purchase_ms.map_or("–".to_owned(), |_| side.time() + " ms");
+        // From the rounded times, so that a reader gets the same difference.
+        let tenths = |side: &Measured| side.time().parse::<f64>().ok();
+        let added =
+            tenths(raft).zip(tenths(none)).map_or("–".to_owned(), |(a, b)| format!("{:.1} ms", a - b));
+        [rate.to_string(), too_many(none), range, too_many(raft), time(none), time(raft), added]
+    }
+}
+
+impl Measured {
+    fn time(&self) -> String {
+        self.purchase_ms.map(|ms| format!("{ms:.1}")).unwrap_or_default()
+    }
+}
