@@ -15,9 +15,8 @@ use tempfile::TempDir;
 use ticketing_types::audit::AuditReport;
 use ticketing_types::{ChargeStrategy, FaultSpec, Strategy};
 
-use crate::guess::LAST_ROWS;
 use crate::page::Page;
-use crate::pager::Pager;
+use crate::pager::{LAST_ROWS, Pager};
 use crate::projector::{self, Findings, Part};
 use crate::words::{self, Word};
 use crate::{LabArgs, OwnShop, StartShop, terminal};

@@ -7,12 +7,10 @@ use exercises::Lang;
 
 use crate::bench::Bench;
 use crate::page::Page;
+use crate::pager::LAST_ROWS;
 use crate::projector::{Findings, Part};
 use crate::terminal::paragraph;
 use crate::{RightGuess, options, words};
-
-/// The most rows that follow the explanation in the workshop: an empty one, two for the next step, and two for the keys.
-pub(crate) const LAST_ROWS: usize = 5;
 
 /// Whether an experiment has shown what its page describes. A race does not happen every time.
 #[derive(Clone, Copy, PartialEq, Eq)]
