@@ -162,10 +162,10 @@ pub(crate) fn explain_flag_of_k6(error: &mut clap::Error) {
 
 /// Returns the command line as the help describes it.
 pub(crate) fn command() -> Command {
-    Args::command().mut_subcommand("sale", |sale| {
-        let sale = GOOSE_TEXTS.iter().fold(sale, |sale, &(id, text)| {
-            sale.mut_args(|arg| if arg.get_id() == id { arg.help(text) } else { arg })
-        });
+    Args::command().mut_subcommand("sale", |mut sale| {
+        for (id, text) in GOOSE_TEXTS {
+            sale = sale.mut_args(|arg| if arg.get_id() == id { arg.help(text) } else { arg });
+        }
         sale.mut_args(|arg| match arg.get_id().as_str() {
             "dashboard" | "dashboard_port" => arg,
             // The end of the help names these.

@@ -25,7 +25,13 @@ fn main() -> ExitCode {
     let failed = if is_like_k6 { goose_k6::Exit::Other as u8 } else { EXIT_USAGE };
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let status = match Args::try_parse_from(&arguments) {
-        Ok(args) => run(args).inspect_err(|error| errln!("loadtest: {error:#}")).unwrap_or(failed).into(),
+        Ok(args) => match run(args) {
+            Ok(status) => ExitCode::from(status),
+            Err(error) => {
+                errln!("loadtest: {error:#}");
+                ExitCode::from(failed)
+            }
+        },
         Err(mut error) => {
             if is_like_k6 {
                 help::explain_flag_of_k6(&mut error);

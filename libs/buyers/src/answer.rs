@@ -125,7 +125,11 @@ impl Answer {
     /// Returns the pause before the same request is sent again, or `None` if a retry would get the same answer.
     pub fn retry_pause(&self) -> Option<Duration> {
         let is_open = !self.is_final() && matches!(self.status, None | Some(202 | 409 | 429 | 500..));
-        is_open.then(|| self.retry_after_s.map_or(PAUSE_MIN, Duration::from_secs).clamp(PAUSE_MIN, PAUSE_MAX))
+        if !is_open {
+            return None;
+        }
+        let wanted = self.retry_after_s.map_or(PAUSE_MIN, Duration::from_secs);
+        Some(wanted.clamp(PAUSE_MIN, PAUSE_MAX))
     }
 
     /// Returns the kind of the shop's error. A request without an answer has none.

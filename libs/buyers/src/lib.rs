@@ -20,6 +20,8 @@
 //! `loadtest` lets goose send the buyers of the burst: it gives [`round::play`] a function for that step. [`paused`] is a
 //! round of two buyers in a fixed order, and [`failover`] one in which the leader of the lock cluster is cut off.
 //! A [`Stepper`] stops a purchase between two of its steps, for [`paused`] and for the labs.
+//!
+//! This crate is internal: it is not offered to other programs.
 
 pub mod answer;
 pub mod burst;

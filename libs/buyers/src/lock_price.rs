@@ -14,8 +14,6 @@ use crate::Plan;
 const SECTIONS: &str = "critical_sections_total";
 const SECONDS: &str = "critical_section_seconds_total";
 const STARTED: &str = "process_start_time_seconds";
-/// The phases as inventory's counters name them.
-const PHASES: [&str; 3] = ["waiting", "holding", "releasing"];
 
 /// Mean milliseconds per critical section.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -53,8 +51,10 @@ pub struct LockUse {
 impl LockUse {
     /// Returns the grants of each service divided by the sales. Empty if there were no sales.
     pub fn grants_per_sale(&self, sales: u64) -> BTreeMap<String, f64> {
-        let grants = self.grants.iter().filter(|_| sales > 0);
-        grants.map(|(service, grants)| (service.to_string(), grants / sales as f64)).collect()
+        if sales == 0 {
+            return BTreeMap::new();
+        }
+        self.grants.iter().map(|(service, grants)| (service.to_string(), grants / sales as f64)).collect()
     }
 }
 
@@ -99,11 +99,16 @@ impl LockCounters {
             return None; // their sections take time, but hold no lock
         }
         let sections = self.increase(earlier, "inventory", SECTIONS, &[strategy.name()])?;
-        let [waiting, holding, releasing] = PHASES.map(|phase| {
+        let mean_ms = |phase| {
             let seconds = self.increase(earlier, "inventory", SECONDS, &[strategy.name(), phase]);
             seconds.unwrap_or(0.0) * 1000.0 / sections
-        });
-        (sections > 0.0).then_some(LockPrice { waiting, holding, releasing })
+        };
+        let price = LockPrice {
+            waiting: mean_ms("waiting"),
+            holding: mean_ms("holding"),
+            releasing: mean_ms("releasing"),
+        };
+        if sections > 0.0 { Some(price) } else { None }
     }
 
     /// Returns how much a counter has grown in all instances of a service, or `None` if that is not known.

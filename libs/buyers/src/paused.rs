@@ -92,7 +92,7 @@ async fn buy(shop: Shop, order: Order, headers: HeaderMap, timeout: Duration, be
         let request = shop.purchase(&order, timeout).headers(headers.clone());
         let sent = Instant::now();
         let answer = Answer::read(request.send().await).await;
-        let pause = answer.retry_pause().filter(|_| begun.elapsed() < timeout);
+        let pause = if begun.elapsed() < timeout { answer.retry_pause() } else { None };
         records.push(Record::new(&order, records.len() as u32, sent - begun, sent.elapsed(), answer));
         match pause {
             Some(pause) => sleep(pause).await,

@@ -131,7 +131,10 @@ impl Shop {
     }
 
     fn authorize(&self, request: RequestBuilder) -> RequestBuilder {
-        self.authorization.iter().fold(request, |request, value| request.header(AUTHORIZATION, value))
+        match &self.authorization {
+            Some(value) => request.header(AUTHORIZATION, value),
+            None => request,
+        }
     }
 
     /// Sends an order once.
@@ -229,7 +232,9 @@ impl Shop {
         loop {
             let mut audits: Vec<AuditReport> = Vec::new();
             for id in events {
-                audits.extend(self.without_retries().audit(id).await.ok());
+                if let Ok(audit) = self.without_retries().audit(id).await {
+                    audits.push(audit);
+                }
             }
             let complete = audits.len() == events.len();
             let at_rest = complete && audits.iter().all(|a| a.purchases.pending == 0 && a.held == 0);

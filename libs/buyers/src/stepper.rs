@@ -148,8 +148,8 @@ impl Breakpoint {
     async fn renew_until(self: Arc<Self>, dropped: CancellationToken) {
         let shop = self.shop.without_retries();
         while dropped.run_until_cancelled(sleep(RENEW_EVERY)).await.is_some() {
-            _ = self.send(&shop).await;
+            let _ = self.send(&shop).await;
         }
-        _ = shop.order(&self.name, &Orders::default()).await;
+        let _ = shop.order(&self.name, &Orders::default()).await;
     }
 }

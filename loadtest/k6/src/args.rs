@@ -159,7 +159,9 @@ impl RunArgs {
     pub(crate) fn take_outputs_from_env_flag(&mut self) {
         let variable = std::env::var("K6_OUT").ok();
         let has_flag = !self.out.is_empty() && self.out != Vec::from_iter(variable);
-        if let Some(outputs) = self.variables().get("K6_OUT").filter(|_| !has_flag) {
+        if let Some(outputs) = self.variables().get("K6_OUT")
+            && !has_flag
+        {
             self.out = split_outputs(outputs);
         }
     }

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use crate::failure::Failure;
+use crate::load::Load;
 use crate::metrics::BuiltIn;
-use crate::options::Executor;
+use crate::options::{Executor, Rate};
 use crate::schedule::{self, Assignment};
-use crate::test::{self, Test};
+use crate::test::{self, Test, Worker};
 use crate::{executor, limits};
 
 /// Starts the iterations of a scenario, and waits for the VUs that it has added.
@@ -19,17 +20,33 @@ pub(crate) fn dispatch(test: &Arc<Test>, index: usize) -> Result<(), Failure> {
     let Executor::Arrivals(rate) = &scenario.executor else { return Ok(()) };
     let load = test.wait_for_start()?;
     let pool = &load.scenarios[index].pool;
+    let mut added = Vec::new();
+    let result = start_iterations(test, load, index, rate, &mut added);
+    pool.close();
+    let joined = test::join_all(added);
+    result.and(joined)
+}
+
+/// Starts each iteration at its time. `added` gets the threads of the VUs that this needs in addition.
+fn start_iterations(
+    test: &Arc<Test>,
+    load: &Load,
+    index: usize,
+    rate: &Rate,
+    added: &mut Vec<Worker>,
+) -> Result<(), Failure> {
+    let scenario = &test.options().scenarios[index];
+    let pool = &load.scenarios[index].pool;
     let next_id =
         || test.counts.vus.fetch_update(Relaxed, Relaxed, |vus| (vus < limits::VUS).then_some(vus + 1));
-    let mut added = Vec::new();
-    let result = schedule::arrivals(rate).try_for_each(|time| {
+    for time in schedule::arrivals(rate) {
         test.sleep_until(load.start + scenario.start + time)?;
         if pool.start_iteration() {
-            return Ok(());
+            continue;
         }
         test.record(&[(BuiltIn::DroppedIterations, 1.0)], Some(&scenario.name));
         if !pool.begin_growing() {
-            return Ok(());
+            continue;
         }
         if added.len() < rate.extra_vus
             && let Ok(last_id) = next_id()
@@ -48,8 +65,6 @@ pub(crate) fn dispatch(test: &Arc<Test>, index: usize) -> Result<(), Failure> {
                 scenario.name
             ));
         }
-        Ok(())
-    });
-    pool.close();
-    result.and(test::join_all(added))
+    }
+    Ok(())
 }

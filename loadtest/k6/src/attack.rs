@@ -56,7 +56,8 @@ pub(crate) fn start_goose(test: &Arc<Test>, count: usize) -> Result<(Users, Work
     })?;
     let queues: Vec<Queue> = queues.iter().take(count).collect();
     if queues.len() < count {
-        return test::join(goose).and(Err(failed("not all users have started".to_owned())));
+        test::join(goose)?;
+        return Err(failed("not all users have started".to_owned()));
     }
     if test.args.dashboard {
         test.print(&format!("the dashboard is at http://127.0.0.1:{}\n", test.args.dashboard_port));

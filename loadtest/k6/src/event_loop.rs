@@ -41,7 +41,9 @@ pub(crate) fn discard(vu: &Vu, ctx: &Ctx) -> bool {
     let is_empty =
         (0..INTERRUPTED_JOBS_MAX).any(|_| ctx.drain_jobs().map_err(|job| job.into_value(ctx)).is_ok());
     // As in k6, a request that was answered counts, and one in progress is cancelled.
-    vu.events.take().requests.into_iter().for_each(|request| request.transfer.cancel(&vu.test));
+    for request in vu.events.take().requests {
+        request.transfer.cancel(&vu.test);
+    }
     vu.outbox.held.take();
     is_empty
 }

@@ -33,9 +33,15 @@ pub(crate) fn start_vu(
             let load = test.wait_for_start()?;
             let data = script.parse(load.data.as_deref())?;
             let mut runner = Runner { test, load, script, data, iterations: vec![0; load.scenarios.len()] };
-            assignments.iter().try_for_each(|assignment| runner.follow(assignment))
+            for assignment in &assignments {
+                runner.follow(assignment)?;
+            }
+            Ok(())
         });
-        result.inspect_err(|failure| test.stop(failure.clone()))
+        if let Err(failure) = &result {
+            test.stop(failure.clone());
+        }
+        result
     })
 }
 
@@ -109,11 +115,17 @@ impl Runner<'_, '_> {
         let running = &self.load.scenarios[index];
         let next = || running.started.fetch_add(1, Relaxed);
         match self.test.options().scenarios[index].executor {
-            Executor::Arrivals(_) => running.pool.wait_for_arrival().then(next),
+            Executor::Arrivals(_) => {
+                let has_arrival = running.pool.wait_for_arrival();
+                if has_arrival { Some(next()) } else { None }
+            }
             _ if Instant::now() >= end => None,
-            Executor::SharedIterations(all) => Some(next()).filter(|&number| number < all),
-            Executor::PerVuIterations(each) => (self.iterations[index] < each).then(next),
-            Executor::Vus { .. } => Some(next()),
+            Executor::SharedIterations(all) => {
+                let number = next();
+                if number < all { Some(number) } else { None }
+            }
+            Executor::PerVuIterations(each) if self.iterations[index] >= each => None,
+            Executor::PerVuIterations(_) | Executor::Vus { .. } => Some(next()),
         }
     }
 

@@ -17,7 +17,7 @@ use crate::output::Outputs;
 use crate::recording::Recording;
 use crate::schedule::{self, Assignment};
 use crate::script::{self, Exported, Script};
-use crate::test::{self, Test};
+use crate::test::{self, Test, Worker};
 use crate::threshold::Verdict;
 use crate::vu::{OnStop, Vu};
 use crate::{api, attack, limits, monitor, scenarios, summary};
@@ -73,7 +73,9 @@ pub(crate) fn run(
     // goose ends last, because `handleSummary` may send requests.
     let outcome = if test.began.get().is_some() { judge(test) } else { Outcome::default() };
     users.end();
-    test::join(goose).unwrap_or_else(|failure| test.stop(failure));
+    if let Err(failure) = test::join(goose) {
+        test.stop(failure);
+    }
     Ok(Outcome { failure: test.check().err(), ..outcome })
 }
 
@@ -127,10 +129,12 @@ fn count_vus(test: &Test, planned: usize) -> Result<usize, Failure> {
     if planned > limits::VUS {
         return Err(Exit::Options.because(too_many("scenarios", planned)));
     }
-    let wanted = test.options().scenarios.iter().fold(planned, |vus, scenario| match &scenario.executor {
-        Executor::Arrivals(rate) => vus.saturating_add(rate.extra_vus),
-        _ => vus,
-    });
+    let mut wanted = planned;
+    for scenario in &test.options().scenarios {
+        if let Executor::Arrivals(rate) = &scenario.executor {
+            wanted = wanted.saturating_add(rate.extra_vus);
+        }
+    }
     if wanted > limits::VUS {
         test.warn(too_many("maxVUs", wanted) + " will run");
     }
@@ -139,25 +143,41 @@ fn count_vus(test: &Test, planned: usize) -> Result<usize, Failure> {
 
 fn run_phases(test: &Arc<Test>, vus: Vec<Vec<Assignment>>) {
     let options = test.options();
-    let stop = |failure| test.stop(failure);
     let mut threads = Vec::new();
-    let started = scenarios::start_vus(test, vus, &mut threads).and_then(|()| {
-        test.began.get_or_init(Instant::now);
-        // The summary has these two also if no iteration ends.
-        for metric in [BuiltIn::DataSent, BuiltIn::DataReceived] {
-            test.metrics.lock().all[metric as usize].series[0].is_watched = true;
-        }
-        let data = options.setup.map(|timeout| setup(test, timeout)).transpose()?;
-        scenarios::start(test, data.flatten(), &mut threads)
-    });
-    started.unwrap_or_else(stop);
-    test::join_all(threads).unwrap_or_else(stop);
+    if let Err(failure) = set_up_and_start(test, vus, &mut threads) {
+        test.stop(failure);
+    }
+    if let Err(failure) = test::join_all(threads) {
+        test.stop(failure);
+    }
     let Some(load) = test.load.get() else { return };
-    scenarios::finish(test, load).unwrap_or_else(stop);
-    if let Some(Err(failure)) = options.teardown.map(|timeout| teardown(test, timeout, load.data.as_deref()))
+    if let Err(failure) = scenarios::finish(test, load) {
+        test.stop(failure);
+    }
+    if let Some(timeout) = options.teardown
+        && let Err(failure) = teardown(test, timeout, load.data.as_deref())
     {
         stop_or_log(test, failure);
     }
+}
+
+/// Starts the VUs, runs `setup`, and lets the scenarios begin. `threads` gets each thread that has started.
+fn set_up_and_start(
+    test: &Arc<Test>,
+    vus: Vec<Vec<Assignment>>,
+    threads: &mut Vec<Worker>,
+) -> Result<(), Failure> {
+    scenarios::start_vus(test, vus, threads)?;
+    test.began.get_or_init(Instant::now);
+    // The summary has these two also if no iteration ends.
+    for metric in [BuiltIn::DataSent, BuiltIn::DataReceived] {
+        test.metrics.lock().all[metric as usize].series[0].is_watched = true;
+    }
+    let data = match test.options().setup {
+        Some(timeout) => setup(test, timeout)?,
+        None => None,
+    };
+    scenarios::start(test, data, threads)
 }
 
 /// Returns the data for the VUs, as JSON.
@@ -218,7 +238,9 @@ fn summarize(test: &Arc<Test>, data: &serde_json::Value, verdicts: &[Verdict]) -
 fn judge(test: &Arc<Test>) -> Outcome {
     // The requests of `handleSummary` are not part of the summary, so no report has them.
     let mut recording = test.recording.lock().take();
-    recording.iter_mut().for_each(|recording| recording.took = test.elapsed());
+    if let Some(recording) = &mut recording {
+        recording.took = test.elapsed();
+    }
     let thresholds = test.options().thresholds.iter();
     let verdicts: Vec<_> =
         thresholds.map(|rule| rule.judge(&mut test.metrics.lock(), test.elapsed())).collect();

@@ -159,7 +159,11 @@ impl Metrics {
 
     pub(crate) fn add_check(&mut self, group: &str, name: &str, passed: bool) {
         let check = self.group(group).entry(name.to_owned()).or_default();
-        *(if passed { &mut check.passes } else { &mut check.fails }) += 1;
+        if passed {
+            check.passes += 1;
+        } else {
+            check.fails += 1;
+        }
     }
 
     /// Returns the checks of a group, and creates the group and its parents if they are new.
@@ -199,10 +203,11 @@ impl Metric {
     /// Returns the position of the series with these tags, and creates it if it is new.
     pub(crate) fn select(&mut self, name: &str, mut tags: Vec<(String, String)>) -> usize {
         tags.sort();
-        self.series.iter().position(|series| series.tags == tags).unwrap_or_else(|| {
-            self.series.push(Series { name: name.to_owned(), tags, ..Series::default() });
-            self.series.len() - 1
-        })
+        if let Some(at) = self.series.iter().position(|series| series.tags == tags) {
+            return at;
+        }
+        self.series.push(Series { name: name.to_owned(), tags, ..Series::default() });
+        self.series.len() - 1
     }
 }
 
@@ -216,7 +221,9 @@ impl Series {
         self.max = self.max.max(value);
         self.last = value;
         self.samples += 1;
-        self.nonzero += u64::from(value != 0.0);
+        if value != 0.0 {
+            self.nonzero += 1;
+        }
         self.sum += value;
         // Some trends have only zeros, which need no memory.
         if kind == Kind::Trend && self.nonzero > 0 {

@@ -58,7 +58,8 @@ pub(crate) fn watch(test: &Test, interrupted: &AtomicBool, has_ended: impl Fn() 
 }
 
 pub(crate) fn sample_vus(test: &Test) {
-    let [active, all] = [&test.counts.active_vus, &test.counts.vus].map(|vus| vus.load(Relaxed) as f64);
+    let active = test.counts.active_vus.load(Relaxed) as f64;
+    let all = test.counts.vus.load(Relaxed) as f64;
     test.record(&[(BuiltIn::Vus, active), (BuiltIn::VusMax, all)], None);
 }
 
@@ -82,7 +83,9 @@ fn each_second(test: &Test, second: u64) {
 
 fn flush_outputs(test: &Test) {
     let outputs = &mut test.metrics.lock().outputs;
-    outputs.flush().unwrap_or_else(|why| test.stop(Exit::Other.because(why)));
+    if let Err(why) = outputs.flush() {
+        test.stop(Exit::Other.because(why));
+    }
     if let Some(path) = outputs.slow_file() {
         test.warn(format!("the output {path} is slower than the test, which has waited for it"));
     }

@@ -48,7 +48,7 @@ impl Pool {
 
     pub(crate) fn add_vu(&self) {
         let mut state = self.state.lock();
-        state.free = state.free + 1;
+        state.free += 1;
         state.is_growing = false;
     }
 
@@ -58,8 +58,8 @@ impl Pool {
         if state.free == 0 {
             return false;
         }
-        state.free = state.free - 1;
-        state.due = state.due + 1;
+        state.free -= 1;
+        state.due += 1;
         self.changed.notify_one();
         true
     }

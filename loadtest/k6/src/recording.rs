@@ -131,7 +131,9 @@ impl Recording {
         let is_new = |url: &&Url| {
             self.hosts.iter().all(|seen| (seen.host_str(), seen.port()) != (url.host_str(), url.port()))
         };
-        if let Some(url) = url.filter(is_new).filter(|_| self.hosts.len() < limits::REPORT_HOSTS) {
+        if let Some(url) = url.filter(is_new)
+            && self.hosts.len() < limits::REPORT_HOSTS
+        {
             self.hosts.push(url.clone());
         }
     }

@@ -40,7 +40,9 @@ pub(crate) fn start_vus(
 fn expect_at_meetings(test: &Test, id: usize, assignments: &[Assignment]) {
     for &Assignment { scenario, ref windows, .. } in assignments {
         if !matches!(test.options().scenarios[scenario].executor, Executor::Arrivals(_)) {
-            windows.iter().for_each(|window| test.meetings.expect(scenario, id, window.start));
+            for window in windows {
+                test.meetings.expect(scenario, id, window.start);
+            }
         }
     }
 }

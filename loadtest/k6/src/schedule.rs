@@ -81,14 +81,17 @@ fn assignments(index: usize, scenario: &Scenario) -> Vec<Assignment> {
 /// Returns the times at which a ramp adds its `nth` VU and removes it, in turns.
 fn crossings(mut from: u64, stages: &[Stage], nth: u64) -> Vec<Duration> {
     let mut begin = Duration::ZERO;
-    let mut times = Vec::from_iter((nth <= from).then_some(begin));
+    let mut times = Vec::new();
+    if nth <= from {
+        times.push(begin);
+    }
     for &Stage { duration, target } in stages {
         if (nth <= from) != (nth <= target) {
             let steps = if target > from { nth - from } else { from - nth + 1 };
             times.push(begin + duration * steps as u32 / from.abs_diff(target) as u32);
         }
         from = target;
-        begin = begin + duration;
+        begin += duration;
     }
     times
 }

@@ -114,7 +114,9 @@ pub(crate) fn beside(base: &str, path: &str) -> String {
     for part in Path::new(base).with_file_name("").join(path.trim_start_matches("file://")).components() {
         match part {
             Component::CurDir => {}
-            Component::ParentDir if resolved.file_name().is_some() => _ = resolved.pop(),
+            Component::ParentDir if resolved.file_name().is_some() => {
+                resolved.pop();
+            }
             part => resolved.push(part),
         }
     }

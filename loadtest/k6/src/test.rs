@@ -113,13 +113,19 @@ impl Test {
         let test = Arc::clone(self);
         let thread = thread::Builder::new().stack_size(limits::THREAD_STACK_BYTES).spawn(move || {
             test.threads.lock().push(thread::current());
-            work(&test).inspect_err(|failure| test.stop(failure.clone()))
+            let result = work(&test);
+            if let Err(failure) = &result {
+                test.stop(failure.clone());
+            }
+            result
         });
         thread.map_err(|error| Exit::Other.because(format!("cannot start a thread: {error}; use fewer VUs")))
     }
 
     pub(crate) fn wake_all(&self) {
-        self.threads.lock().iter().for_each(Thread::unpark);
+        for thread in self.threads.lock().iter() {
+            thread.unpark();
+        }
     }
 
     /// Interrupts `setup` and all iterations. The first reason counts.
@@ -131,7 +137,10 @@ impl Test {
 
     /// Fails if the test was stopped.
     pub(crate) fn check(&self) -> Result<(), Failure> {
-        self.stopped.get().cloned().map_or(Ok(()), Err)
+        match self.stopped.get() {
+            Some(reason) => Err(reason.clone()),
+            None => Ok(()),
+        }
     }
 
     /// Waits until the scenarios start.

@@ -42,7 +42,10 @@ pub(crate) fn read_all(
     system_tags: &[String],
     metrics: &mut Metrics,
 ) -> Result<Vec<Threshold>, Failure> {
-    let selectors = options.take("thresholds", Field::members)?.filter(|_| !args.no_thresholds);
+    let selectors = options.take("thresholds", Field::members)?;
+    if args.no_thresholds {
+        return Ok(Vec::new());
+    }
     let mut thresholds = Vec::new();
     for selector in selectors.unwrap_or_default() {
         let (metric, series) =
@@ -64,7 +67,8 @@ fn select(metrics: &mut Metrics, selector: &str, system_tags: &[String]) -> Resu
     let mut tags = Vec::new();
     for tag in filter.split_terminator(',') {
         let (key, value) = tag.split_once(':').ok_or("write a tag as name:value")?;
-        let [key, value] = [key, value].map(|text| text.trim().trim_matches(['"', '\'']));
+        let key = key.trim().trim_matches(['"', '\'']);
+        let value = value.trim().trim_matches(['"', '\'']);
         let is_listed = system_tags.iter().any(|tag| tag == key);
         if key == "tls_version" || (is_listed && OPTIONAL_TAGS.contains(&key)) {
             return Err(format!("the tag `{key}` is not supported"));
@@ -104,7 +108,10 @@ impl Threshold {
         };
         let parse = || {
             let (name, operator, limit) = condition::parse(&source).filter(|parts| parts.1.symbol != "=")?;
-            let stat = Stat::parse(name).filter(|_| stats.iter().any(|stat| name.starts_with(stat)))?;
+            if !stats.iter().any(|stat| name.starts_with(stat)) {
+                return None;
+            }
+            let stat = Stat::parse(name)?;
             let source = source.clone();
             let stat_name = name.to_owned();
             let limit = limit.parse().ok()?;

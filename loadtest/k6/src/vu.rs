@@ -113,10 +113,13 @@ impl Vu {
     /// Answers the engine, which asks regularly whether it must end the running code.
     pub(crate) fn must_end(&self) -> bool {
         let now = Instant::now();
-        if self.busy_polls.replace(self.busy_polls.get() + 1) == 0 {
+        if self.busy_polls.get() == 0 {
             self.busy_since.set(now);
         }
-        self.is_interrupted.update(|is| is || self.is_stuck());
+        self.busy_polls.set(self.busy_polls.get() + 1);
+        if self.is_stuck() {
+            self.is_interrupted.set(true);
+        }
         self.check(now).is_err()
     }
 

@@ -32,7 +32,9 @@ impl WebDashboard {
         // Each setting by its name in lower case, with the name that the user has written.
         let mut settings = BTreeMap::new();
         for (name, value) in args.variables() {
-            if let Some(key) = name.strip_prefix(VARIABLE).filter(|_| !value.is_empty()) {
+            if let Some(key) = name.strip_prefix(VARIABLE)
+                && !value.is_empty()
+            {
                 settings.insert(key.trim_start_matches('_').to_lowercase(), (name.clone(), value));
             }
         }
@@ -67,7 +69,9 @@ impl WebDashboard {
                     args.dashboard = true;
                     args.dashboard_port = port;
                     let is_other = host.is_some_and(|host| host != "localhost" && host != "127.0.0.1");
-                    warnings.extend(is_other.then(|| "the dashboard listens only on 127.0.0.1".to_owned()));
+                    if is_other {
+                        warnings.push("the dashboard listens only on 127.0.0.1".to_owned());
+                    }
                 }
                 Err(why) => warnings.push(format!("the dashboard stays closed: {why}")),
             },

@@ -355,11 +355,10 @@ impl CompareArgs {
     /// Returns the fault of `--widen-ms`.
     pub(crate) fn widening(&self) -> Option<FaultSpec> {
         let effect = Effect::Delay(Duration::from_millis(self.widen_ms));
-        (self.widen_ms > 0).then(|| FaultSpec {
-            point: "inventory.critical-section".to_owned(),
-            effect,
-            percent: 100,
-        })
+        if self.widen_ms == 0 {
+            return None;
+        }
+        Some(FaultSpec { point: "inventory.critical-section".to_owned(), effect, percent: 100 })
     }
 
     /// Returns the charge strategy of all sides that do not compare it.

@@ -72,8 +72,11 @@ pub(crate) fn milliseconds(text: &str) -> Result<f64, String> {
 
 /// Parses the duration of one measurement of `loadtest throughput`.
 pub(crate) fn measuring_time(text: &str) -> Result<Duration, String> {
-    let time = Some(seconds(text)?).filter(|time| !time.is_zero() && *time <= MEASURING_TIME_MAX);
-    time.ok_or_else(|| "a measurement takes more than 0 seconds, and at most 10 minutes".to_owned())
+    let time = seconds(text)?;
+    if time.is_zero() || time > MEASURING_TIME_MAX {
+        return Err("a measurement takes more than 0 seconds, and at most 10 minutes".to_owned());
+    }
+    Ok(time)
 }
 
 /// Parses the steps of `--test-plan`. The parser of goose knows only whole seconds.

@@ -145,7 +145,8 @@ impl clap::FromArgMatches for Typed {
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
-        Self::from_arg_matches(matches).map(|typed| *self = typed)
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
     }
 }
 

@@ -39,7 +39,9 @@ pub fn run(mut args: RunArgs) -> anyhow::Result<u8> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let mut reports = runtime.block_on(GooseReports::take_over(&mut goose))?;
     let dashboard = WebDashboard::take(&mut args);
-    dashboard.warnings.iter().for_each(|warning| errln!("WARN[0000] {warning}"));
+    for warning in &dashboard.warnings {
+        errln!("WARN[0000] {warning}");
+    }
     reports.files.extend(dashboard.export.map(|path| ReportFile::export(path, Format::Html)));
     args.records = !reports.files.is_empty();
     if reports.needs_goose() {
@@ -63,7 +65,8 @@ pub fn run(mut args: RunArgs) -> anyhow::Result<u8> {
     // If the files are not reserved, they cannot be written, and the failure says so.
     let Some(mut reserved) = reserved else { return Ok(status) };
     let written = report(outcome, &script, &conclusion, &reports, &mut reserved);
-    reserved.settle_error(written).map(|()| status)
+    reserved.settle_error(written)?;
+    Ok(status)
 }
 
 /// Runs the script, and prints its summary and its failure.
@@ -75,7 +78,11 @@ fn run_script(
     // The init code may open the report of the previous run as its baseline, so the files are reserved after it.
     let (sender, receiver) = mpsc::channel();
     let begin = move |opened: &[PathBuf]| {
-        files.iter_mut().for_each(|file| opened.iter().for_each(|path| file.keep_if_it_is(path)));
+        for file in &mut files {
+            for path in opened {
+                file.keep_if_it_is(path);
+            }
+        }
         let reserved = ReservedFiles::reserve(files, Exit::Other as u8);
         let reserved =
             reserved.map_err(|error| Failure { exit: Exit::Other, message: format!("{error:#}") })?;
@@ -98,12 +105,13 @@ fn run_script(
 fn conclude(outcome: &Outcome, status: u8) -> Conclusion {
     let thrown = outcome.thrown_iterations;
     let all = plural(outcome.iterations, "iteration");
-    let doubts = [
-        (thrown > 0)
-            .then(|| Check::doubt("iterations", format!("{thrown} of {all} ended with an exception"))),
-        outcome.missing_files.clone().map(|why| Check::doubt("handleSummary", why)),
-    ];
-    let doubts: Vec<_> = doubts.into_iter().flatten().collect();
+    let mut doubts = Vec::new();
+    if thrown > 0 {
+        doubts.push(Check::doubt("iterations", format!("{thrown} of {all} ended with an exception")));
+    }
+    if let Some(why) = &outcome.missing_files {
+        doubts.push(Check::doubt("handleSummary", why.clone()));
+    }
     let sentences: String = doubts.iter().map(|doubt| format!("{}. ", doubt.observed)).collect();
     let mut conclusion = Conclusion::of_script(status, [doubts, k6_outcome::checks(outcome)].concat());
     conclusion.reason.insert_str(0, &sentences);
@@ -137,7 +145,8 @@ fn take_export(args: &mut RunArgs) -> Option<ReportFile> {
     let path = if path == Path::new("stdout") { "/dev/stdout".into() } else { path };
     let file = ReportFile::export(path, Format::Json);
     // `--no-summary` creates no export, but it must not leave that of an earlier run either.
-    (args.has_summary() || (file.path.exists() && !file.is_stream())).then_some(file)
+    let has_old_export = file.path.exists() && !file.is_stream();
+    if args.has_summary() || has_old_export { Some(file) } else { None }
 }
 
 /// Most scripts send their load to `BASE_URL`, and the shell may have this variable for another project.

@@ -95,8 +95,10 @@ impl Pipe {
 impl Drop for Pipe {
     fn drop(&mut self) {
         // This closes the pipe, which ends the thread after its last line.
-        if (self.redirect)(&self.original).is_ok() {
-            let _ = self.thread.take().map(JoinHandle::join);
+        if (self.redirect)(&self.original).is_ok()
+            && let Some(thread) = self.thread.take()
+        {
+            let _ = thread.join();
         }
     }
 }

@@ -12,6 +12,7 @@ use goose::logger::GooseLog;
 use goose::metrics::GooseRequestMetric;
 use goose::prelude::*;
 use kit_output::errln;
+use ticketing_types::ProblemKind;
 
 /// The purchases of one run of goose. All its users share this.
 pub(crate) struct Purchases {
@@ -141,7 +142,7 @@ pub(crate) fn is_sale(answer: &Answer) -> bool {
 /// "Sold out" serves a buyer, so it is not an error. "202, not finished" is one. "In progress" is the right answer to a second
 /// click, because the first click gets the outcome.
 pub(crate) fn is_error(answer: &Answer) -> bool {
-    !answer.is_final() && answer.slug.as_deref() != Some("purchase-in-progress")
+    !answer.is_final() && answer.problem_kind() != Some(ProblemKind::PurchaseInProgress)
 }
 
 /// Lets goose count a purchase, and returns its answer.
@@ -160,7 +161,9 @@ async fn count(user: &mut GooseUser, sent: Uncounted) -> Result<Answer, Box<Tran
         // This always returns an error, to end the transaction. A buyer may retry instead.
         let _ = user.set_failure(&answer.label(), &mut metric, None, None);
     }
-    if let Some(logger) = user.logger.as_ref().filter(|_| user.config.request_log.is_some()) {
+    if let Some(logger) = user.logger.as_ref()
+        && user.config.request_log.is_some()
+    {
         metric.update = false;
         logger.send(Some(GooseLog::Request(metric))).map_err(|error| Box::new(error.into()))?;
     }

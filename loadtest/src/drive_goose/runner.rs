@@ -9,7 +9,9 @@ use goose::prelude::*;
 pub(crate) async fn run(mut config: GooseConfiguration, scenario: Scenario) -> anyhow::Result<GooseMetrics> {
     // goose opens its telnet controller by default. The WebSocket controller already needs `--websocket`.
     let needs_controller = config.no_autostart && !config.websocket;
-    config.no_telnet |= config.telnet_host.is_none() && config.telnet_port.is_none() && !needs_controller;
+    if config.telnet_host.is_none() && config.telnet_port.is_none() && !needs_controller {
+        config.no_telnet = true;
+    }
     // Without cookies, goose builds one client instead of one for each user. That client sends nothing (see
     // `Purchases::send`), so it need not load CA certificates, which fails on a machine that has none.
     let client = GooseClientBuilder::new().without_cookies().accept_invalid_certs(true);

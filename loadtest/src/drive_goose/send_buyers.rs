@@ -40,7 +40,7 @@ pub(crate) async fn burst(
     retry_for: Duration,
     progress: &Progress,
 ) -> anyhow::Result<Sent> {
-    // Open the connections first, so that no buyer is late because it must connect.
+    // The first buyers connect in advance, so that their purchases arrive close together.
     buyers::burst::line_up(shop, plan).await;
     let purchases = Purchases::new(shop, plan.request_timeout);
     send_crowd(purchases, plan.burst_orders(), Arrivals::Together, retry_for, progress).await

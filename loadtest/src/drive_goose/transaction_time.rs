@@ -29,7 +29,9 @@ pub(crate) fn report(user: &GooseUser, began: Instant) {
     });
     let metric: TransactionMetric = serde_json::from_value(fields).expect("these are the fields of goose");
     // A channel is closed only if goose has ended, and then no figure is needed.
-    if let Some(logger) = user.logger.as_ref().filter(|_| user.config.transaction_log.is_some()) {
+    if let Some(logger) = user.logger.as_ref()
+        && user.config.transaction_log.is_some()
+    {
         let _ = logger.send(Some(GooseLog::Transaction(metric.clone())));
     }
     if let Some(metrics) = &user.metrics_channel {

@@ -212,9 +212,12 @@ fn tally(checks: &[Check]) -> String {
         (State::Pass, "passed"),
         (State::Untested, "untested"),
     ];
-    let counts = words.into_iter().filter_map(|(state, word)| {
+    let mut counts = Vec::new();
+    for (state, word) in words {
         let count = checks.iter().filter(|check| check.verdict == state).count();
-        (count > 0).then(|| format!("{count} {word}"))
-    });
-    format!("{}: {}.", plural(checks.len(), "check"), counts.collect::<Vec<_>>().join(", "))
+        if count > 0 {
+            counts.push(format!("{count} {word}"));
+        }
+    }
+    format!("{}: {}.", plural(checks.len(), "check"), counts.join(", "))
 }

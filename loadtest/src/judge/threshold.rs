@@ -114,7 +114,10 @@ impl Threshold {
                     return unknown(rule, "the audit could not count");
                 }
                 let holds = operator.holds(count, *limit as f64);
-                if let Some(why) = why_untested(name, figures).filter(|_| holds && count == 0.0) {
+                if let Some(why) = why_untested(name, figures)
+                    && holds
+                    && count == 0.0
+                {
                     return Check::threshold(rule, State::Untested, why.to_owned(), Some(count));
                 }
                 Check::threshold(rule, verdict(holds), count.to_string(), Some(count))
@@ -122,7 +125,8 @@ impl Threshold {
             Self::Rate { shown, operator, limit, request } => {
                 let requests = match request {
                     Some(key) => figures.kinds.iter().find(|it| format!("{} {}", it.method, it.name) == *key),
-                    None => Some(&figures.total).filter(|total| total.count > 0),
+                    None if figures.total.count > 0 => Some(&figures.total),
+                    None => None,
                 };
                 let Some(per_s) = requests.map(|requests| requests.per_s) else {
                     return unknown(shown.clone(), NO_REQUEST);

@@ -61,7 +61,9 @@ impl ExperimentReport {
 
     /// A sale that has not continued has no such figure, because its last pause has not ended.
     pub(crate) fn longest_pause_s(&self) -> Option<f64> {
-        self.election().and(self.failover.as_ref()?.longest_pause).map(|pause| pause.length_ms / 1000.0)
+        self.election()?;
+        let pause = self.failover.as_ref()?.longest_pause?;
+        Some(pause.length_ms / 1000.0)
     }
 
     pub(crate) fn description(&self) -> String {

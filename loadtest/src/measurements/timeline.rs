@@ -46,14 +46,15 @@ impl Timeline {
         let first = sales.first().map(|(read, ..)| *read).unwrap_or_default();
         let ms = |time: DateTime<Utc>| (time - first).as_seconds_f64() * 1000.0;
         let mut last_writes = BTreeMap::new();
-        let sales = sales.into_iter().map(|(read, written, event, available)| {
+        let mut timeline = Self { strategy, sales: Vec::new() };
+        for (read, written, event, available) in sales {
             let last_write = last_writes.entry((event, available)).or_insert(first);
             // A conditional update has no number, because its write does not depend on the read.
             let collides = available.is_some() && read < *last_write;
             *last_write = written.max(*last_write);
-            Sale { read_ms: ms(read), written_ms: ms(written), collides }
-        });
-        Self { strategy, sales: sales.collect() }
+            timeline.sales.push(Sale { read_ms: ms(read), written_ms: ms(written), collides });
+        }
+        timeline
     }
 }
 

@@ -72,11 +72,15 @@ impl ReservedFiles {
 
     /// Passes the result of the run on. If it is an error and no reports are written, the files get this error.
     pub(crate) fn settle_error<T>(&mut self, result: anyhow::Result<T>) -> anyhow::Result<T> {
-        result.inspect_err(|error| self.give_up(&format!("{error:#}")))
+        if let Err(error) = &result {
+            self.give_up(&format!("{error:#}"));
+        }
+        result
     }
 
     fn give_up(&mut self, why: &str) {
-        if !std::mem::replace(&mut self.is_settled, true) {
+        if !self.is_settled {
+            self.is_settled = true;
             // The first error is the one to report.
             let _ = self.write_notices(&Conclusion::incomplete(Some(self.failed), why));
         }
@@ -99,19 +103,14 @@ impl Drop for ReservedFiles {
 impl ReportFile {
     pub(crate) fn new(path: impl Into<PathBuf>, format: Format) -> Self {
         let path = path.into();
-        let outputs = [
-            (rustix::stdio::stdout(), kit_output::stdout()),
-            (rustix::stdio::stderr(), kit_output::stderr()),
-        ];
-        let stream = outputs.into_iter().find(|(output, _)| is_same(&path, metadata(*output)));
-        Self {
-            path,
-            format,
-            gzip: None,
-            is_export: false,
-            baseline: None,
-            stream: stream.map(|(_, stream)| stream),
-        }
+        let stream = if is_same(&path, metadata(rustix::stdio::stdout())) {
+            Some(kit_output::stdout())
+        } else if is_same(&path, metadata(rustix::stdio::stderr())) {
+            Some(kit_output::stderr())
+        } else {
+            None
+        };
+        Self { path, format, gzip: None, is_export: false, baseline: None, stream }
     }
 
     /// Returns the file of `--summary-export`, or the page of k6's dashboard, which `.gz` packs.
@@ -171,18 +170,21 @@ pub(crate) fn write<'a>(
     conclusion: &Conclusion,
     reports: impl IntoIterator<Item = Option<String>>,
 ) -> anyhow::Result<()> {
-    let texts = iter::zip(files, reports).map(|(file, report)| {
+    let mut result = Ok(());
+    for (file, report) in iter::zip(files, reports) {
         let keeps_baseline = file.baseline.is_some() && conclusion.verdict == State::Incomplete;
-        (file, report.filter(|_| !keeps_baseline).unwrap_or_else(|| file.notice(conclusion)))
-    });
-    let results = texts.map(|(file, text)| match file.write(&text) {
-        Err(error) if file.is_export => {
+        let text = match report {
+            Some(report) if !keeps_baseline => report,
+            _ => file.notice(conclusion),
+        };
+        let Err(error) = file.write(&text) else { continue };
+        if file.is_export {
             errln!("cannot write the summary to {}: {error}", file.path.display());
-            Ok(())
+        } else if result.is_ok() {
+            result = Err(error).with_context(|| format!("cannot write {}", file.path.display()));
         }
-        result => result.with_context(|| format!("cannot write {}", file.path.display())),
-    });
-    results.collect::<Vec<_>>().into_iter().collect()
+    }
+    result
 }
 
 /// Adds the conclusion to a JSON report. In a report of goose, its own list gets the checks that have passed or not passed.
@@ -209,8 +211,8 @@ pub(crate) fn read_json(path: &Path) -> io::Result<Value> {
 
 /// Whether a path leads to this file, also through links.
 fn is_same(path: &Path, file: io::Result<Metadata>) -> bool {
-    let id = |file: io::Result<Metadata>| file.ok().map(|file| (file.dev(), file.ino()));
-    id(fs::metadata(path)).is_some_and(|it| Some(it) == id(file))
+    let (Ok(at_path), Ok(file)) = (fs::metadata(path), file) else { return false };
+    at_path.dev() == file.dev() && at_path.ino() == file.ino()
 }
 
 fn metadata(output: BorrowedFd<'_>) -> io::Result<Metadata> {

@@ -30,28 +30,28 @@ impl Race {
     pub(super) fn check(self, evidence: &Evidence) -> Invariant {
         let Evidence { plan, burst, .. } = evidence;
         let audits = || evidence.audits.iter().flatten();
-        let (is_tested, if_tested, if_not) = match self {
-            _ if !burst.records.iter().any(|record| record.answer.is_completed()) => {
-                (false, "", "no buyer has got a ticket")
+        let untested = |why: &str| unknown(format!("{why}, so nothing was tested"));
+        if !burst.records.iter().any(|record| record.answer.is_completed()) {
+            return untested("no buyer has got a ticket");
+        }
+        match self {
+            Self::Buyers if overlap(&burst.records, |record| record.index % plan.events) => {
+                pass("buyers of one event have sent their requests at the same time".into())
             }
-            Self::Buyers => (
-                overlap(&burst.records, |record| record.index % plan.events),
-                "buyers of one event have sent their requests at the same time",
-                "no two buyers of one event have overlapped",
-            ),
-            Self::Clicks => (
-                overlap(&burst.records, |record| record.index),
-                "buyers have sent their clicks at the same time",
-                "the clicks of no buyer have overlapped",
-            ),
-            Self::Repeats => (true, "buyers have paid", ""),
-            Self::PausedHolder { was_overtaken } => (
-                was_overtaken && audits().any(|audit| audit.oversold + audit.stale_tokens_rejected > 0),
-                "the paused holder has written after its successor",
-                "the paused holder has not written after its successor",
-            ),
-        };
-        if is_tested { pass(if_tested.into()) } else { unknown(format!("{if_not}, so nothing was tested")) }
+            Self::Buyers => untested("no two buyers of one event have overlapped"),
+            Self::Clicks if overlap(&burst.records, |record| record.index) => {
+                pass("buyers have sent their clicks at the same time".into())
+            }
+            Self::Clicks => untested("the clicks of no buyer have overlapped"),
+            Self::Repeats => pass("buyers have paid".into()),
+            Self::PausedHolder { was_overtaken } => {
+                if was_overtaken && audits().any(|audit| audit.oversold + audit.stale_tokens_rejected > 0) {
+                    pass("the paused holder has written after its successor".into())
+                } else {
+                    untested("the paused holder has not written after its successor")
+                }
+            }
+        }
     }
 }
 
@@ -62,9 +62,11 @@ fn overlap(records: &[Record], group: impl Fn(&Record) -> u32) -> bool {
     records.sort_by(|a, b| a.sent_ms.total_cmp(&b.sent_ms));
     // Until the first overlap, the last request of a group is also the one that ends last.
     let mut answered_ms = BTreeMap::new();
-    records.into_iter().any(|record| {
-        answered_ms
-            .insert(group(record), record.answered_ms())
-            .is_some_and(|earlier| record.sent_ms < earlier)
-    })
+    for record in records {
+        let previous_answer_ms = answered_ms.insert(group(record), record.answered_ms());
+        if previous_answer_ms.is_some_and(|ms| record.sent_ms < ms) {
+            return true;
+        }
+    }
+    false
 }

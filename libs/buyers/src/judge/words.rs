@@ -88,8 +88,8 @@ pub(super) fn reason_of_strategy(verdict: StrategyVerdict, rounds: &[RoundReport
                     r.storm.as_ref().map_or(0, |s| s.double_charged)
                 }),
             ];
-            let damage = damage.into_iter().flatten().reduce(|all, next| format!("{all}, {next}"));
-            damage.unwrap_or_else(worst_round)
+            let damage: Vec<_> = damage.into_iter().flatten().collect();
+            if damage.is_empty() { worst_round() } else { damage.join(", ") }
         }
         StrategyVerdict::RaceNotReproduced => match unserved {
             Some(unserved) => format!("no damage, which these settings do not promise; but {unserved}"),

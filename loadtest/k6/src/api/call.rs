@@ -95,31 +95,37 @@ impl<'js> Call<'js> {
     }
 
     pub(super) fn add_functions(&self, object: &Object<'js>, functions: &Functions) -> Result<()> {
-        functions.iter().try_for_each(|&(name, body)| {
-            object.set(name, self.function(body)?.with_constructor(name.starts_with(char::is_uppercase)))
-        })
+        for &(name, body) in functions {
+            let is_constructor = name.starts_with(char::is_uppercase);
+            object.set(name, self.function(body)?.with_constructor(is_constructor))?;
+        }
+        Ok(())
     }
 
     pub(super) fn add_getters(&self, object: &Object<'js>, getters: &Functions) -> Result<()> {
-        getters.iter().try_for_each(|&(name, body)| {
+        for &(name, body) in getters {
             let vu = Rc::clone(&self.vu);
-            object.prop(name, Accessor::from(move |ctx: Ctx<'js>| body(&Self::new(&vu, &ctx))).enumerable())
-        })
+            object
+                .prop(name, Accessor::from(move |ctx: Ctx<'js>| body(&Self::new(&vu, &ctx))).enumerable())?;
+        }
+        Ok(())
     }
 
     pub(super) fn add_unsupported_members(&self, object: &Object<'js>, names: &[&'static str]) -> Result<()> {
-        names.iter().try_for_each(|&name| {
+        for &name in names {
             let vu = Rc::clone(&self.vu);
             let get =
                 move |ctx: Ctx<'js>| Err::<(), _>(Self::new(&vu, &ctx).unsupported(format!("`{name}`")));
-            object.prop(name, Accessor::from(get))
-        })
+            object.prop(name, Accessor::from(get))?;
+        }
+        Ok(())
     }
 
     pub(super) fn add_unsupported(&self, object: &Object<'js>, names: &[&'static str]) -> Result<()> {
-        names.iter().try_for_each(|&name| {
-            object.set(name, self.function(move |call| Err(call.unsupported(format!("`{name}()`"))))?)
-        })
+        for &name in names {
+            object.set(name, self.function(move |call| Err(call.unsupported(format!("`{name}()`"))))?)?;
+        }
+        Ok(())
     }
 
     /// In a trap of a proxy, does what happens without the trap.
@@ -183,15 +189,17 @@ impl Call<'_> {
     }
 
     pub(super) fn only_in_init(&self, what: &str) -> Result<()> {
-        let wrong =
-            || self.error(format!("{what} works only in the init context, outside the exported functions"));
-        self.vu.is_in_init.get().then_some(()).ok_or_else(wrong)
+        if self.vu.is_in_init.get() {
+            return Ok(());
+        }
+        Err(self.error(format!("{what} works only in the init context, outside the exported functions")))
     }
 
     pub(super) fn not_in_init(&self, what: &str) -> Result<()> {
-        let wrong =
-            || self.error(format!("{what} does not work in the init context: move it into a function"));
-        (!self.vu.is_in_init.get()).then_some(()).ok_or_else(wrong)
+        if !self.vu.is_in_init.get() {
+            return Ok(());
+        }
+        Err(self.error(format!("{what} does not work in the init context: move it into a function")))
     }
 
     pub(super) fn check_room_for_event(&self) -> Result<()> {

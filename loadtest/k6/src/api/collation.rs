@@ -28,7 +28,9 @@ fn compare<'js>(call: &Call<'js>) -> Result<Value<'js>> {
 
 /// The letters decide first, then their accents, and then the case: a small letter comes before its capital.
 fn key(text: &str) -> [Vec<usize>; 3] {
-    let [mut letters, mut accents, mut cases] = [Vec::new(), Vec::new(), Vec::new()];
+    let mut letters = Vec::new();
+    let mut accents = Vec::new();
+    let mut cases = Vec::new();
     for character in text.nfd() {
         if let Some(accent) = ACCENTS.find(character) {
             accents.push(accent + 1);
@@ -37,7 +39,7 @@ fn key(text: &str) -> [Vec<usize>; 3] {
         let small = character.to_lowercase().next().unwrap_or(character);
         letters.push(SIGNS.find(character).unwrap_or(SIGNS.len() + small as usize));
         accents.push(0);
-        cases.push(usize::from(small != character));
+        cases.push(if small == character { 0 } else { 1 });
     }
     [letters, accents, cases]
 }

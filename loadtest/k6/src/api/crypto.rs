@@ -55,7 +55,9 @@ pub(super) fn global<'js>(call: &Call<'js>) -> Result<Object<'js>> {
             if array.get::<_, Option<u32>>("byteLength")?.is_none_or(|size| size > 65_536) {
                 return Err(call.error("getRandomValues() needs a typed array of at most 65536 bytes"));
             }
-            (0..array.get::<_, u32>("length")?).try_for_each(|at| array.set(at, rand::random::<i32>()))?;
+            for at in 0..array.get::<_, u32>("length")? {
+                array.set(at, rand::random::<i32>())?;
+            }
             call.give(array)
         }),
     ])?;

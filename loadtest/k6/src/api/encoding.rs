@@ -23,7 +23,8 @@ pub(super) fn install<'js>(call: &Call<'js>) -> Result<()> {
             let classes: Object =
                 call.compile("encoding.js", include_str!("encoding.js"))?.call((native,))?;
             let class: Value = classes.get(name)?;
-            set(ctx, class.clone()).map(|()| class)
+            set(ctx, class.clone())?;
+            Ok(class)
         };
         call.ctx.globals().prop(name, Accessor::new(get, set).configurable())?;
     }

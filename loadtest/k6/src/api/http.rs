@@ -59,7 +59,8 @@ fn async_request<'js>(call: &Call<'js>) -> Result<Value<'js>> {
         params::read(call, &call.text(0)?, three_from(call, 1))?,
     );
     let (promise, resolve, reject) = call.ctx.promise()?;
-    let [resolve, reject] = [resolve, reject].map(|function| Persistent::save(&call.ctx, function));
+    let resolve = Persistent::save(&call.ctx, resolve);
+    let reject = Persistent::save(&call.ctx, reject);
     call.vu.events.borrow_mut().requests.push(AsyncRequest { transfer, resolve, reject });
     call.give(promise)
 }
@@ -102,7 +103,9 @@ fn batch<'js>(call: &Call<'js>) -> Result<Value<'js>> {
             })?,
         }
     }
-    ended.into_iter().try_for_each(|(key, transfer)| responses.set(key, response(call, transfer)?))?;
+    for (key, transfer) in ended {
+        responses.set(key, response(call, transfer)?)?;
+    }
     call.give(responses)
 }
 
@@ -128,7 +131,9 @@ fn url<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let mut url = String::new();
     for (at, part) in parts.iter().enumerate() {
         url += part;
-        url.extend(call.args.get(at + 1).map(text).transpose()?);
+        if let Some(value) = call.args.get(at + 1) {
+            url += &text(value)?;
+        }
     }
     let object = Object::new(call.ctx.clone())?;
     object.set("name", parts.join("${}"))?;

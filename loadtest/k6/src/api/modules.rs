@@ -63,15 +63,17 @@ fn source_of<'js>(call: &Call<'js>, name: &str) -> Result<(String, Object<'js>)>
     let mut missing = linking.names(name);
     // A script that names only what we have does not pay for the other functions.
     let may_use_more = !missing.is_empty() || linking.needs_all_names(name);
-    for function in only_in_library(name).filter(|_| may_use_more) {
-        missing.remove(function);
-        let url = name.to_owned();
-        let refuse = call.function(move |call| {
-            let why =
-                format!("`{function}()` is not supported without its library: {}", download_advice(&url));
-            Err(call.stop(Exit::Script, why))
-        });
-        api.set(function, refuse?)?;
+    if may_use_more {
+        for function in only_in_library(name) {
+            missing.remove(function);
+            let url = name.to_owned();
+            let refuse = call.function(move |call| {
+                let why =
+                    format!("`{function}()` is not supported without its library: {}", download_advice(&url));
+                Err(call.stop(Exit::Script, why))
+            });
+            api.set(function, refuse?)?;
+        }
     }
     let names = api.keys().collect::<Result<Vec<String>>>()?.join(",");
     if !names.is_empty() {
@@ -120,9 +122,12 @@ fn value_of(module: &str, name: &str) -> String {
 
 /// Without its value, a constant such as `TLS_1_2` would switch the option off that it is meant for.
 fn constant(module: &str, name: &str) -> Option<String> {
+    if module != "k6/http" {
+        return None;
+    }
     let version = name.strip_prefix("TLS_").map(|version| format!("tls{}", version.replace('_', ".")));
     let status = ["OCSP_STATUS_", "OCSP_REASON_"].into_iter().find_map(|start| name.strip_prefix(start));
-    version.or(status.map(str::to_lowercase)).filter(|_| module == "k6/http")
+    version.or(status.map(str::to_lowercase))
 }
 
 pub(super) fn download_advice(url: &str) -> String {

@@ -48,7 +48,9 @@ fn fill<'js>(call: &Call<'js>, params: &mut Params, [url, content, rest]: [Value
     params.url = match url.as_object() {
         Some(template) if template.contains_key("clean_url")? => {
             let name = response::without_login(&text(&template.get("name")?)?);
-            params.tags.extend(call.vu.test.options().has_tag("name").then(|| ("name".to_owned(), name)));
+            if call.vu.test.options().has_tag("name") {
+                params.tags.push(("name".to_owned(), name));
+            }
             template.get("url")?
         }
         _ if url.is_string() => text(&url)?,
@@ -64,7 +66,10 @@ fn fill<'js>(call: &Call<'js>, params: &mut Params, [url, content, rest]: [Value
         params.body = bytes.into();
         params.headers.extend(content_type.map(|value| ("content-type".to_owned(), value)));
     }
-    members(&rest)?.into_iter().try_for_each(|(name, value)| set(call, params, &name, value))
+    for (name, value) in members(&rest)? {
+        set(call, params, &name, value)?;
+    }
+    Ok(())
 }
 
 fn set<'js>(call: &Call<'js>, params: &mut Params, name: &str, value: Value<'js>) -> Result<()> {

@@ -96,7 +96,8 @@ fn class<'js>(call: &Call<'js>) -> Result<(Object<'js>, Object<'js>)> {
         };
         let get = move |this: This<Object<'js>>| -> Result<Value<'js>> {
             let value: Value<'js> = this.0.get::<_, Function>(BUILD)?.call((at,))?;
-            set(this, value.clone()).map(|()| value)
+            set(this, value.clone())?;
+            Ok(value)
         };
         prototype.prop(name, Accessor::new(get, set))?;
     }
@@ -108,7 +109,10 @@ fn class<'js>(call: &Call<'js>) -> Result<(Object<'js>, Object<'js>)> {
 
 fn own_keys<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let response: Object = call.arg(0).get()?;
-    MEMBERS.into_iter().try_for_each(|(name, _)| response.get::<_, Value>(name).map(drop))?;
+    // Reading a member builds it.
+    for (name, _) in MEMBERS {
+        response.get::<_, Value>(name)?;
+    }
     call.reflect("ownKeys")
 }
 
@@ -141,7 +145,9 @@ fn timings<'js>(call: &Call<'js>, reply: &Reply) -> Result<Object<'js>> {
     timings.set("waiting", ms(reply.waiting))?;
     timings.set("receiving", ms(reply.receiving))?;
     // These are part of `connecting` and `waiting`, so a sum of the phases is still right.
-    ["looking_up", "tls_handshaking", "sending"].into_iter().try_for_each(|phase| timings.set(phase, 0))?;
+    for phase in ["looking_up", "tls_handshaking", "sending"] {
+        timings.set(phase, 0)?;
+    }
     Ok(timings)
 }
 

@@ -65,7 +65,8 @@ struct HeldBody {
 impl Departure {
     /// Returns the departures of a new group, in the order in which they leave.
     pub(crate) fn group(size: usize, is_complete: bool, evidence: Arc<Mutex<Evidence>>) -> Vec<Self> {
-        let [all_connected, all_begun] = [(); 2].map(watch::Sender::new);
+        let all_connected = watch::Sender::new(());
+        let all_begun = watch::Sender::new(());
         let (last_steps, receivers): (Vec<_>, Vec<_>) = (0..size).map(|_| oneshot::channel()).unzip();
         let record = GroupRecord::new(evidence, is_complete);
         let group = Arc::new(Group { all_connected, all_begun, last_steps: last_steps.into(), record });
@@ -175,7 +176,11 @@ impl Body for HeldBody {
             size = self.rest.len();
             self.record.complete();
         }
-        Poll::Ready((size > 0).then(|| Ok(Frame::data(self.rest.split_to(size)))))
+        if size == 0 {
+            return Poll::Ready(None);
+        }
+        let frame = Frame::data(self.rest.split_to(size));
+        Poll::Ready(Some(Ok(frame)))
     }
 
     /// hyper asks this first when it writes the headers, also for an empty body.

@@ -41,8 +41,12 @@ pub(super) fn unpack(mut body: Vec<u8>, encodings: &[Encoding], limit: usize) ->
                 .map(|_| unpacked.len())
         };
         match encoding {
-            Encoding::Gzip => _ = read(&mut MultiGzDecoder::new(packed))?,
-            Encoding::Deflate => _ = read(&mut ZlibDecoder::new(packed))?,
+            Encoding::Gzip => {
+                read(&mut MultiGzDecoder::new(packed))?;
+            }
+            Encoding::Deflate => {
+                read(&mut ZlibDecoder::new(packed))?;
+            }
             Encoding::Brotli => {
                 let mut decoder = brotli_decompressor::Decompressor::new(packed, 8192);
                 read(&mut decoder)?;

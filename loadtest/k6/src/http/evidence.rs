@@ -26,10 +26,16 @@ pub(crate) struct Evidence {
 /// Adds what one group does to the evidence, at once: the test may end before the group does.
 pub(super) struct GroupRecord {
     evidence: Arc<Mutex<Evidence>>,
-    /// The requests that are open, and the most that were.
-    open: Mutex<(u64, u64)>,
+    open: Mutex<OpenRequests>,
     first_begun: OnceLock<Instant>,
     first_completed: OnceLock<Instant>,
+}
+
+#[derive(Default)]
+struct OpenRequests {
+    now: u64,
+    /// The highest number so far.
+    most: u64,
 }
 
 /// The same for one request.
@@ -52,10 +58,16 @@ impl GroupRecord {
     pub(super) fn new(evidence: Arc<Mutex<Evidence>>, is_complete: bool) -> Arc<Self> {
         let mut totals = evidence.lock();
         totals.groups += 1;
-        totals.incomplete_groups += u64::from(!is_complete);
+        if !is_complete {
+            totals.incomplete_groups += 1;
+        }
         drop(totals);
-        let (open, first_begun, first_completed) = Default::default();
-        Arc::new(Self { evidence, open, first_begun, first_completed })
+        Arc::new(Self {
+            evidence,
+            open: Mutex::default(),
+            first_begun: OnceLock::new(),
+            first_completed: OnceLock::new(),
+        })
     }
 
     pub(super) fn request(self: &Arc<Self>) -> Arc<RequestRecord> {
@@ -74,14 +86,16 @@ impl RequestRecord {
         let group = &self.group;
         if matches!(*stage, Stage::Prepared) {
             *stage = Stage::Begun(group.first_begun.get_or_init(Instant::now).elapsed());
-            let mut counts = group.open.lock();
+            let mut open = group.open.lock();
             let mut evidence = group.evidence.lock();
-            let open = counts.0 + 1;
-            let most = counts.1;
-            *counts = (open, most.max(open));
+            open.now += 1;
+            let is_first_overlap = open.now == 2 && open.most < 2;
+            if is_first_overlap {
+                evidence.overlapping_groups += 1;
+            }
+            open.most = open.most.max(open.now);
             evidence.sent += 1;
-            evidence.overlapping_groups += u64::from(open == 2 && most < 2);
-            evidence.most_open = evidence.most_open.max(open);
+            evidence.most_open = evidence.most_open.max(open.now);
         }
     }
 
@@ -97,7 +111,7 @@ impl RequestRecord {
     pub(super) fn end(&self) -> Option<Duration> {
         let stage = std::mem::replace(&mut *self.stage.lock(), Stage::Ended);
         if matches!(stage, Stage::Begun(_) | Stage::Completed(_)) {
-            self.group.open.lock().0 -= 1;
+            self.group.open.lock().now -= 1;
         }
         match stage {
             Stage::Completed(time) => return Some(time.elapsed()),

@@ -87,7 +87,10 @@ impl Reply {
 
     /// Returns where a redirect leads.
     pub(crate) fn location(&self) -> Option<&HeaderValue> {
-        self.headers.get(LOCATION).filter(|_| matches!(self.status, 301..=303 | 307 | 308))
+        match self.status {
+            301..=303 | 307 | 308 => self.headers.get(LOCATION),
+            _ => None,
+        }
     }
 
     pub(crate) fn duration(&self) -> Duration {

@@ -61,7 +61,9 @@ impl Users {
     }
 
     pub(crate) fn end(&self) {
-        self.queues.iter().for_each(|queue| _ = queue.send(Message::End));
+        for queue in &self.queues {
+            let _ = queue.send(Message::End);
+        }
     }
 
     pub(crate) fn take_turn(&self, spacing: Duration) -> Instant {

@@ -45,7 +45,9 @@ impl<T> Gathering<T> {
     /// Notes that a VU runs from now on. The groups that already wait do not wait for it: new arrivals would never end.
     pub(super) fn expect_in_new_groups(&mut self, vu: usize) {
         self.expect(vu, Duration::ZERO);
-        self.groups.iter_mut().for_each(|group| _ = group.absent.insert(vu));
+        for group in &mut self.groups {
+            group.absent.insert(vu);
+        }
     }
 
     /// Notes that a VU has ended its iterations, until its next start.
@@ -54,11 +56,19 @@ impl<T> Gathering<T> {
     }
 
     pub(super) fn arrive(&mut self, vu: usize, name: String, request: T, now: Duration) {
-        let at = self.groups.iter().position(|group| group.name == name).unwrap_or_else(|| {
-            let (requests, waiting, absent) = Default::default();
-            self.groups.push(Group { name, requests, since: now, waiting, absent });
-            self.groups.len() - 1
-        });
+        let at = match self.groups.iter().position(|group| group.name == name) {
+            Some(at) => at,
+            None => {
+                self.groups.push(Group {
+                    name,
+                    requests: Vec::new(),
+                    since: now,
+                    waiting: HashSet::new(),
+                    absent: HashSet::new(),
+                });
+                self.groups.len() - 1
+            }
+        };
         self.groups[at].requests.push((vu, request));
         if self.groups[at].waiting.insert(vu) {
             self.vus.entry(vu).or_default().groups += 1;
@@ -95,12 +105,15 @@ impl<T> Gathering<T> {
 
     /// Removes a group that has waited for `limit`.
     pub(super) fn take_late(&mut self, now: Duration, limit: Duration) -> Option<Group<T>> {
-        self.groups.first().is_some_and(|oldest| oldest.since + limit <= now).then(|| self.take(0))
+        let oldest = self.groups.first()?;
+        if oldest.since + limit <= now { Some(self.take(0)) } else { None }
     }
 
     fn take(&mut self, at: usize) -> Group<T> {
         let group = self.groups.remove(at);
-        group.waiting.iter().for_each(|&vu| self.vus.entry(vu).or_default().groups -= 1);
+        for &vu in &group.waiting {
+            self.vus.entry(vu).or_default().groups -= 1;
+        }
         group
     }
 }

@@ -106,12 +106,12 @@ impl Meetings {
 /// Orders a group so that its servers take turns. If each instance of a shop has its own mutex, only their first requests race.
 fn servers_in_turn(requests: Vec<(usize, Job)>) -> impl Iterator<Item = (usize, Job)> {
     let mut counts = HashMap::<String, usize>::new();
-    let with_turn = |request: (usize, Job)| {
-        let count = counts.entry(request.1.request.url().authority().to_owned()).or_default();
-        *count += 1;
-        (*count, request)
-    };
-    let mut all: Vec<_> = requests.into_iter().map(with_turn).collect();
+    let mut all = Vec::new();
+    for (vu, job) in requests {
+        let turn = counts.entry(job.request.url().authority().to_owned()).or_default();
+        *turn += 1;
+        all.push((*turn, (vu, job)));
+    }
     all.sort_by_key(|(turn, _)| *turn);
     all.into_iter().map(|(_, request)| request)
 }

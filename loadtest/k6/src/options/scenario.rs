@@ -94,7 +94,10 @@ fn short_form(root: &mut Field, has_scenarios: bool) -> Result<Option<Value>, Fa
             json!({ "executor": "shared-iterations", "vus": vus, "iterations": vus })
         }
         (None, None, None, _) => {
-            if let Some(field) = vus_field.filter(|_| has_scenarios && vus != Some(1)) {
+            if let Some(field) = vus_field
+                && has_scenarios
+                && vus != Some(1)
+            {
                 field.warn(
                     "`vus` has no effect beside `scenarios`; to replace them, add `duration` or `iterations`",
                 );
@@ -245,5 +248,6 @@ fn vu_count(field: Field) -> Result<u64, Failure> {
 
 fn a_second_or_more(field: Field) -> Result<Duration, Failure> {
     let too_short = field.invalid("a scenario takes at least 1s; a number without a unit means milliseconds");
-    Some(field.duration()?).filter(|time| time.as_secs() >= 1).ok_or(too_short)
+    let time = field.duration()?;
+    if time.as_secs() >= 1 { Ok(time) } else { Err(too_short) }
 }

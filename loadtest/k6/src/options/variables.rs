@@ -102,7 +102,9 @@ fn variable_of(option: &str) -> String {
         option.replace("TLS", "Tls").replace("VU", "Vu").replace("IP", "Ip").replace("tlsAuth", "tlsauth");
     let mut name = "K6_".to_owned();
     for letter in words.chars() {
-        name.extend(letter.is_uppercase().then_some('_'));
+        if letter.is_uppercase() {
+            name.push('_');
+        }
         name.push(letter.to_ascii_uppercase());
     }
     name

@@ -50,7 +50,9 @@ impl Csv {
         columns.sort();
         columns.dedup();
         text.extend(b"metric_name,timestamp,metric_value");
-        columns.iter().for_each(|name| add_cell(name, text));
+        for name in &columns {
+            add_cell(name, text);
+        }
         text.extend(b",extra_tags,metadata\n");
         Self { time, columns }
     }

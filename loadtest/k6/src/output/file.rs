@@ -37,10 +37,8 @@ impl File {
     pub(super) fn create(path: &str) -> Result<Self, String> {
         let failed = |error| format!("cannot write {path}: {error}");
         // The process may have replaced its standard output by a pipe, to filter the lines of goose.
-        let file = (path != "-" && path != "/dev/stdout")
-            .then(|| fs::File::create(path))
-            .transpose()
-            .map_err(failed)?;
+        let is_stdout = path == "-" || path == "/dev/stdout";
+        let file = if is_stdout { None } else { Some(fs::File::create(path).map_err(failed)?) };
         let metadata = file.as_ref().map(fs::File::metadata).transpose().map_err(failed)?;
         let id = metadata.map_or((0, 0), |it| (it.dev(), it.ino()));
         let (queue, pieces) = mpsc::sync_channel(OUTPUT_PIECES);
@@ -82,7 +80,9 @@ impl File {
     pub(super) fn close(mut self) -> Result<(), String> {
         self.pass_on();
         // This fills the queue behind the text, so each piece has the whole time limit for itself.
-        (0..OUTPUT_PIECES).for_each(|_| self.send(Piece::Text(Vec::new())));
+        for _ in 0..OUTPUT_PIECES {
+            self.send(Piece::Text(Vec::new()));
+        }
         drop(std::mem::replace(&mut self.queue, Err(String::new()))?);
         self.end()
     }
@@ -99,9 +99,13 @@ impl File {
             piece = match queue.try_send(piece) {
                 Ok(()) => return,
                 Err(TrySendError::Full(piece)) if began.elapsed() < OUTPUT_STALL => piece,
-                Err(TrySendError::Full(_)) => return self.queue = Err(self.stalled()),
+                Err(TrySendError::Full(_)) => {
+                    self.queue = Err(self.stalled());
+                    return;
+                }
                 Err(TrySendError::Disconnected(_)) => {
-                    return self.queue = Err(self.end().err().unwrap_or_default());
+                    self.queue = Err(self.end().err().unwrap_or_default());
+                    return;
                 }
             };
             self.has_delayed = true;
@@ -121,10 +125,13 @@ impl File {
 }
 
 fn copy(pieces: &Receiver<Piece>, to: &mut impl Write) -> io::Result<()> {
-    pieces.iter().try_for_each(|piece| match piece {
-        Piece::Text(text) => to.write_all(&text),
-        Piece::Flush => to.flush(),
-    })
+    for piece in pieces {
+        match piece {
+            Piece::Text(text) => to.write_all(&text)?,
+            Piece::Flush => to.flush()?,
+        }
+    }
+    Ok(())
 }
 
 /// The standard output. Its own queue has no limit, so each write waits until that is empty.

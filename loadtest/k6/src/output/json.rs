@@ -21,7 +21,9 @@ impl Json {
         self.tags.clear();
         self.tags.extend(br#","tags":{"#);
         for (at, (name, value)) in batch.tags.iter().enumerate() {
-            self.tags.extend((at > 0).then_some(b','));
+            if at > 0 {
+                self.tags.push(b',');
+            }
             quote(name, &mut self.tags);
             self.tags.push(b':');
             quote(value, &mut self.tags);

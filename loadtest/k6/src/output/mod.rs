@@ -104,7 +104,12 @@ impl Outputs {
 
     /// Passes on what was written so far. Returns the first error of a file.
     pub(crate) fn flush(&mut self) -> Result<(), String> {
-        self.files.iter_mut().map(|(_, file)| file.flush()).fold(Ok(()), Result::and)
+        let mut result = Ok(());
+        for (_, file) in &mut self.files {
+            let flushed = file.flush();
+            result = result.and(flushed);
+        }
+        result
     }
 
     /// Returns the path of a file for which the test had to wait.
@@ -114,6 +119,11 @@ impl Outputs {
 
     /// Waits until all files are complete. Returns the first error.
     pub(crate) fn close(self) -> Result<(), String> {
-        self.files.into_iter().map(|(_, file)| file.close()).fold(Ok(()), Result::and)
+        let mut result = Ok(());
+        for (_, file) in self.files {
+            let closed = file.close();
+            result = result.and(closed);
+        }
+        result
     }
 }

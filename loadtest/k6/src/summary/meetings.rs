@@ -55,8 +55,10 @@ fn proves_nothing(data: &Value, point: &Value) -> bool {
 }
 
 fn evidence(data: &Value, point: &Value) -> String {
-    let [groups, requests, sent, open] =
-        ["groups", "requests", "sent", "open_at_once"].map(|of| count(point, of));
+    let groups = count(point, "groups");
+    let requests = count(point, "requests");
+    let sent = count(point, "sent");
+    let open = count(point, "open_at_once");
     let number = if sent == requests { sent.to_string() } else { format!("{sent} of {requests}") };
     let noun = if requests == 1 { "request" } else { "requests" };
     let ms = point["within_ms"].as_f64().unwrap_or_default();

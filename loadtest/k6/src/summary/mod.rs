@@ -93,7 +93,9 @@ pub(crate) fn write(
         test.log("ERRO", &why);
         Some(why)
     };
-    meetings::warnings(data).into_iter().for_each(|warning| test.warn(warning));
+    for warning in meetings::warnings(data) {
+        test.warn(warning);
+    }
     let mut stdout = match test.args.summary_mode {
         _ if custom.is_some() => String::new(),
         SummaryMode::Legacy => format!("\n{}\n", text::plain(data, " ")),
@@ -104,12 +106,17 @@ pub(crate) fn write(
         match destination.as_str() {
             "stdout" | "/dev/stdout" => stdout += &String::from_utf8_lossy(&content),
             "stderr" => test.print(&String::from_utf8_lossy(&content)),
-            path => missing = missing.or(save(Path::new(path), &content)),
+            path => {
+                let error = save(Path::new(path), &content);
+                missing = missing.or(error);
+            }
         }
     }
     match &test.args.summary_export {
         Some(path) if path == "stdout" || path == "/dev/stdout" => stdout += &format!("{:#}\n", export(data)),
-        Some(path) => _ = save(path, format!("{:#}\n", export(data)).as_bytes()),
+        Some(path) => {
+            save(path, format!("{:#}\n", export(data)).as_bytes());
+        }
         None => {}
     }
     (stdout, missing)

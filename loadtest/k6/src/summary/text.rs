@@ -74,8 +74,10 @@ pub(crate) fn junit(data: &Value, suite: &str) -> String {
     for (name, metric) in members(&data["metrics"]) {
         for (source, verdict) in members(&metric["thresholds"]) {
             let failure = if verdict["ok"] == true { "" } else { "<failure message=\"failed\"/>" };
-            tests = tests + 1;
-            failures = failures + usize::from(!failure.is_empty());
+            tests += 1;
+            if !failure.is_empty() {
+                failures += 1;
+            }
             cases +=
                 &format!("<testcase name=\"{} - {}\">{failure}</testcase>\n", escape(name), escape(source));
         }
@@ -131,9 +133,10 @@ fn metrics(data: &Value, indent: &str, marks: Marks, is_shown: impl Fn(&str) -> 
     all.sort_by_key(|&(name, _)| (base(name), name));
     let width = all.iter().map(|(name, _)| label(name).chars().count() + 3).max().unwrap_or(0).min(60);
     let line = |(name, metric): (&str, &Value)| {
-        let is_met = members(&metric["thresholds"]).map(|(_, verdict)| verdict["ok"] == true).min();
-        let is_met = is_met.filter(|_| marks == Marks::Shown);
-        format!("{indent}{} {:.<width$}: {}\n", is_met.map_or(' ', mark), label(name), values(data, metric))
+        let met: Vec<_> = members(&metric["thresholds"]).map(|(_, verdict)| verdict["ok"] == true).collect();
+        let has_mark = marks == Marks::Shown && !met.is_empty();
+        let sign = if has_mark { mark(met.iter().all(|&is_met| is_met)) } else { ' ' };
+        format!("{indent}{sign} {:.<width$}: {}\n", label(name), values(data, metric))
     };
     all.into_iter().filter(|(name, _)| is_shown(base(name))).map(line).collect()
 }

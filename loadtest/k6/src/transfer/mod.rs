@@ -117,7 +117,8 @@ impl Transfer {
         if let Some(hook) = &test.hook {
             hook.before(&mut request);
         }
-        let meeting_point = self.params.meeting_point().filter(|_| self.sent.is_empty()).map(str::to_owned);
+        let is_redirect = !self.sent.is_empty();
+        let meeting_point = if is_redirect { None } else { self.params.meeting_point().map(str::to_owned) };
         let not_before = test.options().http.spacing.map(|spacing| test.users().take_turn(spacing));
         self.sent.push(request);
         self.submit(test, not_before, meeting_point);
@@ -125,7 +126,8 @@ impl Transfer {
 
     /// Passes the last request to the goose user, or holds it for a meeting point.
     fn submit(&mut self, test: &Test, not_before: Option<Instant>, meeting_point: Option<String>) {
-        let (Some(request), options) = (self.sent.last(), &test.options().http) else { return };
+        let Some(request) = self.sent.last() else { return };
+        let options = &test.options().http;
         let connection =
             self.outbox.connections.borrow_mut().take(&request.url, options.accepts_any_certificate);
         let connection = match connection {
@@ -175,12 +177,25 @@ impl Transfer {
         let is_expected = params.expected.as_ref().map(|expected| is_expected(expected, reply.status));
         let mut tags = Vec::with_capacity(params.tags.len() + 8);
         tags.extend(params.tags.iter().map(|(name, value)| (name.as_str(), value.as_str())));
-        let of_k6 = [("name", name), ("url", name), ("method", &params.method), ("status", &status)]
-            .into_iter()
-            .chain([reply.error.as_ref().map_or(("proto", reply.proto), |error| ("error", &error.text))])
-            .chain((code != "0").then_some(("error_code", code.as_str())))
-            .chain(is_expected.map(|is| ("expected_response", if is { "true" } else { "false" })));
-        tags.extend(of_k6.filter(|tag| test.options().has_tag(tag.0)));
+        let mut add_tag = |tag: &'static str, value| {
+            if test.options().has_tag(tag) {
+                tags.push((tag, value));
+            }
+        };
+        add_tag("name", name);
+        add_tag("url", name);
+        add_tag("method", params.method.as_str());
+        add_tag("status", status.as_str());
+        match &reply.error {
+            Some(error) => add_tag("error", error.text.as_str()),
+            None => add_tag("proto", reply.proto),
+        }
+        if code != "0" {
+            add_tag("error_code", code.as_str());
+        }
+        if let Some(is_expected) = is_expected {
+            add_tag("expected_response", if is_expected { "true" } else { "false" });
+        }
         let samples = [
             (BuiltIn::Requests, 1.0),
             (BuiltIn::RequestDuration, ms(reply.duration())),
@@ -193,9 +208,9 @@ impl Transfer {
             (BuiltIn::Receiving, ms(reply.receiving)),
             (BuiltIn::Failed, f64::from(is_expected == Some(false))),
         ];
-        test.metrics
-            .lock()
-            .add_built_in(&samples[..samples.len() - usize::from(is_expected.is_none())], &tags);
+        // Without expected statuses, the last sample is left out.
+        let count = if is_expected.is_some() { samples.len() } else { samples.len() - 1 };
+        test.metrics.lock().add_built_in(&samples[..count], &tags);
         self.outbox
             .bytes
             .update(|[sent, received]| [sent + request.map_or(0, size_of), received + reply.size]);

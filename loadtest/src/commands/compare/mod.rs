@@ -29,7 +29,9 @@ use crate::target::Target;
 /// Runs the comparison, writes the reports, and returns the exit status.
 pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
     if args.script.is_none() {
-        args.check_unused_flags()?.iter().for_each(|warning| errln!("loadtest: {warning}"));
+        for warning in args.check_unused_flags()? {
+            errln!("loadtest: {warning}");
+        }
     }
     std::fs::create_dir_all(&args.out)
         .with_context(|| format!("cannot write reports to {}", args.out.display()))?;
@@ -84,7 +86,9 @@ async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Re
 fn print(comparison: &Comparison, conclusion: &Conclusion, folder: &Path, has_details: bool) {
     let files = report::files(folder).map(|file| file.path.display().to_string());
     if has_details {
-        files.iter().for_each(|file| errln!("wrote {file}"));
+        for file in &files {
+            errln!("wrote {file}");
+        }
         let Comparison { version, machine, profiles, settings, .. } = comparison;
         out!("{}", report::wrap(&format!("Version {version}, {machine}. {profiles}"), 0));
         out!("{}\n", report::wrap(settings, 0));
@@ -98,12 +102,13 @@ fn settings(args: &CompareArgs, target: &str) -> String {
     let in_rounds = args.experiments.iter().filter(|it| **it != Experiment::Traffic);
     let rounds = in_rounds.map(|&it| round_plans::rounds(it, args)).max().unwrap_or(1);
     let mut text = format!("{} of each side", plural(rounds, "round"));
-    let staged = [
-        (Experiment::PausedHolder, "1 of the paused holder"),
-        (Experiment::LeaderFails, "1 of the failing leader"),
-    ];
-    let staged: Vec<_> =
-        staged.iter().filter(|(it, _)| args.experiments.contains(it)).map(|(_, words)| *words).collect();
+    let mut staged = Vec::new();
+    if args.experiments.contains(&Experiment::PausedHolder) {
+        staged.push("1 of the paused holder");
+    }
+    if args.experiments.contains(&Experiment::LeaderFails) {
+        staged.push("1 of the failing leader");
+    }
     if rounds > 1 && !staged.is_empty() {
         text += &format!(" ({})", staged.join(", "));
     }

@@ -54,7 +54,9 @@ impl Meter {
     /// Counts a round of a side. It has no report if the shop cannot run it.
     pub(super) fn count(&self, round: &str, setting: &str, report: Option<&RoundReport>) {
         self.0.inc(1);
-        if let Some(report) = report.filter(|_| self.0.is_hidden()) {
+        if let Some(report) = report
+            && self.0.is_hidden()
+        {
             let seconds = report.wall_ms / 1000.0;
             let verdict = State::from(report.verdict).name();
             errln!("{round} {setting:<14} {seconds:5.1} s  {verdict}: {}", report.reason);

@@ -41,7 +41,9 @@ impl Rounds<'_> {
         let mut sides: Vec<_> = round_plans::sides(experiment, args).into_iter().map(side).collect();
         if sides.iter().any(|side| side.plan.fault.is_some()) && self.shop.ignores_faults().await {
             let why = "this shop does not allow faults, and the round needs one";
-            sides.iter_mut().for_each(|side| side.unavailable = Some(why.to_owned()));
+            for side in sides.iter_mut() {
+                side.unavailable = Some(why.to_owned());
+            }
         }
         let mut timelines = Vec::new();
         let mut failover = None;
@@ -77,7 +79,9 @@ impl Rounds<'_> {
                     match self.send_burst(&plan, &label).await {
                         Ok((report, timeline)) => {
                             side.rounds.push(report);
-                            timelines.extend((n == 0).then_some(timeline));
+                            if n == 0 {
+                                timelines.push(timeline);
+                            }
                         }
                         Err(error) => side.unavailable = Some(why_unavailable(error.downcast()?)?),
                     }
@@ -145,13 +149,21 @@ impl Rounds<'_> {
         let progress = Progress::default();
         let label = "paused-holder, until the lock expires";
         match self.meter.during(label, &progress, paused::run(self.shop, &plans, &progress)).await {
-            Ok(reports) => sides.iter_mut().zip(reports).for_each(|(side, report)| side.rounds.push(report)),
+            Ok(reports) => {
+                for (side, report) in sides.iter_mut().zip(reports) {
+                    side.rounds.push(report);
+                }
+            }
             Err(error) => {
                 let why = why_unavailable(error)?;
-                sides.iter_mut().for_each(|side| side.unavailable = Some(why.clone()));
+                for side in sides.iter_mut() {
+                    side.unavailable = Some(why.clone());
+                }
             }
         }
-        sides.iter().for_each(|side| self.meter.count("round 1/1", side.setting, side.rounds.first()));
+        for side in sides.iter() {
+            self.meter.count("round 1/1", side.setting, side.rounds.first());
+        }
         Ok(())
     }
 }

@@ -38,8 +38,13 @@ pub(super) fn write(script: &Path) -> anyhow::Result<()> {
     }
     create(script, SCRIPT)?;
     fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
-    let mut missing = MODULES.iter().filter(|(name, _)| !folder.join(name).exists());
-    missing.try_for_each(|(name, text)| create(&folder.join(name), text))
+    for (name, text) in MODULES {
+        let path = folder.join(name);
+        if !path.exists() {
+            create(&path, text)?;
+        }
+    }
+    Ok(())
 }
 
 /// Refuses another k6 script before it buys anything, and one that would ignore a flag. Warns of other rules.

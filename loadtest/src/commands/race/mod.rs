@@ -15,7 +15,6 @@ use std::process::Stdio;
 use std::{env, fs};
 
 use anyhow::{Context as _, bail, ensure};
-use futures::future::OptionFuture;
 use goose_k6::Exit;
 use kit_output::{errln, out, outln};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -49,7 +48,8 @@ struct Outcome {
 /// Runs the script, or writes it for `--init`. Returns the exit status.
 pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
     if let Some(path) = &args.init {
-        return init(path).map(|()| 0);
+        init(path)?;
+        return Ok(0);
     }
     let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
     let built_in = folder.path().join("own-shop.js");
@@ -58,8 +58,10 @@ pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
         None => files::write(&built_in)?,
     }
     let mut command = command(args, args.script.as_ref().unwrap_or(&built_in))?;
-    let counter =
-        OptionFuture::from(args.count_command.clone().map(count::Server::start)).await.transpose()?;
+    let counter = match &args.count_command {
+        Some(count_command) => Some(count::Server::start(count_command.clone()).await?),
+        None => None,
+    };
     if let Some(counter) = &counter {
         command.env("COUNT_URL", &counter.url).env("COUNT_IS_COMMAND", "1");
     }
@@ -71,7 +73,9 @@ pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
     out!("{report}");
     if verdict == Verdict::Pass && has_rounds(args) {
         // In round 2, the rush is at all seats that are left.
-        let times = match args.rounds - u32::from(args.rounds > 1 && args.seats > Some(1)) {
+        let has_rush = args.rounds > 1 && args.seats.is_some_and(|seats| seats > 1);
+        let contests = if has_rush { args.rounds - 1 } else { args.rounds };
+        let times = match contests {
             1 => "once".to_owned(),
             times => format!("{times} times"),
         };
@@ -131,7 +135,10 @@ fn command(args: &RaceArgs, script: &Path) -> anyhow::Result<Command> {
     command.env_clear().envs(certificates).envs(variables::of(args)?);
     // The logins of all buyers can take long, because hashing a password is slow. So can the comparison of 10,000 answers.
     command.args(["run", "--quiet", "--together-limit=2m", "--busy-limit=2m"]);
-    command.args(args.insecure.then_some("--insecure-skip-tls-verify")).arg("--").arg(script);
+    if args.insecure {
+        command.arg("--insecure-skip-tls-verify");
+    }
+    command.arg("--").arg(script);
     command.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     Ok(command)
 }

@@ -23,9 +23,10 @@ impl Reset {
         };
         let url = super::variables::url(text).ok();
         let url = url.context("--reset needs a URL, such as http://127.0.0.1:3000/reset")?;
-        let builder = match args.insecure {
-            true => Client::builder().no_proxy().tls_danger_accept_invalid_certs(true),
-            false => service_kit::http_client_builder(),
+        let builder = if args.insecure {
+            Client::builder().no_proxy().tls_danger_accept_invalid_certs(true)
+        } else {
+            service_kit::http_client_builder()
         };
         // A redirect may lead to a login page, whose 200 would look like a reset.
         let client = builder.redirect(redirect::Policy::none()).timeout(TIME_LIMIT);

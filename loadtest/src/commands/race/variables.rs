@@ -105,7 +105,8 @@ fn body(args: &RaceArgs) -> anyhow::Result<Option<String>> {
     let body = parts.join("&");
     ensure!(body.len() <= BODY_KIB_MAX * 1024, "-d: a body has at most {BODY_KIB_MAX} KiB");
     ensure!(parts.len() < 2 || !is_json(&body), "-d: a JSON body must be in one flag");
-    Ok((!parts.is_empty() || is_pasted(args) || args.method.eq_ignore_ascii_case("GET")).then_some(body))
+    let uses_default = parts.is_empty() && !is_pasted(args) && !args.method.eq_ignore_ascii_case("GET");
+    if uses_default { Ok(None) } else { Ok(Some(body)) }
 }
 
 /// As in curl, `-` is the standard input.

@@ -63,16 +63,24 @@ impl Buyers {
     fn arrive(&self) -> (u32, Option<oneshot::Receiver<()>>) {
         let mut state = self.state();
         let count = state.events.len();
-        // The signal fails if that buyer has given up.
-        let joined = state.waiting.take().and_then(|(at, signal)| signal.send(()).ok().map(|()| at));
+        let mut joined = None;
+        if let Some((event, signal)) = state.waiting.take() {
+            // The signal fails if that buyer has given up.
+            let still_waits = signal.send(()).is_ok();
+            if still_waits {
+                joined = Some(event);
+            }
+        }
         let at = joined.unwrap_or(state.turn);
-        state.turn = (state.turn + usize::from(joined.is_none())) % count;
+        if joined.is_none() {
+            state.turn = (state.turn + 1) % count;
+        }
 
         let event = &mut state.events[at];
         // In the plan, buyer `n` wants the event `n mod events`.
         let buyer = event.buyers * count as u32 + at as u32;
-        event.buyers = event.buyers + 1;
-        event.takers = event.takers + 1;
+        event.buyers += 1;
+        event.takers += 1;
         if joined.is_some() || event.takers != self.capacity {
             return (buyer, None);
         }

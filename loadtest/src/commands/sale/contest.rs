@@ -23,27 +23,44 @@ pub(super) struct Advice {
 
 /// Returns the number of events at whose last seats buyers have competed.
 pub(super) fn contested(plan: &Plan, records: &[Record]) -> usize {
-    // The moments of each event: the time, the change of the waiting buyers, and the tickets.
     let mut events = vec![Vec::new(); plan.events as usize];
     // A request that was turned away may never have reached the seats, and neither has a repeated one.
     let has_competed =
         |it: &&Record| !it.answer.replayed && (it.answer.is_completed() || it.answer.is_sold_out());
     for record in records.iter().filter(has_competed) {
-        let tickets = i64::from(record.answer.is_completed());
-        events[(record.index % plan.events) as usize]
-            .extend([(record.sent_ms, 1, 0), (record.answered_ms(), -1, tickets)]);
+        let moments = &mut events[(record.index % plan.events) as usize];
+        let tickets = if record.answer.is_completed() { 1 } else { 0 };
+        moments.push(Moment { at_ms: record.sent_ms, change_of_waiting: 1, tickets: 0 });
+        moments.push(Moment { at_ms: record.answered_ms(), change_of_waiting: -1, tickets });
     }
-    let is_contested = |moments: &mut Vec<(f64, i64, i64)>| {
-        moments.sort_by(|a, b| a.0.total_cmp(&b.0).then(a.1.cmp(&b.1)));
-        let mut waiting = 0;
-        let mut left = i64::from(plan.capacity);
-        moments.iter().any(|&(_, arrived, tickets)| {
-            waiting = waiting + arrived;
-            left = left - tickets;
-            left > 0 && waiting > left
-        })
-    };
-    events.iter_mut().map(is_contested).filter(|is| *is).count()
+    for moments in &mut events {
+        // At the same time, an answer comes before a request.
+        moments
+            .sort_by(|a, b| a.at_ms.total_cmp(&b.at_ms).then(a.change_of_waiting.cmp(&b.change_of_waiting)));
+    }
+    events.iter().filter(|moments| is_contested(moments, plan.capacity)).count()
+}
+
+/// A request or an answer for one event.
+#[derive(Clone)]
+struct Moment {
+    at_ms: f64,
+    change_of_waiting: i64,
+    tickets: i64,
+}
+
+/// Whether more buyers were ever waiting than seats were left. The moments are sorted by time.
+fn is_contested(moments: &[Moment], capacity: u32) -> bool {
+    let mut waiting = 0;
+    let mut seats_left = i64::from(capacity);
+    for moment in moments {
+        waiting += moment.change_of_waiting;
+        seats_left -= moment.tickets;
+        if seats_left > 0 && waiting > seats_left {
+            return true;
+        }
+    }
+    false
 }
 
 /// Returns the number of buyers who have got a ticket, and whose two clicks were in the shop at the same moment.
@@ -54,7 +71,9 @@ pub(super) fn double_clicks(records: &[Record]) -> usize {
     for second in records.iter().filter(|it| !is_error(&it.answer) && !it.answer.is_sold_out()) {
         let Some(first) = first_clicks.insert(second.index, second) else { continue };
         let overlap = first.sent_ms < second.answered_ms() && second.sent_ms < first.answered_ms();
-        count += usize::from(overlap && (is_sale(&first.answer) || is_sale(&second.answer)));
+        if overlap && (is_sale(&first.answer) || is_sale(&second.answer)) {
+            count += 1;
+        }
     }
     count
 }
@@ -96,7 +115,10 @@ impl Advice {
                 line = line.with("charge-strategy", strategy);
             }
         }
-        self.flags.iter().fold(line, |line, (flag, value)| line.with(flag, value))
+        for (flag, value) in &self.flags {
+            line = line.with(flag, value);
+        }
+        line
     }
 
     /// Returns the reason and the flags in one text, for the check of the audit.

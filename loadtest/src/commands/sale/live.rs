@@ -32,7 +32,8 @@ const LOG_NOTE: &str =
 const ROWS_NEEDED: u16 = 12;
 const ERASE_BELOW: &str = "\r\x1b[J";
 /// A line that wraps during a resize would move the cursor.
-const WRAP_OFF_AND_ON: [&str; 2] = ["\x1b[?7l", "\x1b[?7h"];
+const WRAP_OFF: &str = "\x1b[?7l";
+const WRAP_ON: &str = "\x1b[?7h";
 
 pub(super) struct Live<'a> {
     sale: &'a Selling,
@@ -81,7 +82,9 @@ impl<'a> Live<'a> {
             result = selling => result,
             never = self.show() => never,
         };
-        if let Some(now) = self.now().filter(|_| self.is_drawn) {
+        if let Some(now) = self.now()
+            && self.is_drawn
+        {
             self.draw(&now, "The sale has ended. Counting the tickets in the shop's records.");
         }
         result
@@ -111,7 +114,9 @@ impl<'a> Live<'a> {
         let elapsed = self.sale.purchases.elapsed()?;
         let users = self.sale.users();
         let records = self.sale.purchases.records();
-        records.iter().skip(self.tally.answers).for_each(|record| self.tally.add(record));
+        for record in records.iter().skip(self.tally.answers) {
+            self.tally.add(record);
+        }
         let recent_s = elapsed.as_secs_f64().min(RECENT_S);
         let since_ms = (elapsed.as_secs_f64() - recent_s) * 1000.0;
         let recent = &records[records.partition_point(|record| record.answered_ms() < since_ms)..];
@@ -159,11 +164,10 @@ impl<'a> Live<'a> {
         let lines = self.lines(now, columns).into_iter().chain([style(note).for_stderr().dim().to_string()]);
         let lines: Vec<_> =
             lines.map(|line| format!("\n\x1b[K{}", truncate_str(&line, columns, "…"))).collect();
-        let [wrap_off, wrap_on] = WRAP_OFF_AND_ON;
         // Each line erases only itself, or the screen would flicker.
         let text = lines.concat();
         let count = lines.len();
-        kit_output::stderr().print(format_args!("{wrap_off}\r\x1b[K{text}\x1b[J\x1b[{count}A\r{wrap_on}"));
+        kit_output::stderr().print(format_args!("{WRAP_OFF}\r\x1b[K{text}\x1b[J\x1b[{count}A\r{WRAP_ON}"));
         self.is_drawn = true;
     }
 
@@ -214,7 +218,8 @@ impl<'a> Live<'a> {
     }
 
     fn erase(&mut self) {
-        if std::mem::take(&mut self.is_drawn) {
+        if self.is_drawn {
+            self.is_drawn = false;
             kit_output::stderr().print(ERASE_BELOW);
         }
     }

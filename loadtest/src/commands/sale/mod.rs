@@ -45,7 +45,7 @@ use self::schedule::Schedule;
 use self::selling::Selling;
 use self::signals::Signals;
 use self::story::Facts;
-use self::toml_script::Script;
+use self::toml_script::{Count, Script};
 use crate::cli::{SaleArgs, parse};
 use crate::drive_goose::output_filter::OutputFilter;
 use crate::drive_goose::{purchases, runner};
@@ -96,10 +96,12 @@ async fn check_and_sell(args: SaleArgs, begun: Arc<AtomicU32>) -> anyhow::Result
     // With these options goose sends no buyer, so it needs no shop.
     if goose.list || goose.scenarios_list || goose.version {
         let nothing = Transaction::new(Arc::new(|_| Box::pin(async { Ok(()) })));
-        return runner::run(args.goose, selling::scenario(nothing)).await.map(|_| 0);
+        runner::run(args.goose, selling::scenario(nothing)).await?;
+        return Ok(0);
     }
     if let Some(source) = &goose.render_report {
-        return GooseReports::render_again(goose.clone(), Path::new(source)).await.map(|()| 0);
+        GooseReports::render_again(goose.clone(), Path::new(source)).await?;
+        return Ok(0);
     }
     // A wrong flag changes no report, and neither does the name of a script that does not exist. An error in a script does.
     let (script, readable) = match args.script.as_deref().map(Script::read).transpose() {
@@ -115,7 +117,9 @@ async fn check_and_sell(args: SaleArgs, begun: Arc<AtomicU32>) -> anyhow::Result
         let conclusion = &ended.conclusion;
         out!("{}", text(&args, &ended));
         reserved.write(conclusion, reports.render(conclusion, Some(&ended.figures))?)?;
-        reports.files.iter().for_each(|file| errln!("wrote {}", file.path.display()));
+        for file in &reports.files {
+            errln!("wrote {}", file.path.display());
+        }
         // In a terminal, the story has just said so.
         if conclusion.verdict == State::Incomplete && !kit_output::stderr().is_terminal() {
             errln!("loadtest: {CUT_SHORT}");
@@ -132,12 +136,18 @@ fn settings(args: &SaleArgs, script: Option<Script>) -> anyhow::Result<Settings>
     // A missed threshold does not end the sale, so that the audit sees all of it.
     config.no_threshold_abort = true;
     // A flag replaces the value of the script, and that replaces the default of the flag.
-    let events = script.as_ref().and_then(|script| script.events).filter(|_| !args.given.events);
-    let capacity = script.as_ref().and_then(|script| script.capacity).filter(|_| !args.given.capacity);
+    let events = match script.as_ref().and_then(|script| script.events) {
+        Some(Count(events)) if !args.given.events => events,
+        _ => args.events,
+    };
+    let capacity = match script.as_ref().and_then(|script| script.capacity) {
+        Some(Count(capacity)) if !args.given.capacity => capacity,
+        _ => args.capacity,
+    };
     let mut plan = Plan {
         charge_strategy: args.charge_strategy.or(script.as_ref().and_then(|script| script.charge_strategy)),
-        events: events.map_or(args.events, |count| count.0),
-        capacity: capacity.map_or(args.capacity, |count| count.0),
+        events,
+        capacity,
         storm: None,
         ..Plan::new(RunId::fresh(), args.strategy)
     };
@@ -169,7 +179,8 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
     // 1. Sell, and let the shop audit its events.
     let sale = Arc::new(Selling::new(&target.shop, &plan, &config, schedule.users_max, double_clicks, begun));
     let mut live = Live::new(&sale, &config, &schedule);
-    let (mut metrics, mut figures) = Default::default();
+    let mut metrics = GooseMetrics::default();
+    let mut figures = Figures::default();
     let send_buyers = async || {
         metrics = live.during(run_goose(config, &sale)).await?;
         figures = Figures { course: sale.course(), ..Figures::of_goose(&metrics, sale.seconds()) };
@@ -205,7 +216,9 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
         checks.push(if is_cut_short { threshold.when_cut_short(check) } else { check });
     }
     checks.push(Check::audit(format!("audit ({})", audit.name), verdict, audit.reason.clone()));
-    checks.extend(is_cut_short.then(|| Check::end(State::Incomplete, CUT_SHORT)));
+    if is_cut_short {
+        checks.push(Check::end(State::Incomplete, CUT_SHORT));
+    }
     let conclusion = Conclusion::of_shop(std::slice::from_ref(&audit), checks);
 
     // 4. Say what has happened.
@@ -261,7 +274,10 @@ async fn run_goose(config: GooseConfiguration, sale: &Arc<Selling>) -> anyhow::R
     let seen = Arc::clone(sale);
     let mut tables = Tables::default();
     let _filter = OutputFilter::show_only(move |line| {
-        (prints && !line.contains("users launched")).then(|| tables.correct(line, || seen.seconds()))
+        if !prints || line.contains("users launched") {
+            return None;
+        }
+        Some(tables.correct(line, || seen.seconds()))
     })?;
     runner::run(config, sale.scenario()).await
 }

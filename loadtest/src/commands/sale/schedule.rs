@@ -33,11 +33,13 @@ impl Schedule {
     /// Reads options that [`apply`] has returned.
     pub(super) fn of(config: &GooseConfiguration) -> anyhow::Result<Self> {
         if let Some(steps) = test_plan(config)? {
-            let users_max = steps.iter().map(|step| step.0).max().unwrap_or(0);
-            let time = Duration::from_millis(steps.iter().map(|step| step.1).sum());
-            let ends = steps.last().is_some_and(|step| step.0 == 0);
-            let first = steps.first().filter(|step| step.0 > 0);
-            let arrival = Duration::from_millis(first.map_or(0, |step| step.1));
+            let users_max = steps.iter().map(|&(users, _)| users).max().unwrap_or(0);
+            let time = Duration::from_millis(steps.iter().map(|&(_, ms)| ms).sum());
+            let ends = steps.last().is_some_and(|&(users, _)| users == 0);
+            let arrival = match steps.first() {
+                Some(&(users, ms)) if users > 0 => Duration::from_millis(ms),
+                _ => Duration::ZERO,
+            };
             return Ok(Self { users_max, time: ends.then_some(time), arrival, buyers: None });
         }
         let users = config.users.unwrap_or(0);
@@ -71,7 +73,8 @@ pub(super) fn apply(
     };
     let mut running = 0;
     let mut starts = 0;
-    for users in steps.iter().flatten().map(|step| step.0).chain(config.users.map(|users| users as u64)) {
+    let users_of_steps = steps.iter().flatten().map(|&(users, _)| users);
+    for users in users_of_steps.chain(config.users.map(|users| users as u64)) {
         ensure!(users <= USERS_MAX.into(), "{users} users are too many: at most {USERS_MAX}");
         starts += users.saturating_sub(running);
         running = users;
@@ -102,14 +105,14 @@ fn ramp(config: &mut GooseConfiguration) -> anyhow::Result<Option<Steps>> {
             .map(|text| parse::seconds(&text).map_err(|why| anyhow!("{flag} {text}: {why}")))
             .transpose()
     };
-    let times = [
-        take("--increase-time", &mut config.increase_time)?,
-        take("--run-time", &mut config.run_time)?,
-        take("--decrease-time", &mut config.decrease_time)?,
-    ];
-    if times.iter().flatten().all(|time| time.subsec_nanos() == 0) {
-        [config.increase_time, config.run_time, config.decrease_time] =
-            times.map(|time| time.map(|time| time.as_secs().to_string()));
+    let increase = take("--increase-time", &mut config.increase_time)?;
+    let run = take("--run-time", &mut config.run_time)?;
+    let decrease = take("--decrease-time", &mut config.decrease_time)?;
+    if [increase, run, decrease].iter().flatten().all(|time| time.subsec_nanos() == 0) {
+        let whole_seconds = |time: Duration| time.as_secs().to_string();
+        config.increase_time = increase.map(whole_seconds);
+        config.run_time = run.map(whole_seconds);
+        config.decrease_time = decrease.map(whole_seconds);
         // Otherwise the thresholds would not see the errors that happen while the users arrive.
         config.no_reset_metrics |= config.iterations.is_none();
         return Ok(None);
@@ -126,7 +129,6 @@ fn ramp(config: &mut GooseConfiguration) -> anyhow::Result<Option<Steps>> {
     };
     config.users = None;
     config.no_reset_metrics = false;
-    let [increase, run, decrease] = times;
     Ok(Some(vec![
         (users, step_ms(increase, config.increase_rate.take())?),
         (users, step_ms(run, None)?),

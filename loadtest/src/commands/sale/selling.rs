@@ -15,7 +15,8 @@ use crate::drive_goose::transaction_time;
 use crate::measurements::figures::{Course, Sample};
 
 /// Between the purchases of a user.
-const PAUSE: [Duration; 2] = [Duration::from_millis(500), Duration::from_millis(1500)];
+const PAUSE_MIN: Duration = Duration::from_millis(500);
+const PAUSE_MAX: Duration = Duration::from_millis(1500);
 
 pub(super) struct Selling {
     pub(super) plan: Plan,
@@ -55,7 +56,7 @@ impl Selling {
         begun: Arc<AtomicU32>,
     ) -> Self {
         // Any other user arrives within its longest pause.
-        let wait_max = if users_max > 1 { PAUSE[1] } else { Duration::ZERO };
+        let wait_max = if users_max > 1 { PAUSE_MAX } else { Duration::ZERO };
         Self {
             plan: plan.clone(),
             purchases: Purchases::new(shop, plan.request_timeout),
@@ -80,7 +81,7 @@ impl Selling {
 
         // With --co-mitigation, goose would take the wait of the previous buyer for a stall of the shop.
         let follows_wait = session.has_waited.swap(buyer.has_waited, Relaxed);
-        let mitigation = user.config.co_mitigation.take_if(|_| follows_wait);
+        let mitigation = if follows_wait { user.config.co_mitigation.take() } else { None };
         let began = Instant::now();
         let answers = if clicks_twice(arrival, self.double_clicks) {
             self.purchases.send_twice(user, &order).await?.into()
@@ -105,8 +106,10 @@ impl Selling {
             return Arc::clone(session);
         }
         let records = self.purchases.records().len();
-        let run = self.lock_users().run.filter(|run| run.0 == user.started);
-        self.lock_users().run = run.or(Some((user.started, records)));
+        let is_new_run = self.lock_users().run.is_none_or(|(started, _)| started != user.started);
+        if is_new_run {
+            self.lock_users().run = Some((user.started, records));
+        }
         self.change_users(1);
         // `transaction_time` reports the transactions instead.
         user.config.no_transaction_metrics = true;
@@ -117,12 +120,12 @@ impl Selling {
 
     /// Returns the number of running users.
     pub(super) fn users(&self) -> usize {
-        self.lock_users().changes.last().map_or(0, |last| last.1)
+        self.lock_users().changes.last().map_or(0, |&(_, users)| users)
     }
 
     /// Returns the seconds from the first request that goose counts to the last answer.
     pub(super) fn seconds(&self) -> f64 {
-        let earlier = self.lock_users().run.map_or(0, |run| run.1);
+        let earlier = self.lock_users().run.map_or(0, |(_, records)| records);
         let (first_s, last_s) = span(self.purchases.records().get(earlier..).unwrap_or_default());
         last_s - first_s
     }
@@ -134,7 +137,8 @@ impl Selling {
         let at_s = |record: &Record| record.answered_ms() / 1000.0;
         let samples =
             all.iter().map(|it| Sample { at_s: at_s(it), ms: it.latency_ms, is_error: is_error(&it.answer) });
-        let mut course = Course::of(span(&all).1, samples, &changes);
+        let (_, last_s) = span(&all);
+        let mut course = Course::of(last_s, samples, &changes);
         let mut tally = Tally::new(&self.plan);
         let mut records = all.iter().peekable();
         for at in 0..course.intervals.len() {
@@ -155,7 +159,8 @@ impl Selling {
     fn change_users(&self, change: isize) {
         let now_s = self.purchases.elapsed().unwrap_or_default().as_secs_f64();
         let changes = &mut self.lock_users().changes;
-        changes.push((now_s, changes.last().map_or(0, |last| last.1).saturating_add_signed(change)));
+        let users = changes.last().map_or(0, |&(_, users)| users);
+        changes.push((now_s, users.saturating_add_signed(change)));
     }
 
     fn lock_users(&self) -> MutexGuard<'_, Users> {
@@ -172,7 +177,7 @@ impl Drop for User {
 /// Returns the scenario of a sale whose users do this.
 pub(super) fn scenario(buy: Transaction) -> Scenario {
     let scenario = scenario!("buyer").register_transaction(buy.set_name(transaction_time::TRANSACTION));
-    scenario.set_wait_time(PAUSE[0], PAUSE[1]).expect("the shorter pause comes first")
+    scenario.set_wait_time(PAUSE_MIN, PAUSE_MAX).expect("the shorter pause comes first")
 }
 
 /// Whether the buyer who arrives as number `arrival` clicks twice. Such buyers come at even distances, and the first is one.

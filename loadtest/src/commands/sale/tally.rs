@@ -42,9 +42,13 @@ impl Tally {
             let event = *index as usize % self.tickets_of_events.len();
             self.tickets_of_events[event] += 1;
             self.tickets += 1;
-            self.oversold += u64::from(self.tickets_of_events[event] > self.capacity);
+            if self.tickets_of_events[event] > self.capacity {
+                self.oversold += 1;
+            }
             let is_first_ticket = self.buyers_with_ticket.insert(*index);
-            self.double_charged += u64::from(!is_first_ticket);
+            if !is_first_ticket {
+                self.double_charged += 1;
+            }
         } else if is_error(answer) {
             self.errors += 1;
             self.last_error = Some(answer.label());

@@ -137,10 +137,12 @@ impl Script {
 
     /// Returns the stages as the steps of goose: users, and milliseconds.
     pub(crate) fn steps(&self) -> Vec<(u64, u64)> {
-        let steps = self.stages.iter().map(|stage| (stage.target.0, stage.duration.0));
+        let mut steps: Vec<_> = self.stages.iter().map(|stage| (stage.target.0, stage.duration.0)).collect();
         // goose would keep the users of the last step until Ctrl-C.
-        let end = self.stages.last().filter(|stage| stage.target.0 > 0).map(|_| (0, 0));
-        steps.chain(end).collect()
+        if self.stages.last().is_some_and(|stage| stage.target.0 > 0) {
+            steps.push((0, 0));
+        }
+        steps
     }
 }
 

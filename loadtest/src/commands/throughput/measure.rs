@@ -130,7 +130,8 @@ impl Run<'_> {
         let begun = Instant::now();
         let clients = (0..clients).map(async |_| {
             while begun.elapsed() < time {
-                let order = plan.burst_order(next_buyer.replace(next_buyer.get() + 1));
+                let order = plan.burst_order(next_buyer.get());
+                next_buyer.set(next_buyer.get() + 1);
                 let sent = Instant::now();
                 let answer = self.shop.buy(&order, REQUEST_TIMEOUT).await;
                 if is_wanted(&answer) {

@@ -126,7 +126,11 @@ async fn open(program: Option<&Path>, args: &ThroughputArgs) -> anyhow::Result<T
 /// Returns the table, with one line per strategy and figure.
 fn table(strategies: &[Strategy], contenders: &[Contender]) -> String {
     let names = contenders.iter().map(|contender| contender.name);
-    let heads = ["", ""].into_iter().chain(names).chain((contenders.len() == 2).then_some("ratio"));
+    let mut heads = vec!["", ""];
+    heads.extend(names);
+    if contenders.len() == 2 {
+        heads.push("ratio");
+    }
     let mut table = service_kit::table_of_numbers(heads, 2);
     let rows: BTreeSet<_> =
         contenders.iter().flat_map(|contender| contender.figures.keys().copied()).collect();

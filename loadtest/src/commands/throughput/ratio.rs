@@ -30,7 +30,10 @@ impl Ratio {
 impl fmt::Display for Ratio {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         write!(f, "{:.2} ×", self.mean)?;
-        self.standard_error.map_or(Ok(()), |error| write!(f, " ± {error:.2}"))
+        if let Some(error) = self.standard_error {
+            write!(f, " ± {error:.2}")?;
+        }
+        Ok(())
     }
 }
 

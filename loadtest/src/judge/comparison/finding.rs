@@ -87,22 +87,27 @@ impl ExperimentReport {
             cells.iter().any(|cell| cell == word)
                 || self.sides.iter().any(|side| side.result.verdict.name() == word)
         };
-        let (outcome, sentence) =
-            match (OUTCOMES.into_iter().find(|(state, _)| has(state.name())), self.lesson()) {
-                (Some(outcome), _) => outcome,
-                (None, Some((short, answer))) => return Finding { outcome: State::Pass, answer, short },
-                (None, None) => (
-                    if has("0") { State::Pass } else { State::Damage },
-                    "These settings do not answer the whole question.",
-                ),
-            };
+        let (outcome, sentence) = match OUTCOMES.into_iter().find(|(state, _)| has(state.name())) {
+            Some(not_passed) => not_passed,
+            None => {
+                if let Some((short, answer)) = self.lesson() {
+                    return Finding { outcome: State::Pass, answer, short };
+                }
+                let outcome = if has("0") { State::Pass } else { State::Damage };
+                (outcome, "These settings do not answer the whole question.")
+            }
+        };
         let sides: Vec<_> =
             self.sides.iter().zip(&cells).map(|(side, cell)| format!("{} {cell}", side.setting)).collect();
         let damage = if self.name.is_about_seats() { "oversold" } else { "charged twice" };
         let things = if self.name.is_about_seats() { "Seats" } else { "Cards" };
         let mut short = format!("{damage}: {}", sides.join(", "));
-        if let Some(round) = self.failover.as_ref().and(self.sides[0].result.rounds.first()) {
-            short.extend(self.longest_pause_s().map(|seconds| format!("; sales paused for {seconds:.1} s")));
+        if self.failover.is_some()
+            && let Some(round) = self.sides[0].result.rounds.first()
+        {
+            if let Some(seconds) = self.longest_pause_s() {
+                short += &format!("; sales paused for {seconds:.1} s");
+            }
             short += &format!("; {}", served(round));
         }
         Finding { outcome, answer: format!("{sentence} {things} {short}."), short }

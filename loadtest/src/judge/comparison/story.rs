@@ -36,8 +36,10 @@ pub(crate) fn story(experiments: &[ExperimentReport], line: CommandLine) -> Stor
         let found = experiments.iter().filter(|it| it.finding().outcome == state);
         found.map(|it| format!("\"{}\"", it.scenario)).collect()
     };
-    let [failed, unknown, untested, skipped] =
-        [State::Fail, State::Unknown, State::Untested, State::Skipped].map(with_outcome);
+    let failed = with_outcome(State::Fail);
+    let unknown = with_outcome(State::Unknown);
+    let untested = with_outcome(State::Untested);
+    let skipped = with_outcome(State::Skipped);
     let mut why = reasons(experiments);
     if !failed.is_empty() {
         why.push("This was not expected: it is a fault of the shop.".to_owned());
@@ -93,11 +95,14 @@ fn damage_in_words(damaged: &[&ExperimentReport]) -> Option<String> {
 /// Speaks only of the damage that the experiments of this run count.
 fn no_damage_in_words(experiments: &[ExperimentReport]) -> String {
     let ran = || experiments.iter().filter(|it| it.finding().outcome != State::Skipped);
-    let kinds = [
-        ran().any(|it| it.name.is_about_seats()).then_some("oversold no seat"),
-        ran().any(|it| !it.name.is_about_seats()).then_some("charged no card twice"),
-    ];
-    format!("The shop {}.", kinds.into_iter().flatten().collect::<Vec<_>>().join(" and "))
+    let mut kinds = Vec::new();
+    if ran().any(|it| it.name.is_about_seats()) {
+        kinds.push("oversold no seat");
+    }
+    if ran().any(|it| !it.name.is_about_seats()) {
+        kinds.push("charged no card twice");
+    }
+    format!("The shop {}.", kinds.join(" and "))
 }
 
 /// Returns the cause of each kind of damage, in the order of the table.
@@ -114,9 +119,8 @@ fn lessons(experiments: &[ExperimentReport]) -> Vec<String> {
     if has_damage(Experiment::PausedHolder) {
         lessons.push("A paused request loses its lock, so a check must refuse its late write.".to_owned());
     }
-    for report in experiments.iter().filter(|it| it.failover.is_some() && it.longest_pause_s().is_some()) {
-        lessons
-            .extend(report.course_of_failover().map(|course| format!("When the leader failed, {course}.")));
+    for course in experiments.iter().filter_map(ExperimentReport::course_of_failover) {
+        lessons.push(format!("When the leader failed, {course}."));
     }
     if has_damage(Experiment::LostReply) {
         lessons.push(

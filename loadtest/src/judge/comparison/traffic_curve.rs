@@ -23,7 +23,7 @@ impl Curve {
     pub(crate) fn finding(&self, report: &ExperimentReport) -> Finding {
         let has = |verdict| report.sides.iter().any(|side| side.result.verdict == verdict);
         let known = self.known().count();
-        let (outcome, short) = match self.first_damage() {
+        let (outcome, mut short) = match self.first_damage() {
             _ if has(StrategyVerdict::Fail) => (State::Fail, "the lock has not kept its promise".to_owned()),
             _ if has(StrategyVerdict::Unknown) => {
                 (State::Unknown, "records or answers are missing".to_owned())
@@ -38,8 +38,10 @@ impl Curve {
             _ => format!("This run cannot answer the question: {short}."),
         };
         let unknown = self.points.len() - known;
-        let note = (unknown > 0).then(|| format!("; {} unknown", plural(unknown, "rate")));
-        Finding { outcome, answer, short: short + &note.unwrap_or_default() }
+        if unknown > 0 {
+            short += &format!("; {} unknown", plural(unknown, "rate"));
+        }
+        Finding { outcome, answer, short }
     }
 
     /// Says what the experiment has shown. `line` is the command of this run.

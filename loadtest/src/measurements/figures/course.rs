@@ -51,18 +51,23 @@ impl Course {
         for request in requests {
             let at = course.position(request.at_s);
             course.intervals[at].requests += 1;
-            course.intervals[at].errors += u64::from(request.is_error);
+            if request.is_error {
+                course.intervals[at].errors += 1;
+            }
             times[at].push(request.ms);
         }
         for (interval, mut times) in course.intervals.iter_mut().zip(times) {
-            [interval.p50_ms, interval.p95_ms] = [50.0, 95.0].map(|it| goose_k6::percentile(&mut times, it));
+            interval.p50_ms = goose_k6::percentile(&mut times, 50.0);
+            interval.p95_ms = goose_k6::percentile(&mut times, 95.0);
         }
         for (at, &(from_s, count)) in users.iter().enumerate() {
             let until_s = users.get(at + 1).map_or(seconds, |next| next.0).max(from_s);
             for n in course.position(from_s)..=course.position(until_s) {
                 // The times are in intervals here.
-                let [from, until] = [from_s, until_s].map(|at_s| at_s / course.interval_s - n as f64);
-                course.intervals[n].users += count as f64 * (until.min(1.0) - from.max(0.0)).max(0.0);
+                let from = from_s / course.interval_s - n as f64;
+                let until = until_s / course.interval_s - n as f64;
+                let share_of_interval = (until.min(1.0) - from.max(0.0)).max(0.0);
+                course.intervals[n].users += count as f64 * share_of_interval;
             }
         }
         course

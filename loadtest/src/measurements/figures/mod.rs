@@ -105,7 +105,7 @@ impl Figures {
         let kinds = metrics.requests.values().map(|request| Requests::of_goose(request, metrics));
         let kinds: Vec<_> = kinds.collect();
         // goose cannot merge the times of several kinds. A sale has one.
-        let times = kinds.first().filter(|_| kinds.len() == 1).and_then(|only| only.ms);
+        let times = if kinds.len() == 1 { kinds[0].ms } else { None };
         let figures = Self::of_kinds(kinds, times, seconds);
         let of_goose: usize = metrics.requests.values().map(|it| it.success_count + it.fail_count).sum();
         Self { prevented: (of_goose as u64).saturating_sub(figures.total.count), ..figures }
@@ -115,7 +115,9 @@ impl Figures {
     pub(crate) fn of_script(recording: &Recording) -> Self {
         let groups: Vec<_> = recording.groups().collect();
         let mut times = vec![Vec::new(); groups.len()];
-        recording.requests.iter().for_each(|request| times[request.group as usize].push(request.ms));
+        for request in &recording.requests {
+            times[request.group as usize].push(request.ms);
+        }
         let mut kinds: BTreeMap<_, (Requests, Vec<f64>)> = BTreeMap::new();
         for (group, times) in groups.iter().zip(times) {
             let (kind, times_of_kind) = kinds.entry((&group.method, &group.name)).or_default();
@@ -148,17 +150,17 @@ impl Figures {
 
     /// Reads the figures of a JSON report. One of an earlier release has only those of goose, and no course.
     pub(crate) fn of_report(report: &Value) -> Option<Self> {
-        Self::deserialize(&report["figures"]).ok().or_else(|| {
-            let metrics = GooseMetrics::deserialize(&report["raw_metrics"]).ok()?;
-            let title = "A load test with goose".to_owned();
-            let figures = Self::of_goose(&metrics, metrics.duration as f64);
-            // Such a report may have corrected rates. Its length then follows from the rate of all requests.
-            let total = report["raw_request_metrics"].as_array().and_then(|rows| rows.last());
-            let per_s =
-                total.and_then(|row| row["requests_per_second"].as_f64()).filter(|per_s| *per_s > 0.0);
-            let seconds = per_s.map_or(figures.seconds, |per_s| figures.total.count as f64 / per_s);
-            Some(Self { title, ..Self::of_goose(&metrics, seconds) })
-        })
+        if let Ok(figures) = Self::deserialize(&report["figures"]) {
+            return Some(figures);
+        }
+        let metrics = GooseMetrics::deserialize(&report["raw_metrics"]).ok()?;
+        let title = "A load test with goose".to_owned();
+        let figures = Self::of_goose(&metrics, metrics.duration as f64);
+        // Such a report may have corrected rates. Its length then follows from the rate of all requests.
+        let total = report["raw_request_metrics"].as_array().and_then(|rows| rows.last());
+        let per_s = total.and_then(|row| row["requests_per_second"].as_f64()).filter(|per_s| *per_s > 0.0);
+        let seconds = per_s.map_or(figures.seconds, |per_s| figures.total.count as f64 / per_s);
+        Some(Self { title, ..Self::of_goose(&metrics, seconds) })
     }
 
     /// Whether the rates can be compared with those of another run. An earlier release, whose report has no course, has
@@ -170,7 +172,9 @@ impl Figures {
     fn of_kinds(mut kinds: Vec<Requests>, times: Option<Times>, seconds: f64) -> Self {
         kinds.sort_by(|a, b| (&a.name, &a.method).cmp(&(&b.name, &b.method)));
         let mut total = Requests { ms: times, ..Requests::default() };
-        kinds.iter().for_each(|kind| total.add(kind));
+        for kind in &kinds {
+            total.add(kind);
+        }
         for requests in kinds.iter_mut().chain([&mut total]) {
             requests.per_s = per_second(requests.count, seconds);
         }
@@ -180,7 +184,10 @@ impl Figures {
     /// Returns the requests with this method and name. Without a method, it returns all.
     pub(crate) fn requests(&self, method: &str, name: &str) -> Option<&Requests> {
         let kind = self.kinds.iter().find(|kind| kind.method == method && kind.name == name);
-        kind.or(method.is_empty().then_some(&self.total))
+        if kind.is_none() && method.is_empty() {
+            return Some(&self.total);
+        }
+        kind
     }
 }
 
@@ -190,19 +197,26 @@ impl Requests {
         let data = &request.raw_data;
         let causes =
             metrics.errors.values().filter(|it| it.method_label() == method && it.name == request.path);
-        let causes: BTreeMap<_, _> = causes.map(|it| (it.error.clone(), it.occurrences as u64)).collect();
+        let mut causes: BTreeMap<_, _> = causes.map(|it| (it.error.clone(), it.occurrences as u64)).collect();
+        // The report of an earlier release also lists expected answers.
+        if causes.values().sum::<u64>() != request.fail_count as u64 {
+            causes.clear();
+        }
         let ms = |us: u64| us as f64 / 1000.0;
         let percentile = |percent: f64| match percent {
             0.0 => ms(data.minimum_time_us),
             percent => ms(data.percentile_us((percent / 100.0) as f32)),
         };
-        let statuses = request.status_code_timings.iter().map(|(&status, it)| {
-            let [sum_ms, min_ms, max_ms] = [it.total_time_us, it.min_time_us, it.max_time_us].map(ms);
-            (
-                status,
-                Status { count: it.count as u64, avg_ms: sum_ms / it.count.max(1) as f64, min_ms, max_ms },
-            )
-        });
+        let mut statuses = BTreeMap::new();
+        for (&code, timing) in &request.status_code_timings {
+            let status = Status {
+                count: timing.count as u64,
+                avg_ms: ms(timing.total_time_us) / timing.count.max(1) as f64,
+                min_ms: ms(timing.min_time_us),
+                max_ms: ms(timing.max_time_us),
+            };
+            statuses.insert(code, status);
+        }
         Self {
             method: method.to_owned(),
             name: request.path.clone(),
@@ -210,11 +224,8 @@ impl Requests {
             errors: request.fail_count as u64,
             per_s: 0.0,
             ms: (data.counter > 0).then(|| Times::new(data.average_ms(), percentile)),
-            statuses: statuses.collect(),
-            // The report of an earlier release also lists expected answers.
-            causes: Some(causes)
-                .filter(|it| it.values().sum::<u64>() == request.fail_count as u64)
-                .unwrap_or_default(),
+            statuses,
+            causes,
         }
     }
 
@@ -224,7 +235,9 @@ impl Requests {
         for (&status, other) in &other.statuses {
             self.statuses.entry(status).and_modify(|it| it.add(other)).or_insert(*other);
         }
-        other.causes.iter().for_each(|(cause, n)| *self.causes.entry(cause.clone()).or_default() += n);
+        for (cause, n) in &other.causes {
+            *self.causes.entry(cause.clone()).or_default() += n;
+        }
     }
 }
 
@@ -249,14 +262,26 @@ impl Status {
 
 impl Times {
     pub(crate) fn of(mut times: Vec<f64>) -> Option<Self> {
-        let avg = times.iter().copied().reduce(|sum, ms| sum + ms)? / times.len() as f64;
+        if times.is_empty() {
+            return None;
+        }
+        let avg = times.iter().sum::<f64>() / times.len() as f64;
         Some(Self::new(avg, |percent| goose_k6::percentile(&mut times, percent).unwrap_or_default()))
     }
 
-    fn new(avg: f64, percentile: impl FnMut(f64) -> f64) -> Self {
-        let [min, p50, p60, p70, p80, p90, p95, p99, max] =
-            [0.0, 50.0, 60.0, 70.0, 80.0, 90.0, 95.0, 99.0, 100.0].map(percentile);
-        Self { avg, min, p50, p60, p70, p80, p90, p95, p99, max }
+    fn new(avg: f64, mut percentile: impl FnMut(f64) -> f64) -> Self {
+        Self {
+            avg,
+            min: percentile(0.0),
+            p50: percentile(50.0),
+            p60: percentile(60.0),
+            p70: percentile(70.0),
+            p80: percentile(80.0),
+            p90: percentile(90.0),
+            p95: percentile(95.0),
+            p99: percentile(99.0),
+            max: percentile(100.0),
+        }
     }
 }
 

@@ -155,8 +155,9 @@ impl Load {
         hall_seats: u32,
     ) -> Measured {
         let records = &evidence.burst.records;
-        let Some(audits) = evidence.audits.as_ref().filter(|_| report.is_counted()) else {
-            return Measured::unknown("the audit could not count".to_owned());
+        let audits = match &evidence.audits {
+            Some(audits) if report.is_counted() => audits,
+            _ => return Measured::unknown("the audit could not count".to_owned()),
         };
         if let Some(why) = self.why_behind(arrivals, records) {
             return Measured::unknown(why);
@@ -168,7 +169,8 @@ impl Load {
             return Measured::unknown("no buyer has got a ticket".to_owned());
         }
         let oversold = audits.iter().filter(|audit| audit.oversold > 0).count() as u32;
-        let race_ms = race_ms(arrivals, records).filter(|_| evidence.plan.strategy == Strategy::None);
+        let race_ms =
+            if evidence.plan.strategy == Strategy::None { race_ms(arrivals, records) } else { None };
         Measured { race_ms, ..Measured::of(&events, oversold, median(sales), hall_seats) }
     }
 }

@@ -56,7 +56,7 @@ impl Chart {
             Some(bar(strategy, vec![price.waiting, price.holding, price.releasing], words))
         };
         let has_lock = strategies.iter().any(|strategy| strategy.medians.lock_price.is_some());
-        let bars: Vec<_> = strategies.iter().filter(|_| has_lock).filter_map(price).collect();
+        let bars = if has_lock { strategies.iter().filter_map(price).collect() } else { Vec::new() };
         Self {
             title: "The price of inventory's lock",
             note: "A request waits while others hold the lock, so the longer the queue, the longer the wait."

@@ -30,14 +30,17 @@ pub fn write(comparison: &Comparison, folder: &Path) -> anyhow::Result<()> {
     let files = files(folder);
     let conclusion = comparison.conclude(None, Typed::default().line_of("compare"));
     reserved_files::write(&files, &conclusion, contents(comparison, &conclusion)?.map(Some))?;
-    files.iter().for_each(|file| errln!("wrote {}", file.path.display()));
+    for file in &files {
+        errln!("wrote {}", file.path.display());
+    }
     Ok(())
 }
 
 /// Returns the JSON file and the page.
 pub(crate) fn files(folder: &Path) -> [ReportFile; 2] {
-    [("report.json", Format::Json), ("report.html", Format::Html)]
-        .map(|(name, format)| ReportFile::new(folder.join(name), format))
+    let json = ReportFile::new(folder.join("report.json"), Format::Json);
+    let page = ReportFile::new(folder.join("report.html"), Format::Html);
+    [json, page]
 }
 
 /// Returns what the [`files`] contain.

@@ -20,7 +20,9 @@ impl Curve {
             "the lock\nadds",
         ];
         let mut table = table_of_numbers(heads, 0);
-        self.points.iter().for_each(|point| _ = table.add_row(point.cells()));
+        for point in &self.points {
+            table.add_row(point.cells());
+        }
         let notes: String = self.notes().iter().map(|note| wrap(note, 2)).collect();
         format!("\n{TITLE}\n{}\n{notes}", table.trim_fmt())
     }
@@ -61,7 +63,8 @@ impl Point {
         let too_many =
             |side: &Measured| side.too_many_per_1000.map_or("unknown".to_owned(), |it| amount(it.mean));
         let range = none.too_many_per_1000.map_or("–".to_owned(), |it| it.between.map(amount).join("–"));
-        let time = |side: &Measured| side.purchase_ms.map_or("–".to_owned(), |_| side.time() + " ms");
+        let time =
+            |side: &Measured| if side.purchase_ms.is_some() { side.time() + " ms" } else { "–".to_owned() };
         // From the rounded times, so that a reader gets the same difference.
         let tenths = |side: &Measured| side.time().parse::<f64>().ok();
         let added =

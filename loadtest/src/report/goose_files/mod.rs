@@ -59,7 +59,9 @@ impl GooseReports {
         }
         let baseline = config.baseline_file.as_deref().map(json_report);
         if let Some(baseline) = &baseline {
-            files.iter_mut().for_each(|file| file.keep_if_it_is(baseline));
+            for file in &mut files {
+                file.keep_if_it_is(baseline);
+            }
         }
         let baseline = baseline.and_then(|path| Figures::of_report(&reserved_files::read_json(&path).ok()?));
         config.report_file = vec![path(OF_GOOSE)];
@@ -99,11 +101,14 @@ impl GooseReports {
     /// Does the work of `--render-report`. The new files get the conclusion and the date of the old run.
     pub(crate) async fn render_again(mut config: GooseConfiguration, source: &Path) -> anyhow::Result<()> {
         let report = reserved_files::read_json(source).unwrap_or_default();
-        let conclusion = Conclusion::deserialize(&report["result"]).ok();
-        let Some(conclusion) = conclusion.filter(|_| config.report_file.iter().any(|it| it != RUN_FOLDER))
-        else {
+        let names_a_file = config.report_file.iter().any(|it| it != RUN_FOLDER);
+        let conclusion = match Conclusion::deserialize(&report["result"]) {
+            Ok(conclusion) if names_a_file => conclusion,
             // A report without a conclusion, or a mistake that goose explains.
-            return runner::run(config, idle()).await.map(drop);
+            _ => {
+                runner::run(config, idle()).await?;
+                return Ok(());
+            }
         };
         let reports = Self::take_over(&mut config).await?;
         let contents = match Figures::of_report(&report) {
@@ -116,8 +121,10 @@ impl GooseReports {
     fn contents(&self, json: &Value, figures: &Figures, conclusion: &Conclusion) -> Vec<Option<String>> {
         // For a k6 script, goose's tables would add nothing, and would have other percentiles than the summary.
         let is_script = figures.tickets.is_none() && json.get("figures").is_some();
-        let metrics = GooseMetrics::deserialize(&json["raw_metrics"]).ok().filter(|_| !is_script);
-        let tables = metrics.map(|metrics| Tables::of(&metrics, figures.seconds));
+        let tables = match GooseMetrics::deserialize(&json["raw_metrics"]) {
+            Ok(metrics) if !is_script => Some(Tables::of(&metrics, figures.seconds)),
+            _ => None,
+        };
         let baseline = self.baseline.as_ref();
         let notes = json["notes"].as_str();
         let report = RunReport { conclusion, figures, baseline, notes, tables };
@@ -157,7 +164,9 @@ fn files(config: &GooseConfiguration) -> anyhow::Result<Vec<ReportFile>> {
             _ => bail!("--report-file {path}: the name of a report ends with .html, .md or .json"),
         };
         let mut file = ReportFile::new(path, format);
-        file.gzip = packed.map(|_| config.compress.map_or_else(Compression::default, Compression::new));
+        if packed.is_some() {
+            file.gzip = Some(config.compress.map_or_else(Compression::default, Compression::new));
+        }
         files.push(file);
     }
     let for_print = config.pdf_print_html.iter().filter(|path| !path.is_empty());
@@ -176,11 +185,14 @@ async fn check_options(
     let mut config = config.clone();
     config.report_file = vec![path("unused.md")];
     config.pdf_print_html = None;
-    config.output_dir.take_if(|_| has_run_folder);
-    if config.render_report.replace(path("missing.json")).is_none() {
+    if has_run_folder {
+        config.output_dir = None;
+    }
+    if config.render_report.is_none() {
         config.notes = None;
         config.report_graph_data = false;
     }
+    config.render_report = Some(path("missing.json"));
     let attack = GooseAttack::initialize_with_config(config).map_err(runner::explain)?;
     match attack.register_scenario(idle()).execute().await {
         Err(GooseError::InvalidOption { option, .. }) if option == "--render-report" => Ok(()),

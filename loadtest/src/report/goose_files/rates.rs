@@ -35,7 +35,9 @@ impl Tables {
         metrics.thresholds.clear();
         // After a wait for its dashboard, goose has a second end, which it cannot print.
         let end = metrics.history.iter().position(|step| matches!(step.action, TestPlanStepAction::Finished));
-        metrics.history.truncate(end.map_or(usize::MAX, |end| end + 1));
+        if let Some(end) = end {
+            metrics.history.truncate(end + 1);
+        }
         let mut tables = Self::default();
         metrics.to_string().lines().map(|line| tables.correct(line, || seconds) + "\n").collect()
     }
@@ -65,7 +67,9 @@ pub(super) fn correct_json(report: &mut Value, figures: &Figures) {
     for table in ["raw_request_metrics", "transaction_metrics", "scenario_metrics"] {
         for row in rows(report, table) {
             for (rate, count) in FIELDS {
-                if let Some(count) = row[count].as_u64().filter(|_| row[rate].is_number()) {
+                if let Some(count) = row[count].as_u64()
+                    && row[rate].is_number()
+                {
                     row[rate] = json!(per_second(count, figures.seconds));
                 }
             }

@@ -61,7 +61,9 @@ pub(super) fn create(config: &mut GooseConfiguration) -> anyhow::Result<()> {
 
 /// Returns the first of `wanted`, `wanted-2`, `wanted-3` … that is new or empty.
 fn first_free(wanted: &Path) -> std::io::Result<PathBuf> {
-    wanted.parent().map(fs::create_dir_all).transpose()?;
+    if let Some(parent) = wanted.parent() {
+        fs::create_dir_all(parent)?;
+    }
     let mut folder = wanted.to_owned();
     for number in 2.. {
         match fs::create_dir(&folder) {

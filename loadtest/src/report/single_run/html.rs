@@ -44,7 +44,8 @@ impl Page<'_> {
     /// Returns each kind of request, and their total if there are several.
     fn rows(&self) -> impl Iterator<Item = &Requests> {
         let Figures { kinds, total, .. } = self.figures;
-        kinds.iter().chain((kinds.len() > 1).then_some(total))
+        let total = if kinds.len() > 1 { Some(total) } else { None };
+        kinds.iter().chain(total)
     }
 
     fn statuses(row: &Requests) -> String {

@@ -29,7 +29,9 @@ impl RunReport<'_> {
     pub(crate) fn markdown(&self) -> String {
         let figures = self.figures;
         let mut text = format!("# {}\n\n{}", markdown_cell(&figures.title), self.conclusion.markdown());
-        text.extend(self.notes.map(|notes| format!("\nNotes: {}\n", markdown_cell(notes))));
+        if let Some(notes) = self.notes {
+            text += &format!("\nNotes: {}\n", markdown_cell(notes));
+        }
         text += "\n## Summary\n\n";
         text.extend(self.lines().iter().map(|(name, line)| format!("- {name}: {}\n", markdown_cell(line))));
         text += &format!("\n{}\n", markdown_cell(&figures.settings));
@@ -38,7 +40,9 @@ impl RunReport<'_> {
         text += &self.numbers("Response Time Metrics", &TIMES);
         let statuses = figures.kinds.iter().flat_map(|kind| {
             kind.statuses.iter().map(move |(status, it)| {
-                let [avg, min, max] = [it.avg_ms, it.min_ms, it.max_ms].map(time);
+                let avg = time(it.avg_ms);
+                let min = time(it.min_ms);
+                let max = time(it.max_ms);
                 (kind, vec![status.to_string(), it.count.to_string(), avg, min, max])
             })
         });

@@ -22,18 +22,27 @@ pub(crate) struct RunReport<'a> {
 impl RunReport<'_> {
     /// Returns the main figures, each with its name. A sale has its tickets in its story, unless an earlier release has run it.
     pub(super) fn lines(&self) -> Vec<(&'static str, String)> {
-        let tickets = self.figures.tickets.filter(|_| self.conclusion.story.is_none());
-        let tickets = tickets.map(|tickets| ("tickets", tickets.in_words()));
-        tickets.into_iter().chain(self.figures.lines()).collect()
+        let mut lines = self.figures.lines();
+        if let Some(tickets) = self.figures.tickets
+            && self.conclusion.story.is_none()
+        {
+            lines.insert(0, ("tickets", tickets.in_words()));
+        }
+        lines
     }
 
     /// Returns a value, and its change since the baseline.
     pub(super) fn cell(&self, row: &Requests, (head, of, write): &Column) -> (String, Option<String>) {
         let before = self.baseline.and_then(|baseline| baseline.requests(&row.method, &row.name));
         let has_exact_rates = self.baseline.is_some_and(Figures::has_exact_rates);
-        let before = before.filter(|_| has_exact_rates || !RATES.contains(head));
-        let change = of(row).zip(before.and_then(of)).map(|(now, before)| now - before);
-        let change = change.map(|it| format!("{}{}", if it < 0.0 { '-' } else { '+' }, write(it.abs())));
+        let is_comparable = has_exact_rates || !RATES.contains(head);
+        let change = match (of(row), before.and_then(of)) {
+            (Some(now), Some(before)) if is_comparable => {
+                let sign = if now < before { '-' } else { '+' };
+                Some(format!("{sign}{}", write((now - before).abs())))
+            }
+            _ => None,
+        };
         (of(row).map_or("–".to_owned(), write), change)
     }
 }

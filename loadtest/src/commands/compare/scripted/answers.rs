@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher as _, Hash};
 
 use buyers::Answer;
-use ticketing_types::EventId;
+use ticketing_types::{EventId, ProblemKind};
 
 /// Purchases that are remembered until a retry is served. Further ones count as turned away.
 const BUSY_MAX: usize = 100_000;
@@ -53,7 +53,9 @@ impl Answers {
     /// Counts an answer. `purchase` is the same for a request and its retries.
     pub(super) fn receive(&mut self, purchase: impl Hash, events: &BTreeSet<EventId>, answer: &Answer) {
         self.in_progress.retain(|event, count| {
-            *count -= u64::from(events.contains(event));
+            if events.contains(event) {
+                *count -= 1;
+            }
             *count > 0
         });
         let Some(status) = answer.status else { return };
@@ -65,17 +67,19 @@ impl Answers {
             let printable = || reason.chars().filter(|c| !c.is_control()).take(REASON_LEN_MAX).collect();
             self.reasons.entry(label.clone()).or_insert_with(printable);
         }
-        match (status, answer.slug.as_deref()) {
+        match (status, answer.problem_kind()) {
             (201 | 202, _) => {
                 self.busy.remove(&purchase);
                 self.accepted += 1;
                 self.has_tickets |= answer.is_completed();
             }
-            (402 | 409, _) | (422, Some("limit-reached")) => {
+            (402 | 409, _) | (422, Some(ProblemKind::LimitReached)) => {
                 self.busy.remove(&purchase);
                 *self.refused.entry(label).or_default() += 1;
             }
-            (429 | 503, _) if self.busy.len() < BUSY_MAX => _ = self.busy.insert(purchase, label),
+            (429 | 503, _) if self.busy.len() < BUSY_MAX => {
+                self.busy.insert(purchase, label);
+            }
             _ => *self.turned_away.entry(label).or_default() += 1,
         }
     }
@@ -86,7 +90,9 @@ impl Answers {
         let sent = self.sent;
         let mut doubts = Vec::new();
         let mut turned_away = self.turned_away.clone();
-        self.busy.values().for_each(|label| *turned_away.entry(label.clone()).or_default() += 1);
+        for label in self.busy.values() {
+            *turned_away.entry(label.clone()).or_default() += 1;
+        }
         if !turned_away.is_empty() {
             let count: u64 = turned_away.values().sum();
             doubts.push(format!(

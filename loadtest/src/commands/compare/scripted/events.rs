@@ -96,8 +96,10 @@ impl Events {
             Some("an audit could not be read, so nothing was counted".to_owned())
         } else if !is_at_rest {
             Some(format!("purchases or holds had not ended {} s after the script", LAST_AUDIT_WAIT.as_secs()))
+        } else if !is_within_limit {
+            Some(format!("the script has more than {EVENTS_MAX} events"))
         } else {
-            (!is_within_limit).then(|| format!("the script has more than {EVENTS_MAX} events"))
+            None
         };
         let audits = befores.into_iter().zip(audits.unwrap_or_default());
         (audits.map(|(before, after)| Audited { before, after }).collect(), doubt)

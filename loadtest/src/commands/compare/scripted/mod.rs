@@ -106,7 +106,9 @@ async fn compare(
     let conclusion = conclusion.with_story(story::story(&verdicts, args.typed.line_of("compare")));
     out!("\n{}\n{}{}", conclusion.story_text(), table(&runs), report::wrap(&money, 0));
     let result = Conclusion { checks: Vec::new(), ..conclusion.clone() };
-    runs.iter_mut().for_each(|run| run.result = Some(result.clone()));
+    for run in &mut runs {
+        run.result = Some(result.clone());
+    }
     reserved.write(&conclusion, [Some(serde_json::to_string_pretty(&runs)?)])?;
     outln!("The audits are in {}.", file.display());
     out!("\n{}", conclusion.text());
@@ -144,22 +146,15 @@ async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyho
     let added = Added::to(&events);
     let is_counted = !events.is_empty() && events.iter().all(|event| event.after.verdict != Verdict::Unknown);
 
-    let doubts = [
-        (
-            seen.elsewhere > 0,
-            format!(
-                "{} went to another address than BASE_URL, which is not audited",
-                plural(seen.elsewhere, "purchase")
-            ),
-        ),
-        (
-            outcome.broken_iterations > 0,
-            format!("{} did not reach the end", plural(outcome.broken_iterations, "iteration")),
-        ),
-    ];
     let mut notes = Vec::from_iter(why_incomplete);
     notes.extend(seen.answers.doubts(is_counted.then_some(added.sold)));
-    notes.extend(doubts.into_iter().filter_map(|(applies, doubt)| applies.then_some(doubt)));
+    if seen.elsewhere > 0 {
+        let purchases = plural(seen.elsewhere, "purchase");
+        notes.push(format!("{purchases} went to another address than BASE_URL, which is not audited"));
+    }
+    if outcome.broken_iterations > 0 {
+        notes.push(format!("{} did not reach the end", plural(outcome.broken_iterations, "iteration")));
+    }
     let money = plan.charge_strategy().never_charges_twice() && !seen.risks_money;
     let promises = Promises { seats: strategy.never_oversells(), purchases: money, charges: money };
     let (verdict, notes_on_events) = verdict::judge(&events, promises, !notes.is_empty());
@@ -196,13 +191,17 @@ async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyho
 fn checks(strategy: Strategy, outcome: &Outcome, audit: Check) -> Vec<Check> {
     // Where a race has done its damage, the script is expected to miss a threshold on oversold seats.
     let missed = if audit.verdict == State::Damage { State::Damage } else { State::Fail };
-    let of_script = k6_outcome::checks(outcome)
-        .into_iter()
-        .map(|check| if check.verdict == State::Fail { Check { verdict: missed, ..check } } else { check });
-    of_script
-        .chain([audit])
-        .map(|check| Check { rule: format!("{} ({strategy})", check.rule), ..check })
-        .collect()
+    let mut checks = k6_outcome::checks(outcome);
+    for check in &mut checks {
+        if check.verdict == State::Fail {
+            check.verdict = missed;
+        }
+    }
+    checks.push(audit);
+    for check in &mut checks {
+        check.rule += &format!(" ({strategy})");
+    }
+    checks
 }
 
 /// Runs the script. Fails unless it has run to its end.
@@ -228,7 +227,10 @@ async fn play(
     let (done, outcome) = tokio::sync::oneshot::channel();
     let _filter = OutputFilter::hide_all()?;
     // Not `spawn_blocking`: after Ctrl-C, the runtime would wait for it.
-    std::thread::spawn(move || _ = done.send(goose_k6::run(run, Some(hook), &AtomicBool::new(false))));
+    std::thread::spawn(move || {
+        let outcome = goose_k6::run(run, Some(hook), &AtomicBool::new(false));
+        let _ = done.send(outcome);
+    });
     let outcome = outcome.await?;
     if let Some(failure) = &outcome.failure
         && !matches!(failure.exit, Exit::Thresholds | Exit::MarkedFailed)
@@ -256,10 +258,13 @@ fn table(runs: &[Run]) -> String {
         let mut row = vec![run.state().name().to_owned(), run.strategy.to_string()];
         if run.verdict != StrategyVerdict::Skipped {
             let seats = run.audits.iter().map(|audit| audit.capacity).sum();
-            let counts = run.added.map(|added| [seats, added.sold, added.oversold, added.double_charged]);
-            row.extend(
-                counts.map_or(["?"; 4].map(str::to_owned), |counts| counts.map(|count| count.to_string())),
-            );
+            match run.added {
+                Some(added) => {
+                    let counts = [seats, added.sold, added.oversold, added.double_charged];
+                    row.extend(counts.map(|count| count.to_string()));
+                }
+                None => row.extend(["?"; 4].map(str::to_owned)),
+            }
             row.push(if run.script_passed { "met" } else { "missed" }.to_owned());
         }
         table.add_row(row);

@@ -57,14 +57,13 @@ impl RequestWatcher {
             (header::PAYMENT_KEY, plan.payment_key.map(|key| key.to_string())),
             (header::FAULT, plan.fault.as_ref().map(ToString::to_string)),
         ];
-        let headers =
-            settings.into_iter().filter_map(|(name, value)| Some(value?.parse().map(|value| (name, value))));
-        Ok(Self {
-            shop: shop.base().parse()?,
-            headers: headers.collect::<Result<_, _>>()?,
-            seen: Mutex::default(),
-            events: Events::new(shop),
-        })
+        let mut headers = Vec::new();
+        for (name, value) in settings {
+            if let Some(value) = value {
+                headers.push((name, value.parse()?));
+            }
+        }
+        Ok(Self { shop: shop.base().parse()?, headers, seen: Mutex::default(), events: Events::new(shop) })
     }
 
     pub(super) fn seen(&self) -> MutexGuard<'_, Seen> {
@@ -92,13 +91,18 @@ impl Hook for RequestWatcher {
             }
         }
         let sent = |name| request.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        self.seen().risks_money |=
-            sent(header::PAYMENT_KEY).parse().is_ok_and(|key: PaymentKey| key == PaymentKey::Fresh)
-                || sent(header::CHARGE_STRATEGY)
-                    .parse()
-                    .is_ok_and(|money: ChargeStrategy| !money.never_charges_twice());
+        let has_fresh_key =
+            sent(header::PAYMENT_KEY).parse().is_ok_and(|key: PaymentKey| key == PaymentKey::Fresh);
+        let may_charge_twice = sent(header::CHARGE_STRATEGY)
+            .parse()
+            .is_ok_and(|money: ChargeStrategy| !money.never_charges_twice());
+        if has_fresh_key || may_charge_twice {
+            self.seen().risks_money = true;
+        }
         let events = events_of(request);
-        events.iter().for_each(|event| self.events.before_purchase(event.clone()));
+        for event in &events {
+            self.events.before_purchase(event.clone());
+        }
         self.seen().answers.send(events);
     }
 
@@ -112,7 +116,9 @@ impl Hook for RequestWatcher {
         if is_post(request, Order::PATH) {
             let answer =
                 if status == 0 { Answer::default() } else { Answer::parse(status, false, None, body) };
-            answer.tickets.iter().for_each(|ticket| self.events.after_sale(ticket.event_id.clone()));
+            for ticket in &answer.tickets {
+                self.events.after_sale(ticket.event_id.clone());
+            }
             let purchase = (request.headers.get(header::IDEMPOTENCY_KEY), &request.body);
             self.seen().answers.receive(purchase, &events_of(request), &answer);
         } else if let (201, Ok(Created { id })) = (status, serde_json::from_slice(body)) {

@@ -22,15 +22,18 @@ pub(super) fn story(runs: &[(Strategy, State)], line: CommandLine) -> Story {
     let rank = |state| SENTENCES.iter().position(|(other, _)| *other == state);
     let strategies = runs.chunk_by(|a, b| a.0 == b.0);
     let worst: Vec<_> = strategies.filter_map(|rounds| rounds.iter().min_by_key(|run| rank(run.1))).collect();
-    let sentences = SENTENCES.iter().filter_map(|(state, words)| {
+    let mut sentences = Vec::new();
+    for (state, words) in &SENTENCES {
         let names: Vec<_> = worst.iter().filter(|run| run.1 == *state).map(|run| run.0.name()).collect();
-        (!names.is_empty()).then(|| format!("With the strategy {}, {words}.", names.join(" or ")))
-    });
+        if !names.is_empty() {
+            sentences.push(format!("With the strategy {}, {words}.", names.join(" or ")));
+        }
+    }
     let cause = "In a race, two requests read the same data, and both sell or charge.";
     let has_damage = worst.iter().any(|run| run.1 == State::Damage);
     Story {
-        happened: sentences.collect::<Vec<_>>().join(" "),
-        why: Vec::from_iter(has_damage.then(|| cause.to_owned())),
+        happened: sentences.join(" "),
+        why: if has_damage { vec![cause.to_owned()] } else { Vec::new() },
         next: Next::new(
             "To see which protection prevents which damage",
             &line.for_same_shop().with_switch("quick"),

@@ -42,12 +42,14 @@ pub(super) struct Row {
 
 impl Summary {
     pub(super) fn of(experiments: &[ExperimentReport]) -> Self {
-        let mut groups = vec![("seats oversold", Vec::new()), ("cards charged twice", Vec::new())];
+        let mut rows_of_seats = Vec::new();
+        let mut rows_of_cards = Vec::new();
         let mut notes = Vec::new();
         // The experiment `traffic` has its own table.
         let experiments: Vec<_> = experiments.iter().filter(|it| it.traffic.is_none()).collect();
         for experiment in &experiments {
-            let group = &mut groups[usize::from(!experiment.name.is_about_seats())].1;
+            let group =
+                if experiment.name.is_about_seats() { &mut rows_of_seats } else { &mut rows_of_cards };
             for (label, sides) in experiment.rows() {
                 let side = |column| sides.iter().find(|side| experiment.protection(side) == column);
                 if COLUMNS.iter().any(|&column| side(column).is_some()) {
@@ -70,6 +72,7 @@ impl Summary {
                 }
             }
         }
+        let mut groups = vec![("seats oversold", rows_of_seats), ("cards charged twice", rows_of_cards)];
         groups.retain(|(_, rows)| !rows.is_empty());
         let cells: BTreeSet<_> =
             experiments.iter().flat_map(|it| it.sides.iter().map(|side| it.cell(side))).collect();
@@ -142,15 +145,16 @@ impl ExperimentReport {
     fn note_on_other_damage(&self) -> Option<String> {
         let raced = self.sides.iter().filter(|side| side.result.verdict == StrategyVerdict::RaceReproduced);
         let sides: Vec<_> = raced.filter(|side| !self.has_damage(side)).map(|side| side.setting).collect();
-        (!sides.is_empty()).then(|| {
-            format!(
-                "damage ({}): with \"{}\", the race did another kind of damage, which this summary does not \
+        if sides.is_empty() {
+            return None;
+        }
+        Some(format!(
+            "damage ({}): with \"{}\", the race did another kind of damage, which this summary does not \
                  count. The section \"{}\" of the report names it.",
-                self.scenario,
-                sides.join("\" and \""),
-                self.name.title()
-            )
-        })
+            self.scenario,
+            sides.join("\" and \""),
+            self.name.title()
+        ))
     }
 }
 
