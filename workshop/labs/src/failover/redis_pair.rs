@@ -147,8 +147,8 @@ impl Server {
              save \"\"\ndbfilename {name}.rdb\nrepl-diskless-sync no\n"
         );
         fs::write(&config, settings)?;
-        #[expect(clippy::disallowed_methods, reason = "not a test")]
         let output = File::create(&log)?;
+        #[expect(clippy::disallowed_methods, reason = "not a test")]
         let mut command = Command::new(program);
         // Redis refuses to start with a locale that is not installed.
         command.arg(config).current_dir(folder).env("LC_ALL", "C");
