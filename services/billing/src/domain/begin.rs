@@ -5,7 +5,7 @@
 //! charge strategy. What differs is the lock around it, and what the write checks:
 //! `libs/guard/src/fence.rs` has the SQL.
 //!
-//! You can skip the lines with `observer`. They measure, and let a demonstration stop or disturb the request.
+//! You can skip the calls of `observer`. They measure, and let a demonstration stop or disturb the request.
 
 use guard::{ClientConnection, ObservedSection, Observer, fence};
 use ticketing_types::stepping::Step;

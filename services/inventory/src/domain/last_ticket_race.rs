@@ -1,12 +1,16 @@
-//! Holds seats for a buyer: the critical section of inventory.
+//! Reserves seats of an event, such as a concert, while the buyer pays. Such a reservation is a *hold*.
 //!
 //! Two buyers want the last seat. Both read "1 seat is free", both write "0 seats are free", and both get a
 //! ticket. That is the race.
 //!
-//! The section has four steps: lock, read, decide and write. They are the same under every *strategy*. A
-//! strategy chooses only the lock, if any, and what the write checks: `store/section.rs` has that SQL.
+//! The code below is the *critical section*, with four steps: lock, read, decide and write. A *strategy*
+//! chooses the lock, and what the write checks (`store/section.rs` has that SQL). With `none`, step 1 takes no
+//! lock, and step 4 checks nothing. With `raft`, the lock comes from the lock cluster.
 //!
-//! You can skip the lines with `observer`. They measure, and let a demonstration stop or disturb the request.
+//! A process that is paused for too long loses its lock. So each lock comes with a *token*, a number that
+//! grows, and the database can refuse a write with an old token.
+//!
+//! You can skip the calls of `observer`. They measure, and let a demonstration stop or disturb the request.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -15,10 +19,11 @@ use guard::Entry;
 use ticketing_types::inventory::HoldView;
 use tracing::{Instrument as _, debug_span};
 
+use super::Inventory;
+use super::cart::price_if_available;
 use super::error::{InventoryError, NotPlaced};
 use super::observing::{attempts_until, step_of_read};
 use super::request::HoldRequest;
-use super::{Inventory, cart};
 use crate::store::{HoldWrite, now};
 
 impl Inventory {
@@ -29,8 +34,8 @@ impl Inventory {
         // 1. Lock the events of the cart. `entry` holds the lock until it is dropped.
         let entry = self.lock(&request, deadline).await?;
 
-        // The other steps get their own task, which runs to its end. Otherwise a client that disconnects
-        // would end the lock while the write is still on its way to the database.
+        // The other steps get their own task, which runs to its end. If the client disconnects, this
+        // function is cancelled, and the lock must not end while the write is on its way to the database.
         let inventory = self.clone();
         let section = async move { inventory.read_decide_write(entry, &request, deadline).await };
         self.tasks.finish(section.instrument(debug_span!("critical section"))).await
@@ -52,7 +57,7 @@ impl Inventory {
             observer.after_read(&mut entry, step_of_read(&cart)).await;
 
             // 3. Decide. If too few seats are free, the request ends here with "sold out".
-            let price = cart::price_if_available(&cart)?;
+            let price = price_if_available(&cart)?;
             observer.after_decision(&mut entry).await?;
 
             // The race is here: without a lock, another request may have taken the seats since step 2.
@@ -65,9 +70,9 @@ impl Inventory {
 
             match write {
                 HoldWrite::Written => return Ok(HoldView { timings: observer.timings(&entry), ..hold }),
-                // A copy of this request has written the same hold.
+                // This request was sent twice, and the other one has written. `retry.rs` returns its hold.
                 HoldWrite::IdInUse => return Err(NotPlaced::IdInUse),
-                // This process was paused until it lost its lock, and the next holder has written.
+                // This request has lost its lock, and a request with a newer token has written.
                 HoldWrite::StaleToken(event_id) => return Err(self.refuse_late_write(&event_id).await),
                 // A request that has lost its lock must not try again: it would read and write without one.
                 HoldWrite::StockChanged if entry.is_lost() => {

@@ -114,7 +114,7 @@ impl Scene {
                 }
                 // A purchase that has ended ignores its steps, so that the same clicks work under every protection.
                 if column.answer.is_none() {
-                    column.started = column.started + 1;
+                    column.started += 1;
                     column.started_at = Some(now);
                 }
             }
