@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use guard::{ClientConfig, Guards, fence};
 use service_db::{Db, with_writer};
-use testkit::{LockCluster, TestDb};
-use ticketing_types::ChargeStrategy;
+use testkit::{DEADLINE, LockCluster, TestDb};
+use ticketing_types::{ChargeStrategy, Strategy};
 
 async fn fence_with(database: &TestDb, insert: &'static str) -> Db {
     let db = Db::connect(database.url(), ticketing_migrations::BILLING).await.expect("a database");
@@ -34,6 +34,32 @@ async fn after_reading_a_higher_token_the_next_lock_gets_a_token_above_it() {
     assert!(token > STORED, "{token}");
     assert_eq!([token - 1, token, token + 1].map(|newest| next.learn_token(newest)), [false, false, true]);
     drop(next);
+    guards.close().await;
+    cluster.shutdown().await;
+}
+
+/// Requests that share a grant share its token, so the database would refuse the next write, too.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lock_is_not_passed_on_after_its_token_was_found_stale() {
+    let cluster = LockCluster::start(1).await;
+    // Neither the age of a grant nor the end of its session keeps it from being passed on.
+    let config = ClientConfig { ttl: DEADLINE, ..ClientConfig::new(cluster.urls()) };
+    let guards = Guards::new(config).passing_on(DEADLINE);
+    let names = ["event/1".to_owned()];
+    let enter = async || guards.enter(Strategy::Raft, &names, Duration::from_secs(60)).await.expect("a turn");
+
+    let mut first = enter().await;
+    let token = first.rule.fencing_token().expect("a token");
+    assert!(!first.learn_token(token));
+    // With `biased`, the next request is in the queue before the holder leaves.
+    let (mut second, ()) = tokio::join!(biased; enter(), async { drop(first) });
+    assert_eq!(second.rule.fencing_token(), Some(token), "a lock with a valid token is passed on");
+
+    let stored = token + 1_000;
+    assert!(second.learn_token(stored));
+    let (third, ()) = tokio::join!(biased; enter(), async { drop(second) });
+    assert!(third.rule.fencing_token() > Some(stored), "the stale token was passed on: {:?}", third.rule);
+    drop(third);
     guards.close().await;
     cluster.shutdown().await;
 }
