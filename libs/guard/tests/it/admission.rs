@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use guard::{ClientConfig, Guards};
 use service_db::Db;
-use testkit::{LockCluster, TestDb, eventually};
+use testkit::{DEADLINE, LockCluster, TestDb, eventually};
 use ticketing_types::Strategy;
 
-const SOON: Duration = Duration::from_secs(60);
+/// The longest wait for a lock that the cluster accepts.
+const WAIT: Duration = Duration::from_secs(60);
 
 async fn start(cluster: &LockCluster, db: &Db) -> anyhow::Result<Guards> {
     let guards = Guards::new(ClientConfig::new(cluster.urls()));
@@ -16,7 +17,7 @@ async fn start(cluster: &LockCluster, db: &Db) -> anyhow::Result<Guards> {
 
 async fn gets_a_lock(guards: &Guards) {
     let names = ["event/1".to_owned()];
-    eventually(SOON, "a lock", async || guards.enter(Strategy::Raft, &names, SOON).await.ok().map(drop))
+    eventually(DEADLINE, "a lock", async || guards.enter(Strategy::Raft, &names, WAIT).await.ok().map(drop))
         .await;
 }
 
@@ -31,7 +32,7 @@ testkit::for_each_engine! {
         ours.stop(0).await;
         ours.lose_disk(0);
         ours.start_all().await;
-        let second = eventually(SOON, "a second instance", async || start(&ours, &db).await.ok()).await;
+        let second = eventually(DEADLINE, "a second instance", async || start(&ours, &db).await.ok()).await;
         gets_a_lock(&second).await;
 
         other.stop(0).await;
@@ -39,10 +40,10 @@ testkit::for_each_engine! {
         other.start_all().await;
         let (names, is_cause) = (["event/1".to_owned()], |why: &String| why.contains("another lock cluster"));
         tokio::join!(
-            eventually(SOON, "no start", async || Some(start(&other, &db).await.err()?.to_string()).filter(is_cause)),
-            eventually(SOON, "not ready", async || stranger.clone().ready().await.err().filter(is_cause)),
-            eventually(SOON, "no lock", async || {
-                Some(stranger.enter(Strategy::Raft, &names, SOON).await.expect_err("no lock").to_string()).filter(is_cause)
+            eventually(DEADLINE, "no start", async || Some(start(&other, &db).await.err()?.to_string()).filter(is_cause)),
+            eventually(DEADLINE, "not ready", async || stranger.clone().ready().await.err().filter(is_cause)),
+            eventually(DEADLINE, "no lock", async || {
+                Some(stranger.enter(Strategy::Raft, &names, WAIT).await.expect_err("no lock").to_string()).filter(is_cause)
             }),
         );
 

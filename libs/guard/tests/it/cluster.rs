@@ -5,10 +5,11 @@ use std::time::Duration;
 use guard::{ClientConfig, GuardError, Guards, WriteRule, fence};
 use service_db::Db;
 use service_kit::{Metrics, Secret};
-use testkit::{LockCluster, eventually};
+use testkit::{DEADLINE, LockCluster, eventually};
 use ticketing_types::{ChargeStrategy, Strategy};
 
 const SHORT: Duration = Duration::from_millis(100);
+/// The wait for a lock that must be granted. It ends before [`TTL`].
 const LONG: Duration = Duration::from_secs(30);
 /// No session expires during a test.
 const TTL: Duration = Duration::from_secs(120);
@@ -64,7 +65,8 @@ async fn one_is_inside_and_the_next_one_has_a_higher_token() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_paused_holder_does_not_know_that_somebody_else_is_inside_but_its_token_tells() {
     let cluster = LockCluster::start(1).await;
-    let one = Guards::new(ClientConfig { ttl: Duration::from_secs(3), ..ClientConfig::new(cluster.urls()) });
+    // The session of the later request must survive a stall of two seconds.
+    let one = Guards::new(ClientConfig { ttl: Duration::from_secs(4), ..ClientConfig::new(cluster.urls()) });
     let two = guards_of(&cluster, "two");
     let paused = one.enter(Strategy::Raft, &names(), LONG).await.expect("free");
     let pause = paused.pause_keep_alive();
@@ -118,7 +120,7 @@ async fn the_metrics_show_how_long_a_lock_was_waited_for_and_held_and_its_releas
         line.rsplit(' ').next()?.parse::<f64>().ok()
     };
     let seconds = |phase: &str| value(&["critical_section_seconds_total{", "strategy=\"raft\"", phase]);
-    eventually(LONG, "the release to be counted", async || seconds("releasing")).await;
+    eventually(DEADLINE, "the release to be counted", async || seconds("releasing")).await;
     assert_eq!(value(&["critical_sections_total{", "strategy=\"raft\""]), Some(2.0));
     assert!(seconds("waiting") >= Some(SHORT.as_secs_f64()), "{}", metrics.encode());
     assert!(seconds("holding") >= Some(SHORT.as_secs_f64()), "{}", metrics.encode());
@@ -210,7 +212,7 @@ async fn checkout_and_billing_allow_a_batching_delay() {
     let guards = args.guards("billing-1");
     guards.register(&metrics);
     drop(guards.enter_charge(ChargeStrategy::Raft, "payment/1".to_owned(), LONG).await.expect("free"));
-    let seconds = eventually(LONG, "the release to be counted", async || {
+    let seconds = eventually(DEADLINE, "the release to be counted", async || {
         let text = metrics.encode();
         text.lines().find(|line| line.contains("\"releasing\""))?.rsplit(' ').next()?.parse::<f64>().ok()
     });

@@ -8,12 +8,15 @@ use guard::{ClientConfig, Entry, GuardError, Guards, RivalArgs};
 use serde_json::Value;
 use service_db::{Db, Tx, with_tx};
 use service_kit::Metrics;
-use testkit::{LockCluster, LockServer, TestDb, cut_after};
+use testkit::{DEADLINE, LockCluster, LockServer, TestDb, cut_after};
 use ticketing_types::Strategy;
 use ticketing_types::strategy::{Lock, Server as Needed};
 use tokio::time::{sleep, timeout};
 
+use crate::stalls;
+
 const SHORT: Duration = Duration::from_millis(100);
+/// The wait for a lock that must be granted. It ends before [`TTL_LONG`].
 const LONG: Duration = Duration::from_secs(45);
 /// What a request leaves behind would be there for this long.
 const TTL_LONG: Duration = Duration::from_secs(120);
@@ -78,17 +81,21 @@ impl World {
 
     async fn enter(&self, guards: &Guards, events: &[&str], wait: Duration) -> Result<Entry, GuardError> {
         let names: Vec<_> = events.iter().map(|event| format!("event/{event}")).collect();
-        guards.enter(self.strategy, &names, wait).await
+        stalls::enter(guards, self.strategy, &names, wait).await
     }
 
     /// Takes a lock that stays held until the result is dropped. Without the setting, PostgreSQL would end the idle
     /// transaction after two seconds.
     async fn hold(&self, guards: &Guards, event: &str) -> (Entry, Option<Tx>) {
-        let mut entry = self.enter(guards, &[event], LONG).await.expect("free");
-        let Some(mut tx) = entry.transaction().await.expect("a lock") else { return (entry, None) };
-        let no_limit = "set local idle_in_transaction_session_timeout = 0";
-        with_tx!(tx, c => sqlx::query(no_limit).execute(c).await.map(drop)).expect("a setting");
-        (entry, Some(tx))
+        testkit::eventually(DEADLINE, "a transaction without that limit", async || {
+            let mut entry = self.enter(guards, &[event], LONG).await.expect("free");
+            let Some(mut tx) = entry.transaction().await.expect("a lock") else { return Some((entry, None)) };
+            let no_limit = "set local idle_in_transaction_session_timeout = 0";
+            // After a stall, the transaction may have ended already.
+            with_tx!(tx, c => sqlx::query(no_limit).execute(c).await.map(drop)).ok()?;
+            Some((entry, Some(tx)))
+        })
+        .await
     }
 }
 
@@ -145,7 +152,7 @@ async fn tasks_exclude_each_other_and_later_holders_have_higher_tokens(world: &W
     let (inside, tokens) = (AtomicU32::new(0), Mutex::new(Vec::new()));
     let work = async |guards: &Guards| {
         for _ in 0..10 {
-            let entry = world.enter(guards, &["a"], LONG).await.expect("a turn");
+            let (entry, _transaction) = world.hold(guards, "a").await;
             assert_eq!(inside.fetch_add(1, SeqCst), 0, "{} lets two in", world.strategy);
             tokens.lock().expect("no panic").extend(entry.fencing_token());
             sleep(Duration::from_millis(1)).await;
@@ -189,7 +196,7 @@ async fn a_busy_instance_does_not_keep_the_lock_from_the_other(world: &World) {
         }
     };
     let buyer = async {
-        testkit::eventually(LONG, "a section", async || (sections.load(SeqCst) > 0).then_some(())).await;
+        testkit::eventually(DEADLINE, "a section", async || (sections.load(SeqCst) > 0).then_some(())).await;
         world.enter(&two, &["a"], LONG).await.map(drop)
     };
     tokio::select! {

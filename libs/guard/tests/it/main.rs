@@ -6,5 +6,6 @@ mod contract;
 mod fence;
 mod local;
 mod servers;
+mod stalls;
 mod unavailable;
 mod wait_times;

@@ -5,9 +5,12 @@ use std::time::Duration;
 use futures::future::join_all;
 use guard::{ClientConfig, GuardError, Guards, RivalArgs};
 use serde_json::{Value, json};
-use testkit::{LockServer, eventually};
+use testkit::{DEADLINE, LockServer, eventually};
 use ticketing_types::Strategy;
 
+use crate::stalls;
+
+/// The wait for a lock that must be granted.
 const LONG: Duration = Duration::from_secs(30);
 
 fn guards(rivals: RivalArgs) -> Guards {
@@ -19,7 +22,7 @@ fn etcd(etcd_urls: Vec<String>) -> Guards {
 }
 
 async fn cycle(guards: &Guards, strategy: Strategy) -> Result<(), GuardError> {
-    guards.enter(strategy, &["event/a".to_owned()], LONG).await.map(drop)
+    stalls::enter(guards, strategy, &["event/a".to_owned()], LONG).await.map(drop)
 }
 
 async fn call_etcd(server: &LockServer, path: &str, body: Value) -> Value {
@@ -66,7 +69,7 @@ async fn etcd_gets_the_user_and_password_of_its_url_and_no_error_shows_them() {
     // A restart ends the tokens.
     server.kill().await;
     server.start_again().await;
-    eventually(LONG, "a new login", async || (both().await == [Ok(()), Ok(())]).then_some(())).await;
+    eventually(DEADLINE, "a new login", async || (both().await == [Ok(()), Ok(())]).then_some(())).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -76,11 +79,11 @@ async fn many_events_stay_within_the_connections_of_consul_and_leave_no_keys() {
         [(); 2].map(|()| guards(RivalArgs { consul_url: Some(server.url()), ..RivalArgs::default() }));
     join_all((0..240).map(async |buyer: usize| {
         let names = [format!("event/{}", buyer / 2)];
-        drop(instances[buyer % 2].enter(Strategy::Consul, &names, LONG).await.expect("a turn"));
+        drop(stalls::enter(&instances[buyer % 2], Strategy::Consul, &names, LONG).await.expect("a turn"));
     }))
     .await;
     let (http, keys) = (service_kit::http_client(), format!("{}/v1/kv/event?keys", server.url()));
-    eventually(LONG, "no key is left", async || {
+    eventually(DEADLINE, "no key is left", async || {
         (http.get(&keys).send().await.ok()?.status() == 404).then_some(())
     })
     .await;
@@ -91,7 +94,8 @@ async fn the_first_request_after_a_restart_of_redis_gets_its_lock() {
     let Some(mut server) = LockServer::start("redis").await else { return };
     let guards =
         guards(RivalArgs { redis_url: Some(server.url().replace("redis://", "")), ..RivalArgs::default() });
-    let _connected = guards.enter(Strategy::Redis, &["other".to_owned()], LONG).await.expect("free");
+    let _connected =
+        stalls::enter(&guards, Strategy::Redis, &["other".to_owned()], LONG).await.expect("free");
     server.kill().await;
     server.start_again().await;
     assert_eq!(cycle(&guards, Strategy::Redis).await, Ok(()));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use guard::{ClientConfig, GuardError, Guards, RivalArgs};
-use testkit::{LockServer, eventually, free_ports};
+use testkit::{DEADLINE, LockServer, eventually, free_ports};
 use ticketing_types::Strategy;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
@@ -84,7 +84,7 @@ async fn a_wait_for_a_lock_ends_when_the_server_hangs_and_works_again_afterwards
         let names = ["event/a".to_owned()];
         // A busy machine can make a server look unavailable, too.
         let enter = async |guards: &Guards| {
-            eventually(WAIT, "the lock", async || guards.enter(strategy, &names, WAIT).await.ok()).await
+            eventually(DEADLINE, "the lock", async || guards.enter(strategy, &names, WAIT).await.ok()).await
         };
         drop(enter(&two).await);
         let held = enter(&one).await;
