@@ -3,16 +3,21 @@
 //! A [`LockCluster`] runs inside the test's process: real nodes, with ports on the loopback and files in a temporary folder.
 //!
 //! A test names a node by its place, from 0. The node at place 0 has the id 1.
+//!
+//! This crate is internal: it is not offered to other programs.
+
+mod stall;
 
 use std::time::Duration;
 
 use futures::future::join_all;
-use lock_node::{Member, Node, NodeConfig};
+use lock_node::{Member, Node, NodeConfig, NodeSetup, Timing};
+pub use stall::without_stall;
 use tempfile::TempDir;
 pub use testkit_core::*;
 
-/// Long enough for an election on a busy machine.
-const LEADER_WITHIN: Duration = Duration::from_secs(60);
+/// With this setting, a node waits five seconds for a silent leader, instead of one.
+const STEADY_ROUND_TRIP: Duration = Duration::from_millis(1_500);
 
 /// Lock nodes that can be stopped and started again. A node keeps its ports and its files.
 ///
@@ -23,6 +28,8 @@ pub struct LockCluster {
     configs: Vec<NodeConfig>,
     /// The nodes at the first places found the cluster. The others are guests.
     founders: usize,
+    /// For the nodes that are started from now on.
+    timing: Timing,
     _dir: TempDir,
 }
 
@@ -39,6 +46,13 @@ impl LockCluster {
 
     /// Also prepares guests: nodes that a test can [`launch`](Self::launch) and then add to the cluster.
     pub async fn start_with_guests(founders: usize, guests: usize, change: impl Fn(&mut NodeConfig)) -> Self {
+        let mut cluster = Self::stopped(founders, guests, change);
+        cluster.start_all().await;
+        cluster
+    }
+
+    /// Prepares the founders and the guests, and starts none of them.
+    pub fn stopped(founders: usize, guests: usize, change: impl Fn(&mut NodeConfig)) -> Self {
         let dir = tempfile::tempdir().expect("a temporary folder");
         let members = lock_members(founders + guests);
         let mut configs = Vec::new();
@@ -54,16 +68,20 @@ impl LockCluster {
             change(&mut config);
             configs.push(config);
         }
-        let mut cluster =
-            Self { nodes: members.iter().map(|_| None).collect(), configs, founders, _dir: dir };
-        cluster.start_all().await;
-        cluster
+        let nodes = members.iter().map(|_| None).collect();
+        Self { nodes, configs, founders, timing: Timing::default(), _dir: dir }
+    }
+
+    /// Lets the nodes that start from now on keep their leader through a short stall of the machine.
+    /// This is for a test that needs the same leader throughout. It makes a failover slow.
+    pub fn make_steady(&mut self) {
+        self.timing = Timing::new(STEADY_ROUND_TRIP).expect("a supported time");
     }
 
     /// Starts every founder that is stopped, and waits for a leader.
     pub async fn start_all(&mut self) {
         let stopped: Vec<usize> = (0..self.founders).filter(|&at| !self.runs(at)).collect();
-        let started = join_all(stopped.iter().map(|&at| Node::start(self.configs[at].clone()))).await;
+        let started = join_all(stopped.iter().map(|&at| Node::start_from(self.setup(at)))).await;
         for (at, node) in stopped.into_iter().zip(started) {
             self.nodes[at] = Some(node.expect("a node starts"));
         }
@@ -72,7 +90,7 @@ impl LockCluster {
 
     /// Starts one founder or guest. Does not wait for a leader.
     pub async fn launch(&mut self, at: usize) {
-        self.nodes[at] = Some(Node::start(self.configs[at].clone()).await.expect("a node starts"));
+        self.nodes[at] = Some(Node::start_from(self.setup(at)).await.expect("a node starts"));
     }
 
     /// Stops one node.
@@ -98,7 +116,7 @@ impl LockCluster {
 
     /// Waits until all running nodes name the same leader, and that leader runs. Returns its place.
     pub async fn leader(&self) -> usize {
-        eventually(LEADER_WITHIN, "one leader that all nodes know", async || {
+        eventually(DEADLINE, "one leader that all nodes know", async || {
             let mut named = self.nodes.iter().flatten().map(|node| node.service().status().leader);
             let id = named.next()??;
             let at = self.configs.iter().position(|config| config.id == id)?;
@@ -136,6 +154,12 @@ impl LockCluster {
     /// Returns the URLs of all founders and guests.
     pub fn urls(&self) -> Vec<String> {
         (0..self.nodes.len()).map(|at| self.url(at)).collect()
+    }
+
+    fn setup(&self, at: usize) -> NodeSetup {
+        let mut setup = NodeSetup::new(self.configs[at].clone());
+        setup.timing = self.timing;
+        setup
     }
 }
 

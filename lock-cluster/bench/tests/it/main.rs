@@ -2,14 +2,11 @@
 
 use std::path::Path;
 use std::process::{Output, Stdio};
-use std::time::Duration;
 
-use testkit::{Program, binary, eventually};
+use testkit::{DEADLINE, Program, binary, eventually};
 use tokio::process::Command;
 use tokio::sync::Mutex;
 
-/// Generous: the machine may be compiling meanwhile.
-const WITHIN: Duration = Duration::from_secs(120);
 /// `cargo test` runs the tests of one program at the same time, but two clusters would slow each other down.
 static MACHINE: Mutex<()> = Mutex::const_new(());
 
@@ -21,7 +18,7 @@ fn lock_bench(dir: &Path) -> Command {
 }
 
 async fn finished(mut command: Command) -> (Output, String) {
-    let output = tokio::time::timeout(WITHIN, command.output()).await;
+    let output = tokio::time::timeout(DEADLINE, command.output()).await;
     let output = output.expect("it ends in time").expect("it starts");
     let text = [&output.stdout[..], &output.stderr[..]].concat();
     (output, String::from_utf8_lossy(&text).into_owned())
@@ -92,11 +89,11 @@ async fn ctrl_c_ends_all_servers_and_deletes_their_data() {
     let mut command = lock_bench(dir.path());
     command.args(["--measure-ms", "300000"]);
     let mut bench = Program::spawn("lock-bench", command).expect("it starts");
-    eventually(WITHIN, "three lock nodes", async || (servers(dir.path()) >= 3).then_some(())).await;
-    let status = bench.interrupt(WITHIN).await;
+    eventually(DEADLINE, "three lock nodes", async || (servers(dir.path()) >= 3).then_some(())).await;
+    let status = bench.interrupt(DEADLINE).await;
     assert!(!status.success(), "{status}");
     // A process that was killed is still listed for a moment.
-    eventually(WITHIN, "the end of all servers", async || (servers(dir.path()) == 0).then_some(())).await;
+    eventually(DEADLINE, "the end of all servers", async || (servers(dir.path()) == 0).then_some(())).await;
     assert_eq!(std::fs::read_dir(dir.path()).expect("the folder").count(), 0, "the data is deleted");
 }
 

@@ -5,10 +5,10 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use futures::future::join_all;
-use testkit::{WallClock, eventually};
+use testkit::{DEADLINE, WallClock, eventually};
 use tokio::time::sleep;
 
-use crate::{SOON, Shell, text};
+use crate::{Shell, text};
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -30,7 +30,7 @@ async fn keeps_its_lock(shell: &Shell, offset_s: i64) {
     // The clock jumps only when the command runs, and so holds the lock.
     for offset_s in [0, offset_s] {
         clock.set(offset_s);
-        eventually(SOON, &format!("the clock of the client to be off by {offset_s} s"), async || {
+        eventually(DEADLINE, &format!("the clock of the client to be off by {offset_s} s"), async || {
             let shown = fs::read_to_string(&shown).unwrap_or_default();
             WallClock::shows(shown.trim().parse().ok()?, offset_s).then_some(())
         })

@@ -10,14 +10,15 @@ use lock_client::{ClientConfig, LockClient, LockError};
 use rustix::process::{Pid, Signal, getpgid, kill_process, kill_process_group};
 use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
 use tempfile::TempDir;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use tokio::process::Child;
 use tokio::time::timeout;
 
-use crate::{SOON, Shell, TTL_LONG, is_alive};
+use crate::{BEFORE_EXPIRY, Shell, TTL_LONG, is_alive};
 
 /// For a session that has to live while its job starts, and whose time to live the test waits for.
-const TTL: &str = "4s";
+/// It survives a stall of two seconds, even just before a keep-alive.
+const TTL: &str = "5s";
 /// Starts a child that ignores SIGTERM, has its own session, and has lost its parent. Then waits for a line.
 const WITH_DAEMON: &str =
     "echo $PPID >keeper; (setsid sh -c 'trap \"\" TERM; echo $$ >daemon; exec sleep 60' &); read line";
@@ -45,14 +46,16 @@ impl Job {
     async fn read(&self, file: &str) -> String {
         let read =
             async || fs::read_to_string(self.dir.path().join(file)).ok().filter(|text| text.ends_with('\n'));
-        eventually(SOON, file, read).await
+        eventually(DEADLINE, file, read).await
     }
 
     /// Waits until the keeper has left the job's process group, which it does right after it has started the command.
     async fn keeper(&self) -> Pid {
         let keeper = pid(&self.read("keeper").await);
-        eventually(SOON, "the keeper", async || getpgid(Some(keeper)).ok().filter(|group| *group == keeper))
-            .await
+        eventually(DEADLINE, "the keeper", async || {
+            getpgid(Some(keeper)).ok().filter(|group| *group == keeper)
+        })
+        .await
     }
 
     fn press(&self, keys: &str) {
@@ -64,7 +67,7 @@ impl Job {
     }
 
     async fn exit_code(&mut self) -> Option<i32> {
-        timeout(SOON, self.lockctl.wait()).await.expect("in time").expect("it ends").code()
+        timeout(DEADLINE, self.lockctl.wait()).await.expect("in time").expect("it ends").code()
     }
 }
 
@@ -97,7 +100,7 @@ async fn however_a_job_ends_none_of_its_processes_meets_the_next_holder() {
         let (daemon, keeper) = (job.read("daemon").await, job.keeper().await);
         assert!(is_alive(&daemon));
         end(&mut job, keeper);
-        let _grant = next.acquire(&[name.to_owned()], SOON).await.expect(name);
+        let _grant = next.acquire(&[name.to_owned()], BEFORE_EXPIRY).await.expect(name);
         assert!(!is_alive(&daemon), "{name}: a process has survived");
     }))
     .await;
@@ -109,7 +112,7 @@ async fn a_stopped_job_keeps_its_lock() {
     let mut job = Job::start(&shell, "gate", TTL, "", WITH_DAEMON);
     job.keeper().await;
     kill_process_group(job.pid(), Signal::STOP).expect("sent");
-    let longer_than_ttl = client(&shell).await.acquire(&["gate".to_owned()], Duration::from_secs(5)).await;
+    let longer_than_ttl = client(&shell).await.acquire(&["gate".to_owned()], Duration::from_secs(6)).await;
     kill_process_group(job.pid(), Signal::CONT).expect("sent");
     assert_eq!(longer_than_ttl.err(), Some(LockError::WaitTimeout));
     job.press("\n");

@@ -3,9 +3,9 @@
 use std::process::Stdio;
 
 use futures::future::join_all;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 
-use crate::{SOON, Shell, TTL_BROKEN, TTL_LONG, text};
+use crate::{Shell, TTL_BROKEN, TTL_LONG, text};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_command_knows_what_it_holds_and_its_exit_code_is_passed_through() {
@@ -43,7 +43,7 @@ async fn a_held_lock_is_shown_and_a_second_command_waits_or_gives_up() {
         .stdout(Stdio::piped())
         .spawn()
         .expect("it runs");
-    let shown = eventually(SOON, "a waiter", async || {
+    let shown = eventually(DEADLINE, "a waiter", async || {
         let shown = text(&shell.run(&["show", "gate"]).await.stdout);
         shown.contains("PLACE").then_some(shown)
     })
@@ -72,7 +72,7 @@ async fn names_that_are_dots_can_be_shown_and_broken() {
         let token = lock["holder"]["fencing_token"].as_u64().expect("it is held").to_string();
         let broken = shell.run(&["break", name, "--fencing-token", &token]).await;
         assert!(broken.status.success(), "{name}: {broken:?}");
-        let status = tokio::time::timeout(SOON, holder.wait()).await;
+        let status = tokio::time::timeout(DEADLINE, holder.wait()).await;
         let status = status.expect("it is stopped in time").expect("it ends");
         assert_eq!(status.code(), Some(70));
     }))

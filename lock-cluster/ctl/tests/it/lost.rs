@@ -1,12 +1,12 @@
 //! A lock that is lost ends its command, with all that the command has started.
 
 use lock_client::{ClientConfig, LockClient};
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use crate::{SOON, Shell, TTL_BROKEN, TTL_SHORT, held, is_alive, lockctl};
+use crate::{BEFORE_EXPIRY, Shell, TTL_BROKEN, TTL_SHORT, held, is_alive, lockctl};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
@@ -27,9 +27,10 @@ async fn a_command_whose_lock_is_broken_is_killed_with_its_children() {
     assert_eq!(stale.status.code(), Some(1), "{stale:?}");
     let broken = shell.run(&["break", "gate", "--fencing-token", &token]).await;
     assert!(broken.status.success(), "{broken:?}");
-    let status = tokio::time::timeout(SOON, holder.wait()).await.expect("it ends in time").expect("it ends");
+    let status =
+        tokio::time::timeout(DEADLINE, holder.wait()).await.expect("it ends in time").expect("it ends");
     assert_eq!(status.code(), Some(70));
-    eventually(SOON, "the child to be gone", async || (!is_alive(&child)).then_some(())).await;
+    eventually(DEADLINE, "the child to be gone", async || (!is_alive(&child)).then_some(())).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -37,7 +38,8 @@ async fn a_command_whose_cluster_is_gone_is_killed() {
     let shell = Shell::start().await;
     let (mut holder, _input) = shell.hold("gate", TTL_SHORT, "echo held; read line").await;
     shell.cluster.shutdown().await;
-    let status = tokio::time::timeout(SOON, holder.wait()).await.expect("it ends in time").expect("it ends");
+    let status =
+        tokio::time::timeout(DEADLINE, holder.wait()).await.expect("it ends in time").expect("it ends");
     assert_eq!(status.code(), Some(70));
 }
 
@@ -75,10 +77,12 @@ async fn a_command_that_ignores_sigterm_is_gone_before_the_next_one_holds_the_lo
 
     drop(link);
     let next = LockClient::connect(ClientConfig::new([shell.url()])).await.expect("a client");
-    let grant = next.acquire(&["gate".to_owned()], SOON).await.expect("the session of the first ends");
+    let grant =
+        next.acquire(&["gate".to_owned()], BEFORE_EXPIRY).await.expect("the session of the first ends");
     assert!(!is_alive(&pid_of_command), "both run under the lock");
     drop(grant);
-    let status = tokio::time::timeout(SOON, holder.wait()).await.expect("it ends in time").expect("it ends");
+    let status =
+        tokio::time::timeout(DEADLINE, holder.wait()).await.expect("it ends in time").expect("it ends");
     assert_eq!(status.code(), Some(70));
 }
 
@@ -110,10 +114,11 @@ async fn a_command_that_reads_from_a_terminal_is_killed_with_its_children_as_wel
         .stdin(Stdio::from(far_end))
         .spawn()
         .expect("it runs");
-    let grandchild = eventually(SOON, "a grandchild", async || std::fs::read_to_string(&pid_file).ok()).await;
+    let grandchild =
+        eventually(DEADLINE, "a grandchild", async || std::fs::read_to_string(&pid_file).ok()).await;
     assert!(is_alive(&grandchild));
     shell.cluster.shutdown().await;
-    let status = tokio::time::timeout(SOON, holder.wait()).await;
+    let status = tokio::time::timeout(DEADLINE, holder.wait()).await;
     assert_eq!(status.expect("in time").expect("it ends").code(), Some(70));
-    eventually(SOON, "the grandchild to be gone", async || (!is_alive(&grandchild)).then_some(())).await;
+    eventually(DEADLINE, "the grandchild to be gone", async || (!is_alive(&grandchild)).then_some(())).await;
 }

@@ -20,17 +20,18 @@ use std::time::Duration;
 
 use lock_node::{NodeConfig, Secret};
 use serde_json::Value;
-use testkit::LockCluster;
+use testkit::{DEADLINE, LockCluster};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
 
-const SOON: Duration = Duration::from_secs(30);
+/// The deadline for what would also happen when a wait, a `sleep 60` or [`TTL_LONG`] is over.
+const BEFORE_EXPIRY: Duration = Duration::from_secs(30);
 /// The time to live of a session that must not expire during a test.
 const TTL_LONG: &str = "120s";
 /// For a lock that the test breaks. Its holder learns of that with a keep-alive, after a third of this time.
 const TTL_BROKEN: &str = "6s";
-/// For a session whose end the test waits for.
-const TTL_SHORT: &str = "3s";
+/// For a session whose end the test waits for. Until then, it survives a stall of two seconds.
+const TTL_SHORT: &str = "4s";
 const LOCKCTL: &str = env!("CARGO_BIN_EXE_lockctl");
 const ADMIN_TOKEN: &str = "let me in";
 
@@ -53,7 +54,7 @@ impl Shell {
             change(config);
         })
         .await;
-        testkit::wait_ready(SOON, &cluster.url(0)).await;
+        testkit::wait_ready(DEADLINE, &cluster.url(0)).await;
         Self { cluster }
     }
 
@@ -95,7 +96,7 @@ async fn held(mut command: Command) -> (Child, ChildStdin) {
     let mut holder = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it runs");
     let stdout = holder.stdout.take().expect("a pipe");
     let mut lines = BufReader::new(stdout).lines();
-    let line = tokio::time::timeout(SOON, lines.next_line()).await;
+    let line = tokio::time::timeout(DEADLINE, lines.next_line()).await;
     let line = line.expect("it says so in time").expect("it can be read");
     assert_eq!(line.as_deref(), Some("held"));
     let input = holder.stdin.take().expect("a pipe");

@@ -1,6 +1,7 @@
 //! Backup and restore, and changes of members.
 
 use lock_node::Member;
+use testkit::{DEADLINE, eventually};
 
 use crate::{Shell, text};
 
@@ -32,13 +33,19 @@ async fn a_backup_is_written_whole_and_restored_and_a_damaged_one_is_refused() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_are_added_promoted_and_removed() {
     let mut shell = Shell::start().await;
+    // `lockctl` knows only the first node, so the second one must not take over.
+    shell.cluster.make_steady();
     shell.cluster.launch(1).await;
     let Member { peer_addr, client_addr, .. } = shell.cluster.member(1).clone();
     let add = ["members", "add", "2", "--peer-addr", &peer_addr, "--client-addr", &client_addr];
     let members = shell.json(&[add.as_slice(), &["--learner"]].concat()).await;
     assert_eq!(members[1]["voter"], false);
     assert_eq!(shell.json(&["members", "promote", "2"]).await[1]["voter"], true);
-    let both = text(&shell.run(&["members"]).await.stdout);
+    let both = eventually(DEADLINE, "a list from the leader", async || {
+        let output = shell.run(&["members"]).await;
+        (!text(&output.stderr).contains("may be outdated")).then(|| text(&output.stdout))
+    })
+    .await;
     assert!(both.contains("voter") && both.contains("leader"), "{both}");
     assert_eq!(shell.json(&["members", "remove", "2"]).await.as_array().map(Vec::len), Some(1));
     let again = shell.run(&["members", "remove", "2"]).await;

@@ -1,8 +1,8 @@
 //! Signals to `lockctl`, and those that it ignores.
 
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 
-use crate::{SOON, Shell, TTL_LONG, held};
+use crate::{BEFORE_EXPIRY, Shell, TTL_LONG, held};
 
 /// However the tests were started: under `nohup` or in the background, some signals are ignored.
 /// Only GNU's `env` can reset them, and macOS comes with Perl.
@@ -22,13 +22,13 @@ async fn a_signal_to_lockctl_reaches_the_command_and_the_lock_is_given_back() {
         let args = ["lock", "gate", "--ttl", TTL_LONG, "--", "sh", "-c", &script];
         let (mut holder, _input) = held(shell.command_by(HEARING, &args)).await;
         testkit::signal(holder.id().expect("it runs"), signal);
-        let status = tokio::time::timeout(SOON, holder.wait()).await;
+        let status = tokio::time::timeout(DEADLINE, holder.wait()).await;
         let status = status.expect("it ends in time").expect("it ends");
         assert_eq!(status.code(), Some(3), "SIG{signal}");
         // A slow node can finish the release after `lockctl` has exited. The session lasts longer than this test waits,
         // so only a release can free the lock.
         let is_free = async || (shell.json(&["list"]).await["locks"] == serde_json::json!([])).then_some(());
-        eventually(SOON, &format!("no lock after SIG{signal}"), is_free).await;
+        eventually(BEFORE_EXPIRY, &format!("no lock after SIG{signal}"), is_free).await;
     });
     futures::future::join_all(signals).await;
 }
@@ -41,11 +41,11 @@ async fn a_signal_to_one_that_waits_ends_it_and_its_place_in_line() {
     for (signal, code) in [("HUP", 129), ("INT", 130), ("TERM", 143)] {
         let args = ["lock", "gate", "--ttl", TTL_LONG, "--", "true"];
         let mut waiter = shell.command_by(HEARING, &args).spawn().expect("it runs");
-        eventually(SOON, "a waiter", async || (waiters().await == Some(1)).then_some(())).await;
+        eventually(DEADLINE, "a waiter", async || (waiters().await == Some(1)).then_some(())).await;
         testkit::signal(waiter.id().expect("it runs"), signal);
-        let status = tokio::time::timeout(SOON, waiter.wait()).await;
+        let status = tokio::time::timeout(DEADLINE, waiter.wait()).await;
         assert_eq!(status.expect("in time").expect("it ends").code(), Some(code));
-        eventually(SOON, "no waiter", async || (waiters().await == Some(0)).then_some(())).await;
+        eventually(BEFORE_EXPIRY, "no waiter", async || (waiters().await == Some(0)).then_some(())).await;
     }
     drop(input);
     assert!(holder.wait().await.expect("it ends").code().is_some());
@@ -59,7 +59,7 @@ async fn a_signal_that_was_ignored_before_is_ignored_by_lockctl_and_by_the_comma
         let args = ["lock", "gate", "--", "sh", "-c", &script];
         let (mut holder, input) = held(shell.command_by(NOT_HEARING, &args)).await;
         drop(input);
-        let status = tokio::time::timeout(SOON, holder.wait()).await;
+        let status = tokio::time::timeout(DEADLINE, holder.wait()).await;
         let status = status.expect("it ends in time").expect("it ends");
         assert_eq!(status.code(), Some(5), "SIG{signal}");
     }

@@ -5,18 +5,21 @@ use super::*;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_elect_a_leader_and_apply_the_same() {
     let cluster = Cluster::start(3).await;
-    let service = cluster.lead().await.clone();
-    let session_id = open_session(&service, 300_000).await;
-    let answer = acquire_now(&service, session_id, 1, "gate").await;
+    let service = cluster.service(cluster.pin_leader().await);
+    let session_id = cluster.open_session(300_000).await;
+    let answer = cluster.acquire_now(session_id, 1, "gate").await;
     cluster.in_step().await;
     let leader = service.status().id;
     for (_, node) in cluster.running() {
         let status = node.service().status();
         assert_eq!(status.holders, 1);
         assert_eq!(status.members.len(), 3);
-        assert_eq!(status.leader, Some(leader));
+        // After a stall, a member names no leader until the next heartbeat.
+        let named = eventually(DEADLINE, "a known leader", async || node.service().status().leader).await;
+        assert_eq!(named, leader);
         if status.id != leader {
-            let refused = node.service().propose(Command::Expire).await.unwrap_err();
+            let refused = retry_on(&[Reason::NoLeader], || node.service().propose(Command::Expire)).await;
+            let refused = refused.unwrap_err();
             let client_url = cluster.members[leader as usize - 1].client_url();
             assert!(
                 matches!(&refused.leader, Some(leader) if leader.client_url == client_url),
@@ -24,20 +27,20 @@ async fn three_nodes_elect_a_leader_and_apply_the_same() {
             );
         }
     }
-    let held = service.read(|state| state.lock("gate").and_then(|lock| lock.holder)).await.unwrap().unwrap();
+    let held = retry_on(TEMPORARY, || service.read(|state| state.lock("gate")?.holder)).await;
+    let held = held.unwrap().unwrap();
     assert_eq!(held.fencing_token.get(), token(&answer));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn answers_survive_the_leader_and_a_restart_of_all() {
     let mut cluster = Cluster::start(3).await;
-    let service = cluster.lead().await.clone();
-    let session_id = open_session(&service, 300_000).await;
-    let first = acquire_now(&service, session_id, 1, "gate").await;
+    let session_id = cluster.open_session(300_000).await;
+    let first = cluster.acquire_now(session_id, 1, "gate").await;
 
     let old = cluster.leader().await;
     cluster.stop(old).await;
-    let again = acquire_now(cluster.lead().await, session_id, 1, "gate").await;
+    let again = cluster.acquire_now(session_id, 1, "gate").await;
     assert_eq!(again, first, "another node gives the same answer");
 
     for at in 0..3 {
@@ -48,32 +51,30 @@ async fn answers_survive_the_leader_and_a_restart_of_all() {
     for at in 0..3 {
         cluster.launch(at).await;
     }
-    let service = cluster.lead().await;
     assert_eq!(
-        acquire_now(service, session_id, 1, "gate").await,
+        cluster.acquire_now(session_id, 1, "gate").await,
         first,
         "and so do all of them from their disks"
     );
-    let next = acquire_now(service, session_id, 2, "yard").await;
+    let next = cluster.acquire_now(session_id, 2, "yard").await;
     assert!(token(&next) > token(&first));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lagging_and_a_new_node_are_given_the_snapshot() {
     let mut cluster = Cluster::start(3).await;
-    let service = cluster.lead().await.clone();
-    let session_id = open_session(&service, 300_000).await;
-    let first = acquire_now(&service, session_id, 1, "gate").await;
+    let session_id = cluster.open_session(300_000).await;
+    let first = cluster.acquire_now(session_id, 1, "gate").await;
     let leader = cluster.leader().await;
     let (lagging, lost) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.in_step().await;
     cluster.stop(lagging).await;
     // Far more entries than the log keeps behind a snapshot.
     for _ in 0..4 * SNAPSHOT_EVERY {
-        service.propose(Command::Expire).await.unwrap();
+        cluster.propose(Command::Expire).await.unwrap();
     }
-    eventually(SOON, "a snapshot", async || {
-        (service.status().snapshot_index >= Some(2 * SNAPSHOT_EVERY)).then_some(())
+    eventually(DEADLINE, "a snapshot", async || {
+        (cluster.lead().await.status().snapshot_index >= Some(2 * SNAPSHOT_EVERY)).then_some(())
     })
     .await;
 
@@ -83,16 +84,14 @@ async fn a_lagging_and_a_new_node_are_given_the_snapshot() {
     // A disk is lost. A new member with an empty disk replaces it.
     cluster.stop(lost).await;
     cluster.take_in().await;
-    let lead = cluster.lead().await;
-    lead.remove_member(lost as u64 + 1).await.unwrap();
+    cluster.remove(lost).await.unwrap();
     cluster.in_step().await;
 
     // Only the two nodes that have received a snapshot are left. They must answer like those that have applied the log.
     cluster.stop(leader).await;
-    let again = acquire_now(cluster.lead().await, session_id, 1, "gate").await;
+    let again = cluster.acquire_now(session_id, 1, "gate").await;
     assert_eq!(again, first, "remembered answers travel in snapshots");
-    let repeated =
-        cluster.lead().await.propose(Command::Release { session_id, acquire_id: AcquireId::new(1) }).await;
+    let repeated = cluster.propose(Command::Release { session_id, acquire_id: AcquireId::new(1) }).await;
     assert_eq!(repeated, Ok(Reply::Released));
 }
 
@@ -111,14 +110,14 @@ async fn a_new_node_that_was_given_a_snapshot_and_leads_answers_as_the_old_ones_
         service.propose(Command::Expire).await.unwrap();
     }
     let new = cluster.take_in().await;
-    cluster.lead().await.remove_member(1).await.unwrap();
-    let lead = eventually(SOON, "the new one to lead", async || {
+    cluster.remove(0).await.unwrap();
+    let lead = eventually(DEADLINE, "the new one to lead", async || {
         let service = cluster.service(new);
         (service.status().role == Role::Leader && service.propose(Command::Expire).await.is_ok())
             .then_some(service)
     })
     .await;
-    eventually(SOON, "the old one to step down, and to name itself no longer", async || {
+    eventually(DEADLINE, "the old one to step down, and to name itself no longer", async || {
         let status = cluster.service(0).status();
         let names_itself = status.leader == Some(status.id);
         (status.role == Role::Removed && !names_itself).then_some(())

@@ -20,7 +20,7 @@ async fn the_log_ends_a_snapshot_or_two_behind_the_present() {
     for _ in 0..6 * SNAPSHOT_EVERY {
         service.propose(Command::Expire).await.unwrap();
     }
-    eventually(SOON, "a snapshot of nearly all of it", async || {
+    eventually(DEADLINE, "a snapshot of nearly all of it", async || {
         let status = service.status();
         (status.snapshot_index? + 2 * SNAPSHOT_EVERY > status.applied_index?).then_some(())
     })

@@ -37,7 +37,7 @@ async fn an_acquire_of_a_held_lock_is_dropped_at_each_await() {
         let acquire = service.acquire(session_id, id, names(&["gate"]), wait(60_000));
         // The lock is handed over as soon as the acquire waits, so it is also dropped between the grant and its answer.
         let hand_over = async {
-            eventually(SOON, "it waits", async || (service.status().waiters == 1).then_some(())).await;
+            eventually(DEADLINE, "it waits", async || (service.status().waiters == 1).then_some(())).await;
             release(&service, holder, id).await;
         };
         let cut = tokio::select! {
@@ -60,22 +60,29 @@ async fn an_acquire_of_a_held_lock_is_dropped_at_each_await() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_that_hangs_up_after_an_election_leaves_no_waiter() {
     let mut cluster = Cluster::start(3).await;
-    let old = cluster.leader().await;
-    let holder = open_session(cluster.service(old), 300_000).await;
-    let session_id = open_session(cluster.service(old), 300_000).await;
-    acquire_now(cluster.service(old), holder, 1, "gate").await;
+    let old = cluster.pin_leader().await;
+    let holder = cluster.open_session(300_000).await;
+    let session_id = cluster.open_session(300_000).await;
+    cluster.acquire_now(holder, 1, "gate").await;
     let waiting = cluster.service(old).clone();
     let waiter = tokio::spawn(async move {
-        waiting.acquire(session_id, AcquireId::new(1), names(&["gate"]), wait(60_000)).await
+        retry_on(&[Reason::NoLeader], || {
+            waiting.acquire(session_id, AcquireId::new(1), names(&["gate"]), wait(60_000))
+        })
+        .await
     });
-    eventually(SOON, "it waits", async || (cluster.service(old).status().waiters == 1).then_some(())).await;
+    eventually(DEADLINE, "it waits", async || (cluster.service(old).status().waiters == 1).then_some(()))
+        .await;
     cluster.stop(old).await;
+    cluster.allow_elections();
     assert!(waiter.await.unwrap().is_err(), "another node has to be asked");
 
     // It does not repeat the acquire, which is abandoned after a while. So a release grants the lock to no vanished client.
     let service = cluster.lead().await;
-    eventually(SOON, "it is abandoned", async || (service.status().waiters == 0).then_some(())).await;
-    release(service, holder, AcquireId::new(1)).await;
+    eventually(BEFORE_EXPIRY, "it is abandoned", async || (service.status().waiters == 0).then_some(()))
+        .await;
+    let release = Command::Release { session_id: holder, acquire_id: AcquireId::new(1) };
+    assert_eq!(cluster.propose(release).await, Ok(Reply::Released));
     nothing_is_left(service).await;
 }
 
@@ -98,7 +105,8 @@ async fn a_client_that_hangs_up_after_a_repeat_leaves_no_waiter() {
     tokio::time::pause();
     tokio::time::advance(Duration::from_secs(5)).await;
     tokio::time::resume();
-    eventually(SOON, "it is abandoned", async || (service.status().waiters == 0).then_some(())).await;
+    eventually(BEFORE_EXPIRY, "it is abandoned", async || (service.status().waiters == 0).then_some(()))
+        .await;
     release(service, holder, AcquireId::new(1)).await;
     nothing_is_left(service).await;
 }
@@ -106,26 +114,26 @@ async fn a_client_that_hangs_up_after_a_repeat_leaves_no_waiter() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_waiter_that_hangs_up_while_the_leader_accepts_no_commands_gets_no_lock() {
     let cluster = Cluster::start(3).await;
-    let leader = cluster.leader().await;
-    cluster.running().for_each(|(_, node)| node.consensus.set_campaigning(false));
+    let leader = cluster.pin_leader().await;
     let service = cluster.service(leader);
-    let (holder, gone) = (open_session(service, 300_000).await, open_session(service, 300_000).await);
-    let first = token(&acquire_now(service, holder, 1, "gate").await);
-    let mut waiter = Box::pin(service.acquire(gone, AcquireId::new(1), names(&["gate"]), wait(60_000)));
+    let (holder, gone) = (cluster.open_session(300_000).await, cluster.open_session(300_000).await);
+    let first = token(&cluster.acquire_now(holder, 1, "gate").await);
+    let mut waiter = Box::pin(cluster.acquire(gone, 1, "gate", wait(60_000)));
     tokio::select! {
+        biased;
+        () = eventually(DEADLINE, "it waits", async || (service.status().waiters == 1).then_some(())) => {}
         answer = &mut waiter => panic!("it does not wait: {answer:?}"),
-        () = eventually(SOON, "it waits", async || (service.status().waiters == 1).then_some(())) => {}
     }
 
     cluster.isolate(leader);
-    eventually(SOON, "no majority", async || service.status().leader.is_none().then_some(())).await;
+    eventually(DEADLINE, "no majority", async || service.status().leader.is_none().then_some(())).await;
     drop(waiter);
     assert_eq!(service.propose(Command::Expire).await, Err(Reason::NoLeader.into()));
     cluster.mend(leader);
 
     let release = Command::Release { session_id: holder, acquire_id: AcquireId::new(1) };
-    eventually(SOON, "the release", async || service.propose(release.clone()).await.ok()).await;
-    assert_eq!(token(&acquire_now(service, holder, 2, "gate").await), first + 1, "no grant was in between");
+    eventually(DEADLINE, "the release", async || service.propose(release.clone()).await.ok()).await;
+    assert_eq!(token(&cluster.acquire_now(holder, 2, "gate").await), first + 1, "no grant was in between");
 }
 
 async fn release(service: &LockService, session_id: SessionId, acquire_id: AcquireId) {
@@ -134,7 +142,7 @@ async fn release(service: &LockService, session_id: SessionId, acquire_id: Acqui
 }
 
 async fn nothing_is_left(service: &LockService) {
-    eventually(SOON, "nothing of it is left", async || {
+    eventually(BEFORE_EXPIRY, "nothing of it is left", async || {
         let status = service.status();
         ((status.locks, status.waiters, status.requests_waiting) == (0, 0, 0)).then_some(())
     })

@@ -2,26 +2,31 @@
 
 use super::*;
 
+/// Asks this leader for the change, and retries if it refuses for a moment after a stall.
+async fn change_members(leader: LockService, voters: BTreeSet<u64>) -> Result<(), Problem> {
+    retry_on(&[Reason::NoLeader], || leader.change_members(voters.clone())).await
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_whose_leader_died_half_way_is_finished_by_the_next_one() {
     let mut cluster = Cluster::start(3).await;
-    let leader = cluster.leader().await;
+    let leader = cluster.pin_leader().await;
     cluster.in_step().await;
     // Removing two voters takes two entries. The voter that stays is stopped, so the change cannot get beyond the first.
     let (next, stopped) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.stop(stopped).await;
     let stays = BTreeSet::from([stopped as u64 + 1]);
-    let (asked, voters) = (cluster.service(leader).clone(), stays.clone());
-    let changing = tokio::spawn(async move { asked.change_members(voters).await });
-    eventually(SOON, "the next leader to have the first entry", async || {
+    let changing = tokio::spawn(change_members(cluster.service(leader).clone(), stays.clone()));
+    eventually(DEADLINE, "the next leader to have the first entry", async || {
         cluster.service(next).status().changing_members.then_some(())
     })
     .await;
     changing.abort();
     cluster.stop(leader).await;
+    cluster.allow_elections();
     cluster.launch(stopped).await;
 
-    eventually(SOON, "a leader that has finished the change", async || {
+    eventually(DEADLINE, "a leader that has finished the change", async || {
         let mut running = cluster.running().map(|(_, node)| node.service().status());
         running
             .any(|status| {
@@ -37,50 +42,50 @@ async fn a_change_whose_leader_died_half_way_is_finished_by_the_next_one() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_voter_that_has_just_died_is_not_counted_on_when_another_is_removed() {
     let mut cluster = Cluster::start(3).await;
-    let leader = cluster.leader().await;
+    let leader = cluster.pin_leader().await;
     cluster.in_step().await;
-    let service = cluster.service(leader).clone();
     let (dead, alive) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.stop(dead).await;
     // Its last answer is too recent for the leader to notice.
-    let removed = service.remove_member(alive as u64 + 1).await;
-    let Err(Problem { reason: Reason::MembershipRefused, detail: why, .. }) = removed else {
-        panic!("it was counted on: {removed:?}");
-    };
+    let why = eventually(DEADLINE, "a refusal by a leader that has its majority", async || {
+        let removed = cluster.remove(alive).await;
+        let Err(Problem { reason: Reason::MembershipRefused, detail: why, .. }) = removed else {
+            panic!("it was counted on: {removed:?}");
+        };
+        // Directly after a stall, no member has answered, and the leader gives that as its reason.
+        (!why.starts_with("no majority")).then_some(why)
+    })
+    .await;
     assert!(why.contains("would stop"), "{why}");
-    service.propose(Command::Expire).await.expect("two of three are enough");
-    service.remove_member(dead as u64 + 1).await.expect("the dead one can go");
+    cluster.propose(Command::Expire).await.expect("two of three are enough");
+    cluster.remove(dead).await.expect("the dead one can go");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_that_waits_for_a_dead_voter_says_so_and_is_finished_when_it_is_back() {
     let mut cluster = Cluster::start(3).await;
-    let leader = cluster.leader().await;
+    let leader = cluster.pin_leader().await;
     cluster.in_step().await;
     let service = cluster.service(leader).clone();
     let (dead, leaves) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.stop(dead).await;
     // Without the check that the others answer, as if the member had failed right after it.
     let stay = BTreeSet::from([leader as u64 + 1, dead as u64 + 1]);
-    let (asked, voters) = (service.clone(), stay.clone());
-    let changing = tokio::spawn(async move { asked.change_members(voters).await });
-    eventually(SOON, "the change to begin", async || service.status().changing_members.then_some(())).await;
+    let changing = tokio::spawn(change_members(service.clone(), stay.clone()));
+    eventually(DEADLINE, "the change to begin", async || service.status().changing_members.then_some(()))
+        .await;
     changing.abort();
-    let why = eventually(SOON, "it to say for whom it waits", async || {
-        match service.remove_member(leaves as u64 + 1).await {
-            Err(Problem { reason: Reason::MembershipPending, detail: why, .. })
-                if why.contains("do not answer") =>
-            {
-                Some(why)
-            }
-            _ => None,
-        }
+    // Directly after a stall, the answer also names the voter that runs.
+    let only_the_dead = format!("[{}] do not answer", dead + 1);
+    eventually(DEADLINE, &only_the_dead, async || {
+        let problem = service.remove_member(leaves as u64 + 1).await.err()?;
+        (problem.reason == Reason::MembershipPending && problem.detail.contains(&only_the_dead)).then_some(())
     })
     .await;
-    assert!(why.contains(&format!("[{}]", dead + 1)), "{why}");
 
+    cluster.allow_elections();
     cluster.launch(dead).await;
-    eventually(SOON, "the change to be finished", async || {
+    eventually(DEADLINE, "the change to be finished", async || {
         let mut running = cluster.running().map(|(_, node)| node.service().status());
         running
             .any(|status| {
@@ -96,18 +101,22 @@ async fn a_change_that_waits_for_a_dead_voter_says_so_and_is_finished_when_it_is
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_node_learns_of_it_and_grants_nothing() {
     let mut cluster = Cluster::start(3).await;
-    let leader = cluster.leader().await;
-    let lead = cluster.service(leader).clone();
-    let (voter, learner) = ((leader + 1) % 3, cluster.take_in().await);
-    let session_id = open_session(&lead, 300_000).await;
+    cluster.take_in().await;
+    let leader = cluster.pin_leader().await;
+    let lead = cluster.service(leader);
+    let voter = (leader + 1) % 4;
+    let other = (leader + 3) % 4;
+    let session_id = cluster.open_session(300_000).await;
     let term = lead.status().term;
-    for at in [voter, learner] {
+    for at in [voter, other] {
         // Cut off when it is removed, so that it does not receive the entry.
-        lead.remove_member(at as u64 + 1).await.unwrap();
+        cluster.remove(at).await.unwrap();
+        // It may ask for votes, but that must not disturb the leader.
+        cluster.node(at).consensus.set_campaigning(true);
     }
-    for at in [voter, learner] {
+    for at in [voter, other] {
         let service = cluster.service(at);
-        eventually(SOON, "it to know that it was removed", async || {
+        eventually(DEADLINE, "it to know that it was removed", async || {
             (service.status().role == Role::Removed).then_some(())
         })
         .await;
@@ -120,10 +129,10 @@ async fn a_removed_node_learns_of_it_and_grants_nothing() {
     assert_eq!(lead.status().term, term, "the leader is still the same");
 
     // Added again with the same disk, it is a member again.
-    let again = cluster.members[voter].clone();
-    lead.add_learner(again).await.unwrap();
-    lead.promote(voter as u64 + 1).await.unwrap();
-    eventually(SOON, "it to follow again", async || {
+    cluster.node(voter).consensus.set_campaigning(false);
+    cluster.add(voter).await.unwrap();
+    cluster.promote(voter).await.unwrap();
+    eventually(DEADLINE, "it to follow again", async || {
         (cluster.service(voter).status().role == Role::Follower).then_some(())
     })
     .await;
@@ -138,7 +147,7 @@ async fn refusal_of_a_slow_learner(point: &str, effect: &str) -> String {
     let faults = cluster.node(if point == "raft.append" { learner } else { 0 }).faults().switches();
     faults.arm(point, always(effect)).unwrap();
     let leader = cluster.service(0);
-    eventually(SOON, "the round trip", async || {
+    eventually(DEADLINE, "the round trip", async || {
         let measured = *leader.round_trips().get(&2)?;
         (point == "raft.append" || measured > Duration::from_millis(500)).then_some(())
     })
@@ -192,15 +201,15 @@ async fn a_member_that_was_added_again_at_another_address_is_reached_there() {
     let id = moved as u64 + 1;
     cluster.in_step().await;
     cluster.stop(moved).await;
-    cluster.service(leader).remove_member(id).await.unwrap();
+    cluster.remove(moved).await.unwrap();
     cluster.dirs[moved] = tempfile::tempdir().unwrap();
     move_away(&mut cluster, moved);
     cluster.launch(moved).await;
     // The others were started with the old address.
-    let service = cluster.service(leader);
-    service.add_learner(cluster.members[moved].clone()).await.unwrap();
-    service.promote(id).await.unwrap();
-    let listed = service.status().members.into_iter().find(|member| member.id == id).unwrap();
+    cluster.add(moved).await.unwrap();
+    cluster.promote(moved).await.unwrap();
+    let members = cluster.lead().await.status().members;
+    let listed = members.into_iter().find(|member| member.id == id).unwrap();
     assert_eq!(listed.peer_addr, cluster.members[moved].peer_addr);
     cluster.in_step().await;
 }

@@ -1,6 +1,6 @@
 //! Members that have lost their disks.
 
-use testkit::found_within;
+use testkit::{found_within, without_stall};
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 
@@ -12,7 +12,7 @@ const LONG_ENOUGH: Duration = Duration::from_millis(if thorough::enabled!() { 3_
 
 /// The reason for which the node has to stop.
 async fn stops(cluster: &Cluster, at: usize) -> String {
-    tokio::time::timeout(SOON, cluster.node(at).failed()).await.expect("it notices in time")
+    tokio::time::timeout(DEADLINE, cluster.node(at).failed()).await.expect("it notices in time")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -32,8 +32,7 @@ async fn a_member_that_lost_its_disk_is_refused_with_what_to_do() {
 
     // A member with a new id can replace it, too.
     let new = cluster.take_in().await;
-    let lead = cluster.lead().await;
-    lead.remove_member(lost as u64 + 1).await.unwrap();
+    cluster.remove(lost).await.unwrap();
     cluster.in_step().await;
     assert_eq!(cluster.service(new).status().members.len(), 3);
 }
@@ -41,8 +40,8 @@ async fn a_member_that_lost_its_disk_is_refused_with_what_to_do() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_founder_that_lost_its_disk_founds_no_second_cluster() {
     let mut cluster = Cluster::start(3).await;
-    let session_id = open_session(cluster.lead().await, 300_000).await;
-    let held = acquire_now(cluster.lead().await, session_id, 1, "gate").await;
+    let session_id = cluster.open_session(300_000).await;
+    let held = cluster.acquire_now(session_id, 1, "gate").await;
     cluster.in_step().await;
     for at in 0..3 {
         cluster.stop(at).await;
@@ -57,8 +56,7 @@ async fn a_founder_that_lost_its_disk_founds_no_second_cluster() {
     cluster.stop(0).await;
 
     cluster.launch(2).await;
-    let lead = cluster.lead().await;
-    assert_eq!(acquire_now(lead, session_id, 1, "gate").await, held, "the others remember");
+    assert_eq!(cluster.acquire_now(session_id, 1, "gate").await, held, "the others remember");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -78,14 +76,14 @@ async fn the_disk_of_a_new_member_is_recorded_before_it_votes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_is_added_again_under_its_id_is_recorded_with_its_new_disk() {
     let mut cluster = Cluster::start(3).await;
-    let leader = cluster.leader().await;
+    let leader = cluster.pin_leader().await;
     cluster.in_step().await;
     let service = cluster.service(leader).clone();
     let lost = (leader + 1) % 3;
     let id = lost as u64 + 1;
     cluster.stop(lost).await;
-    service.remove_member(id).await.unwrap();
-    service.add_learner(cluster.members[lost].clone()).await.unwrap();
+    cluster.remove(lost).await.unwrap();
+    cluster.add(lost).await.unwrap();
     let recorded = || {
         let members = service.status().members;
         members.iter().any(|member| member.id == id && member.disk_recorded)
@@ -95,9 +93,10 @@ async fn a_member_that_is_added_again_under_its_id_is_recorded_with_its_new_disk
     assert!(shown.is_none(), "the disk that is gone was recorded again");
 
     cluster.dirs[lost] = tempfile::tempdir().unwrap();
+    cluster.allow_elections();
     cluster.launch(lost).await;
-    service.promote(id).await.unwrap();
-    eventually(SOON, "its disk to be recorded", async || recorded().then_some(())).await;
+    cluster.promote(lost).await.unwrap();
+    eventually(DEADLINE, "its disk to be recorded", async || recorded().then_some(())).await;
     cluster.in_step().await;
 }
 
@@ -108,15 +107,14 @@ async fn keeps_running(cluster: &Cluster, at: usize) {
 }
 
 /// Removes a member, and adds it again under its id with an empty disk, as a voter.
-async fn replace_disk(cluster: &mut Cluster, leader: usize, at: usize) {
-    let service = cluster.service(leader).clone();
+async fn replace_disk(cluster: &mut Cluster, at: usize) {
     cluster.stop(at).await;
-    service.remove_member(at as u64 + 1).await.unwrap();
+    cluster.remove(at).await.unwrap();
     cluster.dirs[at] = tempfile::tempdir().unwrap();
     cluster.launch(at).await;
-    service.add_learner(cluster.members[at].clone()).await.unwrap();
-    service.promote(at as u64 + 1).await.unwrap();
-    eventually(SOON, "its disk to be recorded", async || {
+    cluster.add(at).await.unwrap();
+    cluster.promote(at).await.unwrap();
+    eventually(DEADLINE, "its disk to be recorded", async || {
         let status = cluster.service(at).status();
         status.members.iter().all(|member| member.disk_recorded).then_some(())
     })
@@ -133,11 +131,10 @@ async fn a_learner_with_an_outdated_record_of_disks_follows_the_member_with_the_
     cluster.in_step().await;
     let slept_from = cluster.service(asleep).status().last_log_index;
     cluster.stop(asleep).await;
-    replace_disk(&mut cluster, leader, renewed).await;
+    replace_disk(&mut cluster, renewed).await;
     // The others are removed, until the member with the new disk leads alone.
-    let service = cluster.service(leader).clone();
     for at in [third, leader] {
-        service.remove_member(at as u64 + 1).await.unwrap();
+        cluster.remove(at).await.unwrap();
         cluster.stop(at).await;
     }
     assert_eq!(cluster.leader().await, renewed);
@@ -155,13 +152,12 @@ async fn a_removed_node_refuses_no_new_disk() {
     let leader = cluster.leader().await;
     let (removed, renewed) = ((leader + 1) % 4, (leader + 2) % 4);
     cluster.in_step().await;
-    let service = cluster.service(leader).clone();
-    service.remove_member(removed as u64 + 1).await.unwrap();
-    eventually(SOON, "it to know that it was removed", async || {
+    cluster.remove(removed).await.unwrap();
+    eventually(DEADLINE, "it to know that it was removed", async || {
         (cluster.service(removed).status().role == Role::Removed).then_some(())
     })
     .await;
-    replace_disk(&mut cluster, leader, renewed).await;
+    replace_disk(&mut cluster, renewed).await;
     keeps_running(&cluster, renewed).await;
 }
 
@@ -172,19 +168,17 @@ async fn the_founder_of_a_cluster_that_grew_founds_no_second_one_on_an_empty_dis
         cluster.take_in().await;
     }
     cluster.in_step().await;
-    let founder = cluster.config(0);
-    cluster.stop(0).await;
-    cluster.dirs[0] = tempfile::tempdir().unwrap();
-    // Configured without the others, as when it founded the cluster.
-    let alone = NodeConfig {
-        members: vec![cluster.members[0].clone()],
-        data_dir: cluster.dirs[0].path().to_owned(),
-        ..founder
-    };
-    let leader = cluster.leader().await;
-    assert_ne!(leader, 0);
-    cluster.nodes[0] = Some(start_node(alone).await.unwrap());
-    let led = found_within(LONG_ENOUGH, async || cluster.service(0).status().leader).await;
+    // The founder waits half a second for a call of the leader. During a stall, the leader cannot call.
+    let led = without_stall(async || {
+        cluster.stop(0).await;
+        cluster.dirs[0] = tempfile::tempdir().unwrap();
+        // Configured without the others, as when it founded the cluster.
+        let alone = NodeConfig { members: vec![cluster.members[0].clone()], ..cluster.config(0) };
+        assert_ne!(cluster.leader().await, 0);
+        cluster.nodes[0] = Some(start_node(alone).await.unwrap());
+        found_within(LONG_ENOUGH, async || cluster.service(0).status().leader).await
+    })
+    .await;
     assert_eq!(led, None, "it leads alone");
     assert_eq!(cluster.service(0).status().members, []);
 }
@@ -198,9 +192,9 @@ async fn a_hosted_member_that_lost_its_disk_closes_its_ports_before_its_host_has
     cluster.dirs[lost] = tempfile::tempdir().unwrap();
     let program = CancellationToken::new();
     let hosted = HostedNode::start(cluster.config(lost), &program).await.unwrap();
-    tokio::time::timeout(SOON, program.cancelled()).await.expect("the program ends");
+    tokio::time::timeout(DEADLINE, program.cancelled()).await.expect("the program ends");
     for addr in [&cluster.members[lost].peer_addr, &cluster.members[lost].client_addr] {
-        eventually(SOON, "a port to be closed", async || TcpStream::connect(addr).await.err()).await;
+        eventually(DEADLINE, "a port to be closed", async || TcpStream::connect(addr).await.err()).await;
     }
     hosted.leave().await;
 }

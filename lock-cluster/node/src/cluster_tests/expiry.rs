@@ -13,7 +13,7 @@ const TTL_MS: u64 = 2_000;
 async fn a_dead_holder_and_49_dead_waiters_are_gone_within_a_second_after_their_time_to_live() {
     let (dir, held) = (tempfile::tempdir().unwrap(), Held::default());
     let (_consensus, service) = lone_node(dir.path(), held.clone()).await;
-    eventually(SOON, "it leads", async || service.propose(Command::Expire).await.ok()).await;
+    eventually(DEADLINE, "it leads", async || service.propose(Command::Expire).await.ok()).await;
     *held.lock().unwrap() = Some(Vec::new());
     tokio::time::pause();
     tokio::spawn(async move {

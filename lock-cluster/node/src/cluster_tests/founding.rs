@@ -21,7 +21,7 @@ async fn no_cluster_is_founded(cluster: &Cluster) {
 
 /// The cluster that all running nodes belong to.
 async fn one_cluster(cluster: &Cluster) -> Uuid {
-    eventually(SOON, "all to be of one cluster", async || {
+    eventually(DEADLINE, "all to be of one cluster", async || {
         let mut known = cluster.running().map(|(_, node)| node.service().status().cluster_id);
         let first = known.next()??;
         known.all(|known| known == Some(first)).then_some(first)
@@ -36,7 +36,7 @@ fn identity(cluster: &Cluster, at: usize) -> String {
 /// The identity file of a member, once it names the cluster. The log names it first.
 async fn identity_of(cluster: &Cluster, at: usize, name: Uuid) -> String {
     let line = format!("cluster {name}\n");
-    eventually(SOON, "its identity to name the cluster", async || {
+    eventually(DEADLINE, "its identity to name the cluster", async || {
         Some(identity(cluster, at)).filter(|text| text.ends_with(&line))
     })
     .await
@@ -70,8 +70,8 @@ async fn a_cluster_is_founded_when_all_members_answer_and_each_writes_down_its_i
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_majority_of_empty_disks_founds_no_second_cluster_while_the_third_may_have_the_first() {
     let mut cluster = Cluster::start(3).await;
-    let session_id = open_session(cluster.lead().await, 300_000).await;
-    acquire_now(cluster.lead().await, session_id, 1, "gate").await;
+    let session_id = cluster.open_session(300_000).await;
+    cluster.acquire_now(session_id, 1, "gate").await;
     cluster.in_step().await;
     let kept = cluster.service(1).status().last_log_index;
     let name = one_cluster(&cluster).await;
@@ -87,7 +87,7 @@ async fn a_majority_of_empty_disks_founds_no_second_cluster_while_the_third_may_
     // The third refuses both.
     cluster.launch(1).await;
     for at in [0, 2] {
-        let why = tokio::time::timeout(SOON, cluster.node(at).failed()).await;
+        let why = tokio::time::timeout(DEADLINE, cluster.node(at).failed()).await;
         let why = why.expect("it notices in time");
         assert!(why.contains("another disk"), "{why}");
     }

@@ -16,14 +16,14 @@ async fn a_hosted_leader_hands_over_before_it_stops() {
     follower.set_campaigning(false);
     let founder = HostedNode::start(cluster.config(0), &CancellationToken::new()).await.unwrap();
     let (http, url) = (service_kit::http_client(), format!("{}/v1/cluster", cluster.members[0].client_url()));
-    let term = eventually(SOON, "member 2 to follow member 1", async || {
+    let term = eventually(DEADLINE, "member 2 to follow member 1", async || {
         let status: ClusterStatus = http.get(&url).send().await.ok()?.json().await.ok()?;
         status.replication.first()?.silent_ms.map(|_| status.term)
     })
     .await;
 
     let taking_over = async {
-        let wait = follower.raft().wait(Some(2 * SOON));
+        let wait = follower.raft().wait(Some(DEADLINE));
         wait.metrics(|metrics| metrics.current_term > term, "member 2 begins an election").await.unwrap();
         // On a busy machine, the request for the vote can time out. The timer repeats it.
         follower.set_campaigning(true);

@@ -13,6 +13,7 @@ mod expiry;
 mod founding;
 mod hand_over;
 mod large;
+mod leader;
 mod operations;
 mod site;
 mod trouble;
@@ -28,13 +29,15 @@ use lock_core::{
 };
 use service_kit::faults::Rule;
 use tempfile::TempDir;
-use testkit::{eventually, free_ports};
+use testkit::{DEADLINE, eventually, free_ports};
 use uuid::Uuid;
 
+use self::leader::TEMPORARY;
+pub(crate) use self::leader::retry_on;
 use crate::{LockService, Member, Node, NodeConfig, NodeSetup, Secret};
 
-/// Longer than anything here takes, even on a loaded machine.
-const SOON: Duration = Duration::from_secs(30);
+/// Shorter than the minute for which the acquires here wait. After that, a waiter would leave by itself.
+const BEFORE_EXPIRY: Duration = Duration::from_secs(30);
 const SNAPSHOT_EVERY: u64 = 40;
 
 /// A cluster whose members can be stopped and started one by one; their disks stay.
@@ -90,7 +93,7 @@ impl Cluster {
     /// Adds a new member with an empty disk as a voter.
     async fn take_in(&mut self) -> usize {
         let at = self.add_learner().await;
-        self.lead().await.promote(at as u64 + 1).await.unwrap();
+        self.promote(at).await.unwrap();
         at
     }
 
@@ -106,8 +109,7 @@ impl Cluster {
         self.dirs.push(tempfile::tempdir().unwrap());
         self.nodes.push(None);
         self.launch(at).await;
-        let service = self.lead().await;
-        service.add_learner(self.members[at].clone()).await.unwrap();
+        self.add(at).await.unwrap();
         at
     }
 
@@ -150,7 +152,7 @@ impl Cluster {
 
     /// Waits for a node that leads and can commit.
     async fn leader(&self) -> usize {
-        eventually(SOON, "a leader", async || {
+        eventually(DEADLINE, "a leader", async || {
             for (at, node) in self.running() {
                 if node.service().status().role == Role::Leader
                     && node.service().propose(Command::Expire).await.is_ok()
@@ -170,7 +172,7 @@ impl Cluster {
     /// Waits until all running nodes have applied as much as the leader has now.
     async fn in_step(&self) {
         let target = self.lead().await.status().applied_index;
-        eventually(SOON, "every node to catch up", async || {
+        eventually(DEADLINE, "every node to catch up", async || {
             self.running().all(|(_, node)| node.service().status().applied_index >= target).then_some(())
         })
         .await;
@@ -189,18 +191,23 @@ fn wait(ms: u64) -> WaitMs {
     WaitMs::new(ms).unwrap()
 }
 
-async fn open_session(service: &LockService, ttl_ms: u64) -> SessionId {
-    let session_id = SessionId::new(Uuid::now_v7());
-    let open = Command::OpenSession {
+fn open_command(session_id: SessionId, ttl_ms: u64) -> Command {
+    Command::OpenSession {
         session_id,
         ttl: TtlMs::new(ttl_ms).unwrap(),
         label: Label::parse("test").unwrap(),
-    };
-    let reply = service.propose(open).await.unwrap();
+    }
+}
+
+/// For a lone member. With several, use [`Cluster::open_session`].
+async fn open_session(service: &LockService, ttl_ms: u64) -> SessionId {
+    let session_id = SessionId::new(Uuid::now_v7());
+    let reply = service.propose(open_command(session_id, ttl_ms)).await.unwrap();
     assert!(matches!(reply, Reply::SessionOpened { created: true, .. }), "{reply:?}");
     session_id
 }
 
+/// For a lone member. With several, use [`Cluster::acquire_now`].
 async fn acquire_now(service: &LockService, session_id: SessionId, id: u64, name: &str) -> AcquireAnswer {
     service.acquire(session_id, AcquireId::new(id), names(&[name]), WaitMs::ZERO).await.unwrap()
 }

@@ -251,13 +251,13 @@ async fn a_copy_of_one_member_that_calls_the_others_gets_none_of_their_clients()
     let copy = copy_of(&cluster.dirs[2]);
     cluster.launch(2).await;
     let has_called = |node: &Node| (node.consensus.round_trips().len() == 2).then_some(());
-    eventually(SOON, "the original's calls", async || has_called(cluster.node(2))).await;
+    eventually(DEADLINE, "the original's calls", async || has_called(cluster.node(2))).await;
 
     let mut members = cluster.members.clone();
     members[2] = on_free_ports(3);
     let config = NodeConfig::member(3, &members, copy.path()).unwrap();
     let copy = start_node(NodeConfig { peer_secret: cluster.secret.clone(), ..config }).await.unwrap();
-    eventually(SOON, "the copy's calls", async || {
+    eventually(DEADLINE, "the copy's calls", async || {
         has_called(&copy).or(copy.failed().now_or_never().map(drop))
     })
     .await;

@@ -76,7 +76,7 @@ impl Site {
         self.cluster.stop(at).await;
         let newest = std::mem::replace(&mut self.cluster.dirs[at], older);
         self.launch(at).await.unwrap();
-        let why = tokio::time::timeout(SOON, self.cluster.node(at).failed()).await;
+        let why = tokio::time::timeout(DEADLINE, self.cluster.node(at).failed()).await;
         assert!(why.expect("the older copy stops").contains("an older copy"));
         newest
     }
@@ -99,16 +99,18 @@ impl Site {
         self.cluster.founders = self.cluster.founders.min(at);
         self.launch(at).await.unwrap();
         let cluster = &self.cluster;
-        eventually(SOON, "a learner", async || cluster.lead().await.add_learner(member.clone()).await.ok())
-            .await;
-        eventually(SOON, "a voter", async || cluster.lead().await.promote(id).await.ok()).await;
+        eventually(DEADLINE, "a learner", async || {
+            cluster.lead().await.add_learner(member.clone()).await.ok()
+        })
+        .await;
+        eventually(DEADLINE, "a voter", async || cluster.lead().await.promote(id).await.ok()).await;
     }
 
     /// Returns the process of the removed member, if it runs.
     pub(super) async fn remove(&mut self, at: usize) -> Option<(Node, TempDir)> {
         let cluster = &mut self.cluster;
         let id = cluster.members[at].id;
-        eventually(SOON, "the removal", async || {
+        eventually(DEADLINE, "the removal", async || {
             let _ = cluster.lead().await.remove_member(id).await;
             let status = cluster.lead().await.status();
             let is_smaller = status.members.len() < cluster.members.len();
@@ -132,7 +134,7 @@ impl Site {
                 })
             })
         };
-        eventually(SOON, "the present addresses in each log", async || {
+        eventually(DEADLINE, "the present addresses in each log", async || {
             self.cluster.running().all(|(_, node)| has_all(node)).then_some(())
         })
         .await;
@@ -153,7 +155,7 @@ impl Site {
         let session_id = SessionId::new(Uuid::now_v7());
         let (ttl, label) = (TtlMs::new(300_000).unwrap(), Label::default());
         let name = names(&[&Uuid::now_v7().to_string()]);
-        let granted = eventually(SOON, "a grant that all members have", async || {
+        let granted = eventually(DEADLINE, "a grant that all members have", async || {
             for (at, node) in self.cluster.running() {
                 assert_eq!(node.failed().now_or_never(), None, "member {at} has stopped");
             }

@@ -1,5 +1,7 @@
 //! Wrong secrets, strangers, cut connections, lost replies.
 
+use lock_core::LockState;
+
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -11,9 +13,8 @@ async fn a_node_that_does_not_know_the_secret_is_kept_out() {
     cluster.secret = Secret::new("guessed by a stranger");
     cluster.launch(2).await;
     // Two members write a hundred entries. The third connects to them and they to it, but it receives none.
-    let service = cluster.lead().await.clone();
     for _ in 0..100 {
-        service.propose(Command::Expire).await.unwrap();
+        cluster.propose(Command::Expire).await.unwrap();
     }
     let stranger = cluster.node(2).service().status();
     assert!(stranger.last_log_index <= before.last_log_index, "{stranger:?}");
@@ -27,14 +28,18 @@ async fn a_node_that_does_not_know_the_secret_is_kept_out() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_is_cut_off_is_replaced_and_reports_an_unknown_outcome() {
     let cluster = Cluster::start(3).await;
-    let old = cluster.leader().await;
-    let session_id = open_session(cluster.service(old), 300_000).await;
-    acquire_now(cluster.service(old), session_id, 1, "gate").await;
+    let old = cluster.pin_leader().await;
+    let session_id = cluster.open_session(300_000).await;
+    cluster.acquire_now(session_id, 1, "gate").await;
     let waiting = cluster.service(old).clone();
     let waiter = tokio::spawn(async move {
-        waiting.acquire(session_id, AcquireId::new(2), names(&["gate"]), wait(60_000)).await
+        retry_on(&[Reason::NoLeader], || {
+            waiting.acquire(session_id, AcquireId::new(2), names(&["gate"]), wait(60_000))
+        })
+        .await
     });
-    eventually(SOON, "it waits", async || (cluster.service(old).status().waiters == 1).then_some(())).await;
+    eventually(DEADLINE, "it waits", async || (cluster.service(old).status().waiters == 1).then_some(()))
+        .await;
 
     cluster.isolate(old);
     let acquired =
@@ -43,18 +48,21 @@ async fn a_leader_that_is_cut_off_is_replaced_and_reports_an_unknown_outcome() {
         matches!(&acquired, Err(problem) if matches!(problem.reason, Reason::OutcomeUnknown | Reason::NoLeader)),
         "{acquired:?}"
     );
-    assert!(cluster.service(old).read(|_| ()).await.is_err(), "a read is not answered from before");
-    let waited = tokio::time::timeout(SOON, waiter).await.expect("long before its wait is over").unwrap();
+    let waited =
+        tokio::time::timeout(BEFORE_EXPIRY, waiter).await.expect("long before its wait is over").unwrap();
     assert_eq!(waited, Err(Reason::OutcomeUnknown.into()), "this node does not know how it ended");
 
-    let new = eventually(SOON, "another leader", async || {
+    // Only now, because a new leader keeps the place of the waiter for just five seconds.
+    cluster.allow_elections();
+    eventually(DEADLINE, "another leader", async || {
         let leads = |at: &usize| *at != old && cluster.service(*at).status().role == Role::Leader;
         (0..3).find(leads)
     })
     .await;
-    token(&acquire_now(cluster.service(new), session_id, 3, "yard").await);
-    let again =
-        cluster.service(new).read(move |state| state.acquisition(session_id, AcquireId::new(2))).await;
+    assert!(cluster.service(old).read(|_| ()).await.is_err(), "a read is not answered from before");
+    token(&cluster.acquire_now(session_id, 3, "yard").await);
+    let place = |state: &LockState| state.acquisition(session_id, AcquireId::new(2));
+    let again = cluster.ask(async |leader| leader.read(place).await).await;
     assert_eq!(again, Ok(Some(AcquireAnswer::Queued)), "its place is kept for a repetition");
     cluster.mend(old);
     cluster.in_step().await;
@@ -85,8 +93,9 @@ async fn strangers_on_the_peer_port_are_disconnected() {
         stranger.write_all(garbage).await.unwrap();
         let mut heard = Vec::new();
         // Wrong messages at once, silence and half messages after a deadline.
-        let _ =
-            tokio::time::timeout(SOON, stranger.read_to_end(&mut heard)).await.expect("it is disconnected");
+        let _ = tokio::time::timeout(DEADLINE, stranger.read_to_end(&mut heard))
+            .await
+            .expect("it is disconnected");
     }))
     .await;
     cluster.lead().await.propose(Command::Expire).await.unwrap();

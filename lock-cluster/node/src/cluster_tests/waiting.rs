@@ -7,21 +7,26 @@ use super::*;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_waiter_is_woken_by_the_release_and_in_order() {
     let cluster = Cluster::start(3).await;
-    let service = cluster.lead().await.clone();
-    let session_id = open_session(&service, 300_000).await;
-    let held = acquire_now(&service, session_id, 1, "gate").await;
+    let service = cluster.service(cluster.pin_leader().await);
+    let session_id = cluster.open_session(300_000).await;
+    let held = cluster.acquire_now(session_id, 1, "gate").await;
     let mut waiters = Vec::new();
     for id in 2..=4 {
         let waiting = service.clone();
         waiters.push(tokio::spawn(async move {
-            waiting.acquire(session_id, AcquireId::new(id), names(&["gate"]), wait(60_000)).await
+            retry_on(TEMPORARY, || {
+                waiting.acquire(session_id, AcquireId::new(id), names(&["gate"]), wait(60_000))
+            })
+            .await
         }));
-        eventually(SOON, "it waits", async || (service.status().waiters == id as usize - 1).then_some(()))
-            .await;
+        eventually(DEADLINE, "it waits", async || {
+            (service.status().waiters == id as usize - 1).then_some(())
+        })
+        .await;
     }
     let mut last = token(&held);
     for (waiter, id) in waiters.into_iter().zip(1..) {
-        let released = service.propose(Command::Release { session_id, acquire_id: AcquireId::new(id) }).await;
+        let released = cluster.propose(Command::Release { session_id, acquire_id: AcquireId::new(id) }).await;
         assert_eq!(released, Ok(Reply::Released));
         let granted = token(&waiter.await.unwrap().unwrap());
         assert!(granted > last);
@@ -43,9 +48,10 @@ async fn a_wait_that_is_over_and_a_wait_that_was_dropped_leave_nothing() {
     let dropped = tokio::spawn(async move {
         waiting.acquire(session_id, AcquireId::new(3), names(&["gate"]), wait(60_000)).await
     });
-    eventually(SOON, "it waits", async || (service.status().waiters == 1).then_some(())).await;
+    eventually(DEADLINE, "it waits", async || (service.status().waiters == 1).then_some(())).await;
     dropped.abort();
-    eventually(SOON, "it is abandoned", async || (service.status().waiters == 0).then_some(())).await;
+    eventually(BEFORE_EXPIRY, "it is abandoned", async || (service.status().waiters == 0).then_some(()))
+        .await;
     assert_eq!(service.status().requests_waiting, 0);
     let again = acquire_now(&service, session_id, 3, "gate").await;
     assert_eq!(again, AcquireAnswer::Ended(EndReason::Abandoned), "and stays given up");
@@ -54,21 +60,19 @@ async fn a_wait_that_is_over_and_a_wait_that_was_dropped_leave_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_silent_session_expires_also_across_an_election() {
     let mut cluster = Cluster::start(3).await;
-    let service = cluster.lead().await.clone();
-    let waiting = open_session(&service, 300_000).await;
+    let waiting = cluster.open_session(300_000).await;
     // On a busy machine, a session can expire before its acquire arrives.
-    let silent = eventually(SOON, "a short session that holds the lock", async || {
-        let silent = open_session(&service, 1_000).await;
-        let acquired = service.acquire(silent, AcquireId::new(1), names(&["gate"]), WaitMs::ZERO).await;
+    let silent = eventually(DEADLINE, "a short session that holds the lock", async || {
+        let silent = cluster.open_session(1_000).await;
+        let acquired = cluster.acquire(silent, 1, "gate", WaitMs::ZERO).await;
         matches!(acquired, Ok(AcquireAnswer::Granted { .. })).then_some(silent)
     })
     .await;
     cluster.in_step().await;
     let old = cluster.leader().await;
     cluster.stop(old).await;
-    let service = cluster.lead().await;
-    let granted = service.acquire(waiting, AcquireId::new(1), names(&["gate"]), wait(60_000)).await;
+    let granted = cluster.acquire(waiting, 1, "gate", wait(60_000)).await;
     token(&granted.unwrap());
-    let late = service.propose(Command::KeepAlive { session_id: silent, acknowledged: None }).await;
+    let late = cluster.propose(Command::KeepAlive { session_id: silent, acknowledged: None }).await;
     assert_eq!(late, Ok(Reply::Refused(Refusal::SessionExpired)));
 }

@@ -7,9 +7,9 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use lock_api::Role;
+use lock_api::{Reason, Role};
 use lock_core::Command;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::identity::Identity;
@@ -21,11 +21,11 @@ use super::peer::{Key, PeerNetwork, PeerPort, Peers};
 use super::snapshot::SnapshotDir;
 use super::types::{LogEntry, Position, Vote};
 use super::{Consensus, StateMachine, nodes};
+use crate::cluster_tests::retry_on;
 use crate::replica::{ClusterClock, Replica};
 use crate::service::LockService;
 use crate::{Member, NodeFaults};
 
-pub(super) const SOON: Duration = Duration::from_secs(30);
 /// Long enough for a thousand commits, if they did not wait for the disk.
 const MEANWHILE: Duration = Duration::from_millis(300);
 
@@ -141,7 +141,7 @@ pub(super) fn listen(
 /// Waits until the device holds a flush back, and asserts that the proposal is not answered then.
 async fn assert_waits_for_flush(proposed: impl Future, held: &Held) {
     let waited = async {
-        eventually(SOON, "a flush", async || held.lock().unwrap().as_ref()?.first().map(|_| ())).await;
+        eventually(DEADLINE, "a flush", async || held.lock().unwrap().as_ref()?.first().map(|_| ())).await;
         tokio::time::sleep(MEANWHILE).await;
     };
     tokio::select! {
@@ -156,7 +156,7 @@ async fn nothing_is_answered_before_its_flush() {
     let dir = tempfile::tempdir().unwrap();
     let held = Held::default();
     let (consensus, service) = lone_node(dir.path(), held.clone()).await;
-    eventually(SOON, "it leads", async || service.propose(Command::Expire).await.ok()).await;
+    eventually(DEADLINE, "it leads", async || service.propose(Command::Expire).await.ok()).await;
 
     let before = service.status();
     *held.lock().unwrap() = Some(Vec::new());
@@ -178,7 +178,7 @@ async fn a_disk_that_fails_stops_the_node_and_says_why() {
     let dir = tempfile::tempdir().unwrap();
     let held = Held::default();
     let (consensus, service) = lone_node(dir.path(), held.clone()).await;
-    eventually(SOON, "it leads", async || service.propose(Command::Expire).await.ok()).await;
+    eventually(DEADLINE, "it leads", async || service.propose(Command::Expire).await.ok()).await;
 
     *held.lock().unwrap() = Some(Vec::new());
     let mut proposed = Box::pin(service.propose(Command::Expire));
@@ -187,7 +187,7 @@ async fn a_disk_that_fails_stops_the_node_and_says_why() {
     let flushes = held.lock().unwrap().take().unwrap();
     flushes.into_iter().for_each(|done| done(Err(full())));
 
-    let reason = tokio::time::timeout(SOON, consensus.stopped()).await.expect("it stops");
+    let reason = tokio::time::timeout(DEADLINE, consensus.stopped()).await.expect("it stops");
     assert!(reason.contains("no space left"), "{reason}");
     assert!(proposed.await.unwrap_err().reason.outcome_unknown(), "it may yet be on the disk");
     assert!(service.propose(Command::Expire).await.is_err());
@@ -215,14 +215,14 @@ async fn what_a_new_leader_has_not_flushed_it_does_not_count() {
     let second_port = listen(&members[1], &identities[1], &second);
     identities[0].found(a_cluster()).unwrap();
     first.found(a_cluster(), &Default::default()).await.unwrap();
-    eventually(SOON, "the first leads", async || first_service.propose(Command::Expire).await.ok()).await;
+    eventually(DEADLINE, "the first leads", async || first_service.propose(Command::Expire).await.ok()).await;
 
     // An entry that the second has in its log, and not on its disk. Both are needed for a majority.
     *held.lock().unwrap() = Some(Vec::new());
-    let mut proposed = Box::pin(first_service.propose(Command::Expire));
+    let mut proposed = Box::pin(retry_on(&[Reason::NoLeader], || first_service.propose(Command::Expire)));
     assert_waits_for_flush(&mut proposed, &held).await;
     let index = first_service.status().last_log_index;
-    eventually(SOON, "the second has it", async || {
+    eventually(DEADLINE, "the second has it", async || {
         (second_service.status().last_log_index >= index).then_some(())
     })
     .await;
@@ -231,14 +231,14 @@ async fn what_a_new_leader_has_not_flushed_it_does_not_count() {
     first_service.stop();
     drop((proposed, second_port));
     first.shutdown().await;
-    eventually(SOON, "the second is out of reach", async || {
+    eventually(DEADLINE, "the second is out of reach", async || {
         let reached = tokio::net::TcpStream::connect(&members[1].peer_addr).await;
         reached.is_err().then_some(())
     })
     .await;
     let (first, first_service) = member(&members, &identities[0], dirs[0].path(), Held::default()).await;
     let _first_port = listen(&members[0], &identities[0], &first);
-    eventually(SOON, "the second leads, and the first has all its entries", async || {
+    eventually(DEADLINE, "the second leads, and the first has all its entries", async || {
         let (leader, follower) = (second_service.status(), first_service.status());
         (leader.role == Role::Leader
             && leader.last_log_index > index
@@ -255,7 +255,7 @@ async fn what_a_new_leader_has_not_flushed_it_does_not_count() {
 
     let flushes = held.lock().unwrap().take().unwrap();
     flushes.into_iter().for_each(|done| done(Ok(())));
-    eventually(SOON, "it is committed", async || {
+    eventually(DEADLINE, "it is committed", async || {
         (second_service.status().committed_index > index).then_some(())
     })
     .await;

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use lock_core::Command;
-use testkit::{eventually, found_within};
+use testkit::{DEADLINE, eventually, found_within};
 
-use super::flush_tests::{SOON, a_cluster, identity, listen, member};
+use super::flush_tests::{a_cluster, identity, listen, member};
 use crate::config::Member;
 
 /// Longer than an election.
@@ -40,7 +40,7 @@ async fn a_member_joins_the_cluster_of_its_first_leader_and_refuses_a_leader_wit
     assert_eq!((second.cluster(), identities[1].cluster()), (None, None));
 
     identities[0].found(a_cluster()).unwrap();
-    eventually(SOON, "the first leads", async || first_service.propose(Command::Expire).await.ok()).await;
+    eventually(DEADLINE, "the first leads", async || first_service.propose(Command::Expire).await.ok()).await;
     assert!(identities[1].is_of(a_cluster()), "written to its disk");
     for (service, consensus) in [(first_service, first), (second_service, second)] {
         service.stop();

@@ -5,10 +5,10 @@ use std::time::Duration;
 use lock_client::LockError;
 use reqwest::Method;
 use serde_json::json;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 
 use crate::api::until_waiters;
-use crate::cluster::{ADMIN_TOKEN, Cluster, SOON};
+use crate::cluster::{ADMIN_TOKEN, Cluster};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_an_administrator_breaks_a_lock() {
@@ -38,7 +38,7 @@ async fn only_an_administrator_breaks_a_lock() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_break_affects_only_the_grant_with_the_given_token() {
-    let cluster = Cluster::start(3).await;
+    let cluster = Cluster::start_steady(3).await;
     let admin = cluster.admin();
     // The test waits for a keep-alive, which comes after a third of this time.
     let client = cluster.client("a holder", Duration::from_secs(6)).await;
@@ -60,7 +60,7 @@ async fn a_break_affects_only_the_grant_with_the_given_token() {
     let token = next.await.expect("the next one is granted");
     assert!(token > grant.fencing_token());
     // The holder learns of it with its next keep-alive, and its session continues.
-    tokio::time::timeout(SOON, grant.lost()).await.expect("the keep-alive reports it");
+    tokio::time::timeout(DEADLINE, grant.lost()).await.expect("the keep-alive reports it");
     assert!(grant.is_broken());
     let other = client.acquire(&["yard".to_owned()], Duration::ZERO).await.expect("the session lives");
     other.release().await.expect("released");
@@ -72,7 +72,7 @@ async fn a_break_affects_only_the_grant_with_the_given_token() {
 async fn a_tool_sees_every_member() {
     let cluster = Cluster::start(3).await;
     let admin = cluster.admin();
-    let status = eventually(SOON, "a leader that sees its followers in step", async || {
+    let status = eventually(DEADLINE, "a leader that sees its followers in step", async || {
         let leader = cluster.url(cluster.leader().await);
         let status = admin.status_of(&leader).await.ok()?;
         let in_step = status.replication.iter().all(|follower| follower.lag == 0);

@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use reqwest::{Client, Method, StatusCode};
 use serde_json::{Value, json};
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use uuid::Uuid;
 
-use crate::cluster::SOON;
+use crate::cluster::BEFORE_EXPIRY;
 
 /// One answer.
 #[derive(Debug)]
@@ -85,7 +85,7 @@ impl Api {
                     return reply;
                 }
             }
-            assert!(begun.elapsed() < SOON, "no node answers {method} {path}");
+            assert!(begun.elapsed() < DEADLINE, "no node answers {method} {path}");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
@@ -181,7 +181,7 @@ pub(crate) async fn waiters(api: &Api, name: &str) -> usize {
 
 /// Waits until so many acquires wait for a lock.
 pub(crate) async fn until_waiters(api: &Api, name: &str, count: usize) {
-    eventually(SOON, &format!("{count} waiters for {name}"), async || {
+    eventually(BEFORE_EXPIRY, &format!("{count} waiters for {name}"), async || {
         (waiters(api, name).await == count).then_some(())
     })
     .await;

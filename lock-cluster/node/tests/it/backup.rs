@@ -5,7 +5,7 @@ use lock_client::LockError;
 use reqwest::Method;
 use serde_json::json;
 
-use crate::cluster::{ADMIN_TOKEN, Cluster, SOON, TTL};
+use crate::cluster::{ADMIN_TOKEN, Cluster, TTL, WAIT};
 
 const MARGIN: u64 = 1 << 32;
 
@@ -20,19 +20,19 @@ fn slug(answer: Result<Restored, LockError>) -> String {
 async fn a_restored_cluster_continues_above_all_tokens_of_the_lost_one() {
     let lost = Cluster::start(3).await;
     let client = lost.client("of the lost one", TTL).await;
-    let held = client.acquire(&["held".to_owned()], SOON).await.expect("granted");
+    let held = client.acquire(&["held".to_owned()], WAIT).await.expect("granted");
     let file = lost.admin().backup().await.expect("a backup");
     // Granted after the backup.
-    let later = client.acquire(&["gate".to_owned()], SOON).await.expect("granted");
+    let later = client.acquire(&["gate".to_owned()], WAIT).await.expect("granted");
 
     let new = Cluster::start(1).await;
     let client = new.client("of the new one", TTL).await;
-    let early = client.acquire(&["own".to_owned()], SOON).await.expect("granted");
+    let early = client.acquire(&["own".to_owned()], WAIT).await.expect("granted");
     let restored = new.admin().restore(&file, None).await.expect("restored");
     assert_eq!(file.last_token, held.fencing_token());
     assert_eq!(restored.token_floor, held.fencing_token() + MARGIN);
 
-    let next = client.acquire(&["held".to_owned()], SOON).await;
+    let next = client.acquire(&["held".to_owned()], WAIT).await;
     let next = next.expect("the locks of the lost cluster are not brought back");
     assert!(next.fencing_token() > later.fencing_token());
     assert!(next.fencing_token() > early.fencing_token());
@@ -44,7 +44,7 @@ async fn a_restored_cluster_continues_above_all_tokens_of_the_lost_one() {
     let higher = next.fencing_token() + 5;
     let again = new.admin().restore(&file, Some(higher)).await.expect("restored");
     assert_eq!(again.token_floor, higher);
-    let last = client.acquire(&["gate".to_owned()], SOON).await.expect("granted");
+    let last = client.acquire(&["gate".to_owned()], WAIT).await.expect("granted");
     assert_eq!(last.fencing_token(), higher + 1);
 }
 
@@ -53,7 +53,7 @@ async fn what_is_no_backup_is_refused_and_changes_nothing() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client("somebody", TTL).await;
     let token = |grant: lock_client::Grant| grant.fencing_token();
-    let before = token(client.acquire(&["gate".to_owned()], SOON).await.expect("granted"));
+    let before = token(client.acquire(&["gate".to_owned()], WAIT).await.expect("granted"));
     let admin = cluster.admin();
     let file = admin.backup().await.expect("a backup");
 
@@ -69,6 +69,6 @@ async fn what_is_no_backup_is_refused_and_changes_nothing() {
     let stranger = cluster.api.once(Method::GET, &url, None).await.expect("it answers");
     stranger.expect_problem(401, "unauthorized");
 
-    let after = token(client.acquire(&["yard".to_owned()], SOON).await.expect("granted"));
+    let after = token(client.acquire(&["yard".to_owned()], WAIT).await.expect("granted"));
     assert_eq!(after, before + 1, "none of it has touched the counter");
 }

@@ -137,7 +137,7 @@ async fn paths_methods_and_bodies_that_are_wrong_get_a_problem() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_tells_about_itself() {
-    let cluster = Cluster::start(3).await;
+    let cluster = Cluster::start_steady(3).await;
     let follower = cluster.url(cluster.follower().await);
     let api = &cluster.api;
     let get = async |path: &str| {

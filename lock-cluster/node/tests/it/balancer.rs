@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use lock_client::{ClientConfig, ClusterClient, Grant, LockClient};
 use serde_json::json;
-use testkit::{LockCluster, eventually};
+use testkit::{DEADLINE, LockCluster, eventually};
 use tokio::net::TcpListener;
 
-use crate::cluster::{SOON, TTL};
+use crate::cluster::{TTL, WAIT};
 use crate::proxy::Proxy;
 
 struct Balanced {
@@ -43,7 +43,7 @@ impl Balanced {
 
     async fn hold(&self, name: &str, ttl: Duration) -> (LockClient, Grant) {
         let client = LockClient::connect(self.config(ttl)).await.unwrap();
-        let grant = client.acquire(&[name.to_owned()], SOON).await.unwrap();
+        let grant = client.acquire(&[name.to_owned()], WAIT).await.unwrap();
         (client, grant)
     }
 }
@@ -56,7 +56,7 @@ async fn clients_find_the_leader_also_during_a_rolling_restart() {
     for at in 0..3 {
         balanced.cluster.stop(at).await;
         for (client, _) in &holders {
-            client.check(SOON).await.unwrap();
+            client.check(DEADLINE).await.unwrap();
         }
         balanced.cluster.launch(at).await;
     }
@@ -80,7 +80,7 @@ async fn a_holder_keeps_its_lock_when_the_leader_is_cut_off_just_before_a_keep_a
         cut.json(&json!({ "effect": "error=503" })).send().await.unwrap().error_for_status().unwrap();
     }
     drop(pause);
-    eventually(SOON, "a keep-alive at the new leader", async || {
+    eventually(DEADLINE, "a keep-alive at the new leader", async || {
         assert!(!grant.is_lost());
         (grant.deadline() > deadline + ttl / 4).then_some(())
     })

@@ -6,10 +6,10 @@ use std::time::Duration;
 use futures::future::join_all;
 use lock_client::{ClientConfig, LockClient};
 use serde_json::json;
-use testkit::{cut_after, eventually};
+use testkit::{DEADLINE, cut_after, eventually};
 use tokio::runtime::Builder;
 
-use crate::cluster::{Cluster, SOON};
+use crate::cluster::{BEFORE_EXPIRY, Cluster, WAIT};
 
 /// More polls than an acquire takes.
 const POLLS_MAX: usize = 200;
@@ -23,7 +23,7 @@ fn gate() -> [String; 1] {
 /// Cuts acquires after 0, 1, 2, … polls, until one is granted. Each leaves nothing, although the session lives on.
 async fn cut_at_each_await(cluster: &Cluster, client: &LockClient) {
     for polls in 0..POLLS_MAX {
-        if let Some(granted) = cut_after(polls, client.acquire(&gate(), SOON)).await {
+        if let Some(granted) = cut_after(polls, client.acquire(&gate(), WAIT)).await {
             granted.expect("granted").release().await.expect("released");
             assert!(polls >= 2, "it waits for an answer at least");
             return;
@@ -42,7 +42,8 @@ async fn an_acquire_that_is_dropped_at_any_await_leaves_nothing() {
     // And with a session that is there.
     cut_at_each_await(&cluster, &client).await;
     // Two acquires that were cut while they opened one may have opened one each; only the last is kept.
-    eventually(SOON, "one session", async || (cluster.counts().await == (1, 0, 0)).then_some(())).await;
+    eventually(BEFORE_EXPIRY, "one session", async || (cluster.counts().await == (1, 0, 0)).then_some(()))
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -79,7 +80,7 @@ async fn a_client_that_dies_at_any_await_leaves_nothing_behind_its_time_to_live(
                 let mut config = ClientConfig::new(urls);
                 config.ttl = Duration::from_secs(1);
                 let client = LockClient::connect(config).await.expect("a client");
-                let granted = cut_after(polls, client.acquire(&gate(), SOON)).await;
+                let granted = cut_after(polls, client.acquire(&gate(), WAIT)).await;
                 // Neither released nor closed.
                 std::mem::forget((granted, client));
             });
@@ -89,7 +90,7 @@ async fn a_client_that_dies_at_any_await_leaves_nothing_behind_its_time_to_live(
     for died in join_all(dying).await {
         died.expect("no panic");
     }
-    eventually(SOON, "no session, no lock and no waiter", async || {
+    eventually(DEADLINE, "no session, no lock and no waiter", async || {
         (cluster.counts().await == (0, 0, 0)).then_some(())
     })
     .await;

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use lock_client::{ClientConfig, LockClient, LockError};
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use tokio::time::{Instant, timeout};
 
 use crate::api::{Session, until_waiters};
-use crate::cluster::{Cluster, SOON, TTL, WAIT_MAX};
+use crate::cluster::{Cluster, TTL, WAIT, WAIT_MAX};
 
 fn gate() -> Vec<String> {
     vec!["gate".to_owned()]
@@ -15,7 +15,7 @@ fn gate() -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_grant_is_given_back_by_release_and_by_drop() {
-    let cluster = Cluster::start(3).await;
+    let cluster = Cluster::start_steady(3).await;
     let client = cluster.client("a client", TTL).await;
     assert_eq!(client.session_id(), None, "nothing is opened before it is needed");
     let first = client.acquire(&gate(), Duration::ZERO).await.expect("granted");
@@ -27,12 +27,12 @@ async fn a_grant_is_given_back_by_release_and_by_drop() {
     let second = other.acquire(&gate(), Duration::ZERO).await.expect("free again");
     assert!(second.fencing_token() > first_token);
     drop(second);
-    let third = client.acquire(&gate(), SOON).await.expect("released when it was dropped");
+    let third = client.acquire(&gate(), WAIT).await.expect("released when it was dropped");
     drop(third);
     cluster.nothing_is_left().await;
     client.close().await;
     other.close().await;
-    eventually(SOON, "the sessions to be closed", async || (cluster.counts().await.0 == 0).then_some(()))
+    eventually(DEADLINE, "the sessions to be closed", async || (cluster.counts().await.0 == 0).then_some(()))
         .await;
     assert!(matches!(client.acquire(&gate(), Duration::ZERO).await, Err(LockError::Unavailable { .. })));
 }
@@ -53,11 +53,11 @@ async fn a_cancelled_acquire_leaves_no_holder_and_no_waiter() {
     grant.release().await.expect("released");
     // At many other moments, before and after it may have been granted.
     for micros in (0..20_000).step_by(400) {
-        let _ = timeout(Duration::from_micros(micros), client.acquire(&gate(), SOON)).await;
+        let _ = timeout(Duration::from_micros(micros), client.acquire(&gate(), WAIT)).await;
     }
     cluster.nothing_is_left().await;
     // A cancelled acquire may still be on its way, and hold the lock until its release arrives.
-    let grant = holder.acquire(&gate(), SOON).await.expect("free");
+    let grant = holder.acquire(&gate(), WAIT).await.expect("free");
     grant.release().await.expect("released");
 }
 
@@ -68,10 +68,10 @@ async fn a_paused_holder_hears_of_the_loss_before_anybody_else_is_granted() {
     let client = cluster.client("paused", ttl).await;
     let heir = cluster.client("heir", TTL).await;
     // On a busy machine, a session can expire before its acquire arrives.
-    let grant = eventually(SOON, "a grant", async || client.acquire(&gate(), SOON).await.ok()).await;
+    let grant = eventually(DEADLINE, "a grant", async || client.acquire(&gate(), WAIT).await.ok()).await;
     let pause = grant.pause_keep_alive();
-    let (lost, next) = tokio::join!(timeout(SOON, grant.lost()), async {
-        let next = heir.acquire(&gate(), SOON).await.expect("granted in the end");
+    let (lost, next) = tokio::join!(timeout(DEADLINE, grant.lost()), async {
+        let next = heir.acquire(&gate(), WAIT).await.expect("granted in the end");
         assert!(grant.is_lost(), "two clients believe that they hold the lock");
         next
     });
@@ -81,7 +81,7 @@ async fn a_paused_holder_hears_of_the_loss_before_anybody_else_is_granted() {
     drop(pause);
     // A lost session is replaced by the next acquire.
     next.release().await.expect("released");
-    drop(client.acquire(&gate(), SOON).await.expect("a new session holds it"));
+    drop(client.acquire(&gate(), WAIT).await.expect("a new session holds it"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -95,7 +95,7 @@ async fn a_pause_shorter_than_the_ttl_loses_nothing() {
     // A keep-alive is due after a third of the time to live.
     assert!(timeout(ttl * 2 / 5, grant.lost()).await.is_err());
     drop(pause);
-    eventually(SOON, "two more keep-alives", async || {
+    eventually(DEADLINE, "two more keep-alives", async || {
         (grant.deadline() > deadline + ttl * 2 / 3).then_some(())
     })
     .await;
@@ -115,7 +115,7 @@ async fn one_client_outgrows_the_attempts_of_one_session() {
         workers.push(tokio::spawn(async move {
             let names = [format!("own/{worker}")];
             for _ in 0..100 {
-                let grant = client.acquire(&names, SOON).await.expect("granted");
+                let grant = client.acquire(&names, WAIT).await.expect("granted");
                 grant.release().await.expect("released");
             }
         }));
@@ -126,7 +126,7 @@ async fn one_client_outgrows_the_attempts_of_one_session() {
     assert!(!held.is_lost());
     assert_ne!(client.session_id(), Some(held.session_id()), "later attempts are another session's");
     held.release().await.expect("released");
-    eventually(SOON, "the retired session to be closed", async || {
+    eventually(DEADLINE, "the retired session to be closed", async || {
         (cluster.counts().await.0 == 1).then_some(())
     })
     .await;
@@ -195,7 +195,7 @@ async fn a_session_that_takes_no_attempts_any_more_is_replaced() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client("a client", TTL).await;
     for damage in ["acknowledged", "full", "closed", "taken"] {
-        client.acquire(&gate(), SOON).await.expect("granted").release().await.expect("released");
+        client.acquire(&gate(), WAIT).await.expect("granted").release().await.expect("released");
         let before = client.session_id().expect("it is open");
         let session = Session { api: cluster.api.clone(), id: before };
         match damage {
@@ -214,11 +214,11 @@ async fn a_session_that_takes_no_attempts_any_more_is_replaced() {
                 }
             }
         }
-        let grant = client.acquire(&gate(), SOON).await;
+        let grant = client.acquire(&gate(), WAIT).await;
         let grant = grant.unwrap_or_else(|error| panic!("{damage}: {error}"));
         assert_ne!(grant.session_id(), before, "{damage}");
         grant.release().await.expect("released");
-        client.check(SOON).await.expect("it gets locks");
+        client.check(DEADLINE).await.expect("it gets locks");
     }
 }
 

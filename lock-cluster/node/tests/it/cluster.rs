@@ -16,9 +16,12 @@ use testkit::{LockCluster, eventually};
 
 use crate::api::{Api, Session};
 
-/// The deadline for anything that has to happen, also on a busy machine.
-pub(crate) const SOON: Duration = Duration::from_secs(30);
-/// The longest wait for a lock. It is longer than [`SOON`], so a test notices a waiter that stays in the queue.
+/// The deadline for what a timer of a minute would also cause. For example, a waiter that was cancelled must
+/// leave the queue before [`WAIT_MAX`] is over.
+pub(crate) const BEFORE_EXPIRY: Duration = Duration::from_secs(40);
+/// The wait for a lock that must be granted. The cluster refuses a wait as long as the tests' deadline.
+pub(crate) const WAIT: Duration = Duration::from_secs(40);
+/// The longest wait for a lock.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(60);
 /// The time to live of a session that must not expire during a test.
 pub(crate) const TTL: Duration = Duration::from_secs(300);
@@ -51,12 +54,25 @@ impl Cluster {
 
     /// The same with so many nodes beside it that can [`Cluster::join`].
     pub(crate) async fn start_with_guests(founders: usize, guests: usize) -> Self {
-        let nodes = LockCluster::start_with_guests(founders, guests, |config| {
+        let mut cluster = Self::stopped(founders, guests);
+        cluster.start_all().await;
+        cluster
+    }
+
+    /// For a test that needs the same leader throughout: see [`LockCluster::make_steady`].
+    pub(crate) async fn start_steady(size: usize) -> Self {
+        let mut cluster = Self::stopped(size, 0);
+        cluster.make_steady();
+        cluster.start_all().await;
+        cluster
+    }
+
+    fn stopped(founders: usize, guests: usize) -> Self {
+        let nodes = LockCluster::stopped(founders, guests, |config| {
             config.peer_secret = Secret::new("a secret of peers");
             config.admin_token = Secret::new(ADMIN_TOKEN);
             config.enable_faults = true;
-        })
-        .await;
+        });
         Self { api: Api::new(nodes.urls()), nodes }
     }
 
@@ -138,7 +154,7 @@ impl Cluster {
 
     /// Waits until nothing is held or waited for.
     pub(crate) async fn nothing_is_left(&self) {
-        eventually(SOON, "no lock and no waiter", async || {
+        eventually(BEFORE_EXPIRY, "no lock and no waiter", async || {
             let (_, locks, waiters) = self.counts().await;
             ((locks, waiters) == (0, 0)).then_some(())
         })

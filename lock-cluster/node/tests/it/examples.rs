@@ -2,7 +2,7 @@
 
 use testkit::eventually;
 
-use crate::cluster::{Cluster, SOON};
+use crate::cluster::{BEFORE_EXPIRY, Cluster};
 
 #[path = "../../examples/client.rs"]
 #[expect(dead_code, reason = "its main is not called")]
@@ -35,5 +35,6 @@ async fn a_program_works_while_it_holds_the_lock_and_leaves_nothing() {
     let cluster = Cluster::start(3).await;
     let outcome = client::run(cluster.urls().into_iter()).await.expect("it runs");
     assert_eq!(outcome, "done");
-    eventually(SOON, "no session", async || (cluster.counts().await == (0, 0, 0)).then_some(())).await;
+    eventually(BEFORE_EXPIRY, "no session", async || (cluster.counts().await == (0, 0, 0)).then_some(()))
+        .await;
 }

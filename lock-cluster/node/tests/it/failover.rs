@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use serde_json::json;
+use testkit::DEADLINE;
 
 use crate::api::{Session, until_waiters};
-use crate::cluster::{Cluster, SOON, TTL, WAIT_MAX};
+use crate::cluster::{BEFORE_EXPIRY, Cluster, TTL, WAIT, WAIT_MAX};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tokens_grow_and_answers_stay_across_an_election_and_a_restart_of_all() {
@@ -73,7 +74,7 @@ async fn without_a_quorum_nothing_is_granted_and_with_it_everything_keeps_runnin
         cluster.stop(at).await;
     }
     let url = cluster.url(survivor);
-    let reply = testkit::eventually(SOON, "a node that knows it is alone", async || {
+    let reply = testkit::eventually(DEADLINE, "a node that knows it is alone", async || {
         let reply =
             cluster.api.once(reqwest::Method::GET, &format!("{url}/v1/locks/gate"), None).await.ok()?;
         (reply.status == 503).then_some(reply)
@@ -81,7 +82,7 @@ async fn without_a_quorum_nothing_is_granted_and_with_it_everything_keeps_runnin
     .await;
     assert!(matches!(reply.slug(), "no-leader" | "outcome-unknown"), "{}", reply.body);
     let ready = format!("{url}/readyz");
-    testkit::eventually(SOON, "a node that does not call itself ready", async || {
+    testkit::eventually(DEADLINE, "a node that does not call itself ready", async || {
         let reply = cluster.api.once(reqwest::Method::GET, &ready, None).await.ok()?;
         (reply.status == 503).then_some(())
     })
@@ -104,7 +105,7 @@ async fn a_follower_that_is_left_alone_names_no_leader() {
         let url = format!("{}{path}", cluster.url(alone));
         cluster.api.once(reqwest::Method::GET, &url, None).await.expect("an answer")
     };
-    testkit::eventually(SOON, "a follower that knows it is alone", async || {
+    testkit::eventually(DEADLINE, "a follower that knows it is alone", async || {
         (ask(&cluster, "/v1/locks/gate").await.status == 503).then_some(())
     })
     .await;
@@ -113,7 +114,7 @@ async fn a_follower_that_is_left_alone_names_no_leader() {
     assert!(ask(&cluster, "/v1/cluster").await.expect(200)["leader"].is_null());
 
     cluster.start_all().await;
-    testkit::eventually(SOON, "a follower that knows the leader", async || {
+    testkit::eventually(DEADLINE, "a follower that knows the leader", async || {
         (ask(&cluster, "/readyz").await.status == 200).then_some(())
     })
     .await;
@@ -155,7 +156,8 @@ async fn a_leader_that_is_cut_off_is_replaced_and_its_waiters_move_on() {
     }
     let before = grant.fencing_token();
     grant.release().await.expect("released at the new leader");
-    let after = tokio::time::timeout(SOON, waiting).await.expect("granted in time").expect("no panic");
+    let after =
+        tokio::time::timeout(BEFORE_EXPIRY, waiting).await.expect("granted in time").expect("no panic");
     assert!(after > before);
     for other in (0..3).filter(|at| *at != leader) {
         cluster.disarm(leader, &format!("raft.peer/{}", other + 1)).await;
@@ -175,7 +177,7 @@ async fn lost_replies_are_asked_for_again_and_nothing_is_granted_twice() {
     }
     let mut tokens = Vec::new();
     for _ in 0..20 {
-        let grant = client.acquire(&["gate".to_owned()], SOON).await.expect("granted in spite of it");
+        let grant = client.acquire(&["gate".to_owned()], WAIT).await.expect("granted in spite of it");
         tokens.push(grant.fencing_token());
         grant.release().await.expect("released in spite of it");
     }
@@ -185,6 +187,6 @@ async fn lost_replies_are_asked_for_again_and_nothing_is_granted_twice() {
     }
     cluster.nothing_is_left().await;
     // One grant for each attempt, however often it was asked for.
-    let next = client.acquire(&["gate".to_owned()], SOON).await.expect("granted");
+    let next = client.acquire(&["gate".to_owned()], WAIT).await.expect("granted");
     assert_eq!(next.fencing_token(), tokens[0] + 20);
 }

@@ -6,9 +6,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lock_client::{Grant, LockClient};
+use testkit::DEADLINE;
 use tokio::task::JoinHandle;
 
-use crate::cluster::{Cluster, SOON};
+use crate::cluster::Cluster;
 
 /// Short enough that sessions need keep-alives during the changes, and long enough for elections on a busy machine.
 const TTL: Duration = Duration::from_secs(20);
@@ -73,7 +74,7 @@ impl Load {
     /// Waits until so many more grants were seen: the cluster works in the state it is in now.
     pub(crate) async fn keeps_running(&self, grants: u64) {
         let target = self.seen.grants.load(Ordering::Relaxed) + grants;
-        testkit::eventually(SOON, "more grants", async || {
+        testkit::eventually(DEADLINE, "more grants", async || {
             (self.seen.grants.load(Ordering::Relaxed) >= target).then_some(())
         })
         .await;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use reqwest::Method;
 use serde_json::json;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use tokio::sync::Mutex;
 
 use crate::api::{Session, until_waiters};
-use crate::cluster::{Cluster, SOON, TTL};
+use crate::cluster::{Cluster, TTL, WAIT};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_free_lock_is_granted_at_once_and_shown_with_its_holder() {
@@ -82,7 +82,7 @@ async fn a_held_lock_is_refused_to_who_does_not_wait_and_to_who_waited_in_vain()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_that_hangs_up_while_waiting_leaves_nothing() {
-    let cluster = Cluster::start(3).await;
+    let cluster = Cluster::start_steady(3).await;
     let holder = cluster.session().await;
     holder.granted(1, &["gate"], 0).await;
     let other = cluster.session().await;
@@ -105,7 +105,7 @@ async fn a_client_that_hangs_up_while_waiting_leaves_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_same_acquire_id_is_answered_alike_by_every_node() {
-    let cluster = Cluster::start(3).await;
+    let cluster = Cluster::start_steady(3).await;
     let session = cluster.session().await;
     let token = session.granted(1, &["gate"], 0).await;
     let follower = cluster.follower().await;
@@ -140,7 +140,7 @@ async fn several_names_in_opposite_orders_never_deadlock() {
         let (a, b) = ("event/a".to_owned(), "event/b".to_owned());
         let names = if number % 2 == 0 { [a, b] } else { [b, a] };
         buyers.push(tokio::spawn(async move {
-            let grant = client.acquire(&names, SOON).await.expect("granted in the end");
+            let grant = client.acquire(&names, WAIT).await.expect("granted in the end");
             assert_eq!(grant.names(), names);
             let token = grant.fencing_token();
             grant.release().await.expect("released");
@@ -217,7 +217,7 @@ async fn a_lock_list_can_be_narrowed_and_cut() {
     // A waiter for two names is in both queues.
     let other = cluster.session().await;
     let waiting = tokio::spawn(async move { other.acquire(1, &["b/1", "a/1"], 60_000).await });
-    eventually(SOON, "a waiter in both lines", async || {
+    eventually(DEADLINE, "a waiter in both lines", async || {
         let a = cluster.api.get("/v1/locks/a/1").await.expect(200);
         let b = cluster.api.get("/v1/locks/b/1").await.expect(200);
         (a["waiters"].as_array()?.len() == 1 && b["waiters"].as_array()?.len() == 1).then_some(())
@@ -239,7 +239,7 @@ async fn a_long_line_is_counted_whole_and_listed_from_its_head() {
             tokio::spawn(async move { crowd.acquire(id, &["gate"], 60_000).await })
         })
         .collect();
-    eventually(SOON, "all requests to wait", async || {
+    eventually(DEADLINE, "all requests to wait", async || {
         let status = cluster.api.get("/v1/cluster").await.expect(200);
         (status["waiters"] == WAITING).then_some(())
     })

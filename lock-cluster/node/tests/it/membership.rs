@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use lock_api::{ClusterStatus, Reason};
 use lock_client::LockError;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 
-use crate::cluster::{Cluster, SOON};
+use crate::cluster::Cluster;
 use crate::load::Load;
 
 const SESSIONS: usize = if thorough::enabled!() { 50 } else { 5 };
@@ -77,7 +77,7 @@ async fn an_emptied_disk_is_turned_away_under_load_and_comes_back_under_its_id_o
 
         // As if nothing had happened, `--bootstrap` and all.
         cluster.launch(lost).await;
-        let why = tokio::time::timeout(SOON, cluster.node(lost).failed()).await;
+        let why = tokio::time::timeout(DEADLINE, cluster.node(lost).failed()).await;
         let why = why.expect("it notices in time");
         assert!(why.contains("another disk"), "{why}");
         cluster.stop(lost).await;
@@ -107,7 +107,7 @@ async fn a_rolling_restart_under_load_loses_no_session_and_grants_nothing_twice(
         cluster.start_all().await;
         // The next one goes down only when this one is back in step.
         let target = cluster.node(cluster.leader().await).service().status().applied_index;
-        eventually(SOON, "the restarted node to catch up", async || {
+        eventually(DEADLINE, "the restarted node to catch up", async || {
             (cluster.node(at).service().status().applied_index >= target).then_some(())
         })
         .await;
@@ -140,7 +140,7 @@ async fn two_administrators_at_once_do_not_undo_each_others_change() {
 /// Waits until the leader has not heard from a node for longer than it counts on it.
 async fn silent(cluster: &Cluster, at: usize) {
     let leader = cluster.node(cluster.leader().await).service().clone();
-    eventually(SOON, "a dead node to be noticed", async || {
+    eventually(DEADLINE, "a dead node to be noticed", async || {
         let replication = leader.status().replication;
         let dead = replication.iter().find(|member| member.id == at as u64 + 1)?;
         dead.silent_ms.is_none_or(|ms| ms > 3_000).then_some(())
@@ -181,7 +181,7 @@ async fn only_a_learner_that_answers_is_promoted_and_the_last_voter_stays() {
 
     cluster.join(1, false).await;
     let leader = cluster.node(0).service().clone();
-    eventually(SOON, "the learner to answer the leader", async || {
+    eventually(DEADLINE, "the learner to answer the leader", async || {
         let status = leader.status();
         let learner = status.replication.iter().find(|member| member.id == 2)?;
         let is_recorded = status.members.iter().all(|member| member.disk_recorded);

@@ -10,6 +10,7 @@ use lock_api::{Acquire, Answer, Call, Done, KeepAlive, OpenSession, PROTOCOL, Re
 use lock_core::{AcquireId, Label, LockNames, SessionId, TtlMs, WaitMs};
 use reqwest::Method;
 use serde_json::{Value, json};
+use testkit::DEADLINE;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpSocket, TcpStream};
@@ -17,7 +18,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::api::{Session, until_waiters};
-use crate::cluster::{Cluster, SOON};
+use crate::cluster::{BEFORE_EXPIRY, Cluster};
 
 /// A client that knows frames and nothing else.
 pub(crate) struct RawPipe {
@@ -62,7 +63,7 @@ impl RawPipe {
 
     /// The next answer; `None` at the end of the pipe.
     pub(crate) async fn next(&mut self) -> Option<Response> {
-        let frame = timeout(SOON, self.reader.next(usize::MAX)).await.expect("it says something");
+        let frame = timeout(BEFORE_EXPIRY, self.reader.next(usize::MAX)).await.expect("it says something");
         frame.ok().flatten().map(|frame| decode(&frame).expect("a response"))
     }
 
@@ -146,7 +147,7 @@ async fn over_pipe(pipe: &mut RawPipe, call: Call) -> Heard {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pipe_and_http_answer_the_same_calls_alike() {
-    let cluster = Cluster::start(3).await;
+    let cluster = Cluster::start_steady(3).await;
     let holder = cluster.session().await;
     holder.granted(1, &["taken"], 0).await;
     let (leader, follower) = (cluster.leader().await, cluster.follower().await);
@@ -287,7 +288,7 @@ async fn one_acquire_too_many_is_told_to_come_back_and_sessions_are_kept_alive()
     let answered = pipe.next().await.expect("an answer");
     assert!(answered.answer.is_ok(), "{answered:?}");
     let counts = || async { (cluster.counts().await.2 == 4_096).then_some(()) };
-    testkit::eventually(SOON, "all of them wait", counts).await;
+    testkit::eventually(DEADLINE, "all of them wait", counts).await;
     // The release is answered, and so is the acquire that it ends.
     pipe.call(0, Call::Release(first.expect("a session"), AcquireId::new(0))).await;
     for _ in 0..2 {
@@ -329,7 +330,7 @@ async fn a_node_that_stops_tells_its_pipes_and_does_not_wait_for_them() {
     until_waiters(&cluster.api, "gate", 1).await;
     let (code, metrics) = cluster.api.raw(&cluster.url(0), "GET", "/metrics").await;
     assert!(code == 200 && metrics.contains("lock_pipes{"), "{metrics}");
-    timeout(SOON, cluster.stop(0)).await.expect("it stops");
+    timeout(BEFORE_EXPIRY, cluster.stop(0)).await.expect("it stops");
     let told = waiting.next().await.expect("an answer");
     assert_eq!(told.answer.expect_err("no grant").reason, Reason::ShuttingDown);
     assert!(waiting.next().await.is_none());

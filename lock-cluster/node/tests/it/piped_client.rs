@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use lock_client::{ClientConfig, LockClient, LockError};
 use serde_json::json;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually, without_stall};
 use tokio::time::timeout;
 
 use crate::api::until_waiters;
-use crate::cluster::{Cluster, SOON, TTL, WAIT_MAX};
+use crate::cluster::{BEFORE_EXPIRY, Cluster, TTL, WAIT, WAIT_MAX};
 use crate::proxy::Proxy;
 
 fn gate() -> Vec<String> {
@@ -22,7 +22,7 @@ async fn client(url: String) -> LockClient {
 
 /// The token under which the gate is held, once it is.
 async fn holders_token(cluster: &Cluster) -> u64 {
-    eventually(SOON, "a client to hold the gate", async || {
+    eventually(DEADLINE, "a client to hold the gate", async || {
         let lock = cluster.api.get("/v1/locks/gate").await.expect(200);
         lock["holder"]["fencing_token"].as_u64()
     })
@@ -39,46 +39,59 @@ async fn pipes(cluster: &Cluster, at: usize) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_calls_of_a_client_share_one_pipe() {
-    let cluster = Cluster::start(3).await;
-    let client = cluster.client("a client", TTL).await;
-    let mut holding = Vec::new();
-    for number in 0..100 {
-        let client = client.clone();
-        holding.push(tokio::spawn(async move {
-            let grant = client.acquire(&[format!("own/{number}")], SOON).await;
-            grant.expect("granted").release().await.expect("released");
-        }));
-    }
-    for held in holding {
-        held.await.expect("no one fails");
-    }
+    // A client opens a second pipe if the first one is silent, as it is during a stall.
+    let (cluster, client, open) = without_stall(async || {
+        let cluster = Cluster::start_steady(3).await;
+        let client = cluster.client("a client", TTL).await;
+        let mut holding = Vec::new();
+        for number in 0..100 {
+            let client = client.clone();
+            holding.push(tokio::spawn(async move {
+                let grant = client.acquire(&[format!("own/{number}")], WAIT).await;
+                grant.expect("granted").release().await.expect("released");
+            }));
+        }
+        for held in holding {
+            held.await.expect("no one fails");
+        }
+        let open = pipes(&cluster, cluster.leader().await).await;
+        (cluster, client, open)
+    })
+    .await;
+    assert_eq!(open, 1);
     let leader = cluster.leader().await;
-    assert_eq!(pipes(&cluster, leader).await, 1);
     cluster.nothing_is_left().await;
     drop(client);
-    eventually(SOON, "it ends with its client", async || (pipes(&cluster, leader).await == 0).then_some(()))
-        .await;
+    eventually(BEFORE_EXPIRY, "it ends with its client", async || {
+        (pipes(&cluster, leader).await == 0).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dropped_acquire_leaves_nothing_and_its_pipe_keeps_running() {
-    let cluster = Cluster::start(1).await;
-    let client = client(cluster.url(0)).await;
-    let grant = client.acquire(&gate(), Duration::ZERO).await.expect("granted");
-    let names = gate();
-    tokio::select! {
-        answer = client.acquire(&names, WAIT_MAX) => panic!("it does not wait: {answer:?}"),
-        () = until_waiters(&cluster.api, "gate", 1) => {}
-    }
-    until_waiters(&cluster.api, "gate", 0).await;
-    assert!(!grant.is_lost());
-    grant.release().await.expect("released");
-    // At many moments, before and after it may have been granted.
-    for micros in (0..20_000).step_by(400) {
-        let _ = timeout(Duration::from_micros(micros), client.acquire(&gate(), SOON)).await;
-    }
-    cluster.nothing_is_left().await;
-    assert_eq!(pipes(&cluster, 0).await, 1);
+    // A client opens a second pipe if the first one is silent, as it is during a stall.
+    let open = without_stall(async || {
+        let cluster = Cluster::start(1).await;
+        let client = client(cluster.url(0)).await;
+        let grant = client.acquire(&gate(), Duration::ZERO).await.expect("granted");
+        let names = gate();
+        tokio::select! {
+            answer = client.acquire(&names, WAIT_MAX) => panic!("it does not wait: {answer:?}"),
+            () = until_waiters(&cluster.api, "gate", 1) => {}
+        }
+        until_waiters(&cluster.api, "gate", 0).await;
+        assert!(!grant.is_lost());
+        grant.release().await.expect("released");
+        // At many moments, before and after it may have been granted.
+        for micros in (0..20_000).step_by(400) {
+            let _ = timeout(Duration::from_micros(micros), client.acquire(&gate(), WAIT)).await;
+        }
+        cluster.nothing_is_left().await;
+        pipes(&cluster, 0).await
+    })
+    .await;
+    assert_eq!(open, 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -92,7 +105,7 @@ async fn a_lost_answer_is_found_again_under_the_same_id() {
     proxy.mute(true);
     let asking = tokio::spawn({
         let client = client.clone();
-        async move { client.acquire(&gate(), SOON).await }
+        async move { client.acquire(&gate(), WAIT).await }
     });
     let token = holders_token(&cluster).await;
     assert!(!asking.is_finished());
@@ -111,7 +124,7 @@ async fn an_outcome_that_the_node_does_not_know_is_asked_for_again() {
     let first = client.acquire(&gate(), Duration::ZERO).await.expect("granted");
     first.release().await.expect("released");
     cluster.arm(0, "lock.after-commit", json!({ "effect": "drop-reply" })).await;
-    let asking = tokio::spawn(async move { client.acquire(&gate(), SOON).await });
+    let asking = tokio::spawn(async move { client.acquire(&gate(), WAIT).await });
     let token = holders_token(&cluster).await;
     cluster.disarm(0, "lock.after-commit").await;
     let grant = asking.await.expect("no panic").expect("granted");
@@ -133,7 +146,7 @@ async fn a_pipe_that_breaks_under_a_waiter_is_replaced() {
     for _ in 0..3 {
         let before = proxy.accepted();
         proxy.cut();
-        eventually(SOON, "a new pipe", async || (proxy.accepted() > before).then_some(())).await;
+        eventually(DEADLINE, "a new pipe", async || (proxy.accepted() > before).then_some(())).await;
         // The place of the broken one is given up, and taken again.
         until_waiters(&cluster.api, "gate", 1).await;
     }
@@ -161,7 +174,7 @@ async fn with_a_batching_delay_a_release_waits_and_is_answered_only_when_the_loc
     let client = LockClient::connect_with_batching_delay(config).await.expect("a client");
     let mut were_delayed = 0;
     for _ in 0..10 {
-        let grant = client.acquire(&gate(), SOON).await.expect("granted");
+        let grant = client.acquire(&gate(), WAIT).await.expect("granted");
         let began = std::time::Instant::now();
         grant.release().await.expect("released");
         were_delayed += u32::from(began.elapsed() >= Duration::from_millis(20));

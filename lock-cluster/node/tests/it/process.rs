@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use lock_client::{ClientConfig, ClusterClient, LockClient};
 use lock_node::Member;
-use testkit::{Program, eventually, lock_members};
+use testkit::{DEADLINE, Program, eventually, lock_members};
 
-use crate::cluster::{SOON, TTL, WAIT_MAX, founder_flags};
+use crate::cluster::{BEFORE_EXPIRY, TTL, WAIT, WAIT_MAX, founder_flags};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_lock-node");
 
@@ -39,24 +39,24 @@ async fn after_kill_9_of_the_leader_the_next_grant_has_a_higher_token() {
     let dirs = tempfile::tempdir().expect("a temporary directory");
     let mut nodes: Vec<Program> = (0..3).map(|at| start(&members, at, dirs.path())).collect();
     for node in &mut nodes {
-        node.ready(SOON).await;
+        node.ready(DEADLINE).await;
     }
     let urls: Vec<String> = members.iter().map(Member::client_url).collect();
     let cluster = ClusterClient::new(ClientConfig::new(&urls)).expect("a client");
     let config = ClientConfig { ttl: TTL, ..ClientConfig::new(&urls) };
     let client = LockClient::connect(config).await.expect("a client");
-    let held = client.acquire(&["held".to_owned()], SOON).await.expect("granted");
+    let held = client.acquire(&["held".to_owned()], WAIT).await.expect("granted");
     let mut token = held.fencing_token();
 
     for _ in 0..KILLS {
-        let leads = leader(&cluster, SOON).await;
+        let leads = leader(&cluster, DEADLINE).await;
         nodes[leads].kill().await;
-        let grant = client.acquire(&["gate".to_owned()], SOON).await.expect("granted by the others");
+        let grant = client.acquire(&["gate".to_owned()], WAIT).await.expect("granted by the others");
         assert!(grant.fencing_token() > token);
         token = grant.fencing_token();
         grant.release().await.expect("released");
         nodes[leads] = start(&members, leads, dirs.path());
-        nodes[leads].ready(SOON).await;
+        nodes[leads].ready(DEADLINE).await;
     }
     assert!(!held.is_lost(), "the session lived on");
 
@@ -66,14 +66,14 @@ async fn after_kill_9_of_the_leader_the_next_grant_has_a_higher_token() {
     }
     let mut nodes: Vec<Program> = (0..3).map(|at| start(&members, at, dirs.path())).collect();
     for node in &mut nodes {
-        node.ready(SOON).await;
+        node.ready(DEADLINE).await;
     }
-    let grant = client.acquire(&["gate".to_owned()], SOON).await.expect("granted after the restart");
+    let grant = client.acquire(&["gate".to_owned()], WAIT).await.expect("granted after the restart");
     assert!(grant.fencing_token() > token);
     drop((held, grant));
     client.close().await;
     for mut node in nodes {
-        let status = node.terminate(SOON).await;
+        let status = node.terminate(DEADLINE).await;
         assert!(status.success(), "SIGTERM ends it in order: {status}");
     }
 }
@@ -84,28 +84,29 @@ async fn a_waiter_at_a_frozen_leader_moves_to_the_new_one() {
     let dirs = tempfile::tempdir().expect("a temporary directory");
     let mut nodes: Vec<Program> = (0..3).map(|at| start(&members, at, dirs.path())).collect();
     for node in &mut nodes {
-        node.ready(SOON).await;
+        node.ready(DEADLINE).await;
     }
     let urls: Vec<String> = members.iter().map(Member::client_url).collect();
     let cluster = ClusterClient::new(ClientConfig::new(&urls)).expect("a client");
     let config = ClientConfig { ttl: TTL, ..ClientConfig::new(&urls) };
     let holder = LockClient::connect(config.clone()).await.expect("a client");
-    let grant = holder.acquire(&["gate".to_owned()], SOON).await.expect("granted");
+    let grant = holder.acquire(&["gate".to_owned()], WAIT).await.expect("granted");
     let client = LockClient::connect(config).await.expect("a client");
     let waiting = tokio::spawn(async move {
         client.acquire(&["gate".to_owned()], WAIT_MAX).await.expect("granted").fencing_token()
     });
-    eventually(SOON, "a waiter", async || {
+    eventually(DEADLINE, "a waiter", async || {
         let lock = cluster.lock("gate").await.ok()??;
         (lock.waiters.len() == 1).then_some(())
     })
     .await;
-    let leads = leader(&cluster, SOON).await;
+    let leads = leader(&cluster, DEADLINE).await;
     // Its connections stay open, without any answer.
     nodes[leads].pause().await;
     let before = grant.fencing_token();
     grant.release().await.expect("released at the new leader");
-    let after = tokio::time::timeout(SOON, waiting).await.expect("granted in time").expect("no panic");
+    let after =
+        tokio::time::timeout(BEFORE_EXPIRY, waiting).await.expect("granted in time").expect("no panic");
     assert!(after > before);
     nodes[leads].resume().await;
 }

@@ -4,15 +4,15 @@ use std::time::{Duration, Instant};
 
 use reqwest::Method;
 use serde_json::json;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use uuid::Uuid;
 
 use crate::api::until_waiters;
-use crate::cluster::{Cluster, SOON};
+use crate::cluster::Cluster;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn opening_again_is_the_same_session_and_closing_again_is_no_error() {
-    let cluster = Cluster::start(3).await;
+    let cluster = Cluster::start_steady(3).await;
     let path = format!("/v1/sessions/{}", Uuid::new_v4());
     let open = json!({ "ttl_ms": 50_000, "label": "first" });
     let first = cluster.api.lead(Method::PUT, &path, Some(&open)).await.expect(201);
@@ -39,7 +39,7 @@ async fn a_session_that_is_not_kept_alive_dies_and_frees_its_locks() {
     let ttl = Duration::from_millis(900);
     let heir = cluster.session().await;
     // On a busy machine, a session can expire before its acquire arrives.
-    let (before, dying) = eventually(SOON, "a short session that holds the lock", async || {
+    let (before, dying) = eventually(DEADLINE, "a short session that holds the lock", async || {
         let (before, dying) = (Instant::now(), cluster.session_with(ttl).await);
         (dying.acquire(1, &["gate"], 0).await.status == 201).then_some((before, dying))
     })

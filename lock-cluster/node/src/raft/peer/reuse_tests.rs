@@ -6,7 +6,7 @@ use std::time::Duration;
 use openraft::network::{RPCOption, RaftNetworkFactory as _, RaftNetworkV2 as _};
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult, VoteRequest, VoteResponse};
 use tempfile::TempDir;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
@@ -22,8 +22,6 @@ use super::{Key, PeerNetwork, Peers, stand_by};
 use crate::raft::types::{PeerNode, Vote};
 use crate::raft::{ClusterId, DiskId, Identity, nodes};
 use crate::{Member, Node, NodeConfig};
-
-const SOON: Duration = Duration::from_secs(60);
 
 fn members() -> Vec<Member> {
     let ports = testkit::free_ports(4);
@@ -69,12 +67,12 @@ async fn three_votes(connections: usize, calls_each: usize) {
     let asking = async {
         for term in 1..=3 {
             let request = VoteRequest::new(Vote::new(term, 1), None);
-            let answer = network.new_client(2, &node).await.vote(request, RPCOption::new(SOON)).await;
+            let answer = network.new_client(2, &node).await.vote(request, RPCOption::new(DEADLINE)).await;
             assert_eq!(answer.unwrap().vote, Vote::new(term, 1));
         }
         network.close_spares(|_| true);
     };
-    timeout(SOON, async { tokio::join!(answering, asking) }).await.unwrap();
+    timeout(DEADLINE, async { tokio::join!(answering, asking) }).await.unwrap();
 }
 
 #[tokio::test]
@@ -102,7 +100,7 @@ async fn a_call_whose_connection_is_silent_is_repeated_over_a_new_one() {
     };
     let mut link = network.new_client(2, &node).await;
     tokio::select! {
-        answer = link.vote(VoteRequest::new(vote, None), RPCOption::new(SOON)) => assert_eq!(answer.unwrap().vote, vote),
+        answer = link.vote(VoteRequest::new(vote, None), RPCOption::new(DEADLINE)) => assert_eq!(answer.unwrap().vote, vote),
         () = answering => {}
     }
 }
@@ -143,7 +141,7 @@ async fn a_member_keeps_spares_for_votes_and_entries_and_replaces_them() {
     let start =
         |id: usize| Node::start(NodeConfig::member(id as u64, &members, dirs[id - 1].path()).unwrap());
     let (first, second) = (start(1).await.unwrap(), start(2).await.unwrap());
-    eventually(SOON, "a leader", async || second.service().status().applied_index).await;
+    eventually(DEADLINE, "a leader", async || second.service().status().applied_index).await;
     // Another network for member 2, because the test cannot see the spares of the node's own.
     let identity = Arc::new(Identity::of_directory(dirs[1].path(), 2).unwrap());
     let (peers, faults) = (Arc::new(Peers::new(None)), second.faults().clone());
@@ -152,7 +150,7 @@ async fn a_member_keeps_spares_for_votes_and_entries_and_replaces_them() {
     let _task = AbortOnDropHandle::new(tokio::spawn(stand_by(network, second.consensus.clone())));
     for _ in 0..2 {
         let spares = || [Purpose::Call, Purpose::Append].map(|purpose| peer.count_spares(purpose));
-        eventually(SOON, "spares", async || spares().iter().all(|count| *count >= 2).then_some(())).await;
+        eventually(DEADLINE, "spares", async || spares().iter().all(|count| *count >= 2).then_some(())).await;
         peer.close_spares();
     }
     tokio::join!(first.shutdown(), second.shutdown());
@@ -165,7 +163,7 @@ async fn a_connection_survives_a_conflict_but_not_the_commit_of_a_later_term() {
     let mut channel = peer.open(Purpose::Append).await.unwrap().channel;
     let mut send = async |request: AppendEntriesRequest<C>| {
         channel.sender.send(&AppendEntriesRequest { entries: Vec::new(), ..request }).await.unwrap();
-        timeout(SOON, channel.receiver.receive::<StreamAppendResult<C>>()).await.unwrap()
+        timeout(DEADLINE, channel.receiver.receive::<StreamAppendResult<C>>()).await.unwrap()
     };
     let heartbeat = with_commit_of_term(1);
     let after_a_gap = AppendEntriesRequest { prev_log_id: heartbeat.leader_commit, ..heartbeat.clone() };

@@ -47,7 +47,7 @@ async fn a_handshake_continues_when_its_heartbeat_is_dropped() {
             dropped += 1;
         }
     };
-    let answered = timeout(Duration::from_secs(30), heartbeats).await;
+    let answered = timeout(testkit::DEADLINE, heartbeats).await;
     answered.expect("a heartbeat is answered");
     assert!(dropped > 0, "the line was not slow");
     answering.abort();

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 
 use super::Cluster;
 use super::raw::{RawSession, until_free};
-use crate::cluster::SOON;
+use crate::cluster::WAIT;
 
 const TTL: Duration = Duration::from_secs(3);
 
@@ -20,10 +20,10 @@ async fn a_client_that_dies_between_commit_and_answer_leaves_nothing_after_its_t
     // The session ends before the answer comes.
     cluster.arm(leader, "lock.after-commit", "delay=10s").await;
 
-    let client = tokio::spawn(async move { session.acquire("gate", SOON).await });
+    let client = tokio::spawn(async move { session.acquire("gate", WAIT).await });
     // Seen by a read, which is not delayed.
     let questions = cluster.questions();
-    eventually(SOON, "the lock to be granted", async || {
+    eventually(DEADLINE, "the lock to be granted", async || {
         let lock = questions.lock("gate").await.ok().flatten();
         lock.and_then(|lock| lock.holder).map(drop)
     })
@@ -34,6 +34,6 @@ async fn a_client_that_dies_between_commit_and_answer_leaves_nothing_after_its_t
 
     // The leader waits for the answer to each `Expire` before it proposes the next one.
     cluster.disarm(leader, "lock.after-commit").await;
-    until_free(&cluster, "gate", SOON).await;
+    until_free(&cluster, "gate", DEADLINE).await;
     cluster.until_nothing_is_left().await;
 }

@@ -3,16 +3,16 @@
 use std::time::{Duration, Instant};
 
 use lock_client::LockClient;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 
 use super::Cluster;
-use crate::cluster::{SOON, TTL, WAIT_MAX};
+use crate::cluster::{BEFORE_EXPIRY, TTL, WAIT_MAX};
 
 impl Cluster {
     /// Waits until a node reports at least this round trip to both others.
     async fn until_measured(&self, at: usize, round_trip_ms: f64) {
         let questions = self.questions();
-        eventually(SOON, "the round trips", async || {
+        eventually(DEADLINE, "the round trips", async || {
             let measured = questions.node_status_of(&self.url(at)).await.ok()?.round_trips;
             (measured.iter().filter(|it| it.round_trip_ms >= round_trip_ms).count() == 2).then_some(())
         })
@@ -21,7 +21,7 @@ impl Cluster {
 
     /// Waits until a node has logged these words, and returns the lines that have them.
     async fn until_logged(&self, at: usize, words: &str) -> Vec<String> {
-        eventually(SOON, words, async || {
+        eventually(DEADLINE, words, async || {
             let log = std::fs::read_to_string(self.log(at)).unwrap();
             let lines = Vec::from_iter(log.lines().filter(|line| line.contains(words)).map(str::to_owned));
             (!lines.is_empty()).then_some(lines)
@@ -73,7 +73,7 @@ async fn the_log_names_a_slow_member_and_a_stalled_disk_with_the_setting() {
     let client = LockClient::connect(cluster.client_config()).await.unwrap();
     let _grant = client.acquire(&["gate".to_owned()], WAIT_MAX).await.unwrap();
 
-    eventually(SOON, "the follower not to be ready", async || {
+    eventually(BEFORE_EXPIRY, "the follower not to be ready", async || {
         let answer = cluster.http.get(format!("{}/readyz", cluster.url(follower))).send().await.ok()?;
         (answer.status() == 503 && answer.text().await.ok()?.contains("ms for the disk")).then_some(())
     })
@@ -105,5 +105,5 @@ async fn a_leader_that_gets_no_answers_is_replaced_although_its_followers_hear_i
     for id in 1..=3 {
         cluster.arm(deaf, &format!("raft.peer/{id}"), "drop-reply").await;
     }
-    eventually(SOON, "another leader", async || (cluster.leader().await != deaf).then_some(())).await;
+    eventually(DEADLINE, "another leader", async || (cluster.leader().await != deaf).then_some(())).await;
 }

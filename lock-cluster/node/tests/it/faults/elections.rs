@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use lock_client::{Grant, LockClient};
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
 use super::Cluster;
 use super::raw::{RawSession, client};
-use crate::cluster::SOON;
+use crate::cluster::WAIT;
 
 const TTL: Duration = Duration::from_secs(8);
 /// Two in each time to live, for four of them.
@@ -25,7 +25,7 @@ async fn elections_every_half_ttl_end_no_live_session_and_spare_no_dead_one() {
     let mut live: Vec<(LockClient, Grant)> = Vec::new();
     for number in 0..LIVE {
         let client = client(&cluster, "live", TTL).await;
-        let grant = client.acquire(&[format!("own/{number}")], SOON).await.unwrap();
+        let grant = client.acquire(&[format!("own/{number}")], WAIT).await.unwrap();
         live.push((client, grant));
     }
     let begun = Instant::now();
@@ -68,7 +68,7 @@ async fn elections_every_half_ttl_end_no_live_session_and_spare_no_dead_one() {
 /// Returns when a node has first applied the end of the dead session.
 async fn gone(cluster: &Cluster) -> Instant {
     let mut had_more = BTreeSet::new();
-    eventually(SOON * 2, "the dead session to be gone", async || {
+    eventually(DEADLINE, "the dead session to be gone", async || {
         for at in 0..3 {
             match cluster.status(at).await {
                 Some(status) if status.sessions > LIVE => drop(had_more.insert(at)),

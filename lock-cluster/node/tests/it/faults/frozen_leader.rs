@@ -5,12 +5,13 @@ use std::time::Duration;
 use lock_client::{Grant, LockClient};
 use reqwest::{Client, StatusCode};
 use serde_json::Value;
+use testkit::DEADLINE;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Cluster;
 use super::raw::{client, until_waiters};
-use crate::cluster::{self, SOON, WAIT_MAX};
+use crate::cluster::{self, BEFORE_EXPIRY, WAIT, WAIT_MAX};
 
 const TTL: Duration = Duration::from_secs(6);
 /// Sessions that live all the time, each with a lock.
@@ -27,11 +28,11 @@ async fn a_leader_that_was_frozen_ends_no_session_and_does_not_report_the_old_ho
     let cluster = Cluster::start().await;
     let gate = ["gate".to_owned()];
     let holder = client(&cluster, "old holder", TTL).await;
-    let old = holder.acquire(&gate, SOON).await.unwrap();
+    let old = holder.acquire(&gate, WAIT).await.unwrap();
     let mut bystanders: Vec<(LockClient, Grant)> = Vec::new();
     for number in 0..BYSTANDERS {
         let bystander = client(&cluster, "bystander", TTL).await;
-        let grant = bystander.acquire(&[format!("own/{number}")], SOON).await.unwrap();
+        let grant = bystander.acquire(&[format!("own/{number}")], WAIT).await.unwrap();
         bystanders.push((bystander, grant));
     }
 
@@ -40,12 +41,12 @@ async fn a_leader_that_was_frozen_ends_no_session_and_does_not_report_the_old_ho
     let frozen = Instant::now();
     let mut pending = JoinSet::new();
     for _ in 0..PENDING {
-        pending.spawn(who_holds(cluster.url(leader), SOON + TTL * 2));
+        pending.spawn(who_holds(cluster.url(leader), DEADLINE));
     }
     let before = old.fencing_token();
     old.release().await.expect("released at the new leader");
     let next = client(&cluster, "new holder", TTL).await;
-    let new = next.acquire(&gate, SOON).await.expect("granted by the new leader");
+    let new = next.acquire(&gate, WAIT).await.expect("granted by the new leader");
     assert!(new.fencing_token() > before);
     sleep_until(frozen + TTL * 2).await;
 
@@ -87,7 +88,7 @@ async fn a_waiter_at_a_frozen_leader_moves_to_the_new_one_before_its_keep_alive_
     let cluster = Cluster::start().await;
     let gate = ["gate".to_owned()];
     let holder = client(&cluster, "holder", cluster::TTL).await;
-    let held = holder.acquire(&gate, SOON).await.unwrap();
+    let held = holder.acquire(&gate, WAIT).await.unwrap();
     let waiter = client(&cluster, "waiter", cluster::TTL).await;
     let waiting = tokio::spawn(async move { waiter.acquire(&gate, WAIT_MAX).await });
     until_waiters(&cluster, "gate", 1).await;
@@ -96,7 +97,7 @@ async fn a_waiter_at_a_frozen_leader_moves_to_the_new_one_before_its_keep_alive_
     cluster.freeze(leader);
     let before = held.fencing_token();
     held.release().await.expect("released at the new leader");
-    let granted = timeout(SOON, waiting).await.expect("the waiter moves on");
+    let granted = timeout(BEFORE_EXPIRY, waiting).await.expect("the waiter moves on");
     let granted = granted.unwrap().expect("granted by the new leader");
     assert_eq!(granted.fencing_token(), before + 1, "it has kept its place in the queue");
     cluster.thaw(leader);

@@ -13,7 +13,7 @@ use lock_api::{Acquire, Call, OpenSession, REQUEST_BYTES_MAX, Request};
 use lock_client::LockClient;
 use lock_core::limits::{NAME_BYTES_MAX, NAMES_PER_ACQUISITION_MAX};
 use lock_core::{AcquireId, Label, LockNames, SessionId, TtlMs, WaitMs};
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -22,7 +22,7 @@ use uuid::Uuid;
 
 use super::Cluster;
 use super::raw::client;
-use crate::cluster::{SOON, TTL};
+use crate::cluster::{BEFORE_EXPIRY, TTL, WAIT};
 
 const MIB: u64 = 1 << 20;
 /// Bytes of names in the log after which these caches are full.
@@ -54,7 +54,7 @@ async fn load(client: &LockClient, bytes: u64) {
         let names = long_names(&worker.to_string());
         workers.spawn(async move {
             while left.fetch_sub(1, Ordering::Relaxed) > 0 {
-                let grant = client.acquire(&names, SOON).await.expect("granted");
+                let grant = client.acquire(&names, WAIT).await.expect("granted");
                 grant.release().await.expect("released");
             }
         });
@@ -120,7 +120,7 @@ async fn a_frozen_follower_does_not_use_the_memory_of_others_and_catches_up() {
     cluster.thaw(stopped);
     let leader = cluster.leader().await;
     let applied = cluster.status(leader).await.unwrap().applied_index;
-    eventually(2 * SOON, "the follower to catch up", async || {
+    eventually(DEADLINE, "the follower to catch up", async || {
         let status = cluster.status(stopped).await?;
         (status.applied_index >= applied).then_some(())
     })
@@ -167,6 +167,6 @@ async fn a_client_that_reads_no_answers_does_not_use_the_memory_of_a_node() {
     let asking = tokio::spawn(ask_and_never_read(cluster.url(leader)));
     assert_none_grows(&cluster, &client, MISSED_BY_CLIENT, &[leader], GROWN_BY_CLIENT_MAX).await;
 
-    let said = timeout(SOON, asking).await.expect("the node closes the connection").unwrap();
+    let said = timeout(BEFORE_EXPIRY, asking).await.expect("the node closes the connection").unwrap();
     println!("the node accepted {} MiB before it closed the connection", said / MIB);
 }

@@ -21,18 +21,21 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use lock_api::{ClusterStatus, Role};
 use lock_client::{ClientConfig, ClusterClient};
 use lock_node::Member;
 use serde_json::json;
 use tempfile::TempDir;
-use testkit::{eventually, lock_members};
+use testkit::{DEADLINE, eventually, lock_members};
 use tokio::process::Child;
 
-use crate::cluster::{SOON, founder_flags};
+use crate::cluster::founder_flags;
 
 const ADMIN_TOKEN: &str = "let me in";
+/// A node can be frozen during a request. The test must then have time left to ask another one.
+const ANSWER_MAX: Duration = Duration::from_secs(30);
 
 /// Three `lock-node` processes, numbered from 0; node 0 has the id 1.
 pub(crate) struct Cluster {
@@ -50,7 +53,7 @@ impl Cluster {
 
     /// Starts each node with the environment variables that `environment` returns for it.
     async fn start_with(environment: impl Fn(usize) -> Vec<(String, String)>) -> Self {
-        let http = reqwest::Client::builder().no_proxy().timeout(SOON).build().unwrap();
+        let http = reqwest::Client::builder().no_proxy().timeout(ANSWER_MAX).build().unwrap();
         let dir = tempfile::tempdir().unwrap();
         let mut cluster =
             Self { dir, members: lock_members(3), nodes: Vec::new(), frozen: Default::default(), http };
@@ -119,7 +122,7 @@ impl Cluster {
 
     /// Waits until a node leads. If two nodes say so, the one with the higher term does.
     async fn leader(&self) -> usize {
-        eventually(SOON, "a leader", async || {
+        eventually(DEADLINE, "a leader", async || {
             let mut leader = None;
             for at in 0..self.nodes.len() {
                 let status = self.status(at).await.filter(|status| status.role == Role::Leader);
@@ -146,7 +149,7 @@ impl Cluster {
 
     /// Waits until the leader reports no sessions, locks and waiters.
     async fn until_nothing_is_left(&self) {
-        eventually(SOON, "nothing to be left", async || {
+        eventually(DEADLINE, "nothing to be left", async || {
             let status = self.status(self.leader().await).await?;
             ((status.sessions, status.locks, status.waiters) == (0, 0, 0)).then_some(())
         })

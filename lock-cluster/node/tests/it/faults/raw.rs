@@ -1,51 +1,48 @@
-//! A client that sends no keep-alives and repeats nothing.
+//! A client that sends no keep-alives. It only repeats a request that has no final answer.
 
 use std::time::Duration;
 
 use lock_client::{ClientConfig, LockClient};
-use reqwest::{Client, StatusCode};
-use serde_json::{Value, json};
+use reqwest::StatusCode;
+use serde_json::Value;
 use testkit::eventually;
 use tokio::time::Instant;
-use uuid::Uuid;
 
 use super::Cluster;
-use crate::cluster::SOON;
+use crate::api::{Api, Session};
+use crate::cluster::BEFORE_EXPIRY;
 
 /// A session that is opened and never kept alive.
 #[derive(Clone)]
 pub(crate) struct RawSession {
-    http: Client,
-    url: String,
-    id: Uuid,
+    session: Session,
     /// From before it was opened.
     pub(crate) opened: Instant,
 }
 
 impl RawSession {
-    /// Opens one at the leader.
+    /// Opens one that follows the leader.
     pub(crate) async fn open(cluster: &Cluster, ttl: Duration) -> Self {
-        let leader = cluster.leader().await;
-        Self::open_at(cluster.url(leader), ttl).await
+        // The leader is asked first, because another node may be frozen.
+        let mut urls = cluster.client_config().urls;
+        urls.rotate_left(cluster.leader().await);
+        Self::open_with(Api::new(urls), ttl).await
     }
 
-    /// Opens one at this node, which leads.
+    /// Opens one that calls only this node, which leads.
     pub(crate) async fn open_at(url: String, ttl: Duration) -> Self {
-        let http = Client::builder().no_proxy().build().unwrap();
-        let id = Uuid::new_v4();
+        Self::open_with(Api::new(vec![url]), ttl).await
+    }
+
+    async fn open_with(api: Api, ttl: Duration) -> Self {
         let opened = Instant::now();
-        let body = json!({ "ttl_ms": ttl.as_millis() as u64, "label": "raw" });
-        let answer = http.put(format!("{url}/v1/sessions/{id}")).json(&body).send().await.unwrap();
-        assert_eq!(answer.status(), StatusCode::CREATED);
-        Self { http, url, id, opened }
+        Self { session: api.open_session(ttl).await, opened }
     }
 
     /// Makes the first attempt of the session, and returns the answer.
     pub(crate) async fn acquire(&self, name: &str, wait: Duration) -> (StatusCode, Value) {
-        let url = format!("{}/v1/sessions/{}/acquisitions", self.url, self.id);
-        let body = json!({ "acquire_id": 1, "names": [name], "wait_ms": wait.as_millis() as u64 });
-        let answer = self.http.post(url).json(&body).send().await.unwrap();
-        (answer.status(), answer.json().await.unwrap_or_default())
+        let reply = self.session.acquire(1, &[name], wait.as_millis() as u64).await;
+        (reply.status, reply.body)
     }
 }
 
@@ -58,7 +55,7 @@ pub(crate) async fn client(cluster: &Cluster, label: &str, ttl: Duration) -> Loc
 /// Waits until the queue for a lock has this length.
 pub(crate) async fn until_waiters(cluster: &Cluster, name: &str, count: usize) {
     let questions = cluster.questions();
-    eventually(SOON, &format!("{count} waiters for {name}"), async || {
+    eventually(BEFORE_EXPIRY, &format!("{count} waiters for {name}"), async || {
         let lock = questions.lock(name).await.ok().flatten();
         lock.filter(|lock| lock.waiters_total == count).map(drop)
     })

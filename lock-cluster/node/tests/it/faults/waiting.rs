@@ -3,23 +3,24 @@
 use std::time::Duration;
 
 use reqwest::StatusCode;
+use testkit::DEADLINE;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::Cluster;
 use super::raw::{RawSession, client, until_free, until_waiters};
-use crate::cluster::{SOON, TTL, WAIT_MAX};
+use crate::cluster::{BEFORE_EXPIRY, TTL, WAIT, WAIT_MAX};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_waiter_whose_session_expires_is_answered_and_never_gets_the_lock() {
     let cluster = Cluster::start().await;
     let gate = ["gate".to_owned()];
     let holder = client(&cluster, "holder", TTL).await;
-    let grant = holder.acquire(&gate, SOON).await.unwrap();
+    let grant = holder.acquire(&gate, WAIT).await.unwrap();
 
     let ttl = Duration::from_secs(1);
     let waiter = RawSession::open(&cluster, ttl).await;
-    let answered = timeout(SOON, waiter.acquire("gate", WAIT_MAX)).await;
+    let answered = timeout(BEFORE_EXPIRY, waiter.acquire("gate", WAIT_MAX)).await;
     let lived = waiter.opened.elapsed();
     let (status, body) = answered.expect("it gets an answer");
     assert_eq!(status, StatusCode::GONE, "{body}");
@@ -28,10 +29,10 @@ async fn a_waiter_whose_session_expires_is_answered_and_never_gets_the_lock() {
 
     let before = grant.fencing_token();
     grant.release().await.unwrap();
-    until_free(&cluster, "gate", SOON).await;
+    until_free(&cluster, "gate", DEADLINE).await;
     let (status, body) = waiter.acquire("gate", Duration::ZERO).await;
     assert_eq!(status, StatusCode::GONE, "{body}");
-    let next = holder.acquire(&gate, SOON).await.unwrap();
+    let next = holder.acquire(&gate, WAIT).await.unwrap();
     assert_eq!(next.fencing_token(), before + 1, "no other attempt was granted in between");
 }
 
@@ -43,7 +44,7 @@ async fn forty_nine_dead_waiters_delay_the_live_one_no_longer_than_one() {
     let cluster = Cluster::start().await;
     let gate = ["gate".to_owned()];
     let holder = client(&cluster, "holder", TTL).await;
-    let grant = holder.acquire(&gate, SOON).await.unwrap();
+    let grant = holder.acquire(&gate, WAIT).await.unwrap();
 
     // Long enough for all to begin to wait on a busy machine. Their connections stay open, as those of frozen clients.
     let ttl = Duration::from_secs(10);
@@ -63,7 +64,7 @@ async fn forty_nine_dead_waiters_delay_the_live_one_no_longer_than_one() {
     until_waiters(&cluster, "gate", DEAD + 1).await;
 
     grant.release().await.unwrap();
-    let granted = timeout(SOON + ttl, waiting).await.expect("the live one gets its turn");
+    let granted = timeout(BEFORE_EXPIRY + ttl, waiting).await.expect("the live one gets its turn");
     let granted = granted.unwrap().expect("granted");
     assert!(!granted.is_lost());
     let mut answers = Vec::new();

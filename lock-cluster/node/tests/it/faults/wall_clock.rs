@@ -4,13 +4,15 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use testkit::WallClock;
+use testkit::{DEADLINE, WallClock};
 
 use super::Cluster;
 use super::raw::{RawSession, client, until_free};
-use crate::cluster::SOON;
+use crate::cluster::WAIT;
 
 const TTL: Duration = Duration::from_secs(3);
+/// Of the session that is kept alive.
+const TTL_LIVING: Duration = Duration::from_secs(30);
 
 /// The simulation's `no_wall_clock_is_read` checks the same in the source code.
 #[thorough::only]
@@ -25,8 +27,8 @@ async fn a_node_whose_wall_clock_jumps_ends_no_live_session_and_keeps_no_dead_on
         environment
     })
     .await;
-    let living = client(&cluster, "living", SOON).await;
-    let grant = living.acquire(&["own".to_owned()], SOON).await.unwrap();
+    let living = client(&cluster, "living", TTL_LIVING).await;
+    let grant = living.acquire(&["own".to_owned()], WAIT).await.unwrap();
 
     for offset_s in [3_600, -3_600, 0] {
         let leader = cluster.leader().await;
@@ -34,7 +36,7 @@ async fn a_node_whose_wall_clock_jumps_ends_no_live_session_and_keeps_no_dead_on
         let (status, _) = dead.acquire("dead", Duration::ZERO).await;
         assert!(status.is_success(), "{status}");
         clocks[leader].set(offset_s);
-        let lived = until_free(&cluster, "dead", SOON).await - dead.opened;
+        let lived = until_free(&cluster, "dead", DEADLINE).await - dead.opened;
         assert!(lived >= TTL, "offset {offset_s} s: the session ended early, after {lived:?}");
         assert!(!grant.is_lost(), "offset {offset_s} s: a live session was lost");
         let logged_s = last_logged_s(&cluster.log(leader)).expect("the node logs its answers");

@@ -9,7 +9,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::timeout;
 
-use super::{Fleet, SOON};
+use super::Fleet;
+use crate::cluster::BEFORE_EXPIRY;
 
 /// As many bytes as the first message of a member has.
 const HANDSHAKE_BYTES: usize = 48;
@@ -36,7 +37,7 @@ impl Fleet {
 /// Whether the other end closes the connection.
 async fn is_hung_up_on(mut stream: TcpStream) -> bool {
     let mut said = Vec::new();
-    timeout(SOON, stream.read_to_end(&mut said)).await.is_ok()
+    timeout(BEFORE_EXPIRY, stream.read_to_end(&mut said)).await.is_ok()
 }
 
 /// Silent connections. All tests share the open files of this process, so there is one crowd at a time.
@@ -53,7 +54,7 @@ async fn crowd(addr: &str) -> Crowd {
     let count = CROWD.min(3 * service_kit::limits::connections_max());
     let mut connections = Vec::new();
     for _ in 0..count {
-        match timeout(SOON, TcpStream::connect(addr)).await {
+        match timeout(BEFORE_EXPIRY, TcpStream::connect(addr)).await {
             Ok(Ok(stream)) => connections.push(stream),
             stopped => {
                 println!("{} of {count} connections to {addr}: {stopped:?}", connections.len());
@@ -97,7 +98,7 @@ async fn a_crowd_of_silent_connections_keeps_no_member_out() {
     fleet.grants().await;
     // The member accepts and closes them one after the other.
     let few = async || (fleet.open_files(leader) < 512 + 200).then_some(());
-    testkit::eventually(SOON, "the member closes most of the silent connections", few).await;
+    testkit::eventually(BEFORE_EXPIRY, "the member closes most of the silent connections", few).await;
     // A follower that comes back gets a connection.
     let follower = (leader + 1) % 3;
     fleet.kill(follower).await;
@@ -144,7 +145,7 @@ async fn silent_pipes_make_room_for_requests() {
         let mut stream = TcpStream::connect(fleet.client_addr(leader)).await.expect("it listens");
         stream.write_all(upgrade.as_bytes()).await.expect("it is sent");
         let mut status = [0; "HTTP/1.1 101".len()];
-        let answered = timeout(SOON, stream.read_exact(&mut status)).await;
+        let answered = timeout(BEFORE_EXPIRY, stream.read_exact(&mut status)).await;
         answered.expect("it answers").expect("it answers whole");
         assert_eq!(&status, b"HTTP/1.1 101", "{}", String::from_utf8_lossy(&status));
         pipes.push(stream);
@@ -152,7 +153,7 @@ async fn silent_pipes_make_room_for_requests() {
     fleet.grants().await;
     // There are 256 slots: the first pipes have lost theirs.
     for mut pipe in pipes.into_iter().take(400 - 256) {
-        let rest = timeout(SOON, pipe.read_to_end(&mut Vec::new())).await;
+        let rest = timeout(BEFORE_EXPIRY, pipe.read_to_end(&mut Vec::new())).await;
         assert!(rest.is_ok(), "it is disconnected");
     }
 }
@@ -202,7 +203,7 @@ async fn requests_that_arrive_too_slowly_are_closed() {
             body.await.expect("no panic");
         }
     };
-    timeout(SOON, ended).await.expect("bodies are not waited for");
+    timeout(BEFORE_EXPIRY, ended).await.expect("bodies are not waited for");
     let mut cut = 0;
     for head in &mut heads {
         cut += usize::from(timeout(Duration::ZERO, head).await.is_ok());

@@ -12,10 +12,12 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use reqwest::Method;
 use serde_json::json;
+use testkit::DEADLINE;
 use tokio::process::Command;
 
-use super::{Fleet, SOON};
+use super::Fleet;
 use crate::api::{Api, Session};
+use crate::cluster::WAIT;
 
 /// Every grant that was acknowledged: session and acquire id, with its token.
 type Acknowledged = BTreeMap<(usize, u64), u64>;
@@ -55,7 +57,7 @@ async fn acquire_until_the_end(
         } else if gone == urls.len() {
             return acknowledged;
         } else {
-            assert!(granted_at.elapsed() < SOON, "the nodes run, and grant nothing");
+            assert!(granted_at.elapsed() < DEADLINE, "the nodes run, and grant nothing");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
@@ -189,7 +191,7 @@ async fn what_was_acknowledged_survives_kill_9_of_all_nodes_again_and_again() {
             .collect();
         let enough = random.random_range(10..100);
         let granted = async || (grants.load(Ordering::Relaxed) >= enough).then_some(());
-        testkit::eventually(SOON, &format!("{enough} grants"), granted).await;
+        testkit::eventually(DEADLINE, &format!("{enough} grants"), granted).await;
         fleet.kill_all().await;
         let mut newly = Acknowledged::new();
         for worker in working {
@@ -222,7 +224,7 @@ async fn a_node_without_room_on_its_disk_says_so_and_stops_and_has_lost_nothing(
     let more = sessions[0].acquire(900, &["more"], 0).await.expect(201);
     let newest = acknowledged.values().max().expect("there are some");
     assert!(more["fencing_token"].as_u64() > Some(*newest), "{}", json!(more));
-    tokio::time::timeout(SOON, fleet.grants()).await.expect("it is well");
+    tokio::time::timeout(DEADLINE, fleet.grants()).await.expect("it is well");
 }
 
 /// A really full disk. A limit on the size of files gives another error, and only at the end of a file.
@@ -247,7 +249,7 @@ async fn a_node_on_a_file_system_that_is_full_stops_and_goes_on_when_there_is_ro
     fleet.give_room(0);
     fleet.ready(0).await;
     assert_kept(&sessions, &acknowledged).await;
-    tokio::time::timeout(SOON, fleet.grants()).await.expect("it is well");
+    tokio::time::timeout(DEADLINE, fleet.grants()).await.expect("it is well");
     fleet.kill(0).await;
 }
 
@@ -264,7 +266,7 @@ async fn a_cluster_goes_on_when_the_disk_of_one_member_is_full() {
     let client = fleet.client().await;
     let mut granted = 0;
     while fleet.runs(2) {
-        let grant = client.acquire(&["gate".to_owned()], SOON).await;
+        let grant = client.acquire(&["gate".to_owned()], WAIT).await;
         grant.expect("granted, although a node stops").release().await.expect("released");
         granted += 1;
         assert!(granted < 10_000, "the disk does not become full");

@@ -42,7 +42,7 @@ impl Fleet {
     /// Grants a lock, and waits until the leader knows that this follower has it.
     async fn grants_with(&self, follower: usize) {
         self.grants().await;
-        eventually(SOON, "the follower to acknowledge", async || {
+        eventually(DEADLINE, "the follower to acknowledge", async || {
             let status = self.status(self.leader().await).await;
             let has_it = |it: &lock_api::Replication| it.id == self.members[follower].id && it.lag == 0;
             (status.leader == Some(self.members[follower].id) || status.replication.iter().any(has_it))
@@ -133,7 +133,7 @@ async fn a_leader_on_an_older_copy_stops_too() {
     // A new time shows that a follower has got another report. The first may have been on its way.
     let (cluster, witness) = (ClusterClient::new(fleet.client_config(None)).unwrap(), (restored + 1) % 3);
     let mut times = Vec::new();
-    eventually(SOON, "two more reports", async || {
+    eventually(DEADLINE, "two more reports", async || {
         let round_trips = cluster.node_status_of(&fleet.url(witness)).await.unwrap().round_trips;
         times.extend(round_trips.into_iter().filter(|to| to.id == fleet.members[restored].id));
         times.dedup();

@@ -17,13 +17,11 @@ use std::time::Duration;
 use lock_client::{ClientConfig, ClusterClient, LockClient};
 use lock_node::Member;
 use tempfile::TempDir;
-use testkit::{eventually, lock_members};
+use testkit::{DEADLINE, eventually, lock_members};
 use tokio::process::{Child, Command};
 
-use crate::cluster::{TTL, founder_flags};
+use crate::cluster::{TTL, WAIT, founder_flags};
 
-/// Longer than anything here takes: three programs and thousands of connections share a machine with other tests.
-const SOON: Duration = Duration::from_secs(40);
 const PEER_SECRET: &str = "only-the-members-know";
 const ADMIN_TOKEN: &str = "what-administrators-say";
 const CLIENT_TOKEN: &str = "what-clients-say";
@@ -118,7 +116,7 @@ impl Fleet {
     /// Waits for a node to end by itself.
     async fn end(&mut self, at: usize) -> ExitStatus {
         let mut node = self.nodes[at].take().expect("it runs");
-        let ended = tokio::time::timeout(SOON, node.wait()).await;
+        let ended = tokio::time::timeout(DEADLINE, node.wait()).await;
         ended.expect("it ends").expect("it can be waited for")
     }
 
@@ -128,7 +126,7 @@ impl Fleet {
     }
 
     async fn ready(&self, at: usize) {
-        testkit::wait_ready(SOON, &self.url(at)).await;
+        testkit::wait_ready(DEADLINE, &self.url(at)).await;
     }
 
     fn pid(&self, at: usize) -> u32 {
@@ -159,8 +157,10 @@ impl Fleet {
 
     /// Waits until one of these nodes has logged these words.
     async fn says(&self, nodes: &[usize], words: &str) {
-        eventually(SOON, words, async || nodes.iter().any(|at| self.log(*at).contains(words)).then_some(()))
-            .await;
+        eventually(DEADLINE, words, async || {
+            nodes.iter().any(|at| self.log(*at).contains(words)).then_some(())
+        })
+        .await;
     }
 
     fn client_config(&self, token: Option<&str>) -> ClientConfig {
@@ -178,13 +178,13 @@ impl Fleet {
     /// Which node leads.
     async fn leader(&self) -> usize {
         let cluster = ClusterClient::new(self.client_config(Some(ADMIN_TOKEN))).expect("a client");
-        crate::process::leader(&cluster, SOON).await
+        crate::process::leader(&cluster, DEADLINE).await
     }
 
     /// Asserts that the cluster grants locks.
     async fn grants(&self) {
         let client = self.client().await;
-        let grant = client.acquire(&["a gate".to_owned()], SOON).await.expect("granted");
+        let grant = client.acquire(&["a gate".to_owned()], WAIT).await.expect("granted");
         grant.release().await.expect("released");
         client.close().await;
     }

@@ -31,9 +31,9 @@ async fn a_leader_whose_entries_are_lost_says_why_is_not_ready_and_recovers() {
     let (mut fleet, proxies) = Fleet::behind_proxies().await;
     fleet.kill((fleet.leader().await + 1) % 3).await;
     let client = fleet.client().await;
-    client.check(SOON).await.unwrap();
+    client.check(DEADLINE).await.unwrap();
     proxies.iter().for_each(|(proxy, _)| proxy.drop_large(true));
-    let acquire = tokio::spawn(async move { client.acquire(&long_names(0), SOON).await });
+    let acquire = tokio::spawn(async move { client.acquire(&long_names(0), WAIT).await });
     fleet.says(&[0, 1, 2], "MTU").await;
     let leader = (0..3).find(|at| fleet.log(*at).contains("MTU")).unwrap();
     let ready = service_kit::http_client().get(fleet.url(leader) + "/readyz").send().await.unwrap();
@@ -52,11 +52,11 @@ async fn a_follower_catches_up_although_one_request_takes_longer_than_an_answer_
     fleet.kill(away).await;
     let (client, mut grants) = (fleet.client().await, Vec::new());
     for number in 0..15 {
-        grants.push(client.acquire(&long_names(number), SOON).await.unwrap());
+        grants.push(client.acquire(&long_names(number), WAIT).await.unwrap());
     }
     proxies[away].0.slow_down();
     fleet.start(away, &proxies[away].1);
-    eventually(SOON, "the leader to know that the follower has all entries", async || {
+    eventually(DEADLINE, "the leader to know that the follower has all entries", async || {
         let status = fleet.status(fleet.leader().await).await;
         (status.replication.len() == 2 && status.replication.iter().all(|it| it.lag == 0)).then_some(())
     })

@@ -18,7 +18,7 @@ async fn a_follower_that_starts_alone_is_never_ready() {
     fleet.kill_all().await;
     fleet.start(follower, &[]);
     let (status, body) =
-        eventually(SOON, "an answer", async || get(fleet.url(follower) + "/readyz").await).await;
+        eventually(DEADLINE, "an answer", async || get(fleet.url(follower) + "/readyz").await).await;
     assert_eq!(status, 503, "{body}");
 }
 
@@ -36,15 +36,22 @@ async fn followers_send_clients_to_the_new_address_of_the_leader() {
         fleet.start(at, &[]);
     }
     fleet.members = new;
+    let tool = ClusterClient::new(fleet.client_config(None)).expect("a client");
     for at in 0..3 {
-        let named = eventually(SOON, "an answer that needs a leader", async || {
+        // A member believes an address only in the answer to its own call. An election can be faster.
+        eventually(DEADLINE, "its calls to both other members", async || {
+            let status = tool.node_status_of(&fleet.url(at)).await.ok()?;
+            (status.round_trips.len() == 2).then_some(())
+        })
+        .await;
+        let named = eventually(DEADLINE, "an answer that needs a leader", async || {
             match get(fleet.url(at) + "/v1/locks/a").await? {
                 (421, body) => body["leader"]["client_url"].as_str().map(str::to_owned),
                 (status, _) => (status != 503).then(|| fleet.url(at)),
             }
         });
         assert!(fleet.urls().contains(&named.await), "member {at} names an old address");
-        eventually(SOON, "the new addresses in the list of members", async || {
+        eventually(DEADLINE, "the new addresses in the list of members", async || {
             let (_, cluster) = get(fleet.url(at) + "/v1/cluster").await?;
             let listed = cluster["members"].as_array()?.iter().map(|member| &member["client_url"]);
             listed.eq(&fleet.urls()).then_some(())
@@ -65,12 +72,12 @@ async fn a_member_that_lags_does_not_warn_of_lost_fencing_tokens() {
     let url = format!("{}/v1/sessions/{}", fleet.url(2), uuid::Uuid::now_v7());
     let body = serde_json::json!({ "ttl_ms": 5000, "token_floor": 1 });
     let open = async || service_kit::http_client().put(&url).json(&body).send().await.ok();
-    assert_eq!(eventually(SOON, "an answer", open).await.status(), 503);
+    assert_eq!(eventually(DEADLINE, "an answer", open).await.status(), 503);
     fleet.start_all().await;
     fleet.grants().await;
     assert!(!fleet.log(2).contains(WARNING), "{}", fleet.log(2));
 
     let client = LockClient::connect(ClientConfig { token_floor: 100, ..fleet.client_config(None) }).await;
-    client.expect("a client").check(SOON).await.expect("a session");
+    client.expect("a client").check(DEADLINE).await.expect("a session");
     fleet.says(&[0, 1, 2], WARNING).await;
 }

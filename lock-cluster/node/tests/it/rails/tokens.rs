@@ -4,8 +4,9 @@ use lock_client::{ClusterClient, LockClient};
 use reqwest::Method;
 use uuid::Uuid;
 
-use super::{ADMIN_TOKEN, CLIENT_TOKEN, Fleet, PEER_SECRET, SOON};
+use super::{ADMIN_TOKEN, CLIENT_TOKEN, Fleet, PEER_SECRET};
 use crate::api::Api;
+use crate::cluster::WAIT;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
@@ -42,7 +43,7 @@ async fn a_node_with_a_client_token_answers_nobody_else_and_no_secret_is_ever_sh
     assert!(wrong.locks("", 1).await.is_err());
     for token in [CLIENT_TOKEN, ADMIN_TOKEN] {
         let client = LockClient::connect(fleet.client_config(Some(token))).await.expect("a session");
-        let grant = client.acquire(&["gate".to_owned()], SOON).await.expect("granted");
+        let grant = client.acquire(&["gate".to_owned()], WAIT).await.expect("granted");
         let breaking = ClusterClient::new(fleet.client_config(Some(token))).expect("a client");
         let broken = breaking.break_lock("gate", grant.fencing_token()).await;
         assert_eq!(broken.is_ok(), token == ADMIN_TOKEN, "clients do not administer");

@@ -1,0 +1,111 @@
+//! How a test calls the leader of several members.
+//!
+//! If the machine stands still for a second, the leader refuses commands for a moment, and the others may
+//! elect a new one. So these calls find the leader and retry, as a client does. A test that needs the same
+//! leader for several steps calls [`Cluster::pin_leader`] first. A lone member needs none of this.
+
+use std::time::Instant;
+
+use super::*;
+
+/// The answers after which a client repeats its call.
+pub(super) const TEMPORARY: &[Reason] =
+    &[Reason::NotLeader, Reason::NoLeader, Reason::OutcomeUnknown, Reason::MembershipPending];
+
+impl Cluster {
+    /// Calls the member that leads, until there is a final answer.
+    pub(super) async fn ask<T>(
+        &self,
+        call: impl AsyncFn(&LockService) -> Result<T, Problem>,
+    ) -> Result<T, Problem> {
+        retry_on(TEMPORARY, || async {
+            let services = self.running().map(|(_, node)| node.service());
+            let leaders = services.filter(|service| service.status().role == Role::Leader);
+            // A leader that is cut off does not know of its successor.
+            let newest = leaders.max_by_key(|service| service.status().term);
+            call(newest.ok_or(Reason::NoLeader)?).await
+        })
+        .await
+    }
+
+    pub(super) async fn propose(&self, command: Command) -> Result<Reply, Problem> {
+        self.ask(async |leader| leader.propose(command.clone()).await).await
+    }
+
+    pub(super) async fn open_session(&self, ttl_ms: u64) -> SessionId {
+        let session_id = SessionId::new(Uuid::now_v7());
+        let reply = self.propose(open_command(session_id, ttl_ms)).await.unwrap();
+        // After a retry, the session may be open already.
+        assert!(matches!(reply, Reply::SessionOpened { .. }), "{reply:?}");
+        session_id
+    }
+
+    pub(super) async fn acquire(
+        &self,
+        session_id: SessionId,
+        id: u64,
+        name: &str,
+        wait: WaitMs,
+    ) -> Result<AcquireAnswer, Problem> {
+        self.ask(async |leader| leader.acquire(session_id, AcquireId::new(id), names(&[name]), wait).await)
+            .await
+    }
+
+    pub(super) async fn acquire_now(&self, session_id: SessionId, id: u64, name: &str) -> AcquireAnswer {
+        self.acquire(session_id, id, name, WaitMs::ZERO).await.unwrap()
+    }
+
+    /// Adds the member at this place as a learner.
+    pub(super) async fn add(&self, at: usize) -> Result<(), Problem> {
+        self.ask(async |leader| leader.add_learner(self.members[at].clone()).await).await
+    }
+
+    pub(super) async fn promote(&self, at: usize) -> Result<(), Problem> {
+        self.ask(async |leader| leader.promote(self.members[at].id).await).await
+    }
+
+    pub(super) async fn remove(&self, at: usize) -> Result<(), Problem> {
+        self.ask(async |leader| leader.remove_member(self.members[at].id).await).await
+    }
+
+    /// Returns the leader. No running member begins an election until [`Cluster::allow_elections`].
+    pub(super) async fn pin_leader(&self) -> usize {
+        eventually(DEADLINE, "a leader that no member tries to replace", async || {
+            self.allow_elections();
+            let leader = self.leader().await;
+            self.set_campaigning(false);
+            // An election may have begun just before.
+            self.service(leader).propose(Command::Expire).await.ok()?;
+            let term = self.service(leader).status().term;
+            self.running().all(|(_, node)| node.service().status().term == term).then_some(leader)
+        })
+        .await
+    }
+
+    pub(super) fn allow_elections(&self) {
+        self.set_campaigning(true);
+    }
+
+    fn set_campaigning(&self, is_campaigning: bool) {
+        for (_, node) in self.running() {
+            node.consensus.set_campaigning(is_campaigning);
+        }
+    }
+}
+
+/// Repeats a call while it fails for one of these reasons. Unlike `eventually`, it can run in a spawned task.
+pub(crate) async fn retry_on<T, F>(reasons: &[Reason], call: impl Fn() -> F) -> Result<T, Problem>
+where
+    F: Future<Output = Result<T, Problem>>,
+{
+    let began = Instant::now();
+    loop {
+        match call().await {
+            Err(problem) if reasons.contains(&problem.reason) => {
+                assert!(began.elapsed() < DEADLINE, "there is still no final answer: {problem}");
+            }
+            answer => return answer,
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
