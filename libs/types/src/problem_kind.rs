@@ -106,6 +106,7 @@ problem_kinds! {
     UnknownFaultPoint = (NOT_FOUND, "unknown-fault-point"),
     MethodNotAllowed = (METHOD_NOT_ALLOWED, "method-not-allowed"),
     UnknownHost = (MISDIRECTED_REQUEST, "unknown-host"),
+    Overloaded = (SERVICE_UNAVAILABLE, "overloaded"),
     OutcomeUnknown = (SERVICE_UNAVAILABLE, "outcome-unknown"),
     DatabaseBusy = (SERVICE_UNAVAILABLE, "database-busy"),
 }
