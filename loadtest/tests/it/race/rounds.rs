@@ -15,7 +15,8 @@ async fn a_pass_says_how_often_the_last_seat_was_contested() {
         (Plan { seats: 1, ..SAFE }, "3 times"),
         (Plan { has_named_seats: true, ..SAFE }, "2 times"),
     ];
-    for_each_at_once(cases, async |(plan, times)| {
+    let count = if thorough::enabled!() { cases.len() } else { 2 };
+    for_each_at_once(cases.into_iter().take(count), async |(plan, times)| {
         let shop = Shop::start(plan).await;
         let (exit, text) = shop.race(&ROUNDS, "/".as_ref()).await;
         assert!(exit == 0 && text.contains(&format!("contested {times}")), "{plan:?}\n{text}");
@@ -69,7 +70,9 @@ async fn a_wrong_reset_gives_neither_a_pass_nor_an_oversell() {
         (Reset::Stops(500), 3, "--reset: the URL got 500"),
     ];
     let sizes = if thorough::enabled!() { &[4, 1][..] } else { &[4] };
-    for_each_at_once(cases, async |(reset, status, words)| {
+    // The last two cases test the same rule.
+    let count = if thorough::enabled!() { cases.len() } else { cases.len() - 1 };
+    for_each_at_once(cases.into_iter().take(count), async |(reset, status, words)| {
         for &seats in sizes {
             let remembers_buyers = reset == Reset::KeepsTickets;
             let shop = Shop::start(Plan { reset, seats, remembers_buyers, ..SAFE }).await;

@@ -54,8 +54,10 @@ async fn one_seat_for_several_buyers_is_unknown_until_its_field_is_named_and_the
     for_each_at_once(["", COUNT, ROUNDS], async |flags| {
         let named = format!("--seat-field seat {flags}");
         expect(SALE, &HALF_REPAIRED, flags, 2, r#"4 buyers got the same seat: "seat" is 2"#).await;
-        expect(SALE, &HALF_REPAIRED, &named, 1, "Seat 2 was sold 4 times").await;
-        expect(SALE, &SAFE, flags, 0, "No oversell").await;
+        if flags.is_empty() || thorough::enabled!() {
+            expect(SALE, &HALF_REPAIRED, &named, 1, "Seat 2 was sold 4 times").await;
+            expect(SALE, &SAFE, flags, 0, "No oversell").await;
+        }
     })
     .await;
 }
@@ -76,7 +78,7 @@ async fn a_generated_hall_passes_only_if_its_seats_differ() {
         (r#"{"id": ID, "seats": "BSEAT", "seats_left": ID}"#, "seats"),
         (r#"{"id": ID, "seatInfo": {"position": SEAT}}"#, "seatInfo.position"),
     ];
-    let seeds = 0..if thorough::enabled!() { 12 } else { 2 };
+    let seeds = 0..if thorough::enabled!() { 12 } else { 1 };
     for_each_at_once(seeds.zip(sales), async |(seed, (sale, field))| {
         let random = &mut SmallRng::seed_from_u64(seed);
         let mut seats: Vec<u8> = (11..random.random_range(14..=18)).collect();

@@ -189,7 +189,7 @@ async fn a_generated_shop_passes_only_if_buyers_competed_and_its_count_agrees() 
 
 #[tokio::test]
 async fn rounds_say_no_less_about_a_generated_shop_than_one_run() {
-    for_each_at_once(seeds_or(if thorough::enabled!() { "0..24" } else { "0..4" }), async |seed| {
+    for_each_at_once(seeds_or(if thorough::enabled!() { "0..24" } else { "0..2" }), async |seed| {
         let mut traits = Traits { has_details: true, ..generate(seed) };
         // After a second ticket, the shop miscounts the buyers of the rush, so its race would need luck.
         if matches!(traits.keys, Keys::Race | Keys::Ignores) {
@@ -224,7 +224,7 @@ async fn rounds_say_no_less_about_a_generated_shop_than_one_run() {
 
 #[tokio::test]
 async fn a_generated_safe_shop_passes_although_its_answers_repeat_a_row_a_price_and_a_quantity() {
-    for_each_at_once(seeds_or(if thorough::enabled!() { "0..24" } else { "0..4" }), async |seed| {
+    for_each_at_once(seeds_or(if thorough::enabled!() { "0..24" } else { "0..2" }), async |seed| {
         let safe = Traits { stock: Stock::Correct, keys: Keys::Replays, ..generate(seed) };
         let has_count = seed % 2 == 0 || safe.trouble == Trouble::Queues;
         let (status, text) = race(Traits { has_details: true, ..safe }, has_count).await;
