@@ -3,11 +3,11 @@
 mod stepper;
 mod toy;
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use buyers::{Plan, Progress, RoundReport, RunId, Shop, StormPlan, StrategyVerdict, round};
 use ticketing_types::Strategy;
-use toy::{Defect, ToyShop};
+use toy::{Defect, LINE_UP_TIMEOUT, ToyShop};
 
 /// The same as `testkit::DEADLINE`. Only a failing test waits this long.
 const DEADLINE: Duration = Duration::from_secs(180);
@@ -46,14 +46,25 @@ async fn an_honest_shop_passes() {
     assert_eq!(progress.now().outcomes, report.outcomes);
 }
 
+/// Plays a round, and returns how many buyers have connected before its burst.
+async fn lined_up(buyers: u32) -> usize {
+    let toy = ToyShop::start(None).await;
+    let shop = Shop::new(&toy.base()).expect("a client");
+    let plan = Plan { buyers, ..plan(Strategy::Raft) };
+    round::run(&shop, &plan, &Progress::default()).await.expect("a round");
+    toy.lined_up()
+}
+
 #[tokio::test]
 async fn up_to_128_buyers_connect_before_the_burst() {
-    for (buyers, lined_up) in [(40, 40), (150, 128)] {
-        let toy = ToyShop::start(None).await;
-        let (shop, plan) =
-            (Shop::new(&toy.base()).expect("a client"), Plan { buyers, ..plan(Strategy::Raft) });
-        round::run(&shop, &plan, &Progress::default()).await.expect("a round");
-        assert_eq!(toy.lined_up(), lined_up);
+    for (buyers, expected) in [(40, 40), (150, 128)] {
+        let began = Instant::now();
+        let mut count = lined_up(buyers).await;
+        if count < expected && began.elapsed() >= LINE_UP_TIMEOUT {
+            // The machine may have stalled, so that buyers have given up.
+            count = lined_up(buyers).await;
+        }
+        assert_eq!(count, expected);
     }
 }
 

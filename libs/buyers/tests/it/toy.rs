@@ -14,6 +14,9 @@ use axum::routing::{get, post};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
+/// How long a buyer tries to connect before a burst. After a longer stall, [`ToyShop::lined_up`] can miss it.
+pub(crate) const LINE_UP_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
+
 /// What is wrong with it.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Defect {

@@ -1,19 +1,18 @@
 //! Instances that share a database.
 
 use futures::join;
-use service_db::Db;
 use sqlx::Connection as _;
 use sqlx_sqlite::SqliteConnection;
 use tokio::task::{JoinSet, yield_now};
 
-use crate::support::{MIGRATIONS, New, add, balance, connect, set_balance};
+use crate::support::{New, add, balance, connect, set_balance, try_connect};
 
 testkit::for_each_engine! {
     async fn instances_that_start_together_migrate_once(database: testkit::TestDb) {
         let mut starting = JoinSet::new();
         for _ in 0..4 {
             let url = database.url().to_owned();
-            starting.spawn(async move { Db::connect(&url, MIGRATIONS).await });
+            starting.spawn(async move { try_connect(&url).await });
         }
         while let Some(started) = starting.join_next().await {
             started.unwrap().unwrap().ping().await.unwrap();

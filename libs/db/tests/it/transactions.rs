@@ -120,7 +120,13 @@ testkit::for_each_engine! {
         let write = async {
             let written = db.write(|mut tx| {
                 let (begun, closing) = (&begun, &closing);
+                let is_postgres = db.engine() == service_db::Engine::Postgres;
                 async move {
+                    if is_postgres {
+                        // A stall must not end this transaction, because a closed pool allows no retry.
+                        const NO_LIMIT: &str = "set local idle_in_transaction_session_timeout = 0";
+                        with_tx!(tx, c => sqlx::query(NO_LIMIT).execute(c).await.map(drop))?;
+                    }
                     begun.notify_one();
                     closing.notified().await;
                     set_balance(&mut tx, account.id, 7).await?;

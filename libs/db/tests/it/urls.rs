@@ -5,12 +5,12 @@ use std::os::unix::fs::MetadataExt as _;
 
 use futures::{StreamExt as _, stream};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use service_db::{Db, per_service_url, with_reader};
-use testkit::{DEADLINE, TestDb, eventually, free_ports};
+use service_db::{per_service_url, with_reader};
+use testkit::{DEADLINE, TestDb, eventually, free_ports, repeat_until};
 use tokio::net::TcpListener;
 
 use crate::relay::Relay;
-use crate::support::{MIGRATIONS, address_of, ask, connect};
+use crate::support::{address_of, ask, connect, try_connect};
 
 const SESSION: &str = "select concat_ws(' | ', current_user, current_database(), inet_server_port(),
     current_setting('work_mem'), nullif(nullif(current_setting('application_name'), 'psql'), 'last-ticket'))";
@@ -113,10 +113,26 @@ async fn psql(url: &str) -> Result<String, String> {
 }
 
 async fn shop(url: &str) -> Result<String, String> {
-    let db = Db::connect(url, MIGRATIONS)
+    let db = try_connect(url)
         .await
         .map_err(|error| error.chain().skip(1).map(|cause| format!("{cause}. ")).collect::<String>())?;
-    Ok(with_reader!(db, c => sqlx::query_scalar(SESSION).fetch_one(c).await).unwrap())
+    let session = with_reader!(db, c => sqlx::query_scalar(SESSION).fetch_one(c).await);
+    session.map_err(|error| error.to_string())
+}
+
+/// Returns what psql and the shop make of a URL: the session, or the error.
+async fn psql_and_shop(url: &str, has_live_host: bool) -> [Result<String, String>; 2] {
+    repeat_until(&format!("a host of {url} answers in time"), async || {
+        let (psql, shop) = tokio::join!(psql(url), tokio::time::timeout(DEADLINE, shop(url)));
+        let shop = shop.expect(url);
+        // The short timeout is meant for the silent host, but during a stall it also passes for a live one.
+        let may_be_late = has_live_host && url.contains("connect_timeout=2");
+        let psql_gave_up = psql.as_ref().is_err_and(|why| why.contains("timeout expired"));
+        let shop_gave_up = shop.as_ref().is_err_and(|why| why.contains("did not answer"));
+        let was_late = may_be_late && (psql_gave_up || shop_gave_up);
+        (!was_late).then_some([psql, shop])
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -153,11 +169,10 @@ async fn a_url_means_what_it_means_to_psql_or_is_refused_with_the_cause() {
     let neither = NEITHER.iter().map(|(url, cause)| (*url, false, Some(*cause)));
     let check = async |(url, psql_accepts, cause): (&str, bool, Option<&str>)| {
         let url = values.iter().fold(url.to_owned(), |url, (name, value)| url.replace(name, value));
-        let limited = tokio::time::timeout(DEADLINE, shop(&url));
-        let (psql, shop) = tokio::join!(psql(&url), limited);
+        let [psql, shop] = psql_and_shop(&url, psql_accepts).await;
         let is_right = match (cause, &shop) {
-            (None, Ok(shop)) => *shop == psql,
-            (Some(cause), Ok(Err(refusal))) => refusal.contains(cause),
+            (None, _) => shop == psql,
+            (Some(cause), Err(refusal)) => refusal.contains(cause),
             _ => false,
         };
         (!is_right || psql.is_ok() != psql_accepts)

@@ -120,6 +120,8 @@ async fn an_instance_stays_known_while_it_answers_whatever_dns_says() {
     let caller = Caller::with_dns_answer(&[a.0.addr, b.0.addr, c.0.addr]);
     caller.expect(&[Status::Serving; 3]).await;
     caller.search.note_lookup(Ok(vec![b.0.addr]));
+    // After a stall, the instance may have missed a round already. The count below must begin at 0.
+    caller.instances.list()[1].note_presence();
 
     b.stop().await;
     let refused = caller.instances.list()[1].send(&http_client(), &Outgoing::get("/"), DEADLINE).await;

@@ -76,7 +76,11 @@ mod tests {
             (format!("https://{plain}"), "begin the URL with http://"),
             (format!("http://{plain}"), "the path /v1/traces"),
         ] {
-            let cause = find(&crate::http_client(), &url, "network error".to_owned()).await;
+            let cause = testkit::repeat_until("the probe ends before its timeout", async || {
+                let cause = find(&crate::http_client(), &url, "network error".to_owned()).await;
+                (!cause.contains("timed out")).then_some(cause)
+            })
+            .await;
             assert!(cause.contains(expected), "{url}: {cause}");
         }
     }

@@ -7,7 +7,7 @@ use service_kit::{NoResponse, Outgoing, bind, http_client, server::DRAIN};
 use testkit::DEADLINE;
 use tokio::{sync::Notify, time::Instant};
 
-use crate::support::{Demo, both_ways, start};
+use crate::support::{Demo, both_ways, client_without_timeout, start};
 
 /// Stops a service, and returns how long its timers have delayed the end. The clock is paused meanwhile, so the speed of the
 /// machine does not count.
@@ -46,7 +46,7 @@ async fn requests_in_flight_are_answered_before_the_end() {
     for way in [0, 1] {
         let mut demo = start(Router::new().route("/slow", get(slow.clone())));
         let url = both_ways(&demo)[way].clone();
-        let ask = async |path| Outgoing::get(path).send(&http_client(), &url, DEADLINE).await;
+        let ask = async |path| Outgoing::get(path).send(&client_without_timeout(), &url, DEADLINE).await;
         let end = async {
             entered.notified().await;
             demo.shutdown.cancel();

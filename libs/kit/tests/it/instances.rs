@@ -1,6 +1,6 @@
 //! Which instance of a fixed list gets a call.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
@@ -12,7 +12,7 @@ use testkit::DEADLINE;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::support::{both_ways, service, start_with};
+use crate::support::{both_ways, client_without_timeout, service, start_with};
 
 /// No test ends by this timeout.
 const NEVER: Duration = Duration::from_secs(3600);
@@ -68,6 +68,18 @@ async fn check_until(peer: &Peer, expected: &[Status]) {
         (statuses(peer) == expected).then_some(())
     })
     .await;
+}
+
+/// Repeats the steps until they were so quick that no request for the identity of an instance has timed out.
+async fn without_timeout<T>(steps: impl AsyncFn() -> T) -> T {
+    /// How long a peer waits for `/healthz`.
+    const IDENTITY_TIMEOUT: Duration = Duration::from_secs(1);
+    testkit::eventually(DEADLINE, "steps without a stall", async || {
+        let began = Instant::now();
+        let result = steps().await;
+        (began.elapsed() < IDENTITY_TIMEOUT).then_some(result)
+    })
+    .await
 }
 
 async fn call(peer: &Peer) -> Result<usize, CallError> {
@@ -154,17 +166,27 @@ async fn a_url_of_another_service_gets_no_work_and_is_named_by_the_caller() {
         (start_with(work(0), service()), start_with(work(1), HttpService::new("other", "other-1")));
     for wrong_url in both_ways(&wrong) {
         let peer_of = |urls: &[String]| {
-            Peer::checked_by_caller(&http_client(), "demo", urls, NEVER).unwrap().only_to("demo")
+            Peer::checked_by_caller(&client_without_timeout(), "demo", urls, NEVER).unwrap().only_to("demo")
         };
-        let (peer, why) =
-            (peer_of(&[right.url.clone(), wrong_url.clone()]), format!("{wrong_url}: it is other"));
-        assert_eq!(shares(&peer_of(peer.base_urls())).await, [6, 0], "from the first call on");
-        let caller = start_with(Router::new(), HttpService::new("caller", "caller-1").calls(peer.clone()));
-        let remark = async || testkit::send(http_client().get(format!("{}/readyz", caller.url))).await.text;
-        assert!(remark().await.contains(&why), "before any check");
+        let urls = [right.url.clone(), wrong_url.clone()];
+        let why = format!("{wrong_url}: it is other");
+        let first_shares = without_timeout(async || shares(&peer_of(&urls)).await).await;
+        assert_eq!(first_shares, [6, 0], "from the first call on");
+
+        let remark = async |url: &str| testkit::send(http_client().get(format!("{url}/readyz"))).await.text;
+        let (peer, caller, first_remark) = without_timeout(async || {
+            let peer = peer_of(&urls);
+            let caller =
+                start_with(Router::new(), HttpService::new("caller", "caller-1").calls(peer.clone()));
+            let first_remark = remark(&caller.url).await;
+            (peer, caller, first_remark)
+        })
+        .await;
+        assert!(first_remark.contains(&why), "before any check");
         assert_eq!(shares(&peer).await, [6, 0]);
         check_until(&peer, &[Status::Serving, Status::Unreachable]).await;
-        assert!(remark().await.contains(&why), "after a check");
+        let later_remark = without_timeout(async || remark(&caller.url).await).await;
+        assert!(later_remark.contains(&why), "after a check");
 
         let alone = call(&peer_of(&[wrong_url])).await.unwrap_err();
         assert!(matches!(&alone, CallError::Unreachable { reason, .. } if reason.contains(&why)), "{alone}");

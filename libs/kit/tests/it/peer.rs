@@ -17,11 +17,11 @@ use serde_json::{Value, json};
 use service_kit::{CallError, Peer, Problem, RequestFault, http_client};
 use testkit::DEADLINE;
 
-use crate::support::{both_ways, nobody, start};
+use crate::support::{both_ways, client_without_timeout, nobody, start};
 
 fn peer(urls: &[&str]) -> Peer {
     let urls: Vec<String> = urls.iter().map(|url| (*url).to_owned()).collect();
-    Peer::new(&http_client(), "demo", &urls, DEADLINE).unwrap()
+    Peer::new(&client_without_timeout(), "demo", &urls, DEADLINE).unwrap()
 }
 
 #[tokio::test]
@@ -158,7 +158,8 @@ async fn a_thousand_calls_at_once_are_all_answered() {
         start(Router::new().route("/", get(|| async { Json(1) }))),
     );
     for (one, two) in both_ways(&one).iter().zip(&both_ways(&two)) {
-        let peer = peer(&[one, two]);
+        // This also tests the pool and the shared lookups of the usual client.
+        let peer = Peer::new(&http_client(), "demo", &[one.clone(), two.clone()], DEADLINE).unwrap();
         let calls = (0..1000).map(|_| async { peer.get("/").send::<u8>().await });
         let answers = futures::future::join_all(calls).await;
         assert_eq!(answers.into_iter().map(|answer| u32::from(answer.unwrap().body)).sum::<u32>(), 1000);

@@ -38,6 +38,12 @@ pub(crate) fn start_with(routes: Router, service: HttpService) -> Demo {
     Demo { url: format!("http://{}", running.addr), shutdown, running: Some(running) }
 }
 
+/// Returns a client without a timeout. The usual one gives up on a new connection after a second, and a stall
+/// during the lookup of `localhost` takes longer.
+pub(crate) fn client_without_timeout() -> reqwest::Client {
+    service_kit::http_client_builder().tls_certs_only([]).build().unwrap()
+}
+
 /// An address that refuses connections.
 pub(crate) fn nobody() -> String {
     format!("http://127.0.0.1:{}", testkit::free_ports(1)[0])

@@ -1,6 +1,7 @@
 //! The lowest layer of `testkit`: the helpers that need neither a database nor a lock cluster. They panic to fail a test.
 //!
 //! * [`eventually`] waits for a condition instead of sleeping, up to the [`DEADLINE`] of all tests.
+//! * [`repeat_until`] repeats a scenario whose premise was false, for example after a stall of the machine.
 //! * [`send`] sends a request, and returns its [`Reply`].
 //! * [`Breakpoint`] holds requests, so that a test chooses their order.
 //! * [`free_ports`] finds ports for programs.
@@ -14,6 +15,8 @@
 //! * [`closed_pipe`], [`full_pipe`] and [`full_disk`] are outputs that fail.
 //! * [`sample()`] chooses the cases of the quick run.
 //! * [`skip()`] reports a test that lacks a program.
+//!
+//! This crate is internal: it is not offered to other programs.
 #![allow(clippy::print_stderr, reason = "the test harness captures it")]
 
 mod breakpoint;
@@ -24,6 +27,7 @@ mod eventually;
 mod flags;
 mod lock_server;
 mod outputs;
+mod premise;
 mod program;
 mod reply;
 mod sample;
@@ -40,6 +44,7 @@ pub use eventually::{DEADLINE, eventually, found_within, wait_ready};
 pub use flags::{check_flags, parse_flags, try_parse_flags};
 pub use lock_server::LockServer;
 pub use outputs::{closed_pipe, end_of, full_disk, full_pipe};
+pub use premise::repeat_until;
 pub use program::{Program, free_ports};
 pub use reply::{Reply, send, try_send};
 pub use sample::sample;
