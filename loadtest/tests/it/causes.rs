@@ -95,8 +95,23 @@ async fn the_lock_alone_fails(service: &str, experiment: &str, damage: &str) -> 
     let point = format!("{}/v1/faults/{service}.critical-section", shop.door);
     let armed = service_kit::http_client().put(point).json(&json!({ "effect": "delay=200ms" })).send().await;
     armed.unwrap().error_for_status().unwrap();
-    let (status, text) =
-        shop.compare(&format!("--experiments {experiment} --strategies raft-unfenced,raft")).await;
+    // After a stall, one instance may be unready for a moment. The other one then gets all buyers.
+    let (status, text) = testkit::repeat_until("requests in both instances meet", async || {
+        let ended =
+            shop.compare(&format!("--experiments {experiment} --strategies raft-unfenced,raft")).await;
+        let alone = &side(shop.folder.path(), 0, "raft-unfenced")["rounds"][0];
+        let mut have_met = alone[damage] != 0 || alone["refused_writes"][service].as_u64() > Some(0);
+        if service == "inventory" {
+            // The fence of the money needs the tokens of one cluster. Inventory's version does not.
+            let checked = &side(shop.folder.path(), 0, "raft")["rounds"][0];
+            assert_eq!(checked["oversold"], 0);
+            have_met &= checked["refused_writes"][service].as_u64() > Some(0);
+        }
+        // The report lacks this count if an instance has sent its metrics late.
+        let has_counters = alone["refused_writes"][service].is_u64();
+        (have_met && has_counters).then_some(ended)
+    })
+    .await;
 
     let alone = side(shop.folder.path(), 0, "raft-unfenced");
     let count = alone["rounds"][0][damage].as_i64().unwrap();
@@ -109,9 +124,7 @@ async fn the_lock_alone_fails(service: &str, experiment: &str, damage: &str) -> 
 #[tokio::test]
 async fn the_lock_alone_fails_in_inventory_if_its_instances_lock_in_different_clusters() {
     let shop = the_lock_alone_fails("inventory", "last-tickets", "oversold").await;
-    // The fence of the money needs the tokens of one cluster. Inventory's version does not.
     let checked = &side(shop.folder.path(), 0, "raft")["rounds"][0];
-    assert_eq!(checked["oversold"], 0);
     assert!(checked["refused_writes"]["inventory"].as_u64().unwrap() > 0, "the check has done the work");
 }
 

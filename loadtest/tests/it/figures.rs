@@ -1,6 +1,7 @@
 //! The experiments show their effect, and each figure means what it says.
 
-use crate::toy::{Defect, ToyShop};
+use crate::stalls::{BROKEN_PROMISE, run_contested};
+use crate::toy::{Defect, LINE_UP_TIMEOUT, ToyShop};
 use crate::{command, for_each_at_once, has_row, loadtest, report};
 
 /// These two experiments force their order of events, so two buyers are enough.
@@ -10,7 +11,7 @@ async fn a_lost_reply_and_a_paused_holder_do_damage_only_without_their_protectio
     let mut command =
         command("compare --experiments lost-reply,paused-holder --buyers 2 --rounds 1", out.path());
     // The shop of a comparison must not take this from the environment: the paused holder would keep its lock for minutes.
-    let (status, text) = crate::run(command.env("SESSION_TTL_MS", "300000")).await;
+    let (status, text) = run_contested(command.env("SESSION_TTL_MS", "300000")).await;
     assert_eq!(status, Some(0));
     let report = report(out.path());
     // Each lost reply causes a second charge. On a busy machine, a call to the gateway can also time out, and cause another.
@@ -33,6 +34,13 @@ async fn a_lost_reply_and_a_paused_holder_do_damage_only_without_their_protectio
     assert!(paused_holder.contains("No. With the lock alone, 1 seat was oversold."));
 }
 
+/// Whether a shop was so overloaded that a buyer of a comparison has given up.
+fn has_unserved_buyers(report: &serde_json::Value) -> bool {
+    let experiments = report["experiments"].as_array().unwrap();
+    let mut sides = experiments.iter().flat_map(|experiment| experiment["sides"].as_array().unwrap());
+    sides.any(|side| side["rounds"][0]["unserved"].as_u64() > Some(0))
+}
+
 /// Nothing helps the races about money here: a comparison must show them by itself.
 #[thorough::only]
 #[tokio::test]
@@ -40,9 +48,15 @@ async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
     let out = tempfile::tempdir().unwrap();
     let words = "compare --experiments last-tickets,double-click,delivered-twice,lost-reply,paused-holder \
                  --capacity 5 --buyers 30 --rounds 1 --no-storm --widen-ms 5 --lock-pass-on-ms 0";
-    let output = command(words, out.path()).output().await.unwrap();
-    let text = String::from_utf8(output.stdout).unwrap();
-    assert_eq!(output.status.code(), Some(0), "{text}");
+    let (status, text) = testkit::repeat_until("the shop serves each buyer", async || {
+        let output = command(words, out.path()).output().await.unwrap();
+        let status = output.status.code();
+        let text = String::from_utf8(output.stdout).unwrap();
+        eprintln!("{text}");
+        (status == BROKEN_PROMISE || !has_unserved_buyers(&report(out.path()))).then_some((status, text))
+    })
+    .await;
+    assert_eq!(status, Some(0), "{text}");
     assert!(text.lines().count() <= 110 && !text.contains("launched"), "{text}");
     let (report, page) =
         (report(out.path()), std::fs::read_to_string(out.path().join("report.html")).unwrap());
@@ -162,10 +176,18 @@ async fn goose_opens_a_controller_only_if_it_is_asked_to() {
 
 #[tokio::test]
 async fn the_buyers_of_a_comparison_connect_before_the_burst() {
-    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
+    let out = tempfile::tempdir().unwrap();
     let words = "compare --strategies raft --capacity 5 --buyers 20 --rounds 1 --no-storm";
-    let (status, _) = loadtest(&format!("{words} --target {}", toy.base()), out.path()).await;
-    assert_eq!((status, toy.lined_up()), (Some(0), 20));
+    let lined_up = testkit::repeat_until("the buyers connect before their timeout", async || {
+        let toy = ToyShop::start(None).await;
+        let began = std::time::Instant::now();
+        let (status, _) = loadtest(&format!("{words} --target {}", toy.base()), out.path()).await;
+        assert_eq!(status, Some(0));
+        let may_have_given_up = toy.lined_up() < 20 && began.elapsed() >= LINE_UP_TIMEOUT;
+        (!may_have_given_up).then_some(toy.lined_up())
+    })
+    .await;
+    assert_eq!(lined_up, 20);
 }
 
 #[tokio::test]

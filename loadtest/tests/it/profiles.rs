@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use testkit::repeat_until;
+
 use crate::toy::ToyShop;
 use crate::{command, loadtest, report, run};
 
@@ -16,6 +18,13 @@ pub(crate) fn own() -> &'static str {
 pub(crate) fn names(text: &str, shops: &str) -> bool {
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     text.contains(&format!("Build profiles: {shops}, load test {}.", own()))
+}
+
+/// Returns the output of `throughput`, unless it has served no buyer. A short measurement may consist of one
+/// purchase, and that can get a 503 during an election.
+async fn measure(command: &mut tokio::process::Command) -> Option<String> {
+    let (_, text) = run(command).await;
+    (!text.contains("buyers was served")).then_some(text)
 }
 
 #[tokio::test]
@@ -33,7 +42,8 @@ async fn throughput_names_the_profile_of_each_side() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
     let words = "throughput --rounds 1 --seconds 100ms --strategies atomic --measure latency --target";
     let mut command = command(&format!("{words} {}", toy.base()), out.path());
-    let (_, text) = run(command.arg("--against").arg(testkit::binary("last-ticket"))).await;
+    command.arg("--against").arg(testkit::binary("last-ticket"));
+    let text = repeat_until("a buyer is served", async || measure(&mut command).await).await;
     assert!(names(&text, &format!("this unknown, against {}", own())));
 }
 
@@ -48,7 +58,12 @@ async fn each_round_of_a_comparison_has_a_new_shop_and_the_ratio_has_its_error()
     assert_eq!(run(testkit::command("sh").args(["-c", &write]).current_dir(out.path())).await.0, Some(0));
     let words =
         "throughput --rounds 2 --seconds 100ms --strategies atomic --measure latency --against ./counted";
-    let (_, text) = loadtest(&format!("{words} --target {}", toy.base()), out.path()).await;
+    let mut command = command(&format!("{words} --target {}", toy.base()), out.path());
+    let text = repeat_until("a buyer is served", async || {
+        std::fs::write(&starts, "").unwrap();
+        measure(&mut command).await
+    })
+    .await;
     assert_eq!(std::fs::read_to_string(starts).unwrap(), "\n\n");
     assert!(text.lines().any(|line| line.starts_with("atomic") && line.contains(" × ± ")));
 }

@@ -8,6 +8,7 @@ use ticketing_types::EventId;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 
 use super::{OVERTAKE, script};
+use crate::stalls::retrying_proxy;
 use crate::toy::{Defect, ToyShop};
 use crate::{command, for_each_at_once, has_row, loadtest};
 
@@ -66,25 +67,26 @@ async fn an_event_that_existed_before_is_audited_and_its_earlier_damage_is_named
 #[tokio::test]
 async fn each_event_of_a_cart_is_audited_wherever_it_was_made() {
     let target = start().await;
+    let url = retrying_proxy(target.shop.base()).await;
     create(&target.shop, "old", 40).await;
     let body = "export const setup = () => { create(undefined, 7); return create(undefined, 100, 'text').json('id'); };
         export default (id) => { create(`own-${__VU}`, 1); buy(['old', id, `own-${__VU}`]); };";
-    let (status, text, _) = compare(target.shop.base(), "atomic", body).await;
+    let (status, text, _) = compare(&url, "atomic", body).await;
     assert_eq!((status, has_row(&text, "pass atomic 177 90 0 0")), (Some(0), true));
 
     // The tickets of the first run are not counted again.
-    let (status, text, _) = compare(target.shop.base(), "atomic", "export default () => buy(['old']);").await;
+    let (status, text, _) = compare(&url, "atomic", "export default () => buy(['old']);").await;
     assert_eq!((status, has_row(&text, "pass atomic 40 10 0 0")), (Some(0), true));
-    let (status, _, words) =
-        compare(target.shop.base(), "atomic", "export default () => buy(['old']);").await;
+    let (status, _, words) = compare(&url, "atomic", "export default () => buy(['old']);").await;
     assert_eq!((status, words.contains("has bought nothing: 30 × 409 sold-out")), (Some(2), true));
 }
 
 #[tokio::test]
 async fn purchases_that_are_turned_away_make_a_run_unknown() {
     let target = start().await;
+    let url = retrying_proxy(target.shop.base()).await;
     create(&target.shop, "gala", 100).await;
-    let other_address = target.shop.base().replace("127.0.0.1", "localhost");
+    let other_address = url.replace("127.0.0.1", "localhost");
     for (others, note) in [
         (
             "buy(['nowhere'])",
@@ -98,7 +100,7 @@ async fn purchases_that_are_turned_away_make_a_run_unknown() {
         (&format!("http.post('{other_address}/v1/purchases')"), "29 purchases went to another address"),
     ] {
         let body = format!("export default () => __VU == 1 ? buy(['gala']) : {others};");
-        let (status, text, words) = compare(target.shop.base(), "atomic", &body).await;
+        let (status, text, words) = compare(&url, "atomic", &body).await;
         assert_eq!(
             (status, has_row(&text, "unknown atomic 100 1 0 0"), words.contains(note)),
             (Some(2), true, true),
@@ -106,7 +108,7 @@ async fn purchases_that_are_turned_away_make_a_run_unknown() {
         );
     }
     let declined = "export default () => buy(['gala'], {}, __VU == 1 ? 'card_ok' : 'card_declined');";
-    assert_eq!(compare(target.shop.base(), "atomic", declined).await.0, Some(0), "this is part of a sale");
+    assert_eq!(compare(&url, "atomic", declined).await.0, Some(0), "this is part of a sale");
 }
 
 #[tokio::test]
@@ -125,6 +127,7 @@ async fn a_busy_shop_makes_a_run_unknown_unless_the_script_retries() {
 #[tokio::test]
 async fn a_note_explains_a_verdict_that_the_numbers_do_not() {
     let target = start().await;
+    let url = retrying_proxy(target.shop.base()).await;
     create(&target.shop, "roomy", 1000).await;
     let cases = [
         (
@@ -144,7 +147,7 @@ async fn a_note_explains_a_verdict_that_the_numbers_do_not() {
         let setup =
             if strategy == "none" { "export const setup = () => { create('spare', 1000); };" } else { "" };
         let body = format!("{setup} export default () => {{ {purchase}; }};");
-        let (_, text, words) = compare(target.shop.base(), strategy, &body).await;
+        let (_, text, words) = compare(&url, strategy, &body).await;
         assert!(words.contains(note), "{text}");
     })
     .await;

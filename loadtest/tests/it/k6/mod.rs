@@ -30,10 +30,21 @@ const IMPORTS: &str =
 
 /// A function for scripts that causes a race in a real shop without a lock. The purchase of VU 1 waits at a breakpoint
 /// behind its read of the stock, until VU 2 has bought. `buy` sends a purchase with further headers.
+///
+/// `retry` repeats a request while the shop answers "not finished" or asks for a retry.
 const OVERTAKE: &str = "
+    function retry(send) {
+      let res = send();
+      while (res.status === 202 || res.headers['Retry-After']) {
+        sleep(0.25);
+        res = send();
+      }
+      return res;
+    }
     function overtake(buy, headers = { 'Content-Type': 'application/json' }) {
       const url = `${__ENV.BASE_URL}/v1/breakpoints/inventory.first`;
-      const waitAt = (...wait_at) => http.put(url, JSON.stringify({ wait_at }), { headers, responseType: 'text' }).json();
+      const waitAt = (...wait_at) =>
+        retry(() => http.put(url, JSON.stringify({ wait_at }), { headers, responseType: 'text' })).json();
       if (__VU === 1) {
         waitAt('read');
         buy({ Breakpoints: 'inventory.first' });

@@ -147,7 +147,7 @@ async fn a_test_ends_early_with_the_same_status() {
         ("export function setup() { throw 1; }", 107),
         ("export const setup = () => 'throw';", 107),
         ("export const options = { setupTimeout: '200ms' }; export function setup() { for (;;); }", 100),
-        ("export const options = { teardownTimeout: '2s' }; export const setup = () => 600;", 101),
+        ("export const options = { teardownTimeout: '4s' }; export const setup = () => 600;", 101),
         ("export function setup() { exec.test.abort(); }", 108),
         ("export default () => { try { exec.test.abort('no'); } catch { console.log('>> caught'); } };", 108),
         ("export default () => exec.test.fail('no');", 110),

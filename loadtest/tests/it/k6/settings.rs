@@ -191,7 +191,9 @@ async fn the_line_of_a_metric_begins_with_its_name_also_if_it_has_a_threshold() 
                 .lines()
                 .find(|line| line.starts_with(&format!("{start}iteration_duration...")))
                 .expect(mode);
-            assert!(line.contains(": avg=0.") && !line.contains("ms"), "{line}");
+            let average = line.split_once(": avg=").expect(line).1;
+            let seconds = average.split_once('s').expect(line).0;
+            assert!(seconds.parse::<f64>().is_ok() && !line.contains("ms"), "{line}");
         },
     )
     .await;

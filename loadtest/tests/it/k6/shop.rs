@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::parity::assert_same;
 use super::{OVERTAKE, script};
+use crate::stalls::retrying_proxy;
 use crate::toy::{Defect, ToyShop};
 use crate::{command, for_each_at_once, has_row, loadtest, run};
 
@@ -29,7 +30,8 @@ const PLAIN: &str = "
 async fn the_scripts_of_this_repository_give_the_same_results_as_under_k6() {
     let target = crate::real_shop().await;
     let toy = ToyShop::start(Some(Defect::SellsForever)).await;
-    let (real, overselling) = (target.shop.base(), &*toy.base());
+    let real = &retrying_proxy(target.shop.base()).await;
+    let overselling = &toy.base();
     let all: fn(&str) -> bool = |fact| !fact.starts_with("setup_data");
     // How many buyers meet in a race, and how many iterations fit into a ramp, depends on the machine.
     let thresholds: fn(&str) -> bool = |fact| fact.contains("thresholds");
@@ -68,7 +70,7 @@ async fn a_comparison_gives_each_strategy_a_new_shop_and_audits_the_events_of_th
         }
         function buy(more) {
           const order = { buyer: `buyer-${__VU}`, items: [{ event_id: 'gala', quantity: 1 }], card: 'card_ok' };
-          const res = post('/v1/purchases', order, { 'Idempotency-Key': order.buyer, ...more });
+          const res = retry(() => post('/v1/purchases', order, { 'Idempotency-Key': order.buyer, ...more }));
           if (res.status === 201 && !(res.json('timings.section_ms') >= 200)) throw new Error('--widen-ms had no effect');
         }
         export default () => (__ENV.STRATEGY === 'none' ? overtake(buy, headers) : buy({}));";

@@ -205,7 +205,8 @@ async fn an_overlap_in_an_earlier_step_is_enough_but_one_in_setup_is_not() {
 #[tokio::test]
 async fn requests_that_still_wait_when_their_scenario_ends_are_in_the_evidence() {
     let code = "export default () => (__VU === 1 ? sleep(600) : send('buy', 'buy'));";
-    let run = run("vus: 4, maxDuration: '2s', gracefulStop: '0s'", code, 1).await;
+    // The VUs must reach their requests in this time, also if the machine stalls for 2 seconds.
+    let run = run("vus: 4, maxDuration: '4s', gracefulStop: '0s'", code, 1).await;
     assert_eq!(run.summary["meeting_points"][0]["requests"], 3);
 }
 

@@ -135,7 +135,11 @@ impl Shop {
         let _worker = self.workers.acquire().await.unwrap();
         let read = if self.plan.write == Write::Cached { self.plan.seats } else { self.free(seat) };
         if read > 0 {
-            tokio::time::sleep(self.plan.race).await;
+            // A stall of the machine ends only one part of the wait, so other workers can still read.
+            const PARTS: u32 = 4;
+            for _ in 0..PARTS {
+                tokio::time::sleep(self.plan.race / PARTS).await;
+            }
         }
         // The test has one thread, so the rest is atomic.
         let free = self.free(seat);

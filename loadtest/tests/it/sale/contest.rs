@@ -34,7 +34,12 @@ async fn a_sale_without_a_contest_is_untested_and_the_flags_that_it_names_make_i
 
         let advice = report["result"]["checks"][1]["observed"].as_str().unwrap().rsplit_once(": ").unwrap().1;
         assert!(report["result"]["story"]["next"]["command"].as_str().unwrap().ends_with(advice));
-        let (status, _, report) = sale(defect, &format!("{flags} {advice}")).await;
+        // During a stall, the buyer of the last seat stops waiting for a rival.
+        let (status, report) = testkit::repeat_until("the advice lets buyers compete", async || {
+            let (status, _, report) = sale(defect, &format!("{flags} {advice}")).await;
+            (report["figures"]["tickets"]["contested"] != 0).then_some((status, report))
+        })
+        .await;
         assert_eq!((status, &report["figures"]["tickets"]["contested"]), (Some(status_of_test), &1.into()));
         assert_eq!(report["result"]["verdict"], if defect.is_some() { "fail" } else { "pass" });
     })

@@ -2,8 +2,9 @@
 
 use serde_json::{Value, json};
 
+use crate::stalls::{BROKEN_PROMISE, run_contested};
 use crate::toy::{Defect, ToyShop};
-use crate::{for_each_at_once, loadtest, real_shop, report, says};
+use crate::{command, for_each_at_once, loadtest, real_shop, report, run, says};
 
 const SALE: &str = "sale --users 4 --iterations 1 --events 1 --threshold double_charged==0 --threshold error-rate==0 \
                     --report-file report.json --report-file r.html";
@@ -31,7 +32,12 @@ async fn the_threshold_on_double_charges_needs_a_buyer_who_has_bought_with_a_dou
     ];
     for_each_at_once(cases, async |(flags, defect, verdict, status, words)| {
         let (toy, out) = (ToyShop::start(defect).await, tempfile::tempdir().unwrap());
-        let (exit, text) = loadtest(&format!("{SALE} {flags} --host {}", toy.base()), out.path()).await;
+        let mut command = command(&format!("{SALE} {flags} --host {}", toy.base()), out.path());
+        // A sale suggests double clicks only when it has tested the seats.
+        let (exit, text) = match verdict {
+            "untested" => run_contested(&mut command).await,
+            _ => run(&mut command).await,
+        };
         let checks = &report(out.path())["result"]["checks"];
         assert_eq!((exit, &checks[0]["verdict"]), (Some(status), &json!(verdict)), "{flags}");
         assert_eq!(checks[1]["verdict"], "pass", "a second click is not an error");
@@ -51,18 +57,28 @@ async fn only_without_the_lock_on_the_money_are_cards_charged_twice_as_often_as_
     let script = "capacity = 100\ndouble_clicks = '100%'\nstages = [{ duration = 0, target = 4 }, { duration = 1, target = 4 }]";
     std::fs::write(out.path().join("s.toml"), script).unwrap();
     let words = SALE.replace("--users 4 --iterations 1", "--script s.toml");
+    let gateway = &shop.instances("gateway").await.unwrap()[0];
+    let count_payments = async || {
+        let answer = shop.http().get(format!("{gateway}/v1/audit-ids")).send().await.unwrap();
+        let ledger: Value = answer.json().await.unwrap();
+        ledger["purchase_ids"].as_array().unwrap().len() as u64
+    };
     let sale = async |charge_strategy| {
         let words = format!("{words} --charge-strategy {charge_strategy} --target {}", shop.base());
-        let (status, text) = loadtest(&words, out.path()).await;
-        (status, text, report(out.path())["figures"].take())
+        // The buyers of a sale do not retry, so an election can leave some without a ticket.
+        testkit::repeat_until("the shop serves each buyer", async || {
+            let payments_before = count_payments().await;
+            let (status, text) = loadtest(&words, out.path()).await;
+            let figures = report(out.path())["figures"].take();
+            // One payment is that of the purchase that tests the strategy.
+            let payments = count_payments().await - payments_before - 1;
+            let has_served_all = figures["total"]["errors"] == 0;
+            (has_served_all || status == BROKEN_PROMISE).then_some((status, text, figures, payments))
+        })
+        .await
     };
 
-    let (status, text, figures) = sale("none").await;
-    let gateway = &shop.instances("gateway").await.unwrap()[0];
-    let ledger: Value =
-        shop.http().get(format!("{gateway}/v1/audit-ids")).send().await.unwrap().json().await.unwrap();
-    // One payment is that of the purchase that tests the strategy.
-    let payments = ledger["purchase_ids"].as_array().unwrap().len() as u64 - 1;
+    let (status, text, figures, payments) = sale("none").await;
     let too_many = payments - figures["total"]["count"].as_u64().unwrap() / 2;
     assert_eq!((status, &figures["tickets"]["double_charged"]), (Some(4), &json!(too_many)));
     assert!(says(&text, "Both clicks of a buyer found no earlier purchase"), "{text}");
@@ -71,7 +87,7 @@ async fn only_without_the_lock_on_the_money_are_cards_charged_twice_as_often_as_
         "{text}"
     );
 
-    let (status, text, figures) = sale("raft").await;
+    let (status, text, figures, _) = sale("raft").await;
     assert_eq!((status, &figures["tickets"]["double_charged"]), (Some(0), &json!(0)));
     assert!(text.contains("threshold met: double_charged == 0"), "{text}");
 }

@@ -5,10 +5,11 @@ import exec, { scenario, vu } from 'k6/execution';
 import { buyers, show } from './lib/../lib/show.js';
 
 const shared = new SharedArray('buyers', () => (console.log('>> created once'), JSON.parse(buyers)));
-const one = { executor: 'per-vu-iterations', iterations: 2, maxDuration: '2s', gracefulStop: 0 };
+// Each scenario has time for its iterations, also if the machine stalls for 2 seconds.
+const one = { executor: 'per-vu-iterations', iterations: 2, maxDuration: '4s', gracefulStop: 0 };
 
 export const options = {
-  scenarios: { first: { ...one, env: { WORD: 'own' }, tags: { row: 'a' } }, second: { ...one, startTime: 2000, exec: 'later' } },
+  scenarios: { first: { ...one, env: { WORD: 'own' }, tags: { row: 'a' } }, second: { ...one, startTime: 4000, exec: 'later' } },
   thresholds: { 'iterations{row:a}': ['count==2'], 'iterations{own:1}': ['count==4'] },
 };
 

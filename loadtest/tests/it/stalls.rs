@@ -1,0 +1,67 @@
+//! Helpers for runs that a stall of the machine can disturb.
+//!
+//! After a stall, a buyer may no longer wait for a rival, and a real shop may answer 503 during an election.
+//! `loadtest` then says correctly that it has tested nothing. These helpers repeat such a run, but never one
+//! that has found a broken promise.
+
+use std::time::{Duration, Instant};
+
+use axum::body::Bytes;
+use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
+use testkit::{DEADLINE, repeat_until};
+use ticketing_types::header::IDEMPOTENT_REPLAYED;
+use tokio::process::Command;
+
+use crate::{run, says};
+
+/// The exit status for a broken promise.
+pub(crate) const BROKEN_PROMISE: Option<i32> = Some(1);
+const RETRY_AFTER: Duration = Duration::from_millis(250);
+
+/// Like [`run`], for a sale or a comparison whose buyers must compete.
+pub(crate) async fn run_contested(command: &mut Command) -> (Option<i32>, String) {
+    repeat_until("buyers compete", async || {
+        let (status, text) = run(command).await;
+        let had_no_contest =
+            says(&text, "competed for the last seat of 0 of") || says(&text, "so nothing was tested");
+        (status == BROKEN_PROMISE || !had_no_contest).then_some((status, text))
+    })
+    .await
+}
+
+/// Starts a proxy before a real shop, for scripts that send each request only once. The proxy retries for
+/// them while the shop answers "not finished" or asks for a retry. Returns its URL.
+pub(crate) async fn retrying_proxy(shop_url: &str) -> String {
+    let shop_url = shop_url.to_owned();
+    // The usual client would give up on a new connection after a second.
+    let client = service_kit::http_client_builder().tls_certs_only([]).build().unwrap();
+    let forward = move |method: Method, uri: Uri, headers: HeaderMap, body: Bytes| {
+        let request = client.request(method, format!("{shop_url}{uri}"));
+        final_answer(request.headers(headers).body(body))
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, axum::Router::new().fallback(forward)).into_future());
+    url
+}
+
+async fn final_answer(request: reqwest::RequestBuilder) -> (StatusCode, HeaderMap, Bytes) {
+    let send = || request.try_clone().unwrap().send();
+    let began = Instant::now();
+    let mut answer = send().await.unwrap();
+    while needs_retry(&answer) && began.elapsed() < DEADLINE {
+        tokio::time::sleep(RETRY_AFTER).await;
+        answer = send().await.unwrap();
+        // For the script, this is still the first answer.
+        answer.headers_mut().remove(IDEMPOTENT_REPLAYED);
+    }
+    let status = answer.status();
+    let mut headers = answer.headers().clone();
+    // The proxy sends the body in one piece.
+    headers.remove(header::TRANSFER_ENCODING);
+    (status, headers, answer.bytes().await.unwrap())
+}
+
+fn needs_retry(answer: &reqwest::Response) -> bool {
+    answer.status() == StatusCode::ACCEPTED || answer.headers().contains_key(header::RETRY_AFTER)
+}
