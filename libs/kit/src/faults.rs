@@ -122,7 +122,8 @@ pub const FAULT: &str = "fault";
 pub struct RequestFault {
     /// From the `Fault` header, if the process allows faults.
     pub spec: Option<FaultSpec>,
-    /// From the `Breakpoints` header, if the process allows faults.
+    /// The breakpoints at which this request stops. They come from the `Breakpoints` header,
+    /// if the process allows faults.
     pub controlled: Option<Controlled>,
     reply_dropped: Arc<AtomicBool>,
 }
@@ -187,8 +188,8 @@ impl Faults {
         self.enabled
     }
 
-    /// Whether a request may be waiting at a breakpoint. All instances of a service get the same orders, so it can be in
-    /// another instance.
+    /// Whether a request may be waiting at a breakpoint. All instances of a service get the same breakpoints,
+    /// so the request can be in another instance.
     pub fn has_breakpoints(&self) -> bool {
         self.breakpoints.any()
     }
@@ -242,7 +243,7 @@ impl Faults {
     }
 
     /// Counts the hit, and decides whether a fault is injected.
-    fn decide(&self, point: &str, of_request: Option<&FaultSpec>, scope: Option<&str>) -> Option<Effect> {
+    fn decide(&self, point: &str, requested: Option<&FaultSpec>, scope: Option<&str>) -> Option<Effect> {
         if !self.enabled {
             return None;
         }
@@ -250,12 +251,17 @@ impl Faults {
         let state = points.get_mut(point)?;
         state.hits += 1;
         let hit = state.hits;
-        let of_request = of_request.filter(|fault| fault.point == point && fires(0, hit, fault.percent));
-        let of_rule = state.rule.as_ref().filter(|rule| {
+        let requested = requested.filter(|fault| fault.point == point && fires(0, hit, fault.percent));
+        let armed = state.rule.as_ref().filter(|rule| {
             let in_scope = rule.scope.is_none() || rule.scope.as_deref() == scope;
             in_scope && fires(rule.seed, hit, rule.percent.0)
         });
-        let effect = of_request.map(|fault| &fault.effect).or(of_rule.map(|rule| &rule.effect))?.clone();
+        // The request's own fault comes before the rule of the point.
+        let effect = match (requested, armed) {
+            (Some(fault), _) => fault.effect.clone(),
+            (None, Some(rule)) => rule.effect.clone(),
+            (None, None) => return None,
+        };
         state.fired += 1;
         Some(effect)
     }
@@ -269,7 +275,7 @@ impl Faults {
         Router::new()
             .route("/v1/faults", get(list))
             .route("/v1/faults/{*point}", put(arm).delete(disarm))
-            .route("/v1/breakpoints/{name}", put(order))
+            .route("/v1/breakpoints/{name}", put(set_breakpoints))
             .with_state(self.clone())
     }
 }
@@ -290,11 +296,16 @@ impl<'a, F: FnOnce()> Hit<'a, F> {
     /// Waits if the request has a breakpoint here. Then injects the fault, if there is one, and returns its effect. An error is
     /// the response to send.
     pub async fn hit(mut self) -> Result<Option<Effect>, Problem> {
-        if let Some(request) = &self.request.controlled {
-            let pause = || self.on_pause.take().map(|on_pause| on_pause());
+        if let Some(breakpoints) = &self.request.controlled {
+            let pause = || {
+                if let Some(on_pause) = self.on_pause.take() {
+                    on_pause();
+                }
+            };
             // Boxed, so that the future of an ordinary request does not grow.
-            Box::pin(request.wait_at(self.point, serde_json::json!({ "point": self.point }), pause)).await;
-            if request.drops_reply_at(self.point) {
+            Box::pin(breakpoints.wait_at(self.point, serde_json::json!({ "point": self.point }), pause))
+                .await;
+            if breakpoints.drops_reply_at(self.point) {
                 self.request.drop_reply();
             }
         }
@@ -322,7 +333,8 @@ impl<'a, F: FnOnce()> Hit<'a, F> {
     }
 }
 
-/// Ends the process at once, as `kill -9` does. After an abort, the system would write a crash report or a core file.
+/// Ends the process at once, as `kill -9` does. It does not use `abort()`, which would make the system
+/// write a crash report or a core file.
 pub fn kill_this_process() -> ! {
     let _ = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL);
     // The first process of a container does not receive its own SIGKILL.
@@ -384,7 +396,7 @@ async fn disarm(
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn order(
+async fn set_breakpoints(
     State(faults): State<Faults>,
     ApiPath(name): ApiPath<String>,
     ApiJson(orders): ApiJson<Orders>,

@@ -24,7 +24,7 @@ pub fn installed_postgres() -> Option<PathBuf> {
 
 /// Returns the `bin` of each version, the newest first.
 fn versions(folder: &Path, prefix: &str) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let entries = fs::read_dir(folder).into_iter().flatten().filter_map(Result::ok);
     let mut names: Vec<_> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
     names.retain(|name| name.starts_with(prefix));
     names.sort_by_key(|name| name.split(|c: char| !c.is_ascii_digit()).find_map(|it| it.parse::<u32>().ok()));

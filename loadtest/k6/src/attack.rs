@@ -1,8 +1,9 @@
-//! The goose attack of a test: one goose user for each VU.
+//! The goose attack of a test: one goose user for each VU (a virtual user of k6).
 //!
 //! A user runs one transaction, which sends the requests of its VU until the test ends. `GooseUser::request` can send only
-//! one request at a time, and measures from its call. So the user sends those of `http.batch`, of `http.asyncRequest` and of a
-//! meeting point with their own client.
+//! one request at a time, and starts its timer as soon as it is called. So three kinds of requests
+//! are sent directly with the HTTP client: `http.batch`, `http.asyncRequest`, and requests that wait for
+//! other VUs in order to leave together.
 //!
 //! goose would take each status except 2xx for an error, and count requests that k6 does not count. So it counts no request
 //! by itself. If a report or its dashboard needs them, the VU reports each one that it has counted for the summary.
@@ -74,9 +75,10 @@ fn attack(users: usize, args: &RunArgs, transaction: Transaction) -> Result<(), 
     config.increase_rate = Some("1000000".to_owned());
     config.report_file.clone_from(&args.report_file);
     config.no_metrics = !args.needs_metrics_of_goose();
-    // The dashboard always saves its own report, which has no result.
-    let unused_report = args.dashboard.then(tempfile::tempdir).transpose()?;
-    if let Some(folder) = &unused_report {
+    // The dashboard always saves goose's own report, which lacks the verdict of the test. So that report
+    // goes to a temporary folder.
+    let dashboard_folder = if args.dashboard { Some(tempfile::tempdir()?) } else { None };
+    if let Some(folder) = &dashboard_folder {
         config.dashboard = true;
         config.dashboard_port = Some(args.dashboard_port);
         config.output_dir = Some(folder.path().join("run").to_string_lossy().into_owned());
@@ -104,6 +106,7 @@ fn attack(users: usize, args: &RunArgs, transaction: Transaction) -> Result<(), 
 
 async fn serve(user: &mut GooseUser, mut messages: mpsc::UnboundedReceiver<Message>) -> TransactionResult {
     let mut open = FuturesUnordered::new();
+    // goose must not count requests by itself. `count` turns this user's metrics on for one record at a time.
     user.config.no_metrics = true;
     loop {
         tokio::select! {
@@ -140,12 +143,12 @@ async fn send_alone(user: &mut GooseUser, job: Job) {
         .set_request_builder(RequestBuilder::from_parts(user.client.clone(), job.request))
         .build();
     {
-        // A future that is passed by value is copied into each caller, and these have kilobytes.
+        // These futures are kilobytes large. With `pin!`, only a reference is passed on, and not a copy.
         let send = pin!(async { Ok(user.request(request).await.map_err(NoResponse::other)?.response?) });
         let reply = pin!(Reply::receive(send, job.reading));
         answer(job.caller, job.not_before, reply).await;
     }
-    // The VU decides when its connection closes.
+    // Drop this handle of the VU's client, so that the connection closes when the VU drops its own.
     user.client = unused;
 }
 
@@ -168,18 +171,18 @@ async fn send_in_group(
     mut request: Request,
     reading: Reading,
 ) -> Reply {
-    let (connecting, open) = departure.prepare(client, &mut request).await;
+    let (connect_time, open_request) = departure.prepare(client, &mut request).await;
     let mut since_last_byte = None;
     let send = async {
         let response = client.execute(request).await;
-        since_last_byte = open.end();
+        since_last_byte = open_request.end();
         Ok(response?)
     };
     let reply = Reply::receive(send, reading).await;
     let waiting = since_last_byte.unwrap_or(reply.waiting);
     // A connection that was opened for this request is not a kept-alive one, so the request must not be repeated.
-    let had_stale_connection = reply.had_stale_connection && connecting.is_none();
-    let connecting = reply.connecting + connecting.unwrap_or_default();
+    let had_stale_connection = reply.had_stale_connection && connect_time.is_none();
+    let connecting = reply.connecting + connect_time.unwrap_or_default();
     Reply { had_stale_connection, connecting, waiting, ..reply }
 }
 
@@ -189,10 +192,12 @@ async fn answer(
     not_before: Option<Instant>,
     reply: impl Future<Output = Reply>,
 ) {
-    if let Some(time) = not_before
-        && tokio::time::timeout_at(time.into(), sender.closed()).await.is_ok()
-    {
-        return;
+    if let Some(time) = not_before {
+        // Sleep until that time, but wake up if the VU cancels the request.
+        let is_cancelled = tokio::time::timeout_at(time.into(), sender.closed()).await.is_ok();
+        if is_cancelled {
+            return;
+        }
     }
     let reply = tokio::select! {
         reply = reply => reply,

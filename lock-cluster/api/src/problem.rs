@@ -141,6 +141,7 @@ impl Reason {
 
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // serde can serialize into a `Formatter`. That writes the variant's name as in JSON: `not-leader`.
         self.serialize(f)
     }
 }

@@ -11,7 +11,8 @@ pub struct ClientConfig {
     /// How long the session outlives this process (0.5 s to 300 s). It is kept alive every third of this time.
     ///
     /// A lock survives a change of leader if the other two thirds cover the election and the search for the
-    /// new leader. With far members, choose at least 5 s and at least 30 round trips: 10 s for 300 ms.
+    /// new leader. If the members are far away, choose at least 5 s and at least 30 round trips. For
+    /// example, choose 10 s if a round trip takes 300 ms.
     pub ttl: Duration,
     /// The name of this client for people who look at the cluster: at most 128 bytes.
     pub label: String,

@@ -93,6 +93,7 @@ fn processes() -> Vec<(Pid, Pid)> {
             .filter(|(child, _)| rustix::process::test_kill_process(*child) != Err(Errno::SRCH))
             .collect();
     }
+    // What cannot be read is skipped: a process can end at any moment.
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     let with_parent = entries.filter_map(|entry| {
         let child = pid(entry.file_name().to_str()?)?;

@@ -49,7 +49,11 @@ impl Slowness {
             self.slow = 0;
             return Some(Change::Slower);
         }
-        self.reported.take_if(|_| self.in_time >= IN_TIME_IN_A_ROW).map(|_| Change::InTime)
+        if self.reported.is_some() && self.in_time >= IN_TIME_IN_A_ROW {
+            self.reported = None;
+            return Some(Change::InTime);
+        }
+        None
     }
 }
 

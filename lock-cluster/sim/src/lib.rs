@@ -14,10 +14,11 @@
 //!
 //! So the simulation cannot test sockets, real disks or several threads. The tests of `lock-node` and `lock-client` do.
 //!
-//! Each seed has lasting distances and speeds of disks (`site`), and a new connection costs three round trips.
+//! The seed also chooses the network's delays and each disk's speed, which stay fixed for the run (`site`).
+//! A new connection costs three round trips.
 //!
-//! A [run](run()) has two parts. In the first part faults happen, and a majority that they have spared has to
-//! commit (`progress`). In the second part everything is repaired, and the
+//! A [run](run()) has two parts. In the first part faults happen. If they leave a majority of the nodes
+//! working, that majority must still commit entries (`progress`). In the second part everything is repaired, and the
 //! cluster has to recover in bounded time. The checks are in `history` (what clients saw) and in `cluster/agreement` (all
 //! replicas are equal). Tests plant bugs ([`Plant`]) to prove that the checks find them.
 

@@ -25,6 +25,7 @@ impl Site {
     /// Chooses delays within the limits that nodes support by default. Half of the seeds have none,
     /// because a fast cluster grants more locks between two faults.
     pub(crate) fn random(plan: &Plan) -> Self {
+        // Rotated, so that these random numbers differ from the others that the run draws from its seed.
         let mut rng = SmallRng::seed_from_u64(plan.seed.rotate_left(32));
         let mut site = Self::default();
         if rng.random_bool(0.5) {
@@ -57,8 +58,8 @@ impl Site {
         self.flushes.get(&node).copied().unwrap_or_default()
     }
 
-    /// The most that these delays add to a client's request: its own round trip, that of the
-    /// leader, the flush in progress and its own.
+    /// The most that these delays add to a client's request: two round trips (client to leader, leader to
+    /// follower) and two flushes (the one in progress, then the one with the request's entry).
     pub(crate) fn request_delay(&self) -> Duration {
         let longest = [self.round_trips.values().max(), self.flushes.values().max()];
         2 * longest.into_iter().flatten().sum::<Duration>()

@@ -87,10 +87,10 @@ pub(crate) async fn read(services: &[Upstream; 4], event_id: &EventId) -> Result
             if ProblemKind::of(&problem) == Some(ProblemKind::EventNotFound) =>
         {
             // A purchase gets its price when inventory holds its seats. Then the event has existed.
-            return match stored().any(|purchase| purchase.amount_minor.is_some()) {
-                true => Ok(Records { checkout, is_event_missing: true, ..Records::default() }),
-                false => Err(problem),
-            };
+            if stored().any(|purchase| purchase.amount_minor.is_some()) {
+                return Ok(Records { checkout, is_event_missing: true, ..Records::default() });
+            }
+            return Err(problem);
         }
         result => readable(result),
     };

@@ -71,10 +71,11 @@ impl Upstream {
         let mut backends = self.backends.lock();
         let earlier = std::mem::take(&mut *backends);
         for instance in self.peer.instances().list() {
-            backends.push(match earlier.iter().find(|backend| backend.is_for(&instance)) {
+            let backend = match earlier.iter().find(|backend| backend.is_for(&instance)) {
                 Some(backend) => backend.clone(),
                 None => Arc::new(Backend::new(instance, self.http.clone(), self.authorization.clone())),
-            });
+            };
+            backends.push(backend);
         }
         backends.clone()
     }

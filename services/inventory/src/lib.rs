@@ -50,7 +50,7 @@ pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
 /// Does the same as [`start`]. As a part of a whole `shop`, the instance refuses a database on which another shop is running.
 ///
 /// # Errors
-/// Those of [`start`].
+/// The same errors as [`start`].
 pub fn start_in(shop: Option<ShopRun>, config: Config, shutdown: CancellationToken) -> Starting {
     Box::pin(start_parts(shop, config, shutdown))
 }

@@ -64,7 +64,9 @@ impl Resources {
             } else {
                 let others = reserve_others(ports_in(&earlier, flag), ports.len())
                     .with_context(|| format!("cannot find free ports: name some with {flag}"))?;
-                ports.iter_mut().zip(&others).for_each(|(port, other)| *port = other.port());
+                for (port, other) in ports.iter_mut().zip(&others) {
+                    *port = other.port();
+                }
                 moved.push(format!(
                     "{flag} {}",
                     ports.iter().map(u16::to_string).collect::<Vec<_>>().join(",")

@@ -90,7 +90,8 @@ impl Consul {
                 changes.push(json!({ "KV": { "Verb": verb, "Key": name, "Value": "", "Session": session } }));
             }
         }
-        Ok(self.call(Method::PUT, "txn", changes.into()).await?.2)
+        let (_, _, answer) = self.call(Method::PUT, "txn", changes.into()).await?;
+        Ok(answer)
     }
 
     /// Waits until no session has the key. It only reads: each refused transaction would be a write to Consul's log.
@@ -128,8 +129,8 @@ impl LockServer for Consul {
     }
 
     async fn keep_alive(&self, session: &str, _: &[String]) -> Answer<bool> {
-        let renewed = self.call(Method::PUT, &format!("session/renew/{session}"), Value::Null).await?;
-        Ok(renewed.0 != StatusCode::NOT_FOUND)
+        let (status, _, _) = self.call(Method::PUT, &format!("session/renew/{session}"), Value::Null).await?;
+        Ok(status != StatusCode::NOT_FOUND)
     }
 
     async fn lock(&self, session: &str, names: &[String]) -> Answer<Option<u64>> {

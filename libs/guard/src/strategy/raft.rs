@@ -167,9 +167,13 @@ impl Cluster {
     }
 
     async fn client(&self) -> Result<&LockClient, LockError> {
-        let connect = async || match self.has_batching_delay {
-            true => LockClient::connect_with_batching_delay(self.config.clone()).await,
-            false => LockClient::connect(self.config.clone()).await,
+        let connect = async || {
+            let config = self.config.clone();
+            if self.has_batching_delay {
+                LockClient::connect_with_batching_delay(config).await
+            } else {
+                LockClient::connect(config).await
+            }
         };
         self.client.get_or_try_init(connect).await
     }

@@ -23,7 +23,10 @@ pub(super) fn install(call: &Call) -> Result<()> {
 fn compare<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let wrong = || Exception::throw_type(&call.ctx, "localeCompare() needs a string");
     let this = given(call.this.clone()).ok_or_else(wrong)?;
-    call.give(key(&text(&this)?).cmp(&key(&text(&call.arg(0))?)) as i32)
+    let left = key(&text(&this)?);
+    let right = key(&text(&call.arg(0))?);
+    // As a number, an `Ordering` is -1, 0 or 1, which is what JavaScript expects.
+    call.give(left.cmp(&right) as i32)
 }
 
 /// The letters decide first, then their accents, and then the case: a small letter comes before its capital.

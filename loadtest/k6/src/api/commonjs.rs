@@ -8,8 +8,8 @@ use serde_json::json;
 
 use super::call::{Call, given};
 
-/// Returns what `require` remembers in this engine: the `modules` by path, and the `outerFrames` on the stack of the
-/// current call. It is created at the first use.
+/// Returns what `require` remembers in this engine: the `modules` by path, and `outerFrames`, in which
+/// `imports.rs` notes the depth of the stack at the current `require`. It is created at the first use.
 pub(super) fn state<'js>(call: &Call<'js>) -> Result<Object<'js>> {
     if let Some(state) = call.ctx.userdata::<Object<'js>>() {
         return Ok(state.clone());
@@ -27,7 +27,7 @@ pub(crate) fn forget_modules<'js>(ctx: &Ctx<'js>) {
 }
 
 pub(super) fn compile<'js>(call: &Call<'js>, path: &str) -> Result<Function<'js>> {
-    // The first line stays the first line.
+    // No line break comes before the source, so that errors show the line numbers of the file.
     call.compile(path, format!("(function (module, exports) {{{}\n}})", call.source(path)?))
 }
 
@@ -48,7 +48,9 @@ pub(super) fn run<'js>(call: &Call<'js>, path: &str) -> Result<Object<'js>> {
     }
     let exports = given(modules.get::<_, Object>(path)?.get("exports")?)
         .ok_or_else(|| call.error(format!("{path}: `module.exports` must not be null or undefined")))?;
-    call.ctx.globals().get::<_, Function>("Object")?.call((exports,))
+    // JavaScript's `Object(x)` returns an object as it is, and wraps a primitive such as a number.
+    let to_object: Function = call.ctx.globals().get("Object")?;
+    to_object.call((exports,))
 }
 
 /// Declares an ES module that runs the file at its place in the order of the imports, and passes its exports on.
@@ -58,6 +60,7 @@ pub(super) fn declare<'js>(call: &Call<'js>, path: &str) -> Result<Module<'js>> 
     let mut source = "const all = import.meta.run();".to_owned();
     for (at, name) in linking.names(path).iter().enumerate() {
         let name = json!(name);
+        // For example: let v0; export { v0 as "buy" }; import.meta.bind(all, "buy", (v) => v0 = v);
         let _ = write!(
             source,
             "let v{at}; export {{ v{at} as {name} }}; import.meta.bind(all, {name}, (v) => v{at} = v);"
@@ -65,16 +68,18 @@ pub(super) fn declare<'js>(call: &Call<'js>, path: &str) -> Result<Module<'js>> 
     }
     let module = Module::declare(call.ctx.clone(), path, source)?;
     let path = path.to_owned();
-    let run = call.function(move |call| {
+    let run_file = call.function(move |call| {
         let exports = run(call, &path)?;
         let linking = &call.vu.test.sources.linking;
         linking.add_all_names(&path, exports.keys().flatten());
         if linking.version() != version {
+            // The module was declared without some exports. `load` sees the new version, ignores this
+            // error, and starts again with a new engine.
             return Err(call.error(format!("the exports of {path} are known only now")));
         }
         call.give(exports)
     });
-    module.meta()?.set("run", run?)?;
+    module.meta()?.set("run", run_file?)?;
     module.meta()?.set("bind", call.compile("bind.js", include_str!("bind.js"))?)?;
     Ok(module)
 }

@@ -39,6 +39,7 @@ impl Tally {
     pub(super) fn add(&mut self, Record { index, answer, .. }: &Record) {
         self.answers += 1;
         if is_sale(answer) {
+            // `index` is the number of the buyer, and the buyers are assigned to the events in turn.
             let event = *index as usize % self.tickets_of_events.len();
             self.tickets_of_events[event] += 1;
             self.tickets += 1;

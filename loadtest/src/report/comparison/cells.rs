@@ -9,6 +9,7 @@ pub(super) const NOT_RUN: &str = "–";
 
 /// Returns the refused writes of a service, from the round with the fewest to that with the most.
 pub(super) fn refused(side: &StrategyReport, service: &str) -> String {
+    // `None` if any round lacks the count of this service.
     let counts: Option<Vec<_>> = side.rounds.iter().map(|round| round.refused_writes.get(service)).collect();
     match counts {
         Some(counts) if counts.is_empty() => NOT_RUN.to_owned(),

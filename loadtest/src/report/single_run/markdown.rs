@@ -4,6 +4,7 @@ use super::RunReport;
 use crate::measurements::figures::{Column, Requests, count, rate, time};
 use crate::report::conclusion::markdown_cell;
 
+/// Each column has a title, a function that reads its value, and a function that formats the value.
 const REQUESTS: [Column; 7] = [
     ("# Requests", |it| Some(it.count as f64), count),
     ("# Fails", |it| Some(it.errors as f64), count),
@@ -78,7 +79,8 @@ impl RunReport<'_> {
 /// Returns nothing if there is no row.
 fn table<'a>(title: &str, heads: &[&str], rows: impl Iterator<Item = (&'a Requests, Vec<String>)>) -> String {
     let rows = rows.map(|(kind, cells)| {
-        let name = if kind.method.is_empty() { "Aggregated".to_owned() } else { markdown_cell(&kind.name) };
+        let is_total_row = kind.method.is_empty();
+        let name = if is_total_row { "Aggregated".to_owned() } else { markdown_cell(&kind.name) };
         format!("| {} | {name} | {} |\n", markdown_cell(&kind.method), cells.join(" | "))
     });
     let rows: String = rows.collect();

@@ -93,7 +93,7 @@ impl Api {
         pipe::answer(self, &waiting::PipeWaiting::default(), crate::service::Batching::AtOnce, call).await
     }
 
-    /// Takes all connections that may wait.
+    /// Takes all permits for waiting connections, so that no further connection may wait.
     #[cfg(test)]
     pub(crate) fn fill_connections(&self) -> Vec<tokio::sync::OwnedSemaphorePermit> {
         std::iter::from_fn(|| self.waiting.begin().ok()).collect()
@@ -113,6 +113,7 @@ pub(crate) fn router(api: Api, faults: Faults, disk: DiskWatch) -> Router {
         .ready_if("leader", api.service.clone(), |service| async move {
             match service.status() {
                 ClusterStatus { leader: Some(_), .. } => Ok(()),
+                // A leader names itself in `leader` only while a majority follows it.
                 ClusterStatus { role: Role::Leader, .. } => {
                     Err("no majority answers this leader, or accepts its entries")
                 }
@@ -134,6 +135,7 @@ fn routes(api: Api) -> Router {
         .route("/v1/locks", get(locks::list))
         // A wildcard matches at least one character. Without this route, the empty name would be an unknown path.
         .route("/v1/locks/", get(locks::empty_name).post(locks::empty_name))
+        // Nothing can follow a wildcard, so `break_lock` itself checks that the path ends with `/break`.
         .route("/v1/locks/{*name}", get(locks::show).post(locks::break_lock))
         .route("/v1/cluster", get(cluster::status))
         .route("/v1/cluster/log", get(cluster::log))

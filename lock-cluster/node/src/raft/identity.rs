@@ -138,8 +138,8 @@ impl Identity {
 
     pub(crate) fn has_log(dir: &Path) -> bool {
         // The library's file `LOCK` has no records.
-        let files = fs::read_dir(dir.join(LOG)).into_iter().flatten().flatten();
-        files.map(|file| file.file_name()).any(|name| name != "LOCK")
+        let Ok(files) = fs::read_dir(dir.join(LOG)) else { return false };
+        files.filter_map(Result::ok).map(|file| file.file_name()).any(|name| name != "LOCK")
     }
 
     /// Notes that the directory has today's format.

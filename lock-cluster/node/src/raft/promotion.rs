@@ -20,14 +20,14 @@ impl<R: ServiceRt> Consensus<R> {
     /// Makes a member a voter, once it is fit for that. `write` proposes an entry that changes nothing.
     pub(crate) async fn promote(&self, id: u64, write: impl Fn() + Send) -> Result<(), Problem> {
         self.wait_until_fit(id, write).await?;
-        self.change(|view| match view.voters().contains(&id) {
-            true => Ok(None),
-            false => Ok(Some(Change::AddVoterIds([id].into()))),
+        self.change(|view| {
+            if view.voters().contains(&id) { Ok(None) } else { Ok(Some(Change::AddVoterIds([id].into()))) }
         })
         .await
     }
 
-    /// Runs without the lock for changes, because recording the member's disk is a change, too.
+    /// Must run outside of `change`, which allows one change of the members at a time. It waits until the
+    /// leader has recorded the member's disk (see `obstacle`), and that record is such a change, too.
     async fn wait_until_fit(&self, id: u64, write: impl Fn() + Send) -> Result<(), Problem> {
         let began = R::now();
         // The entries that the member must have at the end of this trial, and when it began.
@@ -44,10 +44,15 @@ impl<R: ServiceRt> Consensus<R> {
             }
             let obstacle = self.obstacle(&view, id, R::since(began));
             if obstacle.is_none() {
-                let (entries, trial_began) = *trial.get_or_insert_with(|| {
-                    write();
-                    (view.entries() + 1, R::now())
-                });
+                let (entries, trial_began) = match trial {
+                    Some(running) => running,
+                    None => {
+                        // A trial begins with a new entry for the member to store.
+                        write();
+                        (view.entries() + 1, R::now())
+                    }
+                };
+                trial = Some((entries, trial_began));
                 if view.entries_of(id) >= entries {
                     let took = R::since(trial_began);
                     if took <= self.timing.election_timeout() {
@@ -104,7 +109,10 @@ impl<R: ServiceRt> View<R> {
 
     /// Returns how many of them a member has stored.
     fn entries_of(&self, id: u64) -> u64 {
-        let matched = self.metrics.replication.as_ref().and_then(|all| *all.get(&id)?);
-        matched.map_or(0, |position| position.index + 1)
+        let Some(replication) = &self.metrics.replication else { return 0 };
+        match replication.get(&id) {
+            Some(Some(last_stored)) => last_stored.index + 1,
+            _ => 0,
+        }
     }
 }

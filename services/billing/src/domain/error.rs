@@ -32,8 +32,8 @@ pub(crate) enum PaymentError {
     GatewayRefused(String),
     #[error(transparent)]
     Guard(#[from] GuardError),
-    /// The card gateway may have been called, by this request or by an earlier try. `?` makes this
-    /// of an error of the database, so "nothing was done" is never said by accident.
+    /// The card gateway may have been called, by this request or by an earlier try. `?` converts a database
+    /// error into this variant, so "nothing was done" is never said by accident.
     #[error(transparent)]
     Database(#[from] sqlx::Error),
     /// The database has failed, and the request only reads, or its payment is known not to exist.

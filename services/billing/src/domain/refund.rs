@@ -70,7 +70,11 @@ impl Payments {
                 NotReserved::OthersPending => PaymentError::InProgress,
             })?;
         // An earlier request with this id may have asked for something else.
-        if request.amount.map_or(refund.refundable_minor > 0, |amount| amount != refund.amount) {
+        let is_mismatch = match request.amount {
+            Some(amount) => amount != refund.amount,
+            None => refund.refundable_minor > 0,
+        };
+        if is_mismatch {
             return Err(PaymentError::RefundMismatch);
         }
         match refund.status {

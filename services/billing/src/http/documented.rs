@@ -31,6 +31,6 @@ fn answered() -> Vec<Problem> {
 #[test]
 fn every_error_is_documented_and_nothing_else_is() {
     let openapi = serde_json::to_value(super::routes().get_openapi()).expect("JSON");
-    let of_headers = [(400, "unknown-strategy")];
-    check_documented(&openapi, answered(), of_headers);
+    let header_errors = [(400, "unknown-strategy")];
+    check_documented(&openapi, answered(), header_errors);
 }

@@ -87,7 +87,9 @@ pub(super) async fn list(State(state): State<AppState>) -> Json<FaultsView> {
             sum.hits += point.hits;
             sum.fired += point.fired;
             sum.instances += 1;
-            sum.armed += u64::from(point.rule.is_some());
+            if point.rule.is_some() {
+                sum.armed += 1;
+            }
             sum.rule = sum.rule.take().or(point.rule);
         }
     }

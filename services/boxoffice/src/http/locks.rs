@@ -120,7 +120,7 @@ async fn read<T: DeserializeOwned>(state: &AppState, request: Request) -> Result
     });
     let mut causes = Vec::new();
     for node in nodes {
-        causes.push(match node.send(&request, TIMEOUT).await {
+        let cause = match node.send(&request, TIMEOUT).await {
             Ok(response) if response.status().is_success() => match serde_json::from_slice(response.body()) {
                 Ok(answer) => return Ok(answer),
                 Err(_) => "not the answer of a member".to_owned(),
@@ -130,7 +130,8 @@ async fn read<T: DeserializeOwned>(state: &AppState, request: Request) -> Result
                 problem => problem.slug.to_string(),
             },
             Err(error) => error.to_string(),
-        });
+        };
+        causes.push(cause);
     }
     Err(ProblemKind::LockClusterUnavailable
         .problem()

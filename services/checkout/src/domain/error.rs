@@ -26,7 +26,7 @@ pub enum CheckoutError {
     /// It is known that nothing was done: the request only reads, or its key is still free.
     #[error(transparent)]
     Database(sqlx::Error),
-    /// `?` makes this of an error of the database, so "nothing was done" is never said by accident.
+    /// `?` converts a database error into this variant, so "nothing was done" is never said by accident.
     #[error("the request may have been executed; send the same request again")]
     Unknown(Option<sqlx::Error>),
 }

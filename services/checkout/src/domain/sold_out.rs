@@ -49,7 +49,7 @@ impl SoldOut {
 
     /// Not under a strategy that can oversell: its writes overwrite each other, so seats can come back.
     pub(super) fn refusal_of(&self, purchase: &Purchase) -> Option<Rejection> {
-        purchase.terms.strategy.never_oversells().then(|| self.refuse(&purchase.order.items))?
+        if purchase.terms.strategy.never_oversells() { self.refuse(&purchase.order.items) } else { None }
     }
 
     /// Returns why inventory would refuse this cart; `None` unless all of its events are sold out.

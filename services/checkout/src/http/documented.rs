@@ -36,8 +36,8 @@ fn answered() -> Vec<Problem> {
 #[test]
 fn every_error_is_documented_and_nothing_else_is() {
     let openapi = serde_json::to_value(super::routes().get_openapi()).expect("JSON");
-    let of_inventory = GuardError::SLUGS.into_iter().chain(["contended"]).map(|slug| (503, slug));
-    let of_headers =
+    let inventory_errors = GuardError::SLUGS.into_iter().chain(["contended"]).map(|slug| (503, slug));
+    let header_errors =
         [(400, "unknown-strategy"), (400, "idempotency-key-missing"), (400, "idempotency-key-invalid")];
-    check_documented(&openapi, answered(), of_inventory.chain(of_headers));
+    check_documented(&openapi, answered(), inventory_errors.chain(header_errors));
 }

@@ -54,10 +54,8 @@ impl Inventory {
     /// Cancels the tickets of a hold: they no longer count against the buyer's limit. Their seats
     /// return to the events that sell them again, as those of a released hold do.
     pub(crate) async fn cancel_tickets(&self, id: &HoldId) -> Result<(), InventoryError> {
-        match self.store.cancel_tickets(id, store::now()).await? {
-            true => Ok(()),
-            false => Err(InventoryError::HoldNotFound),
-        }
+        let is_found = self.store.cancel_tickets(id, store::now()).await?;
+        if is_found { Ok(()) } else { Err(InventoryError::HoldNotFound) }
     }
 
     /// Returns the seats of all holds whose time is over.

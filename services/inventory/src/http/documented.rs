@@ -33,6 +33,6 @@ fn answered() -> Vec<Problem> {
 fn every_error_is_documented_and_nothing_else_is() {
     let openapi = serde_json::to_value(super::routes().get_openapi()).expect("JSON");
     let guarded = GuardError::SLUGS.map(|slug| (503, slug));
-    let of_headers = [(400, "unknown-strategy")];
-    check_documented(&openapi, answered(), guarded.into_iter().chain(of_headers));
+    let header_errors = [(400, "unknown-strategy")];
+    check_documented(&openapi, answered(), guarded.into_iter().chain(header_errors));
 }

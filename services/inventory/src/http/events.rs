@@ -34,7 +34,10 @@ pub(super) struct ListQuery {
 /// Postman sends each documented parameter, so an empty one must mean "not set".
 fn id_unless_empty<'de, D: serde::Deserializer<'de>>(query: D) -> Result<Option<EventId>, D::Error> {
     let text = String::deserialize(query)?;
-    (!text.is_empty()).then(|| EventId::parse(text)).transpose().map_err(serde::de::Error::custom)
+    if text.is_empty() {
+        return Ok(None);
+    }
+    EventId::parse(text).map(Some).map_err(serde::de::Error::custom)
 }
 
 /// Create an event.

@@ -12,7 +12,12 @@ use crate::lang::{Lang, tr, translate};
 use crate::layout::TEXT_WIDTH;
 use crate::plan::{self, exercise_command};
 
+/// The file that all starters import, without its extension.
+const HELPER_NAME: &str = "shop";
+
 /// A programming language that has starters. Its number is the place of its code in the catalogue.
+///
+/// [`Lang`] is something else: the human language of the texts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Language {
     /// Python 3.8 or newer
@@ -30,7 +35,7 @@ impl Language {
     pub(super) const ALL: [Self; 3] = [Self::Python, Self::Rust, Self::JavaScript];
 
     pub(super) fn of_this_folder() -> Self {
-        let has_helper = |language: &Self| Path::new(&language.file("shop")).exists();
+        let has_helper = |language: &Self| Path::new(&language.file(HELPER_NAME)).exists();
         Self::ALL.into_iter().find(has_helper).unwrap_or(Self::Python)
     }
 
@@ -88,9 +93,7 @@ pub(super) fn init(language: Language, lang: Lang) -> Result<(), String> {
 
 /// Writes the files that are missing, and calls `report` with a line about each file.
 pub(super) fn write(language: Language, lang: Lang, report: fn(&str)) -> Result<(), String> {
-    if language == Language::Rust
-        && fs::read_to_string("Cargo.toml").is_ok_and(|it| !it.contains(EXERCISES[0].file))
-    {
+    if language == Language::Rust && has_foreign_manifest() {
         return Err(tr!(
             lang,
             "this folder has the Cargo.toml of another project. Use an empty folder.",
@@ -98,13 +101,13 @@ pub(super) fn write(language: Language, lang: Lang, report: fn(&str)) -> Result<
         ));
     }
     for (name, text) in files(language, lang) {
-        if name == language.file("shop")
+        if name == language.file(HELPER_NAME)
             && let Some(line) = old_helper::update(language, lang)
         {
             report(&line);
             continue;
         }
-        report(&match create(&name, &text) {
+        let line = match create(&name, &text) {
             Ok(()) => tr!(lang, "wrote {name}", "escrito: {name}"),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 tr!(lang, "kept  {name} (it exists)", "sin cambios: {name} (ya existe)")
@@ -116,9 +119,15 @@ pub(super) fn write(language: Language, lang: Lang, report: fn(&str)) -> Result<
                     "no se puede escribir {name}: {error}"
                 ));
             }
-        });
+        };
+        report(&line);
     }
     Ok(())
+}
+
+/// Whether the current folder has a `Cargo.toml` of another project. Ours names the first exercise.
+fn has_foreign_manifest() -> bool {
+    fs::read_to_string("Cargo.toml").is_ok_and(|manifest| !manifest.contains(EXERCISES[0].file))
 }
 
 pub(super) fn task(exercise: &Exercise, language: Language, lang: Lang, width: usize) -> String {
@@ -173,10 +182,11 @@ pub(super) fn offer_init(exercise: &Exercise, language: Language, lang: Lang) {
 
 fn files(language: Language, lang: Lang) -> Vec<(String, String)> {
     let comment = if language == Language::Python { "# " } else { "// " };
-    let mut files = vec![(language.file("shop"), translate(HELPER[language as usize], lang))];
+    let mut files = vec![(language.file(HELPER_NAME), translate(HELPER[language as usize], lang))];
     for exercise in &EXERCISES {
         let task = textwrap::indent(&task(exercise, language, lang, TEXT_WIDTH), comment);
-        let code = translate(exercise.starter[language as usize], lang);
+        let starter = exercise.starter[language as usize];
+        let code = translate(starter, lang);
         files.push((language.file(exercise.file), format!("{task}\n\n{code}")));
     }
     if language == Language::Rust {
@@ -191,6 +201,11 @@ fn files(language: Language, lang: Lang) -> Vec<(String, String)> {
 }
 
 fn create(name: &str, text: &str) -> io::Result<()> {
-    // The next `init` would keep a file that is only half written.
-    File::create_new(name)?.write_all(text.as_bytes()).inspect_err(|_| drop(fs::remove_file(name)))
+    let mut file = File::create_new(name)?;
+    let written = file.write_all(text.as_bytes());
+    if written.is_err() {
+        // The next `init` would keep a file that is only half written.
+        _ = fs::remove_file(name);
+    }
+    written
 }

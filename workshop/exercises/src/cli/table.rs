@@ -26,7 +26,8 @@ pub(super) struct Narrator<'a> {
 
 impl<'a> Narrator<'a> {
     pub(super) fn new(world: World, lang: Lang, random_names: &'a [Name]) -> Self {
-        let (numbered, charged_keys) = Default::default();
+        let numbered = Vec::new();
+        let charged_keys = Vec::new();
         Self {
             world,
             lang,

@@ -64,7 +64,11 @@ impl Judge<'_> {
                     return Err(blame(&mut copies[who], order, order.steps.len(), Problem::Pauses));
                 }
                 Ok(None) if outage.is_over => break,
-                Ok(None) => (outage.gave_up, outage.is_over, outage.pauses) = (true, true, false),
+                Ok(None) => {
+                    outage.gave_up = true;
+                    outage.is_over = true;
+                    outage.pauses = false;
+                }
                 Err(problem) => {
                     let order = &outage.orders[0];
                     return Err(blame(&mut copies[who], order, order.steps.len(), problem));

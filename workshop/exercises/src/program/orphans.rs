@@ -38,7 +38,8 @@ impl Drop for Orphans {
 }
 
 fn children() -> Vec<Pid> {
-    let threads = fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
+    let Ok(threads) = fs::read_dir("/proc/self/task") else { return Vec::new() };
+    let threads = threads.filter_map(Result::ok);
     let lists: Vec<_> =
         threads.filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok()).collect();
     lists

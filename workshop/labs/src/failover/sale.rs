@@ -69,7 +69,7 @@ async fn steps(shop: &SeparateShop, mut service: Service<'_>) -> anyhow::Result<
     let ben = shop.ask(&plan, 1, SALE_MAX).await?;
     let is_taken = async || service.has_kept(&lock, holder.as_deref()).await;
     wait_until(async || Ok(has_lock(&ben).await? || ben.has_ended() || is_taken().await?)).await?;
-    let of_ben = match (has_lock(&ben).await?, is_taken().await?) {
+    let ben_outcome = match (has_lock(&ben).await?, is_taken().await?) {
         (true, false) => Lock::Granted,
         (false, true) => Lock::Taken,
         _ => Lock::Unknown,
@@ -78,14 +78,14 @@ async fn steps(shop: &SeparateShop, mut service: Service<'_>) -> anyhow::Result<
 
     // 5. Each buyer who has the lock writes.
     let answers = [ana.finish().await?, ben.finish().await?];
-    let of_ana = match &answers[0] {
+    let ana_outcome = match &answers[0] {
         _ if ana_has_lock => Lock::Granted,
         Err(error) if ana_has_ended && error.slug() == ProblemKind::LockUnavailable.slug() => {
             Lock::NotGranted
         }
         _ => Lock::Unknown,
     };
-    Ok(Sale { ana: of_ana, ben: of_ben, tickets: tickets(&answers) })
+    Ok(Sale { ana: ana_outcome, ben: ben_outcome, tickets: tickets(&answers) })
 }
 
 fn tickets(answers: &[Result<usize, CallError>]) -> Option<usize> {

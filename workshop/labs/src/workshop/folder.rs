@@ -25,16 +25,18 @@ pub(super) struct Folder {
     /// Its path, as the learner knows it.
     pub(super) path: PathBuf,
     /// Its path from the folder in which the workshop was started.
-    place: PathBuf,
+    relative_path: PathBuf,
     _lock: File,
 }
 
-/// Returns the current folder if it is empty or has the exercises. Among other files, the workshop gets its own folder.
+/// Returns the current folder if it is empty or has the exercises. If it has only other files, the
+/// workshop gets its own folder.
 pub(super) fn choose() -> &'static Path {
     if is_in_compose() {
         return Path::new("."); // Compose has mounted the host's `my-workshop` here
     }
-    let mut entries = fs::read_dir(".").into_iter().flatten().flatten();
+    // A folder that cannot be read counts as empty, and an entry that cannot be read is skipped.
+    let mut entries = fs::read_dir(".").into_iter().flatten().filter_map(Result::ok);
     let is_empty = entries.all(|entry| entry.file_name().as_encoded_bytes().starts_with(b"."));
     let has_starters = Language::value_variants().iter().any(|language| language.has_starters());
     Path::new(if is_empty || has_starters || Path::new(PROGRESS_FILE).exists() { "." } else { OWN_FOLDER })
@@ -57,21 +59,22 @@ pub(super) fn read(folder: &Path, lang: Lang) -> anyhow::Result<Saved> {
 }
 
 impl Folder {
-    pub(super) fn enter(place: &Path, lang: Lang) -> anyhow::Result<Self> {
-        let path = std::path::absolute(place).with_context(|| cannot_write(place, lang))?;
+    pub(super) fn enter(relative_path: &Path, lang: Lang) -> anyhow::Result<Self> {
+        let path = std::path::absolute(relative_path).with_context(|| cannot_write(relative_path, lang))?;
         let on_host = is_in_compose().then_some(Path::new(OWN_FOLDER));
         let open = || {
             fs::create_dir_all(&path)?;
             std::env::set_current_dir(&path)?;
             // A read-only folder is refused now, and not after the learner's first answer.
+            // Only the kind of the error is kept, because its text names the random temporary file.
             NamedTempFile::new_in(".").map_err(|error| error.kind())?;
             File::open(".")
         };
-        let path = on_host.unwrap_or(&path).to_owned();
-        let lock = open().with_context(|| cannot_write(&path, lang))?;
+        let shown_path = on_host.unwrap_or(&path).to_owned();
+        let lock = open().with_context(|| cannot_write(&shown_path, lang))?;
         // Any other error means that this file system has no locks. The workshop works there, too.
         if let Err(TryLockError::WouldBlock) = lock.try_lock() {
-            let path = path.display();
+            let path = shown_path.display();
             // A container continues when its terminal is closed.
             let how =
                 if is_in_compose() { ":\n  docker compose kill --remove-orphans workshop" } else { "." };
@@ -81,12 +84,12 @@ impl Folder {
                 "Ya hay un taller en marcha en {path}.\nContinúa en su terminal, o ciérralo primero{how}"
             ));
         }
-        Ok(Self { path, place: on_host.unwrap_or(place).to_owned(), _lock: lock })
+        Ok(Self { path: shown_path, relative_path: on_host.unwrap_or(relative_path).to_owned(), _lock: lock })
     }
 
     /// Returns the path under which the learner finds a file of this folder.
     pub(super) fn name_of(&self, file: &str) -> String {
-        self.place.join(file).to_string_lossy().trim_start_matches("./").to_owned()
+        self.relative_path.join(file).to_string_lossy().trim_start_matches("./").to_owned()
     }
 
     /// Replaces the progress file in one step, so that a crash leaves the old or the new one.

@@ -30,7 +30,7 @@ pub(super) struct Members {
     failures: AtomicUsize,
     /// The body of a login.
     login: Option<Secret>,
-    /// Locked during a login, which is slow on purpose.
+    /// Locked during a login, so that only one runs: etcd checks the password with a slow hash.
     token: Mutex<Option<Secret>>,
 }
 
@@ -59,11 +59,19 @@ impl Members {
                     [url.username(), password].map(|text| percent_decode_str(text).decode_utf8_lossy());
                 login = Secret::new(json!({ "name": name, "password": password }).to_string());
             }
-            _ = (url.set_username(""), url.set_password(None));
+            // These fail only for a URL without a host.
+            _ = url.set_username("");
+            _ = url.set_password(None);
             urls.push(url);
         }
-        let (changes, failures, token) = Default::default();
-        Ok(Self { http: service_kit::http_client(), urls, changes, failures, login, token })
+        Ok(Self {
+            http: service_kit::http_client(),
+            urls,
+            changes: AtomicUsize::new(0),
+            failures: AtomicUsize::new(0),
+            login,
+            token: Mutex::new(None),
+        })
     }
 
     /// How many tries had no answer.
@@ -71,12 +79,17 @@ impl Members {
         self.failures.load(Relaxed)
     }
 
+    /// Returns the number of the member that gets the calls. It only grows: `url` wraps it around.
+    fn current_member(&self) -> usize {
+        self.changes.load(Relaxed)
+    }
+
     /// Calls one member after the other until there is an answer, at most for [`CALL_MAX`].
     pub(super) async fn call(&self, path: &str, body: &Value) -> Answer<Value> {
         let called = Instant::now();
         let try_max = if self.urls.len() > 1 { TRY_MAX } else { CALL_MAX };
         loop {
-            let member = self.changes.load(Relaxed);
+            let member = self.current_member();
             let answer = async { read(self.send(member, path, body).await?).await };
             let why = match timeout(try_max.min(CALL_MAX.saturating_sub(called.elapsed())), answer).await {
                 Ok(Ok(answer)) => return Ok(answer),
@@ -96,7 +109,7 @@ impl Members {
 
     /// Opens a stream of messages at the current member.
     pub(super) async fn stream(&self, path: &str, body: &Value) -> Answer<Messages> {
-        match self.send(self.changes.load(Relaxed), path, body).await {
+        match self.send(self.current_member(), path, body).await {
             Ok(response) => Ok(Messages { response, received: 0 }),
             Err(Failure::Member(why) | Failure::Refused(why)) => Err(why),
         }
@@ -120,7 +133,9 @@ impl Members {
         if token.is_none() {
             let request =
                 self.http.post(self.url(member, "auth/authenticate")).body(login.expose().to_owned());
-            *token = read(request.send().await?).await?["token"].as_str().and_then(Secret::new);
+            let response = request.send().await?;
+            let answer = read(response).await?;
+            *token = answer["token"].as_str().and_then(Secret::new);
         }
         Ok(token.clone())
     }

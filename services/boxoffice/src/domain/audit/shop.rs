@@ -59,7 +59,9 @@ impl ShopAudit {
     pub(crate) fn judge(&self) -> ShopReport {
         let mut stray_records = self.stray_records();
         let mut findings = self.check();
-        stray_records.iter().for_each(|what| findings.wrong(what.clone()));
+        for what in &stray_records {
+            findings.wrong(what.clone());
+        }
         stray_records.truncate(LISTED_MAX);
 
         let kept = "each sale, hold, payment and ledger entry belongs to an event";
@@ -82,7 +84,9 @@ impl ShopAudit {
     /// Starts a check that needs all records.
     fn check(&self) -> Findings {
         let mut findings = Findings::default();
-        self.gaps.iter().for_each(|why| findings.open(why.clone()));
+        for why in &self.gaps {
+            findings.open(why.clone());
+        }
         findings
     }
 

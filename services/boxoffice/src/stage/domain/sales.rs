@@ -49,8 +49,8 @@ impl Sales {
     pub(crate) fn add(&self, purchase: &PurchaseView, key: Option<&IdempotencyKey>) {
         let timings = &purchase.timings;
         let micros = |at: Option<DateTime<Utc>>| at.map(|at| at.timestamp_micros());
-        let of_key = key.map(|key| idempotency::lock_name(&purchase.buyer, key.as_str()));
-        let locks = of_key.into_iter().chain([format!("payment/{}", purchase.id)]);
+        let key_lock = key.map(|key| idempotency::lock_name(&purchase.buyer, key.as_str()));
+        let locks = key_lock.into_iter().chain([format!("payment/{}", purchase.id)]);
         let sale = Sale {
             event_id: &purchase.items.lines()[0].event_id,
             buyer: &purchase.buyer,

@@ -78,9 +78,10 @@ impl Rounds {
 
     async fn run(&self, plan: &Plan, probe: bool, progress: &Progress) {
         let round = async {
-            match probe {
-                true => buyers::round::run(&self.shop, plan, progress).await,
-                false => buyers::round::run_without_probe(&self.shop, plan, progress).await,
+            if probe {
+                buyers::round::run(&self.shop, plan, progress).await
+            } else {
+                buyers::round::run_without_probe(&self.shop, plan, progress).await
             }
         };
         let (status, result, detail) = tokio::select! {

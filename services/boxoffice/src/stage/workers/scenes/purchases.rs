@@ -65,7 +65,9 @@ impl Purchases {
             }
             let steps = purchase.order(state, |service| scene.orders(at, service)).await?;
             let column = &mut scene.columns[at];
-            steps.into_iter().for_each(|(step, at)| column.reach(step, at));
+            for (step, at) in steps {
+                column.reach(step, at);
+            }
             match &mut purchase.request {
                 None if column.started > 0 => purchase.send(state),
                 Some(request) if request.is_finished() => {
