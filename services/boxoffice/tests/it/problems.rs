@@ -19,7 +19,7 @@ async fn every_error_of_the_shop_and_of_the_lock_cluster_is_explained() {
     let variants = serde_json::from_value::<Reason>("?".into()).expect_err("no reason").to_string();
     names.extend(variants.split('`').filter(|text| is_name(text)).map(str::to_owned));
     names.extend(ProblemKind::ALL.iter().map(|kind| kind.slug().to_owned()));
-    for one_of_each_form in ["event-exists", "body-too-large", "overloaded", "names-differ"] {
+    for one_of_each_form in ["event-exists", "body-too-large", "not-ready", "names-differ"] {
         assert!(names.contains(one_of_each_form), "the search has missed {one_of_each_form}");
     }
 
