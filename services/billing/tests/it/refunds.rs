@@ -37,6 +37,24 @@ testkit::for_each_engine! {
         world.stop().await;
     }
 
+    async fn a_refund_that_was_made_at_the_gateway_is_copied_once(db: TestDb) {
+        let world = World::start(&db).await;
+        world.captured("p-1").await;
+        // The second refusal makes billing read both refunds from the ledger, and it already knows the first.
+        for (key, left) in [("support-1", 400), ("support-2", 300)] {
+            let by_hand = json!({"key": key, "reference": "p-1", "amount": eur(100)});
+            let url = format!("{}/v1/refunds", world.gateway_url);
+            world.http.post(url).json(&by_hand).answer().await.is(201);
+
+            // This amount fits billing's records, so only the gateway can refuse it.
+            let refused = world.refund("p-1", &format!("after-{key}"), left + 100).answer().await;
+            assert_eq!(refused.problem(422, "over-refund").body["refundable"], left);
+            assert_eq!(world.get("p-1").await.body["refunded_minor"], 500 - left);
+        }
+        assert_eq!(world.ledger("p-1").await.refunded_minor, 200);
+        world.stop().await;
+    }
+
     async fn a_refund_that_cannot_be_says_why(db: TestDb) {
         let world = World::start(&db).await;
         world.captured("p-1").await;
