@@ -52,9 +52,13 @@ async fn the_tally_is_hidden_until_the_right_option_is_known() {
         assert_eq!(answer(&door, "sold", phone, option).await, 200);
     }
     let open = with(asked, json!({"answered": 2}));
-    let stream = door.get("/v1/stream?end_after=500ms").await.text().await.expect("text");
-    let message = stream.split("event: audience\ndata: ").nth(1).and_then(|rest| rest.lines().next());
-    let message: Value = serde_json::from_str(message.expect("a message")).expect("JSON");
+    // If the machine stalls, a stream can end before its first message.
+    let message: Value = testkit::eventually(DEADLINE, "a message about the audience", async || {
+        let stream = door.get("/v1/stream?end_after=500ms").await.text().await.expect("text");
+        let message = stream.split("event: audience\ndata: ").nth(1)?.lines().next()?;
+        Some(serde_json::from_str(message).expect("JSON"))
+    })
+    .await;
     assert_eq!(message, json!({"phones": 2, "poll": open}));
 
     let closed = with(open, json!({"is_closed": true}));

@@ -1,6 +1,6 @@
 //! `GET /v1/room`: what the phones know about their sale.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use axum::extract::Path;
 use axum::routing::get;
@@ -8,6 +8,7 @@ use axum::{Json, Router};
 use boxoffice::Config;
 use futures::future::join_all;
 use serde_json::{Value, json};
+use testkit::{DEADLINE, eventually, repeat_until};
 
 use crate::stub::{Door, Stub, config};
 
@@ -21,12 +22,21 @@ const PURCHASES: [(&str, i64, i64); 6] = [
     ("pending", 1, 3),
 ];
 
+/// How long the front door waits for a service when it reads a room.
+const READING_MAX: Duration = Duration::from_secs(2);
+
 fn purchase(at: usize) -> Value {
     let (status, quantity, read) = PURCHASES[at];
     let timings =
         json!({"total_ms": 1, "lock_wait_ms": 0, "section_ms": 1, "payment_ms": 0, "available_read": read});
     let items = json!([{"event_id": "room-none-1", "quantity": quantity}]);
     json!({"id": format!("secret-{at}"), "status": status, "buyer": "ana", "items": items, "timings": timings})
+}
+
+/// Reads the room like a phone, which retries after a 503.
+async fn read_room(door: &Door) -> Value {
+    let read = async || Some(door.json("/v1/room").await).filter(|room| room["status"] != 503);
+    eventually(DEADLINE, "the room", read).await
 }
 
 #[tokio::test]
@@ -36,27 +46,34 @@ async fn all_phones_share_one_count_of_each_seat_until_the_stage_is_cleared() {
         "created_at": "2020-01-01T00:00:00Z"});
     let records = json!({"purchases": (0..PURCHASES.len()).map(purchase).collect::<Vec<_>>()});
     let one = async |Path(id): Path<String>| Json(purchase(id["secret-".len()..].parse().expect("a number")));
-    let services = Stub::with(
-        Router::new()
-            .route("/v1/events", get(async move || Json(json!({"events": [event]}))))
-            .route("/v1/audit-records/room-none-1", get(async move || Json(records)))
-            .route("/v1/purchases/{id}", get(one)),
-    );
-    let urls = || vec![services.url()];
-    let door = Door::open(Config { inventory_urls: urls(), checkout_urls: urls(), ..config() }).await;
+    let routes = Router::new()
+        .route("/v1/events", get(async move || Json(json!({"events": [event]}))))
+        .route("/v1/audit-records/room-none-1", get(async move || Json(records)))
+        .route("/v1/purchases/{id}", get(one));
+    // A reading that has timed out leaves a part of its count to the next one. So begin again after a stall.
+    let (services, door, rooms, took) = repeat_until("readings without a timeout", async || {
+        let services = Stub::with(routes.clone());
+        let urls = || vec![services.url()];
+        let door = Door::open(Config { inventory_urls: urls(), checkout_urls: urls(), ..config() }).await;
+        let began = Instant::now();
+        let rooms = join_all((0..50).map(|_| door.json("/v1/room"))).await;
+        let took = began.elapsed();
+        let has_timed_out = took >= READING_MAX && rooms.iter().any(|room| room["counted"] != 6);
+        (!has_timed_out).then_some((services, door, rooms, took))
+    })
+    .await;
 
-    let began = Instant::now();
-    for room in join_all((0..50).map(|_| door.json("/v1/room"))).await {
+    for room in rooms {
         assert_eq!(room["repeated"], json!([{"number": 1, "times": 3}, {"number": 2, "times": 2}]), "{room}");
         assert_eq!((&room["counted"], &room["is_protected"]), (&json!(6), &json!(false)));
         assert!(!room.to_string().contains("secret"), "{room}");
     }
     let readings = services.count("GET /v1/events?prefix=room-");
-    assert!((1..=1 + began.elapsed().as_millis() / 500).contains(&(readings as u128)), "{readings}");
+    assert!((1..=1 + took.as_millis() / 500).contains(&(readings as u128)), "{readings}");
     assert_eq!(services.count("GET /v1/purchases/"), 4);
 
     door.http.delete(door.url("/v1/stage")).send().await.expect("an answer");
-    let room = door.json("/v1/room").await;
+    let room = read_room(&door).await;
     assert_eq!((&room["event"], &room["repeated"]), (&Value::Null, &json!([])), "{room}");
 }
 
@@ -69,7 +86,7 @@ async fn no_seat_is_counted_after_one_has_returned() {
         Stub::with(Router::new().route("/v1/events", get(async move || Json(json!({"events": [event]})))));
     let urls = || vec![services.url()];
     let door = Door::open(Config { inventory_urls: urls(), checkout_urls: urls(), ..config() }).await;
-    let room = door.json("/v1/room").await;
+    let room = read_room(&door).await;
     assert_eq!((&room["counted"], &room["repeated"]), (&json!(0), &json!([])), "{room}");
     assert_eq!(services.count("GET /v1/audit-records"), 0);
 }

@@ -227,11 +227,12 @@ for_each_engine! {
 
     async fn a_drive_that_takes_long_is_not_taken_away(db: TestDb) {
         let shop = Shop::open_with(db, 10, 2, |config| {
-            config.recovery_stale = Duration::from_secs(2);
+            // A shorter claim would rightly run out if the machine stalled for two seconds.
+            config.recovery_stale = Duration::from_millis(4500);
             config.recovery_every = Duration::from_millis(20);
         })
         .await;
-        let request = shop.buying("k-1", &order("ann", 1)).header("fault", "checkout.after-hold=delay=3s");
+        let request = shop.buying("k-1", &order("ann", 1)).header("fault", "checkout.after-hold=delay=5s");
         let bought = send(request).await;
         assert_eq!(bought.status, 201, "{}", bought.text);
         assert_eq!((shop.world.calls(Call::PlaceHold), shop.world.calls(Call::Authorize)), (1, 1));

@@ -9,5 +9,6 @@ mod paused_holder;
 mod queue;
 mod races;
 mod raft;
+mod retry;
 mod shop;
 mod vanished_host;

@@ -8,10 +8,12 @@ use reqwest::{Client, Method};
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{Running, ServiceArgs};
-use testkit::{Breakpoint, DEADLINE, Reply, TestDb, send};
+use testkit::{Breakpoint, DEADLINE, Reply, TestDb};
 use ticketing_types::Strategy;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+
+use crate::retry::send;
 
 /// The fault point between the read and the write.
 pub(crate) const SECTION: &str = "inventory.critical-section";

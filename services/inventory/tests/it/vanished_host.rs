@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use reqwest::Url;
+use testkit::DEADLINE;
 use ticketing_types::Strategy;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy, sink};
 use tokio::net::{TcpListener, TcpStream};
@@ -60,7 +61,10 @@ async fn row_and_advisory_answer_503_if_the_host_vanishes_at_the_lock_the_read_o
         })
         .await;
         shop.event("gala", 1).await;
-        shop.place(0, "ann", &cart("ann", &[("gala", 1)]), strategy).await.is(503);
+        // `place` would repeat the request.
+        let hold = shop.client.put(format!("{}/v1/holds/ann", shop.urls[0])).timeout(DEADLINE);
+        let hold = hold.header("lock-strategy", strategy.name()).json(&cart("ann", &[("gala", 1)]));
+        testkit::send(hold).await.is(503);
         assert_eq!(shop.stock("gala").await.available, 1, "{strategy}, {words}");
     }))
     .await;

@@ -5,7 +5,7 @@ use serde_json::Value;
 use service_kit::Secret;
 
 use crate::support::AllInOne;
-use crate::support::door::{Door, send};
+use crate::support::door::{Door, send, send_while};
 
 const TOKEN: &str = "what-the-presenter-knows";
 const LINK_CODE: &str = "what-the-link-ends-with";
@@ -25,7 +25,9 @@ async fn every_example_works_from_the_top_of_the_page_to_its_end() {
     assert_eq!((operations[0].0, operations[3].0), ("/v1/events", "/v1/purchases"));
     let mut newest_id = String::new();
     for (path, method, operation) in operations {
-        let reply = send(example(&shop.door, path, method, operation, &newest_id)).await;
+        // For example, the shop is not ready during an election.
+        let request = example(&shop.door, path, method, operation, &newest_id);
+        let reply = send_while(request, |reply| reply.status == 503).await;
         let is_described = operation["responses"].get(reply.status.to_string()).is_some();
         assert!(reply.status < 300 && is_described, "{method} {path}: {reply:?}");
         if let Some(location) = reply.header("location") {

@@ -3,9 +3,9 @@
 use std::os::unix::process::ExitStatusExt as _;
 
 use reqwest::Method;
-use testkit::{DEADLINE, TestDb, eventually, for_each_engine, send};
+use testkit::{DEADLINE, Reply, TestDb, eventually, for_each_engine, send};
 
-use crate::support::door::{assert_kept, cart};
+use crate::support::door::{assert_kept, cart, send_while};
 use crate::support::programs::{Name, Programs, Wiring};
 
 const CHECKOUT: Name = ("checkout", 1);
@@ -37,7 +37,7 @@ for_each_engine! {
             shop.restart(CHECKOUT).await;
             if point == "critical-section" {
                 // Nothing was written: there is nothing to finish, and the key is free.
-                send(buy()).await.is(201);
+                send_while(buy(), is_in_progress).await.is(201);
             }
             // The other purchases are completed without any request of their buyers.
             let audit = door.at_rest(&event, DEADLINE).await;
@@ -55,4 +55,9 @@ for_each_engine! {
             shop.restart(CHECKOUT).await;
         }
     }
+}
+
+/// After a stall of the machine, the quick recovery takes a purchase away from its request.
+fn is_in_progress(reply: &Reply) -> bool {
+    reply.status == 202 || reply.slug() == "purchase-in-progress"
 }

@@ -5,7 +5,7 @@ use serde_json::json;
 use testkit::DEADLINE;
 use ticketing_types::EventId;
 
-use crate::support::door::{assert_kept, send, try_send};
+use crate::support::door::{assert_kept, send};
 use crate::support::{Door, free_ports, program};
 
 fn cart(event: &EventId, card: &str) -> serde_json::Value {
@@ -55,6 +55,7 @@ async fn a_start_without_the_lock_clusters_data_sells_at_once() {
     let audit = door.at_rest(&event, DEADLINE).await;
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.charged), (4, 2));
+    assert_eq!(audit.stale_tokens_rejected, 0, "the first token was high enough");
     assert!(program.terminate(DEADLINE).await.success());
 }
 
@@ -70,15 +71,12 @@ async fn a_stop_waits_neither_for_watchers_nor_for_slow_cards_and_loses_no_purch
     assert!(watcher.status().is_success());
     watcher.chunk().await.unwrap();
     // A purchase with a slow card.
-    let buyer = tokio::spawn(try_send(door.purchase("slow", &cart(&event, "card_slow"))));
-    testkit::eventually(DEADLINE, "the purchase to be under way", async || {
-        (!door.checkout_book(&event).await.purchases.is_empty()).then_some(())
-    })
-    .await;
+    let buyer = tokio::spawn(send(door.purchase("slow", &cart(&event, "card_slow"))));
+    door.wait_for_a_charge(&event).await;
     assert!(program.terminate(DEADLINE).await.success());
     // A stream for which the stop had waited would be cut in the middle.
     watcher.bytes().await.expect("the stream has a proper end");
-    let told = buyer.await.unwrap().expect("a purchase under way is answered");
+    let told = buyer.await.expect("a purchase under way is answered");
     assert!(matches!(told.status, 201 | 202), "{} {}", told.status, told.body);
 
     let mut program = program::start(dir.path(), &ports).await;

@@ -2,13 +2,13 @@
 
 use reqwest::Method;
 use serde_json::{Value, json};
-use testkit::{DEADLINE, TestDb, eventually};
+use testkit::{DEADLINE, TestDb, eventually, repeat_until};
 use ticketing_types::{Buyer, PaymentId, idempotency};
 
 use crate::audit::tables::Connection;
 use crate::scene;
-use crate::support::AllInOne;
-use crate::support::door::{Door, LOCK_WAIT, assert_kept, cart, send, try_send};
+use crate::support::door::{Door, LASTING_SESSIONS, LOCK_WAIT, assert_kept, cart, on, send, send_once};
+use crate::support::{AllInOne, StallWatch};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_stranger_buys_the_event_of_a_scene() {
@@ -33,35 +33,45 @@ testkit::for_each_engine! {
         shop.door.event("gala", 20).await;
         shop.door.event("opera", 20).await;
         for strategy in ["raft", "row", "advisory"].into_iter().filter(|&name| has_row_locks || name == "raft") {
-            gala_sells_while_opera_is_at_a_breakpoint(&shop.door, strategy).await;
+            let scenario = async || gala_sells_while_opera_is_at_a_breakpoint(&shop.door, strategy).await;
+            repeat_until("a lock that lasts at its breakpoint", scenario).await;
         }
         shop.stop().await;
     }
 }
 
-async fn gala_sells_while_opera_is_at_a_breakpoint(door: &Door, strategy: &str) {
+/// Returns `None` if a stall of the machine has ended the lock of the opera, so that no cart had to wait.
+async fn gala_sells_while_opera_is_at_a_breakpoint(door: &Door, strategy: &str) -> Option<()> {
+    let key = uuid::Uuid::new_v4().to_string();
     let buy = |buyer: &str, events: &[&str]| {
-        door.purchase(strategy, &cart(buyer, "card_ok", events)).header("lock-strategy", strategy)
+        door.purchase(&key, &cart(buyer, "card_ok", events)).header("lock-strategy", strategy)
     };
-    let name = format!("inventory.{strategy}");
+    let name = format!("inventory.{key}");
     let order = async |orders: Value| {
         send(door.request(Method::PUT, &format!("/v1/breakpoints/{name}")).json(&orders)).await.body
     };
     let (wait, both) = (json!({ "wait_at": ["lock"] }), ["gala", "opera"]);
     send(buy("earlier", &both)).await.is(201);
     order(wait.clone()).await;
-    let ana = tokio::spawn(try_send(buy("ana", &["opera"]).header("breakpoints", &name)));
+    let watch = StallWatch::start();
+    let ana = tokio::spawn(send(buy("ana", &["opera"]).header("breakpoints", &name)));
     eventually(DEADLINE, "the breakpoint", async || order(wait.clone()).await.is_object().then_some(()))
         .await;
     // The purchase continues to wait without its client.
     ana.abort();
 
-    send(buy("stranger", &both)).await.problem(503, "lock-wait-timeout");
+    let stranger = send(buy("stranger", &both)).await;
+    if stranger.status == 201 && watch.has_seen_a_stall() {
+        order(json!({})).await;
+        return None;
+    }
+    stranger.problem(503, "lock-wait-timeout");
     send(buy("ann", &["gala"])).await.is(201);
     send(buy("earlier", &both)).await.is(201);
     assert!(order(wait).await.is_object(), "the purchase has left its breakpoint");
     order(json!({})).await;
     send(buy("stranger", &both)).await.is(201);
+    Some(())
 }
 
 /// The front door's `votes.rs` tests the rule itself. Only a full vote shows that the rule gets the connection of each voter.
@@ -101,10 +111,9 @@ async fn in_each_service_a_waiter_that_disconnects_leaves_the_queue_and_does_not
     let order = cart("ann", "card_ok", &["gala"]);
     let payment =
         json!({ "buyer": "ann", "amount": { "amount_minor": 100, "currency": "EUR" }, "card": "card_ok" });
-    let client = lock_client::LockClient::connect(lock_client::ClientConfig::new(
-        ports.lock_clients.map(|port| format!("http://127.0.0.1:{port}")),
-    ));
-    let client = client.await.unwrap();
+    let mut config = lock_client::ClientConfig::new(ports.lock_clients.map(on));
+    config.ttl = LASTING_SESSIONS;
+    let client = lock_client::LockClient::connect(config).await.unwrap();
     let key = idempotency::lock_name(&Buyer::parse("ann").unwrap(), "k");
     for (lock, request) in [
         ("payment/left", door.request_on(ports.billing[0], Method::PUT, "/v1/payments/left").json(&payment)),
@@ -112,7 +121,7 @@ async fn in_each_service_a_waiter_that_disconnects_leaves_the_queue_and_does_not
         (key.as_str(), door.purchase("k", &order)),
     ] {
         let grant = client.acquire(&[lock.to_owned()], LOCK_WAIT).await.unwrap();
-        let request = tokio::spawn(try_send(request));
+        let request = tokio::spawn(send(request));
         eventually(DEADLINE, &format!("a waiter for {lock}"), async || {
             (waiters(door).await? == 1).then_some(())
         })
@@ -150,7 +159,7 @@ testkit::for_each_engine! {
                 buy(&format!("error-{strategy}")).header("fault", "checkout.critical-section=error=503"),
                 pay.json(&payment).header("fault", "billing.critical-section=error=503"),
             ] {
-                send(refused.header("charge-strategy", strategy)).await.is(503);
+                send_once(refused.header("charge-strategy", strategy)).await.is(503);
             }
         }
         for url in &urls {

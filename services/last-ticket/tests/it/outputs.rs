@@ -4,11 +4,11 @@ use std::process::Stdio;
 
 use reqwest::Method;
 use serde_json::{Value, json};
-use testkit::{DEADLINE, binary, closed_pipe, end_of, eventually, full_disk, full_pipe, wait_ready};
+use testkit::{DEADLINE, binary, closed_pipe, end_of, full_disk, full_pipe, wait_ready};
 use tokio::io::AsyncReadExt as _;
 use tokio::process::{Child, Command};
 
-use crate::support::door::{assert_kept, send, try_send};
+use crate::support::door::{assert_kept, send};
 use crate::support::program::{self};
 use crate::support::{Door, free_ports};
 
@@ -41,11 +41,10 @@ async fn with_closed_outputs_an_open_purchase_is_answered_after_ctrl_c_and_lost_
     let dropped: Option<u64> = dropped.and_then(|line| line.rsplit(' ').next()?.parse().ok());
 
     let event = door.event("gala", 10).await;
-    let buyer = tokio::spawn(try_send(door.purchase("k", &cart("ana", "card_slow"))));
-    eventually(DEADLINE, "the purchase to begin", async || door.checkout_book(&event).await.purchases.pop())
-        .await;
+    let buyer = tokio::spawn(send(door.purchase("k", &cart("ana", "card_slow"))));
+    door.wait_for_a_charge(&event).await;
     assert_eq!(end_of(shop, Some("INT")).await.status.code(), Some(0));
-    let answer = buyer.await.unwrap().expect("an answer");
+    let answer = buyer.await.expect("an answer");
     assert!(matches!(answer.status, 201 | 202), "{answer:?}");
     assert!(dropped > Some(0), "{metrics}");
 }

@@ -1,9 +1,10 @@
 //! The same burst with every strategy. Those that promise to sell each seat once do, and the others oversell.
 
 use buyers::{Plan, Progress, RoundReport, RunId, StrategyVerdict, round};
-use testkit::DEADLINE;
+use testkit::{DEADLINE, repeat_until};
 use ticketing_types::Strategy;
 
+use crate::support::crowd::LOCK_UNAVAILABLE;
 use crate::support::door::{cart, send};
 use crate::support::{AllInOne, Door};
 
@@ -81,8 +82,25 @@ pub(crate) async fn oversells(door: &Door, strategy: Strategy) {
     assert_eq!(door.at_rest(&event, DEADLINE).await.oversold, tickets - 1, "{strategy}");
 }
 
+/// Runs a round. Its buyers do not retry, so it is repeated if an election has left too few for all seats.
 async fn run(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32) -> RoundReport {
-    let plan =
-        Plan { seed: 1, capacity, buyers, storm: None, ..Plan::new(RunId::named(strategy.name()), strategy) };
-    round::run(&shop.door.shop, &plan, &Progress::default()).await.expect("a round")
+    let mut seed = 0;
+    repeat_until("a round with a buyer for each seat", async || {
+        seed += 1;
+        let plan = Plan {
+            seed,
+            capacity,
+            buyers,
+            storm: None,
+            ..Plan::new(RunId::named(strategy.name()), strategy)
+        };
+        let report = round::run(&shop.door.shop, &plan, &Progress::default()).await.expect("a round");
+        let refused = report.outcomes.get(LOCK_UNAVAILABLE).copied().unwrap_or(0);
+        if refused <= u64::from(buyers - capacity) {
+            return Some(report);
+        }
+        shop.door.assert_shop_passes().await;
+        None
+    })
+    .await
 }

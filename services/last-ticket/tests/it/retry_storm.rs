@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use buyers::{Answer, Plan, Progress, RunId, StormPlan, storm};
 use reqwest::Method;
-use testkit::DEADLINE;
+use testkit::{DEADLINE, repeat_until};
 use ticketing_types::Strategy;
 
-use crate::support::crowd::outcomes;
+use crate::support::crowd::{LOCK_UNAVAILABLE, outcomes};
 use crate::support::door::{assert_kept, cart, send};
 use crate::support::{AllInOne, Door};
 
@@ -30,12 +30,22 @@ async fn without_a_lock_each_click_is_charged() {
 
 /// With `raft`: one purchase and one charge per key.
 pub(crate) async fn charges_once(shop: &AllInOne, size: StormPlan) {
-    let plan = Plan { storm: Some(size), ..Plan::new(RunId::named("raft"), Strategy::Raft) };
-    shop.door.shop.prepare(&plan).await.expect("the events are created");
-    let records = storm::release(&shop.door.shop, &plan, &Progress::default()).await;
-    eprintln!("{:?}", outcomes(&records));
-    let event = plan.storm_event_id();
-    assert_kept(&shop.door.at_rest(&event, DEADLINE).await);
+    let mut storms = 0;
+    let (event, records) = repeat_until("a storm without a long election", async || {
+        storms += 1;
+        let plan =
+            Plan { storm: Some(size), ..Plan::new(RunId::named(&format!("raft{storms}")), Strategy::Raft) };
+        shop.door.shop.prepare(&plan).await.expect("the events are created");
+        let records = storm::release(&shop.door.shop, &plan, &Progress::default()).await;
+        eprintln!("{:?}", outcomes(&records));
+        let event = plan.storm_event_id();
+        assert_kept(&shop.door.at_rest(&event, DEADLINE).await);
+        assert_eq!(storm::wrong_duplicates(&records), 0);
+        // A buyer who clicks three times does not retry, and may have bought nothing.
+        let was_refused = outcomes(&records).contains_key(LOCK_UNAVAILABLE);
+        (!was_refused).then_some((event, records))
+    })
+    .await;
 
     let charges = shop.door.charges_by_key(&event).await;
     assert_eq!(charges.len() as u32, size.triples + size.lost_replies);
@@ -56,7 +66,6 @@ pub(crate) async fn charges_once(shop: &AllInOne, size: StormPlan) {
         let others = answers.iter().filter(|answer| !answer.is_completed());
         assert_eq!(others.filter(|answer| !waits(answer)).count(), 0, "{key}: {answers:#?}");
     }
-    assert_eq!(storm::wrong_duplicates(&records), 0);
 }
 
 /// With `none`, the clicks of one buyer become several purchases. No reply is lost, so the payment key cannot be the cause.

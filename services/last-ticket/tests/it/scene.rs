@@ -8,12 +8,12 @@ use ticketing_types::EventId;
 use ticketing_types::inventory::InventoryRecords;
 
 use crate::support::AllInOne;
-use crate::support::door::{Door, Reply, assert_kept, send};
+use crate::support::door::{Door, LASTING_SESSIONS, Reply, assert_kept, send, send_while};
 use crate::support::programs::{Programs, Wiring};
 
 pub(crate) async fn start(door: &Door, challenge: &str, protection: &str, payment_key: &str) -> Reply {
     let setup = json!({ "challenge": challenge, "protection": protection, "payment_key": payment_key });
-    send(door.request(Method::PUT, "/v1/scene").json(&setup)).await
+    send_while(door.request(Method::PUT, "/v1/scene").json(&setup), |reply| reply.status == 503).await
 }
 
 async fn act(door: &Door, action: &str) -> Reply {
@@ -148,7 +148,7 @@ async fn a_transaction_sells_twice_in_each_order_with_an_outdated_read_unless_it
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
-    let shop = AllInOne::on_sqlite().await;
+    let shop = AllInOne::with(|config| config.session_ttl = LASTING_SESSIONS).await;
     let door = &shop.door;
     for needs_postgres in ["transaction", "serializable"] {
         start(door, "sell-twice", needs_postgres, "stable").await.problem(409, "action-refused");

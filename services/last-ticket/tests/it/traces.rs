@@ -70,8 +70,8 @@ async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_c
     let door = Door::at(&ports);
     let event = door.event("traced", 1).await;
     let order = order(Strategy::Raft, "buyer", 0, &[(&event, 1)]);
-    let records = Crowd::release(&door.shop, vec![order], Manner::Once).records().await;
-    assert!(records[0].answer.is_completed(), "{records:?}");
+    let records = Crowd::release(&door.shop, vec![order], Manner::UntilLocksAnswer).records().await;
+    assert!(records.last().unwrap().answer.is_completed(), "{records:?}");
 
     let (trace, paths) =
         eventually(DEADLINE, "three spans of the leader and all of their parents", async || {
@@ -85,7 +85,10 @@ async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_c
                 let path: Vec<_> =
                     path.iter().map(|span| format!("{}: {}", span.service, span.name)).collect();
                 paths.insert(path.join(" < "));
-                trace.clone_from(&leader.trace);
+                // A try that was refused has its own trace, which does not reach billing.
+                if path.iter().any(|span| span.starts_with("billing")) {
+                    trace.clone_from(&leader.trace);
+                }
             }
             (paths.len() == 3).then_some((trace, paths))
         })
@@ -121,7 +124,7 @@ async fn a_5xx_is_exported_as_an_error_unless_the_sampler_is_off() {
         let order = serde_json::json!({ "buyer": "ana", "items": [{ "event_id": "e", "quantity": 1 }], "card": "card_ok" });
         let purchase =
             Door::at(&ports).purchase("k", &order).header("fault", "checkout.critical-section=error=503");
-        crate::support::door::send(purchase).await.is(503);
+        crate::support::door::send_once(purchase).await.is(503);
         assert!(program.terminate(DEADLINE).await.success());
         let spans = spans.lock().unwrap();
         assert_eq!(

@@ -4,8 +4,8 @@ use reqwest::Method;
 use serde_json::json;
 use testkit::{DEADLINE, eventually};
 
-use super::{ENDS_WITHIN, Purchase};
-use crate::support::door::send;
+use super::{ENDS_WITHIN, Purchase, says_nothing_was_done};
+use crate::support::door::{send, send_while};
 use crate::support::programs::{Programs, Wiring};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -57,14 +57,15 @@ async fn a_cancellation_that_billing_refuses_asks_for_a_person_and_ends_after_th
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_purchase_whose_authorization_is_lost_asks_for_a_person_who_can_end_it() {
     // With a quicker recovery, the other checkout could take the purchase over on a busy machine, and pass the breakpoint.
-    let variables = &[("LOCK_WAIT_MS", "1000"), ("RECOVERY_STALE_MS", "2000")];
+    let variables = &[("LOCK_WAIT_MS", "1000"), ("RECOVERY_STALE_MS", "4000")];
     let mut programs = Programs::start_with(Wiring::Embedded, None, variables).await;
     let door = &programs.door.clone();
     let purchase = Purchase::prepare(door, "forgotten", "card_ok").await;
 
     // The money is reserved and not captured yet, when the card gateway gets a database from before the sale.
     let stop = door.breakpoint("checkout.after-authorize").await;
-    let buying = tokio::spawn(send(stop.holds(purchase.request(door))));
+    let request = stop.holds(purchase.request(door));
+    let buying = tokio::spawn(send_while(request, says_nothing_was_done));
     stop.reached_by(1).await;
     programs.restart_with(("gateway", 1), "--database-url", &programs.database("empty")).await;
     stop.release().await;

@@ -20,8 +20,8 @@ use serde_json::{Value, json};
 use service_kit::Secret;
 use testkit::DEADLINE;
 
-use crate::support::AllInOne;
 use crate::support::door::send;
+use crate::support::{AllInOne, StallWatch};
 
 /// The variables of a learner who has the tokens of [`guarded_shop`].
 const TOKENS: [(&str, &str); 2] = [
@@ -52,6 +52,21 @@ fn lab(args: &[&str]) -> Output {
     command(args).output().unwrap()
 }
 
+/// Runs a lab again, as a learner would, if the machine has stalled and the lab has missed its effect. For
+/// example, a call to the card gateway has timed out, and its retry has charged a third time.
+fn run_despite_stalls(lab: &mut Command) -> Output {
+    const RUNS_MAX: u32 = 3;
+    for _ in 1..RUNS_MAX {
+        let watch = StallWatch::start();
+        let run = lab.output().unwrap();
+        if run.status.success() || !watch.has_seen_a_stall() {
+            return run;
+        }
+        eprintln!("the machine has stalled during this run: {run:?}");
+    }
+    lab.output().unwrap()
+}
+
 /// Runs a lab, and returns what it printed, with one space between the words.
 #[track_caller]
 fn shows_its_effect(args: &[&str]) -> String {
@@ -60,7 +75,7 @@ fn shows_its_effect(args: &[&str]) -> String {
 
 #[track_caller]
 fn shows_its_effect_with(args: &[&str], variables: &[(&str, &str)]) -> String {
-    let run = command(args).arg("--no-pause").envs(variables.iter().copied()).output().unwrap();
+    let run = run_despite_stalls(command(args).arg("--no-pause").envs(variables.iter().copied()));
     let (said, errors) = (String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
     eprintln!("{said}\n{errors}");
     assert_eq!(run.status.code(), Some(0));

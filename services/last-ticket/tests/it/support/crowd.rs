@@ -16,11 +16,16 @@ const PATIENCE: Duration = Duration::from_secs(75);
 /// Longest pause between two requests, whatever `Retry-After` says.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
+/// The label of the answer to a purchase during a long election. Nothing was done.
+pub(crate) const LOCK_UNAVAILABLE: &str = "503 lock-unavailable";
+
 /// How the buyers behave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Manner {
     /// One request each.
     Once,
+    /// One request each, but a buyer retries if the lock cluster did not answer, as during an election.
+    UntilLocksAnswer,
     /// Each buyer retries under the same key until the answer is final.
     UntilKnown,
 }
@@ -68,10 +73,14 @@ async fn buy(shop: &Shop, order: &Order, manner: Manner, sold: &watch::Sender<u6
         if answer.is_completed() {
             sold.send_modify(|sold| *sold += 1);
         }
-        let known = answer.is_final();
+        let must_retry = match manner {
+            Manner::Once => false,
+            Manner::UntilLocksAnswer => answer.label() == LOCK_UNAVAILABLE,
+            Manner::UntilKnown => !answer.is_final(),
+        };
         let pause = answer.retry_after_s.map_or(Duration::from_millis(100), Duration::from_secs);
         records.push(Record::new(order, attempt, sent - started, sent.elapsed(), answer));
-        if known || manner == Manner::Once || started.elapsed() > DEADLINE {
+        if !must_retry || started.elapsed() > DEADLINE {
             break;
         }
         tokio::time::sleep(pause.min(PAUSE_MAX)).await;

@@ -9,11 +9,13 @@ use reqwest::{Method, RequestBuilder};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use testkit::{Breakpoint, DEADLINE, eventually};
-pub(crate) use testkit::{Reply, send, try_send};
+pub(crate) use testkit::{Reply, send as send_once, try_send};
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::checkout::{CheckoutRecords, PurchaseStatus};
 use ticketing_types::gateway::{Ledger, LedgerLookup, LedgerTotals};
 use ticketing_types::{EventId, PaymentId};
+
+pub(crate) use super::retry::{send, send_while};
 
 /// For a test in which the shop must end each hold itself. After 60 seconds, a forgotten hold would expire.
 pub(crate) const BEFORE_HOLDS_EXPIRE: Duration = Duration::from_secs(40);
@@ -128,6 +130,15 @@ impl Door {
         let lookup = lookup.json(&LedgerLookup { references });
         let ledger: Ledger = read(send(lookup).await.is(200));
         ledger.totals
+    }
+
+    /// Waits until a purchase of this event has reached the card gateway. It needs no lock after that.
+    pub(crate) async fn wait_for_a_charge(&self, event: &EventId) {
+        eventually(DEADLINE, "a purchase at the card gateway", async || {
+            let purchase = self.checkout_book(event).await.purchases.pop()?;
+            self.ledger(vec![purchase.id.payment()]).await.pop()
+        })
+        .await;
     }
 
     /// Counts the charges per buyer and key, from checkout's records and the gateway's ledger. Waits until all purchases have

@@ -64,7 +64,16 @@ pub(crate) fn can_paste() -> bool {
 }
 
 /// Runs a curl command in bash. Returns the status and the body of the answer.
+/// Repeats it if the lock cluster did not answer, as during an election.
 pub(crate) async fn paste(command: &str, presenter_token: &str) -> (u16, Value) {
+    testkit::eventually(DEADLINE, "the lock cluster to answer", async || {
+        let (status, body) = paste_once(command, presenter_token).await;
+        (body["type"] != "/problems/lock-unavailable").then_some((status, body))
+    })
+    .await
+}
+
+async fn paste_once(command: &str, presenter_token: &str) -> (u16, Value) {
     let mut bash = testkit::command("bash");
     bash.args(["-c", &format!("{command} --noproxy '*' --max-time 60 --write-out '%{{http_code}}'")]);
     let run = bash.env("PRESENTER_TOKEN", presenter_token).output().await.unwrap();
