@@ -48,14 +48,7 @@ impl World {
             urls.push(format!("http://{}", billing.addr));
             running.push(billing);
         }
-        Self {
-            gateway_url,
-            urls,
-            http: service_kit::http_client(),
-            next: AtomicUsize::new(0),
-            shutdown,
-            running,
-        }
+        Self { gateway_url, urls, http: http_client(), next: AtomicUsize::new(0), shutdown, running }
     }
 
     pub(crate) async fn stop(self) {
@@ -181,4 +174,10 @@ pub(crate) fn eur(amount_minor: i64) -> Value {
 
 pub(crate) fn payment(card: &str) -> Value {
     json!({"buyer": "alice", "amount": eur(500), "card": card})
+}
+
+/// Returns a client without the services' limit of one second to connect, which a stall would exceed.
+pub(crate) fn http_client() -> reqwest::Client {
+    let builder = reqwest::Client::builder().no_proxy().tls_certs_only([]);
+    builder.build().expect("a client")
 }

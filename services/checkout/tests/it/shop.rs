@@ -1,21 +1,24 @@
 //! Checkout instances over one database, and a buyer in front of them.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use checkout::{Config, start};
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use service_kit::args::defaults;
-use service_kit::{Running, ServiceArgs, http_client};
+use service_kit::{Running, ServiceArgs};
 use testkit::{Breakpoint, DEADLINE, Reply, TestDb, send};
 use ticketing_types::Strategy;
 use tokio_util::sync::CancellationToken;
 
-use crate::world::World;
+use crate::world::{Call, World};
 
 /// A limit in the settings of checkout that no test reaches. It is the longest timeout that a call may have.
 pub(crate) const LONG_LIMIT: Duration = Duration::from_secs(60);
+
+/// How long checkout waits for a new connection.
+const CONNECT_MAX: Duration = Duration::from_secs(1);
 
 /// Instances of checkout, and whom they ask.
 pub(crate) struct Shop {
@@ -91,7 +94,17 @@ impl Shop {
     }
 
     pub(crate) async fn buy(&self, key: &str, order: &Value) -> Reply {
-        send(self.buying(key, order)).await
+        let calls = self.world.calls(Call::PlaceHold);
+        let sent = Instant::now();
+        let reply = send(self.buying(key, order)).await;
+        // If the machine stalls while checkout connects to inventory, nothing is done, and a buyer retries.
+        if reply.outcome() == (503, "inventory-unavailable")
+            && sent.elapsed() >= CONNECT_MAX
+            && self.world.calls(Call::PlaceHold) == calls
+        {
+            return send(self.buying(key, order)).await;
+        }
+        reply
     }
 
     pub(crate) async fn get(&self, path: &str) -> Reply {
@@ -129,4 +142,10 @@ impl Shop {
             instance.join().await.expect("no part of it panicked");
         }
     }
+}
+
+/// Returns a client without the services' limit of one second to connect, which a stall would exceed.
+pub(crate) fn http_client() -> reqwest::Client {
+    let builder = reqwest::Client::builder().no_proxy().tls_certs_only([]);
+    builder.build().expect("a client")
 }

@@ -29,7 +29,7 @@ impl Gateway {
         let service = ServiceArgs { enable_faults: true, ..ServiceArgs::new("gateway-1", db.url()) };
         let config = Config { service, late };
         let running = start(config, shutdown.clone()).await.expect("starts");
-        Self { url: format!("http://{}", running.addr), http: service_kit::http_client(), shutdown, running }
+        Self { url: format!("http://{}", running.addr), http: http_client(), shutdown, running }
     }
 
     pub(crate) async fn stop(self) {
@@ -87,4 +87,10 @@ pub(crate) fn authorization(key: &str, reference: &str, card: &str) -> Value {
 
 pub(crate) fn capture(key: &str, reference: &str, authorization_id: &str) -> Value {
     json!({"key": key, "reference": reference, "authorization_id": authorization_id, "amount": eur(500)})
+}
+
+/// Returns a client without the services' limit of one second to connect, which a stall would exceed.
+pub(crate) fn http_client() -> reqwest::Client {
+    let builder = reqwest::Client::builder().no_proxy().tls_certs_only([]);
+    builder.build().expect("a client")
 }

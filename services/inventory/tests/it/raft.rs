@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use testkit::{Breakpoint, DEADLINE, LockCluster, Reply, TestDb, eventually};
 use ticketing_types::Strategy;
 
-use crate::shop::{SECTION, Shop, cart, cart_for, outcomes};
+use crate::shop::{SECTION, Shop, cart, cart_for, http_client, outcomes};
 
 /// Outlasts a stall of the machine and the election after it.
 const SESSION_TTL: Duration = Duration::from_secs(60);
@@ -19,7 +19,7 @@ const SESSION_TTL_SHORT: Duration = Duration::from_secs(1);
 async fn raise_tokens(cluster: &LockCluster) {
     let session = format!("{}/v1/sessions/{}", cluster.url(0), uuid::Uuid::new_v4());
     let open = json!({ "ttl_ms": 500, "token_floor": 1_000_000 });
-    let opened = service_kit::http_client().put(session).json(&open).send().await.expect("an answer");
+    let opened = http_client().put(session).json(&open).send().await.expect("an answer");
     assert_eq!(opened.status(), 201);
 }
 

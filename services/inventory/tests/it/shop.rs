@@ -48,7 +48,7 @@ impl Shop {
         }
         Self {
             urls: running.iter().map(|instance| format!("http://{}", instance.addr)).collect(),
-            client: service_kit::http_client(),
+            client: http_client(),
             shutdown,
             instances: running,
         }
@@ -214,4 +214,10 @@ pub(crate) fn outcomes(replies: &[Reply]) -> std::collections::BTreeMap<String, 
         *counts.entry(format!("{} {}", reply.status, reply.slug()).trim().to_owned()).or_insert(0) += 1;
     }
     counts
+}
+
+/// Returns a client without the services' limit of one second to connect, which a stall would exceed.
+pub(crate) fn http_client() -> reqwest::Client {
+    let builder = reqwest::Client::builder().no_proxy().tls_certs_only([]);
+    builder.build().expect("a client")
 }

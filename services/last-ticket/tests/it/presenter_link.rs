@@ -8,7 +8,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::time::timeout;
 
 use crate::support::AllInOne;
-use crate::support::door::send;
+use crate::support::door::{http_client, send};
 
 const TOKEN: &str = "the-lasting-token";
 
@@ -39,7 +39,7 @@ async fn the_printed_link_gives_the_token_to_one_request() {
         }
     };
 
-    let http = service_kit::http_client();
+    let http = http_client();
     let post = |path: &str, secret: &str| {
         send(http.post(format!("http://{listen}{path}")).header("host", "shop.example").bearer_auth(secret))
     };

@@ -19,7 +19,7 @@ use testkit::{DEADLINE, TestDb};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::support::door::{Door, on, try_send};
+use crate::support::door::{Door, http_client, on, try_send};
 use crate::support::{free_ports, log_if_asked};
 
 /// How long a request waits for its purchase before the answer is 202.
@@ -95,13 +95,8 @@ impl Rig {
             }
         };
         let relay = async |name, port| {
-            let relay = Relay {
-                name,
-                port,
-                gateway: ports.gateway,
-                script: script.clone(),
-                http: service_kit::http_client(),
-            };
+            let relay =
+                Relay { name, port, gateway: ports.gateway, script: script.clone(), http: http_client() };
             vec![relay.start(shutdown.clone()).await]
         };
         let cluster = LockArgs { lock_urls, lock_token: None };

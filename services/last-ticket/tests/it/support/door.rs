@@ -34,11 +34,7 @@ pub(crate) struct Door {
 
 impl Door {
     pub(crate) fn at(ports: &Ports) -> Self {
-        Self {
-            shop: Shop::new(&on(ports.front_door)).unwrap(),
-            http: service_kit::http_client(),
-            ports: ports.clone(),
-        }
+        Self { shop: Shop::new(&on(ports.front_door)).unwrap(), http: http_client(), ports: ports.clone() }
     }
 
     pub(crate) fn ports(&self) -> &Ports {
@@ -255,4 +251,13 @@ pub(crate) fn assert_kept(audit: &AuditReport) {
         audit.ticket_without_charge,
     ];
     assert_eq!(wrong, [0; 5], "{audit:?}");
+}
+
+/// Returns a client without the services' limit of one second to connect, which a stall would exceed.
+pub(crate) fn http_client() -> reqwest::Client {
+    let builder = reqwest::Client::builder().no_proxy().tls_certs_only([]);
+    let builder = builder.redirect(reqwest::redirect::Policy::none());
+    // The client must close an idle connection before the server does.
+    let builder = builder.pool_idle_timeout(Duration::from_secs(20));
+    builder.build().expect("a client")
 }

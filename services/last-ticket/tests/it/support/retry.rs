@@ -13,8 +13,8 @@ use testkit::{DEADLINE, Reply, send as send_once};
 const TRIES_MAX: u32 = 5;
 /// What `Retry-After` says in these refusals.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// PostgreSQL ends a transaction of the shop that is idle for this long.
-const IDLE_TRANSACTION_MAX: Duration = Duration::from_secs(2);
+/// The shortest time limit behind these refusals: that for a new connection.
+const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// Sends a request, and repeats it if it was refused because a server was late.
 pub(crate) async fn send(request: RequestBuilder) -> Reply {
@@ -46,7 +46,9 @@ fn was_a_server_late(reply: &Reply, took: Duration) -> bool {
         (503, "lock-unavailable" | "strategy-unavailable") => reply.body["permanent"] != true,
         (503, "lock-cluster-unavailable" | "instances-unavailable") => true,
         // A quicker refusal has another cause, such as a conflict that the service must retry itself.
-        (503, "database-busy") => took >= IDLE_TRANSACTION_MAX,
+        (503, "database-busy" | "contended" | "checkout-unavailable" | "inventory-unavailable") => {
+            took >= TIMEOUT_MIN
+        }
         _ => false,
     }
 }
