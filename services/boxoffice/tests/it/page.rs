@@ -114,7 +114,7 @@ async fn the_page_gets_each_strategy_with_its_label_and_whether_it_is_safe() {
     let place =
         |strategy: Strategy| list.iter().position(|entry| entry["name"] == strategy.name()).expect("listed");
     for &strategy in Strategy::ALL {
-        assert_eq!(list[place(strategy)]["isSafe"], strategy.promises(), "{strategy}");
+        assert_eq!(list[place(strategy)]["isSafe"], strategy.never_oversells(), "{strategy}");
     }
     assert_eq!(list[0], json!({ "name": "none", "label": "none: no protection", "isSafe": false }));
     let menu = "none process raft raft-unfenced atomic optimistic row advisory redis etcd consul raft-early raft-global";
