@@ -11,8 +11,14 @@ import { fitted } from "./fit.js";
  * @typedef {import("./race-rows.js").Stored} Stored
  */
 
-/** The widths of a request's lane and of the database row, and the heights of a step without and with its statement. */
-export const [LANE, CELL, SMALL, LARGE] = [356, 304, 56, 130];
+/** The width of a request's lane. */
+export const LANE = 356;
+/** The width of the database row. */
+export const CELL = 304;
+/** The height of a step without its statement. */
+export const SMALL = 56;
+/** The height of a step with its statement. */
+export const LARGE = 130;
 export const PEOPLE = /** @type {const} */ (["ana", "ben"]);
 
 /** @param {number} [token] */
@@ -20,8 +26,8 @@ export const lockWidth = (token) => (token ? 52 + widthOf(String(token), "bold")
 
 /** @type {(right: number, token?: number) => SVGElement} The lock, with its token if writes check it. */
 export const drawLock = (right, token) => moved(right - lockWidth(token), 9,
-  box(0, 0, lockWidth(token), 38, "gold", 19), icon("lock", 22, 19, 0.85, "on-gold"),
-  token ? text(39, 28, "bold on-gold token", String(token)) : null);
+  background({ width: lockWidth(token), height: 38, look: "gold", radius: 19 }), iconAt("lock", { x: 22, y: 19, scale: 0.85, look: "on-gold" }),
+  token ? textAt(String(token), { x: 39, y: 28, look: "bold on-gold token" }) : null);
 
 /** @param {{ available?: number, isUsed?: boolean }} stored */
 export function valueOf({ available, isUsed }) {
@@ -31,29 +37,30 @@ export function valueOf({ available, isUsed }) {
 
 /** @type {(height: number) => SVGElement} A database row that is not known, or not yet. */
 export const drawUnknown = (height) =>
-  group("soft", box(0, 0, CELL, height, "stroke thin dashed"), text(CELL / 2, height / 2 + 16, "t46 bold middle", "?"));
+  group("soft", background({ width: CELL, height, look: "stroke thin dashed" }), textAt("?", { x: CELL / 2, y: height / 2 + 16, look: "t46 bold middle" }));
 
 /** @type {(scene: Scene, stored: Stored) => SVGElement} */
 export function drawStored({ setup }, stored) {
-  const { owners: [owner], token, version } = stored;
+  const { owners, token, version } = stored;
+  const [owner] = owners;
   const showsVersion = setup.protection === "raft" && version !== undefined;
-  const seat = group("", icon("seat", 38, 52, 0.58, owner === undefined ? "grey" : "edge"), owner !== undefined && icon(PEOPLE[owner], 38, 39, 0.7));
+  const seat = group("", iconAt("seat", { x: 38, y: 52, scale: 0.58, look: owner === undefined ? "grey" : "edge" }), owner !== undefined && iconAt(PEOPLE[owner], { x: 38, y: 39, scale: 0.7 }));
   const width = CELL - 88 - (token ? lockWidth(token) : 0);
-  return group("stored", box(0, 0, CELL, SMALL, "white"),
-    isAboutSeats(setup) ? seat : icon("key", 38, 28, 1.3, stored.isUsed ? "ana" : "grey"),
-    fitted(74, showsVersion ? 25 : 39, width, showsVersion ? 24 : 32, "bold", valueOf(stored)),
-    showsVersion && fitted(74, 49, width, 20, "soft", t("version {0}", version)),
+  return group("stored", background({ width: CELL, height: SMALL, look: "white" }),
+    isAboutSeats(setup) ? seat : iconAt("key", { x: 38, y: 28, scale: 1.3, look: stored.isUsed ? "ana" : "grey" }),
+    fittedAt(valueOf(stored), { x: 74, y: showsVersion ? 25 : 39, width, largest: showsVersion ? 24 : 32, look: "bold" }),
+    showsVersion && fittedAt(t("version {0}", version), { x: 74, y: 49, width, largest: 20, look: "soft" }),
     token ? drawLock(CELL - 8, token) : null);
 }
 
 /** @type {(scene: Scene, stored: Stored) => SVGElement} The database row after the second accepted write. */
 export function drawHarm({ setup }, stored) {
   const twice = isAboutSeats(setup)
-    ? [icon("seat", 68, 116, 1.25, "bad-pale"), icon("ana", 49, 82, 1.1), icon("ben", 87, 82, 1.1)]
-    : [42, 88].map((y) => icon("ticket", 68, y, 1.1, "bad"));
-  return group("stored", box(0, 0, CELL, LARGE, "outline bad"), ...twice,
-    fitted(136, 62, 156, 32, "bold", isAboutSeats(setup) ? valueOf(stored) : t("used twice")),
-    fitted(136, 94, 156, 24, "bold bad", t("no check")));
+    ? [iconAt("seat", { x: 68, y: 116, scale: 1.25, look: "bad-pale" }), iconAt("ana", { x: 49, y: 82, scale: 1.1 }), iconAt("ben", { x: 87, y: 82, scale: 1.1 })]
+    : [42, 88].map((y) => iconAt("ticket", { x: 68, y, scale: 1.1, look: "bad" }));
+  return group("stored", background({ width: CELL, height: LARGE, look: "outline bad" }), ...twice,
+    fittedAt(isAboutSeats(setup) ? valueOf(stored) : t("used twice"), { x: 136, y: 62, width: 156, largest: 32, look: "bold" }),
+    fittedAt(t("no check"), { x: 136, y: 94, width: 156, largest: 24, look: "bold bad" }));
 }
 
 /** @type {(scene: Scene, check: import("./race-rows.js").Check, name: string) => SVGElement} */
@@ -66,18 +73,20 @@ export function drawCheck({ setup }, { by, own, stored }, name) {
     available: [t("Refused by the condition"), rows, "≥", mine, t("free now"), t("wanted")],
     owner: [t("Refused by the condition"), t("used"), "=", t("unused"), t("the row’s"), t("expected")],
   }[by];
-  const size = [46, 32, 28, 24].find((it) => [left, right].every((value) => widthOf(value, `t${it} bold`) <= 92)) ?? 20;
-  return group("check", box(0, 0, CELL, LARGE, "good"), group("white",
-    fitted(CELL / 2, 31, CELL - 20, 24, "bold middle", title),
-    ...[left, sign, right].map((words, at) => text(64 + 66 * at, 67 + size / 3, `t${size} bold middle`, words)),
-    ...labels.map((words, at) => fitted(64 + 132 * at, 115, 116, 20, "middle", words)),
-    icon("no", 272, 66, 1.6)));
+  const sizes = [46, 32, 28, 24];
+  const valueWidth = 92;
+  const size = sizes.find((it) => [left, right].every((value) => widthOf(value, `t${it} bold`) <= valueWidth)) ?? 20;
+  return group("check", background({ width: CELL, height: LARGE, look: "good" }), group("white",
+    fittedAt(title, { x: CELL / 2, y: 31, width: CELL - 20, largest: 24, look: "bold middle" }),
+    ...[left, sign, right].map((words, at) => textAt(words, { x: 64 + 66 * at, y: 67 + size / 3, look: `t${size} bold middle` })),
+    ...labels.map((words, at) => fittedAt(words, { x: 64 + 132 * at, y: 115, width: 116, largest: 20, look: "middle" })),
+    iconAt("no", { x: 272, y: 66, scale: 1.6 })));
 }
 
-const drawSerializationFailure = () => group("check", box(0, 0, CELL, LARGE, "good"), group("white",
-  fitted(CELL / 2, 31, CELL - 20, 24, "bold middle", t("Refused by PostgreSQL")),
-  text(CELL / 2, 82, "t46 bold middle", "error 40001"),
-  fitted(CELL / 2, 115, CELL - 20, 20, "middle", t("the row changed after the read"))));
+const drawSerializationFailure = () => group("check", background({ width: CELL, height: LARGE, look: "good" }), group("white",
+  fittedAt(t("Refused by PostgreSQL"), { x: CELL / 2, y: 31, width: CELL - 20, largest: 24, look: "bold middle" }),
+  textAt("error 40001", { x: CELL / 2, y: 82, look: "t46 bold middle" }),
+  fittedAt(t("the row changed after the read"), { x: CELL / 2, y: 115, width: CELL - 20, largest: 20, look: "middle" })));
 
 /**
  * Draws what the audit has counted. A scene in which nothing was sold proves nothing, so it is not green.
@@ -88,11 +97,11 @@ export function drawVerdict(scene, { sold, oversold, double_charged: extra }) {
   const [title, field, count] = isAboutSeats(scene.setup) && (oversold || !extra)
     ? [t(oversold ? "Sold twice" : "Sold once"), "sold", t(sold === 1 ? "{0} ticket for 1 seat" : "{0} tickets for 1 seat", sold)]
     : [t(["Paid once", "Paid twice"][extra] ?? "Overpaid"), "double_charged", t("Extra charges: {0}", extra)];
-  return group("outcome", disc(28, 54, 28, look),
-    look === "soft" ? text(28, 65, "t32 bold middle white", "?") : icon(look === "bad" ? "no" : "yes", 28, 54, 1.4, "white"),
-    text(70, 52, `t46 bold ${look}`, look === "soft" ? t("Nothing sold") : title),
-    audited(scene.event_id, field, fitted(70, 88, LANE - 70, 24, "soft", count)),
-    fitted(70, 118, LANE - 70, 24, "bold", remarkOn(scene)));
+  return group("outcome", discAt({ x: 28, y: 54, radius: 28, look }),
+    look === "soft" ? textAt("?", { x: 28, y: 65, look: "t32 bold middle white" }) : iconAt(look === "bad" ? "no" : "yes", { x: 28, y: 54, scale: 1.4, look: "white" }),
+    textAt(look === "soft" ? t("Nothing sold") : title, { x: 70, y: 52, look: `t46 bold ${look}` }),
+    audited(scene.event_id, field, fittedAt(count, { x: 70, y: 88, width: LANE - 70, largest: 24, look: "soft" })),
+    fittedAt(remarkOn(scene), { x: 70, y: 118, width: LANE - 70, largest: 24, look: "bold" }));
 }
 
 /** @param {Scene} scene */
@@ -106,4 +115,33 @@ function remarkOn({ setup, columns, result }) {
     return t("the retry finds no seat");
   }
   return setup.protection === "raft-unfenced" && (result?.oversold || result?.double_charged) ? t("even with the lock") : "";
+}
+
+// These functions give names to the numbers that the shapes take by position.
+
+/** @typedef {{ x: number, y: number, look?: string }} Place */
+
+/** @param {{ width: number, height: number, look: string, radius?: number }} options */
+function background({ width, height, look, radius }) {
+  return box(0, 0, width, height, look, radius);
+}
+
+/** @param {Place & { radius: number }} place */
+function discAt({ x, y, radius, look = "" }) {
+  return disc(x, y, radius, look);
+}
+
+/** @type {(name: Parameters<typeof icon>[0], place: Place & { scale: number }) => SVGElement} */
+function iconAt(name, { x, y, scale, look }) {
+  return icon(name, x, y, scale, look);
+}
+
+/** @type {(words: string, place: Place) => SVGElement} */
+function textAt(words, { x, y, look = "" }) {
+  return text(x, y, look, words);
+}
+
+/** @type {(words: string, place: Place & { width: number, largest: number }) => SVGElement} */
+function fittedAt(words, { x, y, width, largest, look = "" }) {
+  return fitted(x, y, width, largest, look, words);
 }
