@@ -19,7 +19,8 @@ PROGRAMS = Path(__file__).resolve().parent.parent / "workshop/exercises/python"
 
 def measure(command: list[str], status: int, runs: int) -> tuple[list[float], bool]:
     """Returns the seconds of each run, and whether all had this status and the same output."""
-    seconds, results = [], []
+    seconds = []
+    results = []
     for _ in range(runs):
         start = time.monotonic()
         results.append(subprocess.run(command, capture_output=True, check=False))

@@ -18,7 +18,8 @@ from pathlib import Path
 INNER_PORTS = ["--gateway-port=0", "--checkout-ports=0,0", "--inventory-ports=0,0", "--billing-ports=0,0",
                "--lock-client-ports=0,0,0", "--lock-peer-ports=0,0,0"]
 READY_LINE = re.compile(r"^ready http://127\.0\.0\.1:(\d+)\D", re.MULTILINE)
-READY_WITHIN_S, STOP_WITHIN_S = 120, 30
+READY_WITHIN_S = 120
+STOP_WITHIN_S = 30
 
 
 @dataclass(frozen=True)

@@ -84,7 +84,8 @@ def hide_quoted(code: str) -> tuple[str, str]:
         in_quotes = nesting[-1] == '"'
         found = re.match(r"(?s)\\.|\$\(|." if in_quotes else r"(?s)\\.|'[^']*'|\s#[^\n]*|.", code)
         assert found
-        token, code = found[0], code[found.end() :]
+        token = found[0]
+        code = code[found.end() :]
         if token == '"' and in_quotes or token == ")" and not in_quotes and len(nesting) > 1:
             nesting.pop()
         elif token in ('"', "$(") or token == "(" and not in_quotes:

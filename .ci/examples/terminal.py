@@ -36,7 +36,9 @@ class Outcome(NamedTuple):
 class Terminal:
     def __init__(self, shell: str, folder: Path, work: Path, setup: str) -> None:
         """Starts the shell in `folder`, and runs the commands of `setup`. Keeps its own files in `work`."""
-        self.shell, self.output, self.ended = shell, work / "output", work / "ended"
+        self.shell = shell
+        self.output = work / "output"
+        self.ended = work / "ended"
         self.keyboard, device = pty.openpty()
         self.process = subprocess.Popen(
             ["setsid", "--ctty", *COMMANDS[shell]], stdin=device, stdout=device, stderr=device, cwd=folder,

@@ -56,7 +56,8 @@ def mariadb():
 @pytest.fixture(params=["PostgreSQL", "MySQL", "MariaDB", "SQLite"])
 def db(request, tmp_path):
     """A test chooses among the databases with `parametrize("db", [...], indirect=True)`."""
-    kind, name = request.param, f"recipes_{secrets.token_hex(6)}"
+    kind = request.param
+    name = f"recipes_{secrets.token_hex(6)}"
     with contextlib.ExitStack() as stack:
         if kind == "SQLite":
             database = SQLite(kind, tmp_path / name)

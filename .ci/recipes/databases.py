@@ -27,7 +27,9 @@ class Database:
     setting = None  # how the statement begins that the manual demands for each connection
 
     def __init__(self, name, address):
-        self.name, self.address, self.connections = name, address, []
+        self.name = name
+        self.address = address
+        self.connections = []
         self.observer = self.connect(as_in_manual=False)
 
     def connect(self, as_in_manual=True):
@@ -104,7 +106,8 @@ class SQLite(Database):
         return super().run(connection, sql, **values)
 
     def has_waiter(self):
-        was_busy, self.was_busy = self.was_busy, False
+        was_busy = self.was_busy
+        self.was_busy = False
         return was_busy
 
     def version(self):

@@ -11,9 +11,12 @@ class Shop:
     """One instance of the shop, with one connection. Its gateway declines the buyer `poor`, and answers 400 for `unknown`."""
 
     def __init__(self, db, as_in_manual=True):
-        self.db, self.connection = db, db.connect(as_in_manual)
+        self.db = db
+        self.connection = db.connect(as_in_manual)
         self.after_statement = lambda sql: None
-        self.gateway_keys, self.reads, self.is_gateway_down = set(), [], False
+        self.gateway_keys = set()
+        self.reads = []
+        self.is_gateway_down = False
 
     def recipe(self, name):
         return manual.statements(name, self.db.name)

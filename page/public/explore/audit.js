@@ -52,7 +52,8 @@ function followMenu() {
 /** Audits the event in the field. First removes the last report, which may be about another event. */
 export async function run() {
   newest = {};
-  const [request, eventId] = [newest, field.value.trim()];
+  const request = newest;
+  const eventId = field.value.trim();
   find("#report").hidden = true;
   say(find("#audit-age"), "");
   if (!eventId) return say(find("#audit-state"), t("Enter the id of an event."));

@@ -50,7 +50,8 @@ function send({ buyer, quantity, card, strategy, repeat, copies = "1" }) {
 
 /** @type {(answer: Answer, label: string) => void} */
 function addAnswer(answer, label) {
-  const [{ status }, name] = [answer, slug(answer)];
+  const { status } = answer;
+  const name = slug(answer);
   const isOpen = [0, 202, 503].includes(status) || name === "purchase-in-progress";
   const heading = [status || t("no answer"), status === 201 ? t("bought") : ifEnglish(name)].filter(Boolean).join(" · ");
   find("#answers").prepend(make("li", { "data-look": status === 201 ? "good" : isOpen ? "unsure" : "bad" },

@@ -17,8 +17,10 @@ import { play } from "./rounds.js";
 
 const POINT = "raft.round-trip";
 const REFRESH_MS = 1000;
-/** The buyers who come one by one, and those who come at once. There is a seat for each. */
-const [ONE_BY_ONE, AT_ONCE] = [5, 30];
+/** The buyers who come one by one. There is a seat for each. */
+const ONE_BY_ONE = 5;
+/** The buyers who come at once. There is a seat for each. */
+const AT_ONCE = 30;
 /** @type {Protection[]} Three locks, and the control with none. */
 const PROTECTIONS = [{ strategy: "raft", charge_strategy: "raft" }, { strategy: "atomic", charge_strategy: "unique" }];
 const COLUMNS = [{ measure: fastestPurchase, format: ms }, { measure: salesPerSecond, format: Math.round }];
@@ -134,7 +136,8 @@ function drawBars(column) {
   const largest = Math.max(...places.flatMap(({ figures }) => figures[column] ?? []).map((figure) => Number(figure) || 0));
   for (const { cells, figures } of places) {
     fill(cells[column], PROTECTIONS.map(({ strategy }, at) => {
-      const [figure, bar] = [figures[column]?.[at], make("i", { class: strategy })];
+      const figure = figures[column]?.[at];
+      const bar = make("i", { class: strategy });
       const isKnown = typeof figure === "number";
       bar.style.setProperty("--share", isKnown ? figure / largest : 0);
       const words = isKnown ? COLUMNS[column].format(figure) : ({ running: "…", unknown: t("unknown") }[figure] ?? "?");

@@ -18,7 +18,8 @@ export function easel(element, heightMin, draw) {
   const show = () => {
     const scale = Math.min(element.clientWidth / HALF.width, element.clientHeight / heightMin);
     if (!scale) return element.replaceChildren();
-    const [width, height] = [element.clientWidth / scale, element.clientHeight / scale];
+    const width = element.clientWidth / scale;
+    const height = element.clientHeight / scale;
     const half = draw({ width, height });
     element.replaceChildren(picture(describeHalf(half), [half], [-EDGE, -EDGE, width + 2 * EDGE, height + 2 * EDGE]));
   };

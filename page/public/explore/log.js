@@ -74,7 +74,8 @@ function draw() {
  * @param {number} id
  */
 function addButton(id) {
-  const [term, button] = [make("span"), faults.isolation(id)];
+  const term = make("span");
+  const button = faults.isolation(id);
   button.addEventListener("click", () => watch.moveOn());
   terms.set(id, term);
   find("#log-nodes").append(make("li", {}, make("strong", {}, t("Member {0}", id)), term, button));

@@ -34,14 +34,18 @@ class Side {
     this.card = find(`#money [data-strategy=${strategy}]`);
     this.showCards = easel(find(".easel", this.card), HALF.height, (size) => {
       const { round, statements } = this;
-      const [eventId, doubleCharged] = [round?.event_id, round?.result?.double_charged];
+      const eventId = round?.event_id;
+      const doubleCharged = round?.result?.double_charged;
       return drawCards({ title, eventId, buyers: BUYERS, statements, doubleCharged, look: lookOfRound(round), size });
     });
   }
 
   /** @param {Round | undefined} round */
   show(round) {
-    if (round?.id !== this.round?.id) [this.isRead, this.statements] = [false, undefined];
+    if (round?.id !== this.round?.id) {
+      this.isRead = false;
+      this.statements = undefined;
+    }
     this.round = round;
     this.card.classList.toggle("in-progress", round?.status === "running");
     const result = round?.result;

@@ -149,7 +149,8 @@ export class LogWatch {
     // A node that is cut off does not have the releases that the others have committed since.
     const ended = unclearTokens(entries.filter(({ committed }) => committed)).filter((token) => this.#ended.includes(token));
     return chosen.map((entry) => {
-      const [kind, token] = [kindOf(entry), entry.action?.token ?? 0];
+      const kind = kindOf(entry);
+      const token = entry.action?.token ?? 0;
       const isFree = hasEnd(entry, entries) || ended.includes(token);
       return {
         index: entry.index,

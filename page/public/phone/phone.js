@@ -82,7 +82,8 @@ async function readRoom() {
 function show() {
   if (failures.audience === undefined) return;
   for (const thing of [poll, vote, sale]) advance("newest shown", thing?.since);
-  const [asked, offered] = [currentQuestion(), unlessReplaced(sale)];
+  const asked = currentQuestion();
+  const offered = unlessReplaced(sale);
   // A question needs only the front door.
   const failure = failures.audience || (!asked && (failures.room || offered?.purchase.failure)) || "";
   say(find("#notice"), failure);

@@ -64,7 +64,9 @@ export class Purchase {
     if (this.isSending) return;
     const body = { buyer: order.buyer, items: [{ event_id: this.eventId, quantity: 1 }], card: "card_ok" };
     const post = () => ask("POST", "/v1/purchases", { headers: { "idempotency-key": order.key }, body, timeoutMs: TIMEOUT_MS });
-    [this.order, this.isSending, this.failure] = [order, true, ""];
+    this.order = order;
+    this.isSending = true;
+    this.failure = "";
     this.onChange();
     let reply = await post();
     while (needsRetry(reply) || reply.status === 202 || slug(reply) === "purchase-in-progress") {
@@ -73,7 +75,8 @@ export class Purchase {
     }
     // A refusal is stored under its purchase key. If a seat becomes free, the next try needs a new one.
     this.order = reply.ok ? { ...order, id: reply.body.id } : null;
-    [this.reply, this.isSending] = [reply, false];
+    this.reply = reply;
+    this.isSending = false;
     if (reply.ok) this.onChange();
     this.onOutcome();
   }

@@ -10,7 +10,8 @@ import { showScreen, sign } from "./screen.js";
 
 const LETTERS = "ABCDEF";
 /** A question or an option with more characters needs smaller letters. */
-const [LONG_QUESTION, LONG_OPTION] = [90, 32];
+const LONG_QUESTION = 90;
+const LONG_OPTION = 32;
 /** What the buttons were made for. They stay while it is the same, and so they keep the focus. */
 let madeFor = "";
 

@@ -20,7 +20,9 @@ import { drawHalf } from "./half.js";
  * @property {import("./half.js").Size} [size]
  */
 
-const [COLUMNS, ROWS, GAP] = [4, 4, 8];
+const COLUMNS = 4;
+const ROWS = 4;
+const GAP = 8;
 
 /** @type {(cards: Cards) => SVGElement} */
 export function drawCards({ title, eventId, buyers, statements, doubleCharged, look = "", size }) {
@@ -30,7 +32,8 @@ export function drawCards({ title, eventId, buyers, statements, doubleCharged, l
   // If buyers could not pay, a 0 does not show that they would pay once.
   const count = look === "unsure" ? undefined : doubleCharged;
   return drawHalf({ title, eventId, look, finding: findingOf(look, buyers, count), count, field: "double_charged", size }, (room) => {
-    const [width, height] = [(room.width + GAP) / COLUMNS - GAP, (room.height + GAP) / ROWS - GAP];
+    const width = (room.width + GAP) / COLUMNS - GAP;
+    const height = (room.height + GAP) / ROWS - GAP;
     return names.map((name, at) => moved((at % COLUMNS) * (width + GAP), Math.floor(at / COLUMNS) * (height + GAP),
       drawCard(name, charges.get(name) ?? [], { width, height, nothing, isKept: look === "good" })));
   });

@@ -9,7 +9,8 @@ const times = (count, draw) => Array.from({ length: count }, (_, at) => draw(at)
 
 /** @type {(sale: { buyers: number, capacity: number }, options: string[]) => SVGElement} */
 export function drawGuess({ buyers, capacity }, options) {
-  const [crowd, seats] = [t("{0} buyers, all at once", buyers), t("{0} seats", capacity)];
+  const crowd = t("{0} buyers, all at once", buyers);
+  const seats = t("{0} seats", capacity);
   return picture([crowd, seats, ...options].join(". "), [
     text(64, 186, "t32 bold", crowd),
     ...times(buyers, (at) => icon("person", 75 + 26 * (at % 20), 248 + 34 * Math.floor(at / 20), 0.64, "soft dim")),

@@ -21,7 +21,9 @@ import { fitted } from "./fit.js";
 
 /** Two halves fill a slide. */
 export const HALF = { width: 564, height: 490 };
-const [MARGIN, HEAD, FOOT] = [24, 108, 18];
+const MARGIN = 24;
+const HEAD = 108;
+const FOOT = 18;
 const COLOURS = { "": "soft", "good": "good", "unsure": "ochre", "bad": "bad" };
 
 /**

@@ -20,7 +20,8 @@ const ROW_MAX = 5;
 const NOTE = { width: 190, height: 56 };
 const TOOLTIP_NAMES_MAX = 30;
 /** The room that an icon needs at scale 1, with the gap to the next one. */
-const [SEAT, PERSON] = [{ width: 92, height: 92 }, { width: 37, height: 48 }];
+const SEAT = { width: 92, height: 92 };
+const PERSON = { width: 37, height: 48 };
 
 /** @type {DrawSeats} One or two rows. The buyers of a shared seat are piled up on it. */
 export function drawPiles(seats, { width, height }, evidence) {
@@ -42,7 +43,8 @@ export function drawPiles(seats, { width, height }, evidence) {
 
   // Often all buyers are on the first seats. Then there is room to say what the last pile means.
   const last = rows[0].map(({ length }) => length > 1).lastIndexOf(true);
-  const [left, count] = [cell * (last + 1) + 12, rows[0][last]?.length ?? 0];
+  const left = cell * (last + 1) + 12;
+  const count = rows[0][last]?.length ?? 0;
   const pile = heightOf(count, PERSON, small, pileWidth);
   if (width - left >= NOTE.width && pile >= NOTE.height && !evidence.hasGaps) {
     const foot = height - sum(heights.slice(1)) - scale * SEAT.height;
@@ -54,7 +56,8 @@ export function drawPiles(seats, { width, height }, evidence) {
 /** @type {DrawSeats} The sold seats with the names beside them. The free seats share one row, which leaves more room for names. */
 export function drawNames(seats, { width, height }, evidence) {
   if (seats.length === 1) return drawLastSeat(seats, { width, height }, evidence);
-  const [sold, free] = [seats.filter(({ length }) => length), seats.filter(({ length }) => !length)];
+  const sold = seats.filter(({ length }) => length);
+  const free = seats.filter(({ length }) => !length);
   const freeScale = free.length ? Math.min(0.6, height / 6 / SEAT.height) : 0;
   const above = height - freeScale * SEAT.height;
   const rows = inRows(sold, sold.length > Math.min(ROW_MAX, above / 44) ? 2 : 1);

@@ -41,7 +41,8 @@ export function drawHall({ title, capacity, eventId, sales = [], isSafe = false,
   const look = count > capacity || shared.length ? "bad" : verdict;
 
   const isLarge = capacity <= LARGE_SEATS_MAX;
-  const [unplaced, sharing] = [isKept ? 0 : missing, isLarge ? 0 : shared.flat().length];
+  const unplaced = isKept ? 0 : missing;
+  const sharing = isLarge ? 0 : shared.flat().length;
   const standing = [
     { count: soldOut, colour: "grey", words: t(soldOut === 1 ? "1 is told “sold out”" : "{0} are told “sold out”", soldOut) },
     { count: unplaced, colour: "ochre", words: t("{0} sold, seat not known", unplaced) },

@@ -10,7 +10,8 @@ const rounded = (x, y, width, height, r) =>
 
 const BODY = "M-17 0v-5c0-21 34-21 34 0v5z";
 const HEAD = circle(0, -33, 10);
-const [LOCK, SHACKLE] = [rounded(-11, -4, 22, 17, 4), "M-6-3v-4a6 6 0 0 1 12 0v4"];
+const LOCK = rounded(-11, -4, 22, 17, 4);
+const SHACKLE = "M-6-3v-4a6 6 0 0 1 12 0v4";
 
 export const ICONS = {
   person: [[BODY + HEAD]],

@@ -5,8 +5,12 @@ import { t } from "../words.js";
 import { box, group, icon, line, moved, picture, text } from "./draw.js";
 import { fitted } from "./fit.js";
 
-const [LEFT, FIRST_CELL, TOP] = [64, 568, 232];
-const [WIDTH, HEIGHT, GAP] = [208, 106, 12];
+const LEFT = 64;
+const FIRST_CELL = 568;
+const TOP = 232;
+const WIDTH = 208;
+const HEIGHT = 106;
+const GAP = 12;
 /** What each kind of code does, and an outline of its SQL. */
 const KINDS = /** @type {const} */ ([
   ["counter", "Read a counter, then write it", "select available …; update …"],
@@ -22,7 +26,8 @@ const leftOf = (level) => FIRST_CELL + level * (WIDTH + GAP);
  * @param {Record<typeof KINDS[number][0], number[]>} tickets
  */
 export function drawIsolation(levels, tickets) {
-  const [title, source] = [t("Tickets for 1 seat and 2 buyers"), t("Not live: measured on PostgreSQL by lab 13")];
+  const title = t("Tickets for 1 seat and 2 buyers");
+  const source = t("Not live: measured on PostgreSQL by lab 13");
   const rows = KINDS.map(([kind, words]) => `${t(words)}: ${levels.map((level, at) => `${level} ${tickets[kind][at]}`).join(", ")}`);
   return picture([title, source, ...rows].join(". "), [
     fitted(LEFT, 186, FIRST_CELL - LEFT - GAP, 28, "bold", title),

@@ -15,7 +15,8 @@ const SERVICES = [
   { name: "inventory", title: "Inventory", task: "counts the seats", rows: "seats", x: 514 },
   { name: "billing", title: "Billing", task: "charges the card", rows: "payments", x: 780 },
 ];
-const [TOP, WIDTH] = [226, 252];
+const TOP = 226;
+const WIDTH = 252;
 /** The centres of the two instances for which a service has room, from its left edge. */
 const INSTANCES = [67, 185];
 

@@ -66,7 +66,8 @@ export function drawHarm({ setup }, stored) {
 /** @type {(scene: Scene, check: import("./race-rows.js").Check, name: string) => SVGElement} */
 export function drawCheck({ setup }, { by, own, stored }, name) {
   if (by === "isolation") return drawSerializationFailure();
-  const [mine, rows] = [String(own ?? "?"), String(stored ?? "?")];
+  const mine = String(own ?? "?");
+  const rows = String(stored ?? "?");
   const [title, left, sign, right, ...labels] = {
     token: [t("Refused by the token"), mine, isAboutSeats(setup) ? "≥" : "=", rows, t("{0}’s", name), t("the row’s")],
     version: [t("Refused by the version"), mine, "=", rows, t("{0} read", name), t("the row’s")],

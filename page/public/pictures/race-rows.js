@@ -30,7 +30,9 @@
  * @property {"remembers" | "paused" | "stale"} [meanwhile] what happens to the other request
  */
 
-const [LOCK, READ, WRITE] = [0, 1, 2];
+const LOCK = 0;
+const READ = 1;
+const WRITE = 2;
 /** Each purchase of a scene wants one seat. */
 export const QUANTITY = 1;
 

@@ -17,9 +17,13 @@ import { LETTERS, excerptOf } from "./race-sql.js";
  * @typedef {Row & { y: number, height: number }} Placed
  */
 
-/** The left edges of the two lanes, and of the database row. */
-const [LANES, MIDDLE] = [[106, 866], 512];
-const [TOP, BOTTOM, GAP] = [190, 614, 42];
+/** The left edges of the two lanes. */
+const LANES = [106, 866];
+/** The left edge of the database row. */
+const MIDDLE = 512;
+const TOP = 190;
+const BOTTOM = 614;
+const GAP = 42;
 /** So many rows fit on a slide. With more, they move closer together, and the picture may grow. */
 const ROWS = 4;
 
@@ -71,7 +75,8 @@ function describe(scene, rows) {
 
 /** @type {(scene: Scene, column: number) => SVGElement} */
 function drawHead(scene, column) {
-  const [person, name] = [personOf(scene, column), namesOf(scene.setup)[column]];
+  const person = personOf(scene, column);
+  const name = namesOf(scene.setup)[column];
   const look = isAboutSeats(scene.setup) ? "t24 soft end" : "t20 soft end";
   const x = LANE - 26 - widthOf(t("no lock"), look);
   const level = levelOf(scene.setup);
@@ -136,7 +141,8 @@ function titleOf({ setup }, { kind, column, stored = { owners: [] }, isLate }) {
 /** @type {(scene: Scene, row: Placed) => SVGElement} */
 function drawStep(scene, row) {
   const { column, kind, height, isHarmful } = row;
-  const [person, { steps, answer }] = [personOf(scene, column), scene.columns[column]];
+  const person = personOf(scene, column);
+  const { steps, answer } = scene.columns[column];
   const token = (scene.setup.protection === "raft" && steps[0]?.token) || undefined;
   const showsLock = row.getsLock || Boolean(token && (kind === "write" ? row.isLate : isWrite(row)));
   const hasTicket = kind === "write" && answer === "ticket";
@@ -183,7 +189,8 @@ function drawStatement({ columns }, { column, check, height, isHarmful }) {
 
 /** @type {(scene: Scene, row: Row) => SVGElement} What happens to the other request during this row. */
 function drawMeanwhile(scene, { column, meanwhile, handover }) {
-  const [person, { steps, keep_alive: keepAlive }] = [personOf(scene, 1 - column), scene.columns[1 - column]];
+  const person = personOf(scene, 1 - column);
+  const { steps, keep_alive: keepAlive } = scene.columns[1 - column];
   /** @type {(title: string, detail: string) => SVGElement[]} */
   const caption = (title, detail) => [fitted(68, 24, LANE - 68, 28, "bold", title), fitted(68, 53, LANE - 68, 24, "soft", detail)];
   if (meanwhile === "paused") {

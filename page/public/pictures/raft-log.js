@@ -16,8 +16,11 @@ import { shorten } from "./fit.js";
  */
 
 export const LOG_WIDTH = 308;
-const [TEXT_X, TEXT_WIDTH] = [44, 258];
-const [ROW_HEIGHT, FOLDED_HEIGHT, GAP] = [39, 54, 5];
+const TEXT_X = 44;
+const TEXT_WIDTH = 258;
+const ROW_HEIGHT = 39;
+const FOLDED_HEIGHT = 54;
+const GAP = 5;
 /** @type {Record<string, string>} */
 const SENTENCES = {
   acquire: "{0} asks for the lock",
@@ -60,7 +63,8 @@ export function describeRow(row) {
 function drawRow(row, isCounted) {
   const { state, folded } = row;
   const height = folded ? FOLDED_HEIGHT : ROW_HEIGHT;
-  const [isCommitted, isReplaced] = [state === "committed", state === "replaced"];
+  const isCommitted = state === "committed";
+  const isReplaced = state === "replaced";
   const mark = isCommitted || isReplaced
     ? icon(isCommitted ? "yes" : "no", 23, height / 2, 0.85, isCounted ? "white" : "soft")
     : text(23, 28, "t24 bold soft middle", "?");

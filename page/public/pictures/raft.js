@@ -29,7 +29,8 @@ const ROLES = {
 const UNKNOWN = [1, 2, 3].map((id) => ({ id, role: "" }));
 /** The centre of each member, and the corner of its log. */
 const PLACES = [{ x: 640, y: 222, log: [738, 164] }, { x: 484, y: 506, log: [82, 430] }, { x: 796, y: 506, log: [890, 430] }];
-const [CUT_Y, ENVELOPE_Y] = [356, 326];
+const CUT_Y = 356;
+const ENVELOPE_Y = 326;
 
 /**
  * @param {View | undefined} view
@@ -49,8 +50,10 @@ export function drawRaft(view, { isNarrow } = {}) {
 
 /** @type {(members: Member[], view: View | undefined, columns: number) => SVGElement} */
 function drawList(members, view, columns) {
-  const [cellWidth, cellHeight] = [LOG_WIDTH + 24, 84 + Math.max(44, ...members.map(({ rows = [] }) => heightOf(rows)))];
-  const [width, height] = [columns * cellWidth + 24, Math.ceil(members.length / columns) * cellHeight + 104];
+  const cellWidth = LOG_WIDTH + 24;
+  const cellHeight = 84 + Math.max(44, ...members.map(({ rows = [] }) => heightOf(rows)));
+  const width = columns * cellWidth + 24;
+  const height = Math.ceil(members.length / columns) * cellHeight + 104;
   const cells = members.map((member, at) => moved(24 + (at % columns) * cellWidth, 100 + Math.floor(at / columns) * cellHeight,
     shape("g", { "data-node": member.id, "data-role": member.role },
       shape("g", { transform: "translate(24 40) scale(0.5)" }, drawBadge(member, view)),
@@ -64,7 +67,8 @@ function drawList(members, view, columns) {
 /** @type {(member: Member, at: number, view?: View) => SVGElement} */
 function drawMember(member, at, view) {
   const { x, y, log: [logX, logY] } = PLACES[at];
-  const [title, caption] = [titleOf(member, view), captionOf(member, view)];
+  const title = titleOf(member, view);
+  const caption = captionOf(member, view);
   const label = at
     ? [text(x, y + 73, "t24 bold middle", title), text(x, y + 99, "t20 soft middle", caption)]
     : [text(x - 68, y - 5, "t28 bold end", title), text(x - 68, y + 26, "t24 soft end", caption)];
@@ -95,7 +99,8 @@ function drawCut() {
 
 /** @type {(from: number, to: number, view?: View) => SVGElement} Draws the connection between the members at two places. */
 function drawLink(from, to, view) {
-  const [a, b] = [PLACES[from], PLACES[to]];
+  const a = PLACES[from];
+  const b = PLACES[to];
   const isLevel = a.y === b.y;
   // A sloping link ends beside the centre of the lower member, to leave room for a crown.
   const endX = isLevel ? b.x : b.x + 14 * Math.sign(a.x - b.x);
@@ -104,7 +109,8 @@ function drawLink(from, to, view) {
   const ends = [view.members[from], view.members[to]];
   const isCut = ends.some(({ id }) => view.majority.out.includes(id));
   const part = isLevel ? 0.5 : ((isCut ? CUT_Y : ENVELOPE_Y) - a.y) / (b.y - a.y);
-  const [x, y] = [a.x + part * (endX - a.x), a.y + part * (b.y - a.y)];
+  const x = a.x + part * (endX - a.x);
+  const y = a.y + part * (b.y - a.y);
   if (isCut) {
     return shape("g", { "data-link": "cut" }, line(path, "dotted grey"), disc(x, y, 19, "ink"), icon("no", x, y, 1, "white"));
   }

@@ -9,7 +9,8 @@ import { drawHalf } from "./half.js";
 
 /** @typedef {{ eventId: string, charges: import("../price.js").Money[] }} Payment */
 
-const [BILLING, BANK] = [28, 356];
+const BILLING = 28;
+const BANK = 356;
 const MIDDLE = (BILLING + BANK) / 2;
 
 /** @type {(kind: "fresh" | "stable", payment?: Payment) => SVGElement} Draws one half of a slide. */

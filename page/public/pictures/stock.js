@@ -5,7 +5,10 @@ import { box, group, icon, picture } from "./draw.js";
 
 export const STATES = /** @type {const} */ (["sold", "held", "available", "oversold"]);
 const COLOURS = { sold: "ben", held: "gold", available: "edge", oversold: "bad" };
-const [WIDTH, HEIGHT, SEAT_WIDTH, SEATS_MAX] = [560, 84, 92, 20];
+const WIDTH = 560;
+const HEIGHT = 84;
+const SEAT_WIDTH = 92;
+const SEATS_MAX = 20;
 
 /** @type {(stock: Record<STATES[number] | "capacity", number>) => SVGElement} */
 export function drawStock({ capacity, sold, held, available, oversold }) {
@@ -18,7 +21,8 @@ export function drawStock({ capacity, sold, held, available, oversold }) {
     const left = right;
     right += counts[state] * each;
     if (all > SEATS_MAX) return box(left, 18, right - left, 48, COLOURS[state], 0);
-    const [places, y] = [Array.from({ length: counts[state] }, (_, at) => left + (at + 0.5) * each), (HEIGHT / 2) * (1 + scale)];
+    const places = Array.from({ length: counts[state] }, (_, at) => left + (at + 0.5) * each);
+    const y = (HEIGHT / 2) * (1 + scale);
     return group(COLOURS[state], ...places.flatMap((x) => (state === "oversold"
       ? [icon("person", x, y, 1.8 * scale)]
       : [icon("seat", x, y, scale), state === "sold" && icon("person", x, y - 28 * scale, 1.1 * scale, "white")])));

@@ -89,7 +89,8 @@ export class Player {
     const { action, visit } = this;
     if (action === "move") this.#move();
     else if (action === "retry") {
-      const [frame, retried] = [this.beat.retryFrom?.(visit.frame), feed.isLost ? undefined : visit.frame];
+      const frame = this.beat.retryFrom?.(visit.frame);
+      const retried = feed.isLost ? undefined : visit.frame;
       if (frame === undefined) this.#enter({ at: visit.at, frame: 0, facts: {}, retried });
       else Object.assign(visit, { frame, retried, trouble: undefined });
       this.#move();
@@ -142,7 +143,9 @@ export class Player {
 
   /** Takes back the frame's sentence if the shop has lost what it describes, for example by a restart. */
   check() {
-    const [visit, shop, { check }] = [this.visit, this.#shop, this.beat];
+    const visit = this.visit;
+    const shop = this.#shop;
+    const { check } = this.beat;
     this.#enqueue(async () => {
       await check?.(shop, visit.facts).catch((error) => {
         if (error.message === t(INTERRUPTED) && !visit.isMoving) visit.trouble ??= error.message;
@@ -179,7 +182,8 @@ export class Player {
    */
   async #publish(visit, shop) {
     if (!visit.usesStage) await shop.call("DELETE", "/v1/stage");
-    [visit.usesStage, this.#mustClear] = [true, false];
+    visit.usesStage = true;
+    this.#mustClear = false;
     if (visit.poll) await shop.call("PUT", `/v1/poll?page=${PAGE}`, visit.poll);
   }
 
@@ -195,12 +199,15 @@ export class Player {
 
   /** If the shop does not take the poll, the next move says why. */
   #offerPoll() {
-    const [visit, shop] = [this.visit, this.#shop];
+    const visit = this.visit;
+    const shop = this.#shop;
     if (visit.poll && this.mayPresent) this.#enqueue(() => this.#publish(visit, shop).catch(() => {}));
   }
 
   #move() {
-    const [visit, shop, move] = [this.visit, this.#shop, this.beat.moves[this.visit.frame]];
+    const visit = this.visit;
+    const shop = this.#shop;
+    const move = this.beat.moves[this.visit.frame];
     /** @param {number} right */
     const reveal = async (right) => {
       if (visit.poll) visit.poll.right ??= right;

@@ -66,7 +66,8 @@ export function drawStandby() {
  */
 export function drawSlide(player) {
   const { visit, beat, frame, firstFrame, action } = player;
-  const [[state, line], key] = [lineOf(player), keyOf(player)];
+  const [state, line] = lineOf(player);
+  const key = keyOf(player);
   const { notes } = frame;
   document.body.classList.toggle("night", Boolean(beat.isDark));
   Object.assign(find("#slide").dataset, { beat: beat.id, frame: visit.frame, state });

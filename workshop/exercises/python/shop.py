@@ -135,7 +135,8 @@ def call(method: str, path: str, **parameters: object) -> dict[str, int]:
         connection.sendall(request.encode())
         head, _, reply = connection.makefile("rb").read().partition(b"\r\n\r\n")
     _Clock.now_ms += int(head.partition(b"elapsed-ms:")[2].partition(b"\r")[0] or 0)
-    _Clock.thread, _Clock.replied_at = _thread.get_ident(), _Clock.real()
+    _Clock.thread = _thread.get_ident()
+    _Clock.replied_at = _Clock.real()
     if b'"error"' in reply:
         _Clock.fix_jitter()
     return dict(json.loads(reply))

@@ -383,7 +383,8 @@ class _Session:
         self._was_granted = False
 
     async def open(self) -> None:
-        request, client = self._request, self._request.client
+        request = self._request
+        client = self._request.client
         body = {"ttl_ms": round(self._ttl * 1000), "label": client._label, "token_floor": client._token_floor}
         # A cancellation does not stop this call at once: the close could overtake it, and the session would stay open.
         answer = await self._cluster.call(_Call("PUT", self._path, body, request.is_overdue, request.retry_until))
@@ -393,7 +394,8 @@ class _Session:
 
     async def acquire(self) -> int | None:
         """Returns the fencing token, or None if the session has ended or the cluster has dropped the request."""
-        request, asked_at = self._request, _now()
+        request = self._request
+        asked_at = _now()
         wait = max(0.0, request.wait_until - asked_at)
         body = {"acquire_id": 1, "names": request.names, "wait_ms": round(wait * 1000)}
         path = f"{self._path}/acquisitions"
@@ -659,7 +661,8 @@ class _Cluster:
                 continue
             self._unreachable.discard(node)
             if answer.is_final:
-                self._leader, self.failure = node, ""
+                self._leader = node
+                self.failure = ""
                 return answer
             leader = self._reachable_leader(answer)
             if leader and leader not in nodes:
@@ -788,7 +791,8 @@ class _Cluster:
         return self._answer_time
 
     async def _send(self, current: _Try, call: _Call) -> _Answer:
-        node, begun = current.node, time.monotonic()
+        node = current.node
+        begun = time.monotonic()
         body = "" if call.body is None else json.dumps(call.body)
         lines = [f"{call.method} {call.path} HTTP/1.1", f"Host: {node}", "Connection: close"]
         lines += ["Content-Type: application/json", f"Content-Length: {len(body)}"]
@@ -950,7 +954,8 @@ else:
 
         def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
             # Under gevent, your code runs on this thread meanwhile. If it saw our loop, Django would refuse its queries.
-            loop, process = asyncio.get_running_loop(), os.getpid()
+            loop = asyncio.get_running_loop()
+            process = os.getpid()
             asyncio._set_running_loop(None)
             try:
                 return super().select(timeout)
@@ -979,7 +984,8 @@ def _finish_releases() -> None:
 
 async def _wait_for_future(future: Future[Any], timeout: float | None) -> None:
     """Waits for another thread. Unlike `asyncio.wrap_future`, it does not pass a cancellation on to that thread."""
-    loop, done = asyncio.get_running_loop(), asyncio.Event()
+    loop = asyncio.get_running_loop()
+    done = asyncio.Event()
 
     def wake(_: object) -> None:
         with suppress(RuntimeError):  # the loop is closed

@@ -40,7 +40,8 @@ class Routes(BaseHTTPRequestHandler):
         except (LockError, LockLost, sqlite3.Error) as cause:
             # Never say "failed": a commit may have succeeded, or an earlier request with the same key.
             print(f"answered 503: {cause}", file=sys.stderr)
-            status, body = 503, {"error": "the outcome is not known; send the same request again"}
+            status = 503
+            body = {"error": "the outcome is not known; send the same request again"}
         data = json.dumps(body, separators=(",", ":")).encode()
         self.send_response_only(status)
         self.send_header("Content-Type", "application/json")
@@ -64,7 +65,8 @@ class Routes(BaseHTTPRequestHandler):
         body = json_object(self.rfile.read(int(length)))
         route = self.command, self.path.partition("?")[0]
         if route in (("POST", "/tickets"), ("POST", "/cancel")):
-            buyer, key = body.get("buyer"), self.headers.get("Idempotency-Key", "")
+            buyer = body.get("buyer")
+            key = self.headers.get("Idempotency-Key", "")
             if not (isinstance(buyer, str) and fits(buyer) and key.isascii() and fits(key)):
                 needed = 'send {"buyer": "NAME"} and an ASCII header Idempotency-Key'
                 return 400, {"error": f"{needed}, each of 1 to {TEXT_BYTES_MAX} bytes"}

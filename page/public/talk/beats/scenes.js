@@ -14,7 +14,9 @@ import { INTERRUPTED, expect } from "../shop.js";
 
 const [ANA, BEN] = /** @type {const} */ ([0, 1]);
 /** The steps of a purchase are lock, read, write, unlock and charge. */
-const [READ, WRITE, CHARGE] = [2, 3, 5];
+const READ = 2;
+const WRITE = 3;
+const CHARGE = 5;
 
 /** @param {string} protection */
 const setupOf = (protection) => ({ challenge: "sell-twice", protection, payment_key: "stable" });
