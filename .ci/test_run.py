@@ -1,4 +1,6 @@
-"""Checks when .ci/run installs programs, and that it notices a test that connects to a server of the shell."""
+"""Checks when .ci/run installs programs, and that it notices a test that connects to a server of
+the shell.
+"""
 
 import os
 import subprocess
@@ -21,7 +23,9 @@ class Installing(unittest.TestCase):
             log = Path(folder, "apt-get.log")
             log.touch()
             env = {**os.environ, "CI": ci, "PATH": f"{folder}:{os.environ['PATH']}"}
-            run = subprocess.run([Path(__file__).with_name("run"), *flags, "openapi"], env=env, capture_output=True, text=True)
+            run = subprocess.run(
+                [Path(__file__).with_name("run"), *flags, "openapi"], env=env, capture_output=True, text=True
+            )
             self.assertEqual(run.returncode, 1)
             self.assertIn("python3-venv (for openapi)", run.stderr)
             self.assertNotIn("===", run.stdout, "a stage has begun")
@@ -42,8 +46,12 @@ class ForeignVariables(unittest.TestCase):
         return subprocess.run(command, capture_output=True).returncode
 
     def test_it_passes_only_if_the_command_passes_without_a_connection(self):
-        connect = "import os, socket; socket.create_connection((os.environ['PGHOST'], int(os.environ['PGPORT'])))"
-        self.assertEqual([self.status_of(code) for code in ["pass", "raise SystemExit(3)", connect]], [0, 1, 1])
+        connect = (
+            "import os, socket; socket.create_connection((os.environ['PGHOST'], int(os.environ['PGPORT'])))"
+        )
+        self.assertEqual(
+            [self.status_of(code) for code in ["pass", "raise SystemExit(3)", connect]], [0, 1, 1]
+        )
 
 
 if __name__ == "__main__":

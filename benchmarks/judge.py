@@ -38,8 +38,12 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", help="the path of last-ticket")
     parser.add_argument("--runs", type=int, default=3, help="runs of each program (default: 3)")
-    parser.add_argument("--python", default="python3", help="the command that starts Python (default: python3)")
-    parser.add_argument("--busy", action="store_true", help="other work runs on this machine: ignore the times")
+    parser.add_argument(
+        "--python", default="python3", help="the command that starts Python (default: python3)"
+    )
+    parser.add_argument(
+        "--busy", action="store_true", help="other work runs on this machine: ignore the times"
+    )
     args = parser.parse_args()
     if not shutil.which(args.program):
         parser.error(f"{args.program} is not a program")
@@ -47,7 +51,9 @@ def main() -> int:
         parser.error("--runs must be at least 1")
 
     os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
-    print(f"| program | median | slowest | mean processor time | {args.runs} runs |\n|---|---:|---:|---:|---|")
+    print(
+        f"| program | median | slowest | mean processor time | {args.runs} runs |\n|---|---:|---:|---:|---|"
+    )
     all_good = True
     for file in sorted(PROGRAMS.glob("0*.py"), key=lambda file: file.stem):
         status, limit = (0, 10) if file.stem.endswith("solution") else (1, 3)

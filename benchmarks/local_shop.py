@@ -1,7 +1,8 @@
 """Starts `last-ticket` for a benchmark, waits until it can sell, and stops it afterwards.
 
-The shop gets free ports, and none of the caller's variables. Its log goes to the standard error as it is written, so the reason
-for a failure is on the screen. Its standard output is shown only if the shop or the benchmark fails.
+The shop gets free ports, and none of the caller's variables. Its log goes to the standard error as it is
+written, so the reason for a failure is on the screen. Its standard output is shown only if the shop or the
+benchmark fails.
 """
 
 import re
@@ -15,8 +16,14 @@ from dataclasses import dataclass
 from pathlib import Path
 
 # With port 0, the system chooses a free one.
-INNER_PORTS = ["--gateway-port=0", "--checkout-ports=0,0", "--inventory-ports=0,0", "--billing-ports=0,0",
-               "--lock-client-ports=0,0,0", "--lock-peer-ports=0,0,0"]
+INNER_PORTS = [
+    "--gateway-port=0",
+    "--checkout-ports=0,0",
+    "--inventory-ports=0,0",
+    "--billing-ports=0,0",
+    "--lock-client-ports=0,0,0",
+    "--lock-peer-ports=0,0,0",
+]
 READY_LINE = re.compile(r"^ready http://127\.0\.0\.1:(\d+)\D", re.MULTILINE)
 READY_WITHIN_S = 120
 STOP_WITHIN_S = 30
@@ -31,10 +38,17 @@ class LocalShop:
 
 
 @contextmanager
-def running(program: str | Path, variables: Mapping[str, str], data_dir: Path | None = None, port: int = 0) -> Iterator[LocalShop]:
+def running(
+    program: str | Path, variables: Mapping[str, str], data_dir: Path | None = None, port: int = 0
+) -> Iterator[LocalShop]:
     """Yields a shop that is ready. Without `data_dir`, its data is in a temporary folder."""
     with tempfile.TemporaryDirectory() as folder:
-        command = [str(program), f"--data-dir={data_dir or Path(folder, 'data')}", f"--port={port}", *INNER_PORTS]
+        command = [
+            str(program),
+            f"--data-dir={data_dir or Path(folder, 'data')}",
+            f"--port={port}",
+            *INNER_PORTS,
+        ]
         # A file, because a pipe that is not read would block the shop when it is full.
         output = Path(folder, "output")
         with output.open("w") as file:
@@ -53,7 +67,9 @@ def running(program: str | Path, variables: Mapping[str, str], data_dir: Path | 
 
 
 def wait_until_ready(process: subprocess.Popen[bytes], output: Path) -> int:
-    """Returns the port of the front door. It reads the shop's own line, because another shop may answer on a port."""
+    """Returns the port of the front door. It reads the shop's own line, because another shop may answer on a
+    port.
+    """
     deadline = time.monotonic() + READY_WITHIN_S
     while not (ready := READY_LINE.search(output.read_text(errors="replace"))):
         if process.poll() is not None:

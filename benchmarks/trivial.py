@@ -1,4 +1,6 @@
-"""A k6 script, and a server that does nearly no work for it. So a benchmark measures the program that runs the script."""
+"""A k6 script, and a server that does nearly no work for it. So a benchmark measures the program that runs
+the script.
+"""
 
 import asyncio
 

@@ -1,4 +1,6 @@
-"""Reads the commands of a Markdown page: its shell blocks with their marks, and the commands inside its sentences."""
+"""Reads the commands of a Markdown page: its shell blocks with their marks, and the commands inside its
+sentences.
+"""
 
 import re
 import textwrap
@@ -8,7 +10,8 @@ from fnmatch import fnmatch
 from pathlib import Path
 
 FENCED_OR_INLINE = re.compile(
-    r"^ *(?P<fence>```+|~~~+) *(?P<language>\S*)(?P<marks>.*)\n(?P<code>(?s:.*?))(?:^ *(?P=fence) *$|\Z)|`(?P<inline>[^`]+)`", re.MULTILINE
+    r"^ *(?P<fence>```+|~~~+) *(?P<language>\S*)(?P<marks>.*)\n(?P<code>(?s:.*?))(?:^ *(?P=fence) *$|\Z)|`(?P<inline>[^`]+)`",
+    re.MULTILINE,
 )
 # Code in a sentence counts as a command if it begins with one of these programs, or with a flag.
 INLINE_COMMAND = re.compile(

@@ -1,7 +1,8 @@
 """An interactive shell on a pseudo-terminal, into which blocks are pasted as on a Mac.
 
-zsh receives a whole block before it runs the first line ("bracketed paste"). bash 3.2 cannot do that, so bash receives the
-lines as if they were typed. The output goes to a file, where it is not mixed with the echo of the pasted text.
+zsh receives a whole block before it runs the first line ("bracketed paste"). bash 3.2 cannot do that, so bash
+receives the lines as if they were typed. The output goes to a file, where it is not mixed with the echo of
+the pasted text.
 """
 
 import os
@@ -41,11 +42,18 @@ class Terminal:
         self.ended = work / "ended"
         self.keyboard, device = pty.openpty()
         self.process = subprocess.Popen(
-            ["setsid", "--ctty", *COMMANDS[shell]], stdin=device, stdout=device, stderr=device, cwd=folder,
+            ["setsid", "--ctty", *COMMANDS[shell]],
+            stdin=device,
+            stdout=device,
+            stderr=device,
+            cwd=folder,
             env={**os.environ, "TERM": "xterm"},
         )
         os.close(device)
-        self.paste(setup + SETUP.format(ended=shlex.quote(str(self.ended)), output=shlex.quote(str(self.output))), STOP_SECONDS)
+        self.paste(
+            setup + SETUP.format(ended=shlex.quote(str(self.ended)), output=shlex.quote(str(self.output))),
+            STOP_SECONDS,
+        )
 
     def paste(self, code: str, seconds: float) -> Outcome:
         self.output.write_text("")
@@ -54,7 +62,11 @@ class Terminal:
         # If a command reads the terminal, it takes this last line, too. Then the block does not end.
         os.write(self.keyboard, f"{keys}check_end\n".encode())
         deadline = time.monotonic() + seconds
-        while not (ended := self.ended.read_text()) and self.process.poll() is None and time.monotonic() < deadline:
+        while (
+            not (ended := self.ended.read_text())
+            and self.process.poll() is None
+            and time.monotonic() < deadline
+        ):
             self.discard_echo()
         return Outcome(self.output.read_text(errors="replace"), ended.split(), bool(ended))
 
@@ -75,11 +87,16 @@ class Terminal:
         os.close(self.keyboard)
 
     def signal_all(self, number: int) -> bool:
-        """Returns whether a process is left. Each job has its own process group, but all are in the session of the shell."""
+        """Returns whether a process is left. Each job has its own process group, but all are in the session
+        of the shell.
+        """
         found = False
         for process in map(int, filter(str.isdecimal, os.listdir("/proc"))):
             with suppress(OSError):
-                if os.getsid(process) == self.process.pid and ") Z " not in Path(f"/proc/{process}/stat").read_text():
+                if (
+                    os.getsid(process) == self.process.pid
+                    and ") Z " not in Path(f"/proc/{process}/stat").read_text()
+                ):
                     os.kill(process, number)
                     found = True
         return found

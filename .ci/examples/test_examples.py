@@ -55,20 +55,32 @@ class CheckExamples(unittest.TestCase):
             files = [Path(folder, f"{number}.md") for number in range(len(pages))]
             for file, page in zip(files, pages):
                 file.write_text(page)
-            done = subprocess.run([CHECK, mode, *files], env={**os.environ, "SHOP": "cargo", **variables}, capture_output=True, text=True)
+            done = subprocess.run(
+                [CHECK, mode, *files],
+                env={**os.environ, "SHOP": "cargo", **variables},
+                capture_output=True,
+                text=True,
+            )
         self.assertEqual((done.returncode, done.stderr), (int("WRONG" in done.stdout), ""))
-        return ["\n".join(line for line in done.stdout.splitlines() if line.startswith(f"WRONG   {file}")) for file in files]
+        return [
+            "\n".join(line for line in done.stdout.splitlines() if line.startswith(f"WRONG   {file}"))
+            for file in files
+        ]
 
     def paste(self, *pages, **variables):
         return self.check("http://127.0.0.1:8080", pages, **variables)
 
     def test_each_mistake_is_refused_also_in_a_block_that_does_not_run(self):
         for marks in ("skip=it is slow", "by=.ci/run"):
-            for (code, advice, _), found in zip(MISTAKES, self.check("--marks", [block(case[0], marks) for case in MISTAKES])):
+            for (code, advice, _), found in zip(
+                MISTAKES, self.check("--marks", [block(case[0], marks) for case in MISTAKES])
+            ):
                 self.assertIn(advice, found, code)
 
     def test_each_repaired_command_is_accepted(self):
-        for (_, _, code), found in zip(MISTAKES, self.check("--marks", [block(case[2]) for case in MISTAKES])):
+        for (_, _, code), found in zip(
+            MISTAKES, self.check("--marks", [block(case[2]) for case in MISTAKES])
+        ):
             self.assertEqual(found, "", code)
 
     def test_a_command_in_a_sentence_is_checked(self):
@@ -84,7 +96,14 @@ class CheckExamples(unittest.TestCase):
         self.assertNotIn("", self.check("--marks", [block("true", mark) for mark in marks]))
 
     def test_a_block_for_bash_fails_in_the_real_zsh(self):
-        codes = ["[ a ] # comment", "f() { # comment\ntrue; }; f", "echo a?b", 'a="1 = 2"; ! test $a || false', "status=1", "a=B; [ $a:latest = B:latest ]"]
+        codes = [
+            "[ a ] # comment",
+            "f() { # comment\ntrue; }; f",
+            "echo a?b",
+            'a="1 = 2"; ! test $a || false',
+            "status=1",
+            "a=B; [ $a:latest = B:latest ]",
+        ]
         for code, found in zip(codes, self.paste(*map(block, codes))):
             self.assertIn(" in zsh ", found, code)
             self.assertNotIn(" in bash ", found, code)
@@ -102,7 +121,9 @@ class CheckExamples(unittest.TestCase):
             self.assertEqual(found.count("WRONG"), 2, page)
 
     def test_a_command_that_reads_the_pasted_lines_fails(self):
-        self.assertEqual(self.paste(block("head -1\ntrue\nhead -1"), BLOCK_SECONDS="0.5")[0].count("did not end"), 2)
+        self.assertEqual(
+            self.paste(block("head -1\ntrue\nhead -1"), BLOCK_SECONDS="0.5")[0].count("did not end"), 2
+        )
 
     def test_blocks_share_a_shell_whose_programs_end_with_the_page(self):
         with tempfile.NamedTemporaryFile() as lock:

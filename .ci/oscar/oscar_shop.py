@@ -1,4 +1,6 @@
-"""Installs django-oscar into target/oscar, and runs site_for_tests.py under gunicorn, with a database of its own."""
+"""Installs django-oscar into target/oscar, and runs site_for_tests.py under gunicorn, with a database of its
+own.
+"""
 
 import contextlib
 import http.client
@@ -49,7 +51,9 @@ class Shop:
         """Delays the update of the stock until two buyers have passed oscar's check for the last seat."""
         sql(self.database, STOP_AT_THE_LAST_SEAT)
         steps = ["-c", "select 'locked' from pg_advisory_xact_lock(1)", "-c", WAIT_FOR_TWO_BUYERS]
-        with process([*PSQL, "--single-transaction", *steps, self.database], stdout=subprocess.PIPE) as holder:
+        with process(
+            [*PSQL, "--single-transaction", *steps, self.database], stdout=subprocess.PIPE
+        ) as holder:
             assert holder.stdout.readline() == b"locked\n"
             yield
             assert holder.wait(60) == 0
@@ -61,12 +65,26 @@ def running(postgres_url, log):
     install()
     with new_database(postgres_url) as database, socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
-        words = [VENV / "bin/python", "-m", "gunicorn", f"--bind=fd://{listener.fileno()}", "--no-control-socket"]
-        words += ["--workers=2", "--threads=4", f"--timeout={DEADLINE_S}", "--preload", "site_for_tests:create()"]
+        words = [
+            VENV / "bin/python",
+            "-m",
+            "gunicorn",
+            f"--bind=fd://{listener.fileno()}",
+            "--no-control-socket",
+        ]
+        words += [
+            "--workers=2",
+            "--threads=4",
+            f"--timeout={DEADLINE_S}",
+            "--preload",
+            "site_for_tests:create()",
+        ]
         env = os.environ | {"SHOP_DATABASE_URL": database, "PYTHONDONTWRITEBYTECODE": "1"}
         with process(words, cwd=HERE, env=env, pass_fds=[listener.fileno()], stderr=log):
             listener.close()  # so that the next request fails at once if gunicorn ends
-            with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=DEADLINE_S)) as client:
+            with contextlib.closing(
+                http.client.HTTPConnection("127.0.0.1", port, timeout=DEADLINE_S)
+            ) as client:
                 client.request("GET", "/accounts/login/")
                 assert client.getresponse().status == 200
             yield Shop(f"http://127.0.0.1:{port}", database)

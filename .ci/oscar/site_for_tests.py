@@ -1,4 +1,5 @@
-"""A Django site with django-oscar, one product and some accounts. gunicorn calls `create` once, before it starts its workers.
+"""A Django site with django-oscar, one product and some accounts. gunicorn calls `create` once, before it
+starts its workers.
 
 No model, view or template of oscar is replaced. SHOP_DATABASE_URL names an empty PostgreSQL database.
 """
@@ -47,7 +48,8 @@ SETTINGS = {
         "oscar.apps.basket.middleware.BasketMiddleware",
     ],
     "OSCAR_THUMBNAILER": f"{__name__}.NoThumbnails",
-    "PASSWORD_HASHERS": ["django.contrib.auth.hashers.MD5PasswordHasher"],  # saves processor time; only for tests
+    # Saves processor time; only for tests.
+    "PASSWORD_HASHERS": ["django.contrib.auth.hashers.MD5PasswordHasher"],
     "ROOT_URLCONF": __name__,
     "SECRET_KEY": secrets.token_hex(),
     "SITE_ID": 1,
@@ -79,7 +81,9 @@ def create():
     call_command("migrate", run_syncdb=True, verbosity=0)
     add_product()
     for number in range(1, ACCOUNTS + 1):
-        apps.get_model("auth.User").objects.create_user(f"buyer{number}", f"buyer{number}@example.com", "test-password")
+        apps.get_model("auth.User").objects.create_user(
+            f"buyer{number}", f"buyer{number}@example.com", "test-password"
+        )
     connection.close()  # the workers must not share it
     return application
 
@@ -90,6 +94,12 @@ def add_product():
 
     tickets = add("catalogue.ProductClass", name="Tickets", requires_shipping=False, track_stock=True)
     concert = add("catalogue.Product", title="Concert", product_class=tickets)
-    add("partner.StockRecord", product=concert, partner=add("partner.Partner", name="Hall"), partner_sku="1", price=20)
+    add(
+        "partner.StockRecord",
+        product=concert,
+        partner=add("partner.Partner", name="Hall"),
+        partner_sku="1",
+        price=20,
+    )
     # Otherwise the first buyers race to insert this row of statistics, which is not the race that we test.
     add("analytics.ProductRecord", product=concert)

@@ -1,4 +1,6 @@
-"""Starts MySQL and MariaDB on Unix sockets in temporary folders, and gives each test an empty database as `db`."""
+"""Starts MySQL and MariaDB on Unix sockets in temporary folders, and gives each test an empty database as
+`db`.
+"""
 
 import contextlib
 import getpass
@@ -14,7 +16,8 @@ import pymysql
 import pytest
 from databases import MySQL, PostgreSQL, SQLite, wait_until
 
-signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the servers are stopped, and their folders removed
+# So that the servers are stopped, and their folders removed.
+signal.signal(signal.SIGTERM, signal.default_int_handler)
 
 
 def answers(address):
@@ -27,7 +30,12 @@ def answers(address):
 def server(install, start):
     with tempfile.TemporaryDirectory() as folder:
         # With --no-defaults, the programs ignore the settings of a server that this machine may have.
-        options = ["--no-defaults", f"--datadir={folder}/data", f"--user={getpass.getuser()}", f"--tmpdir={folder}"]
+        options = [
+            "--no-defaults",
+            f"--datadir={folder}/data",
+            f"--user={getpass.getuser()}",
+            f"--tmpdir={folder}",
+        ]
         subprocess.run([install[0], *options, *install[1:]], check=True)
         address = {"unix_socket": f"{folder}/socket", "user": "root"}
         options += ["--skip-networking", f"--socket={folder}/socket", f"--pid-file={folder}/pid"]
@@ -49,7 +57,9 @@ def mysql():
 
 @pytest.fixture(scope="session")
 def mariadb():
-    with server(["mariadb-install-db", "--auth-root-authentication-method=normal"], ["/usr/sbin/mariadbd"]) as address:
+    with server(
+        ["mariadb-install-db", "--auth-root-authentication-method=normal"], ["/usr/sbin/mariadbd"]
+    ) as address:
         yield address
 
 

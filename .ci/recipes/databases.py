@@ -49,7 +49,9 @@ class Database:
         return [row[-1] for row in self.run(self.observer, sql).rows]
 
     def start_until_blocked(self, work):
-        """Starts the work in a thread, and returns its future as soon as the database makes it wait for a lock."""
+        """Starts the work in a thread, and returns its future as soon as the database makes it wait for a
+        lock.
+        """
         pool = ThreadPoolExecutor(1)
         future = pool.submit(work)
         pool.shutdown(wait=False)
@@ -67,7 +69,9 @@ class PostgreSQL(Database):
         return psycopg.connect(self.address, autocommit=True)
 
     def has_waiter(self):
-        return self.column("select pid from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'")
+        return self.column(
+            "select pid from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'"
+        )
 
     def version(self):
         return self.column("show server_version")[0]
@@ -95,7 +99,9 @@ class SQLite(Database):
         return sqlite3.connect(self.address, isolation_level=None, timeout=0, check_same_thread=False)
 
     def run(self, connection, sql, **values):
-        """SQLite does not list its waiters. So a statement first runs without a busy timeout, which reveals the lock."""
+        """SQLite does not list its waiters. So a statement first runs without a busy timeout, which reveals
+        the lock.
+        """
         try:
             return super().run(connection, sql, **values)
         except sqlite3.OperationalError as error:

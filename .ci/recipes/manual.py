@@ -1,4 +1,6 @@
-"""Reads the code blocks, remedies and replacements from the manual, so that the tests run what people copy."""
+"""Reads the code blocks, remedies and replacements from the manual, so that the tests run what
+people copy.
+"""
 
 import re
 from pathlib import Path
@@ -45,7 +47,9 @@ def statements(name, database):
         changes = replacements(database)
         words = "|".join(map(re.escape, changes))
         sql = re.sub(rf"(?<!\w)({words})(?!\w)", lambda found: changes[found[0]], sql)
-    if database in ("MySQL", "MariaDB") and says("each `references` as a separate `foreign key` with column names"):
+    if database in ("MySQL", "MariaDB") and says(
+        "each `references` as a separate `foreign key` with column names"
+    ):
         sql = sql.replace(" references event", ", foreign key (event_id) references event (event_id)")
         sql = sql.replace(" references purchase", ", foreign key (purchase_id) references purchase (id)")
         sql = sql.replace(" references seat", " references seat (event_id, seat)")

@@ -1,4 +1,6 @@
-"""The small shop of the manual: its SQL blocks, joined by the code that their comments and the text describe."""
+"""The small shop of the manual: its SQL blocks, joined by the code that their comments and the
+text describe.
+"""
 
 import json
 import re
@@ -8,7 +10,9 @@ from databases import DEADLINE_S
 
 
 class Shop:
-    """One instance of the shop, with one connection. Its gateway declines the buyer `poor`, and answers 400 for `unknown`."""
+    """One instance of the shop, with one connection. Its gateway declines the buyer `poor`, and answers 400
+    for `unknown`.
+    """
 
     def __init__(self, db, as_in_manual=True):
         self.db = db
@@ -40,7 +44,9 @@ class Shop:
             if is_elsewhere and "generate_series" in statement and manual.says("the seats in a loop"):
                 for seat in range(first, last + 1):
                     self.run(re.sub(r"generate_series.*", "$seat", statement), event_id=event_id, seat=seat)
-            elif not (is_elsewhere and statement.startswith("analyze") and manual.says("leave out `analyze`")):
+            elif not (
+                is_elsewhere and statement.startswith("analyze") and manual.says("leave out `analyze`")
+            ):
                 self.run(statement, event_id=event_id, first=first, last=last)
 
     def buy(self, buyer, key, cart):
@@ -53,7 +59,13 @@ class Shop:
     def save(self, buyer, key, cart):
         insert, select = self.recipe("save")
         is_sorted = self.db.name != "PostgreSQL" and manual.says("sort their events")
-        values = {"buyer": buyer, "key": key, "cart": json.dumps(cart, sort_keys=is_sorted), "card": buyer, "amount": 100}
+        values = {
+            "buyer": buyer,
+            "key": key,
+            "cart": json.dumps(cart, sort_keys=is_sorted),
+            "card": buyer,
+            "amount": 100,
+        }
         self.run(insert, **values)
         [(id, is_same_cart)] = self.run(select, **values).rows
         return id if is_same_cart else None
@@ -68,7 +80,10 @@ class Shop:
             values = {"id": id, "event_id": event_id, "quantity": quantity}
             if row_lock:
                 self.reads += self.run(*self.recipe("row"), **values).rows[0]
-            if not self.run(update, **values).changed or len(seats := self.run(select, **values).rows) < quantity:
+            if (
+                not self.run(update, **values).changed
+                or len(seats := self.run(select, **values).rows) < quantity
+            ):
                 self.run("rollback")
                 self.run(*self.recipe("refuse"), id=id)
                 return "refused"
@@ -98,7 +113,9 @@ class Shop:
     def release(self, id, cart, old="paid", new="cancelled", first_update=None):
         begin, change_status, update, free, delete, commit = self.recipe("cancel")
         self.run(begin)
-        if not self.run(first_update or change_status.replace("paid", old).replace("cancelled", new), id=id).changed:
+        if not self.run(
+            first_update or change_status.replace("paid", old).replace("cancelled", new), id=id
+        ).changed:
             self.run("rollback")
             return "unchanged"
         for event_id, quantity in sorted(cart.items()):
@@ -116,7 +133,9 @@ class Shop:
         return self.status(id)
 
     def overlap(self, own_work, other_work, after):
-        """Pauses the own work after the first statement that begins with `after`, until the other work waits for a lock."""
+        """Pauses the own work after the first statement that begins with `after`, until the other work waits
+        for a lock.
+        """
         futures = []
 
         def pause(sql):
@@ -129,5 +148,8 @@ class Shop:
 
 def stock(db):
     """Returns the counter and the number of tickets of each event."""
-    sql = "select available, (select count(*) from ticket where ticket.event_id = event.event_id) from event order by event_id"
+    sql = (
+        "select available, (select count(*) from ticket where ticket.event_id = event.event_id) from "
+        "event order by event_id"
+    )
     return db.run(db.observer, sql).rows

@@ -64,7 +64,9 @@ def paste(code, **names):
 def django_buyer(db, code=None):
     try:
         with transaction.atomic():
-            yield lambda quantity: paste(code or manual.block("django"), Event=DjangoEvent, event_id=1, quantity=quantity)
+            yield lambda quantity: paste(
+                code or manual.block("django"), Event=DjangoEvent, event_id=1, quantity=quantity
+            )
     finally:
         connection.close()  # each thread has its own
 
@@ -77,7 +79,9 @@ def new_session(db):
 @contextlib.contextmanager
 def alchemy_buyer(db):
     with new_session(db) as session, session.begin():
-        yield lambda quantity: paste(manual.block("sqlalchemy"), Event=AlchemyEvent, session=session, event_id=1, quantity=quantity)
+        yield lambda quantity: paste(
+            manual.block("sqlalchemy"), Event=AlchemyEvent, session=session, event_id=1, quantity=quantity
+        )
 
 
 def buy(db, buyer, quantity=1, **options):
@@ -152,7 +156,9 @@ def test_the_sqlalchemy_block_leaves_a_loaded_object_outdated_but_does_not_write
         assert paste(manual.block("sqlalchemy"), Event=AlchemyEvent, session=session, event_id=1, quantity=1)
         session.flush()
         assert loaded.available == 2
-        query = eval("query." + manual.quoted("execution_options("), {"query": sqlalchemy.select(AlchemyEvent)})
+        query = eval(
+            "query." + manual.quoted("execution_options("), {"query": sqlalchemy.select(AlchemyEvent)}
+        )
         assert session.scalars(query).one() is loaded
         assert loaded.available == 1
         session.commit()

@@ -1,7 +1,9 @@
-"""Counts the rows that PostgreSQL reads for a sale and its cancellation. `benchmarks/sql-shop` measures the time.
+"""Counts the rows that PostgreSQL reads for a sale and its cancellation. `benchmarks/sql-shop` measures the
+time.
 
-The `select` reads only the seats that it takes, but it must skip the deleted rows of `free_seat` until a vacuum removes them.
-180,000 such rows add about a millisecond to a sale, or tens of milliseconds while a transaction stays open for hours.
+The `select` reads only the seats that it takes, but it must skip the deleted rows of `free_seat` until a
+vacuum removes them. 180,000 such rows add about a millisecond to a sale, or tens of milliseconds while a
+transaction stays open for hours.
 """
 
 import manual
@@ -53,7 +55,9 @@ def test_a_sale_reads_few_rows_with_any_statistics_and_plans(db: Database) -> No
 
 
 @pytest.mark.parametrize("with_analyze", [False, True])
-def test_a_plan_from_a_small_shop_reads_all_new_seats_until_analyze(db: Database, with_analyze: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_plan_from_a_small_shop_reads_all_new_seats_until_analyze(
+    db: Database, with_analyze: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
     shop = new_shop(db)
     shop.run("set plan_cache_mode = force_generic_plan")
     shop.add_seats(HALL, 1, 10)

@@ -1,4 +1,6 @@
-"""Tries the shop's two settings and its way to add seats as a reader would: with psql, and with psycopg's defaults."""
+"""Tries the shop's two settings and its way to add seats as a reader would: with psql, and with psycopg's
+defaults.
+"""
 
 import itertools
 import re
@@ -18,11 +20,15 @@ pytestmark = pytest.mark.parametrize("db", ["PostgreSQL"], indirect=True)
 def psql(db: Database, block: str, **values: int) -> str:
     """Pastes a block with these values. Returns the errors, after which psql continues."""
     sql = re.sub(r"\$(\w+)", lambda name: str(values[name[1]]), manual.block(block))
-    return subprocess.run(["psql", "-X", db.address], input=sql, capture_output=True, text=True, check=True).stderr
+    return subprocess.run(
+        ["psql", "-X", db.address], input=sql, capture_output=True, text=True, check=True
+    ).stderr
 
 
 @pytest.mark.parametrize("options, stored", [({}, "reserved"), ({"autocommit": True}, "paid")])
-def test_psycopg_saves_the_payment_only_with_autocommit(db: Database, options: dict[str, bool], stored: str) -> None:
+def test_psycopg_saves_the_payment_only_with_autocommit(
+    db: Database, options: dict[str, bool], stored: str
+) -> None:
     assert manual.mentions("`psycopg.connect(url, autocommit=True)`")
     shop = Shop(db).create({1: 1})
     shop.connection = psycopg.connect(db.address, **options)
@@ -68,7 +74,10 @@ def test_the_timeout_frees_the_event_of_a_paused_buyer_who_can_then_retry(db: Da
 
 
 def test_psql_opens_and_enlarges_an_event(db: Database) -> None:
-    assert psql(db, "tables") + psql(db, "open", event_id=7) + psql(db, "add", event_id=7, first=1, last=100) == ""
+    assert (
+        psql(db, "tables") + psql(db, "open", event_id=7) + psql(db, "add", event_id=7, first=1, last=100)
+        == ""
+    )
     shop = Shop(db)
     assert [shop.buy("ana", "k", {7: 100}), shop.buy("ben", "k", {7: 1})] == ["paid", "refused"]
     assert psql(db, "add", event_id=7, first=101, last=150) == ""
@@ -85,7 +94,20 @@ def test_seats_with_wrong_numbers_change_nothing(db: Database) -> None:
 def test_each_statement_can_be_prepared_without_the_types_of_its_values(db: Database) -> None:
     """Drivers such as node-postgres leave the types to PostgreSQL."""
     shop = Shop(db).create({})
-    for name in ["open", "add", "save", "take", "refuse", "pay", "rejected", "invalid", "cancel", "refund", "webhook", "row"]:
+    for name in [
+        "open",
+        "add",
+        "save",
+        "take",
+        "refuse",
+        "pay",
+        "rejected",
+        "invalid",
+        "cancel",
+        "refund",
+        "webhook",
+        "row",
+    ]:
         for statement in shop.recipe(name):
             numbers = itertools.count(1)
             sql = re.sub(r"\$\w+", lambda _, numbers=numbers: f"${next(numbers)}", statement)

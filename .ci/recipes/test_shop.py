@@ -1,4 +1,6 @@
-"""Runs the small shop on each database, with only the changes that the manual names. PostgreSQL is there for comparison."""
+"""Runs the small shop on each database, with only the changes that the manual names. PostgreSQL is there for
+comparison.
+"""
 
 import sqlite3
 
@@ -22,7 +24,10 @@ def test_one_of_two_buyers_gets_the_last_seat_and_the_refusal_stays(db):
     a, b = two_instances(db, {1: 1})
     cart = {1: 1}
     ana, ben = a.save("ana", "k", cart), b.save("ben", "k", cart)
-    assert a.overlap(lambda: a.take(ana, cart), lambda: b.take(ben, cart), after="update event") == ("taken", "refused")
+    assert a.overlap(lambda: a.take(ana, cart), lambda: b.take(ben, cart), after="update event") == (
+        "taken",
+        "refused",
+    )
     assert (a.pay(ana, cart), b.pay(ben, cart), stock(db)) == ("paid", "refused", [(0, 1)])
     a.release(ana, cart)
     assert (b.buy("ben", "k", cart), b.gateway_keys, stock(db)) == ("refused", set(), [(1, 0)])
@@ -32,7 +37,10 @@ def test_opposite_carts_do_not_deadlock(db):
     a, b = two_instances(db, {1: 3, 2: 3})
     up, down = {1: 1, 2: 2}, {2: 1, 1: 2}
     ana, ben = a.save("ana", "k", up), b.save("ben", "k", down)
-    assert a.overlap(lambda: a.take(ana, up), lambda: b.take(ben, down), after="insert into ticket") == ("taken", "taken")
+    assert a.overlap(lambda: a.take(ana, up), lambda: b.take(ben, down), after="insert into ticket") == (
+        "taken",
+        "taken",
+    )
     assert stock(db) == [(0, 3), (0, 3)]
 
 
@@ -46,7 +54,9 @@ def test_a_retry_during_the_purchase_takes_and_charges_once(db):
     a, b = two_instances(db, {1: 2, 2: 2})
     cart = {1: 1, 2: 1}
     id = a.save("ana", "k", cart)
-    assert a.overlap(lambda: a.take(id, cart), lambda: b.buy("ana", "k", {2: 1, 1: 1}), after="update event") == ("taken", "paid")
+    assert a.overlap(
+        lambda: a.take(id, cart), lambda: b.buy("ana", "k", {2: 1, 1: 1}), after="update event"
+    ) == ("taken", "paid")
     assert (a.pay(id, cart), a.gateway_keys | b.gateway_keys, stock(db)) == ("paid", {id}, [(1, 1), (1, 1)])
 
 
@@ -66,7 +76,9 @@ def test_a_key_is_refused_for_another_cart(db):
 
 def test_keys_and_buyers_that_differ_only_in_case_are_different(db):
     shop = Shop(db).create({1: 3})
-    assert [shop.buy(buyer, key, {1: 1}) for buyer, key in [("ana", "a"), ("ana", "A"), ("Ana", "a")]] == ["paid"] * 3
+    assert [shop.buy(buyer, key, {1: 1}) for buyer, key in [("ana", "a"), ("ana", "A"), ("Ana", "a")]] == [
+        "paid"
+    ] * 3
     assert (len(shop.gateway_keys), stock(db)) == (3, [(0, 3)])
 
 
@@ -95,8 +107,16 @@ def test_a_double_cancellation_frees_and_refunds_once(db):
     cart = {1: 1}
     assert [a.buy(buyer, "k", cart) for buyer in ("ana", "ben")] == ["paid", "paid"]
     id = a.save("ana", "k", cart)
-    assert a.overlap(lambda: a.release(id, cart), lambda: b.release(id, cart), after="update event") == ("released", "unchanged")
-    assert (b.refund(id), a.refund(id), b.gateway_keys, stock(db)) == ("refunded", "refunded", {f"refund-{id}"}, [(1, 1)])
+    assert a.overlap(lambda: a.release(id, cart), lambda: b.release(id, cart), after="update event") == (
+        "released",
+        "unchanged",
+    )
+    assert (b.refund(id), a.refund(id), b.gateway_keys, stock(db)) == (
+        "refunded",
+        "refunded",
+        {f"refund-{id}"},
+        [(1, 1)],
+    )
     assert [a.buy(buyer, "k", cart) for buyer in ("ana", "cai", "dan")] == ["refunded", "paid", "refused"]
 
 
@@ -105,7 +125,10 @@ def test_a_purchase_during_a_cancellation_keeps_the_count(db):
     cart = {1: 1}
     a.buy("ana", "k", cart)
     ana, ben = a.save("ana", "k", cart), b.save("ben", "k", cart)
-    assert a.overlap(lambda: a.release(ana, cart), lambda: b.take(ben, cart), after="update event") == ("released", "taken")
+    assert a.overlap(lambda: a.release(ana, cart), lambda: b.take(ben, cart), after="update event") == (
+        "released",
+        "taken",
+    )
     assert stock(db) == [(1, 1)]
 
 
@@ -113,7 +136,11 @@ def test_the_row_lock_keeps_a_read_true(db):
     a, b = two_instances(db, {1: 2})
     cart = {1: 1}
     ana, ben = a.save("ana", "k", cart), b.save("ben", "k", cart)
-    a.overlap(lambda: a.take(ana, cart, row_lock=True), lambda: b.take(ben, cart, row_lock=True), after="select available")
+    a.overlap(
+        lambda: a.take(ana, cart, row_lock=True),
+        lambda: b.take(ben, cart, row_lock=True),
+        after="select available",
+    )
     assert (a.reads, b.reads, stock(db)) == ([2], [1], [(0, 2)])
 
 
@@ -131,7 +158,9 @@ def test_a_careless_writer_cannot_oversell(db):
         "insert into free_seat values (1, 2)",
         "delete from purchase where buyer = 'ana'",
     ]:
-        with pytest.raises((psycopg.Error, pymysql.Error, sqlite3.Error), match="(?i)constraint|duplicate|cannot be null"):
+        with pytest.raises(
+            (psycopg.Error, pymysql.Error, sqlite3.Error), match="(?i)constraint|duplicate|cannot be null"
+        ):
             shop.run(statement, id=id)
             pytest.fail(f"the database has accepted: {statement}")
     shop.run("update event set available = 1")
@@ -142,7 +171,10 @@ def test_seats_that_are_added_during_a_sale_are_sold(db):
     a, b = two_instances(db, {1: 2})
     ana = a.save("ana", "k", {1: 1})
     a.overlap(lambda: a.take(ana, {1: 1}), lambda: b.add_seats(1, 3, 5), after="update event")
-    assert [a.buy(buyer, "k", {1: quantity}) for buyer, quantity in [("ben", 4), ("cai", 1)]] == ["paid", "refused"]
+    assert [a.buy(buyer, "k", {1: quantity}) for buyer, quantity in [("ben", 4), ("cai", 1)]] == [
+        "paid",
+        "refused",
+    ]
     assert db.column("select seat from ticket order by seat") == [1, 2, 3, 4, 5]
 
 
@@ -156,7 +188,9 @@ def test_after_an_hour_the_list_takes_over_from_the_job(db):
     [job], [listed] = shop.recipe("job"), shop.recipe("list")
     assert (sorted(db.column(job)), db.column(listed)) == (["cancelled", "reserved"], [])
 
-    earlier = {"SQLite": "datetime(retry_until, '-61 minutes')"}.get(db.name, "retry_until - interval '61' minute")
+    earlier = {"SQLite": "datetime(retry_until, '-61 minutes')"}.get(
+        db.name, "retry_until - interval '61' minute"
+    )
     shop.run(f"update purchase set retry_until = {earlier}")
     shop.is_gateway_down = False
     assert [shop.refund(ana), shop.pay(ben, {1: 1})] == sorted(db.column(listed)) == ["cancelled", "reserved"]

@@ -41,7 +41,12 @@ def buy(shop, buyer):
 
 @pytest.mark.parametrize(
     "seats, second, answer, tickets",
-    [(1, "ben", "sold out", 1), (2, "ben", "sale", 2), (1, "ana", "same ticket", 1), (2, "ana", "same ticket", 1)],
+    [
+        (1, "ben", "sold out", 1),
+        (2, "ben", "sale", 2),
+        (1, "ana", "same ticket", 1),
+        (2, "ana", "same ticket", 1),
+    ],
 )
 def test_a_second_request_during_the_sale_of_ana(db, seats, second, answer, tickets):
     a = create(db, seats)

@@ -1,4 +1,6 @@
-"""Shows what the manual warns of on MySQL, MariaDB and SQLite. test_shop.py runs the shop with all remedies."""
+"""Shows what the manual warns of on MySQL, MariaDB and SQLite. test_shop.py runs the shop with
+all remedies.
+"""
 
 import contextlib
 import re
@@ -28,11 +30,15 @@ def test_the_default_level_reads_old_data_after_a_row_lock(db, with_remedy, tick
 @on_mysql
 @pytest.mark.parametrize("with_remedy", [False, True])
 def test_the_default_level_chooses_a_sold_seat(db, with_remedy):
-    """Ana's transaction sees the free seats as they were at its first read. After that read, Ben buys a seat of her second event."""
+    """Ana's transaction sees the free seats as they were at its first read. After that read, Ben buys a seat
+    of her second event.
+    """
     a, b = Shop(db, as_in_manual=with_remedy).create({1: 2, 2: 2}), Shop(db)
     ana, ben = a.save("ana", "k", {1: 1, 2: 1}), b.save("ben", "k", {2: 1})
     a.after_statement = lambda sql: sql.startswith("insert into ticket") and b.take(ben, {2: 1})
-    with contextlib.nullcontext() if with_remedy else pytest.raises(pymysql.IntegrityError, match="Duplicate"):
+    with (
+        contextlib.nullcontext() if with_remedy else pytest.raises(pymysql.IntegrityError, match="Duplicate")
+    ):
         assert (a.take(ana, {1: 1, 2: 1}), stock(db)) == ("taken", [(1, 1), (0, 2)])
 
 

@@ -1,4 +1,5 @@
-// 20 buyers arrive each second, however slow the shop is. If all VUs are busy, `dropped_iterations` counts the buyer.
+// 20 buyers arrive each second, however slow the shop is. If all VUs are busy, `dropped_iterations` counts
+// the buyer.
 //
 //   loadtest run loadtest/scripts/arrival-rate.js -e RATE=100
 import http from 'k6/http';
@@ -24,5 +25,7 @@ export const teardown = audit;
 
 /** @param {string} event */
 export default function (event) {
-  check(http.request(...purchase(event)), { 'a ticket, or sold out': (res) => [201, 409].includes(res.status) });
+  check(http.request(...purchase(event)), {
+    'a ticket, or sold out': (res) => [201, 409].includes(res.status),
+  });
 }

@@ -25,7 +25,11 @@ http.setResponseCallback(http.expectedStatuses(200, 201, 409));
 /** @type {import('k6/options').Options} */
 export const options = {
   scenarios: { rush: { executor: 'per-vu-iterations', vus: BUYERS, iterations: 1 } },
-  thresholds: { sold: [`count==${Math.min(SEATS, BUYERS)}`], oversold: ['count==0'], http_req_failed: ['rate==0'] },
+  thresholds: {
+    sold: [`count==${Math.min(SEATS, BUYERS)}`],
+    oversold: ['count==0'],
+    http_req_failed: ['rate==0'],
+  },
 };
 
 /** @returns {string} the id of a new event */
@@ -38,8 +42,9 @@ export function setup() {
 }
 
 /**
- * Opens this buyer's connection, and waits until all buyers have had their turn. macOS keeps only 128 new connections waiting,
- * and may reset the others. A health check can then be repeated, but a repeated purchase would change the experiment.
+ * Opens this buyer's connection, and waits until all buyers have had their turn. macOS keeps only 128 new
+ * connections waiting, and may reset the others. A health check can then be repeated, but a repeated purchase
+ * would change the experiment.
  */
 function connectInTurn() {
   const TURN_S = 0.002;

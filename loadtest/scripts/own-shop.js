@@ -4,31 +4,36 @@
 //   loadtest race http://127.0.0.1:3000/buy --seats 10 --script own-shop.js
 //   k6 run own-shop.js -e URL=http://127.0.0.1:3000/buy -e SEATS=10
 //
-// With `k6 run` or `loadtest run`, variables replace the flags of `loadtest race --help`: URL, METHOD, BODY, HEADERS, SEATS
-// (default: 1), BUYERS, TWICE, SOLD_TEXT, REFUSED_TEXT, SEAT_FIELD, COUNT_URL, COUNT_WAIT and QUEUED=1.
-// Separate URLs with commas or spaces.
-// HEADERS has one `Name: value` on each line, where a typed \n also ends a line. It can also be a JSON list or object.
-// BODY is sent as JSON, unless HEADERS has another Content-Type.
+// With `k6 run` or `loadtest run`, variables replace the flags of `loadtest race --help`: URL, METHOD, BODY,
+// HEADERS, SEATS (default: 1), BUYERS, TWICE, SOLD_TEXT, REFUSED_TEXT, SEAT_FIELD, COUNT_URL, COUNT_WAIT and
+// QUEUED=1. Separate URLs with commas or spaces. HEADERS has one `Name: value` on each line, where a typed \n
+// also ends a line. It can also be a JSON list or object. BODY is sent as JSON, unless HEADERS has another
+// Content-Type.
 //
 // docs/your-service.md explains the results, and has a complete example.
 /* eslint no-unused-vars: off -- the imports are for your steps */
 import http from 'k6/http';
 import { race, show, SEATS } from './race/run.js';
 
-/** @type {import('./race/buyer.js').Shop} Each step is optional: remove the slashes of those that you need. */
+/**
+ * Each step is optional: remove the slashes of those that you need.
+ * @type {import('./race/buyer.js').Shop}
+ */
 const shop = {
   // Runs before the first buyer of each round.
   // reset() { http.post('http://127.0.0.1:3000/reset', JSON.stringify({ seats: SEATS })); },
 
-  // Runs before each purchase, and may change its method, url, body and headers. Each buyer has its own cookies.
-  // A buyer has a number, a seat and a key, and the functions get(path), post(path, body), request(method, path, body) and
-  // cookie(name). A body that is an object is sent as a form. If a step does not work, throw an error: the run then cannot pass.
-  // Buyers wait up to 2 minutes for each other. The part of a run before the rush may take 5 minutes, and so may the part after it.
+  // Runs before each purchase, and may change its method, url, body and headers. Each buyer has its own
+  // cookies. A buyer has a number, a seat and a key, and the functions get(path), post(path, body),
+  // request(method, path, body) and cookie(name). A body that is an object is sent as a form. If a step does
+  // not work, throw an error: the run then cannot pass. Buyers wait up to 2 minutes for each other. The part
+  // of a run before the rush may take 5 minutes, and so may the part after it.
   // prepare(buyer, purchase) {
   //   const login = buyer.post('/login', { user: `buyer-${buyer.number}` });
   //   if (login.status !== 200) throw new Error(`the login got ${show(login)}`);
   //   purchase.headers.authorization = `Bearer ${login.json('token')}`;
-  //   const cart = buyer.post('/cart', { product: '1' }, { tags: { together: 'cart' } }); // tag a step that takes the seat
+  //   // tag a step that takes the seat
+  //   const cart = buyer.post('/cart', { product: '1' }, { tags: { together: 'cart' } });
   //   if (cart.status !== 200) return cart; // the shop has refused this buyer
   // },
 

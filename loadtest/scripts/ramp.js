@@ -1,4 +1,5 @@
-// More and more buyers arrive, stay for a while, and leave. Each waits for its answer, so a slow shop gets less load.
+// More and more buyers arrive, stay for a while, and leave. Each waits for its answer, so a slow shop gets
+// less load.
 //
 //   loadtest run loadtest/scripts/ramp.js
 import http from 'k6/http';
@@ -20,6 +21,8 @@ export const teardown = audit;
 
 /** @param {string} event */
 export default function (event) {
-  check(http.request(...purchase(event)), { 'a ticket, or sold out': (res) => [201, 409].includes(res.status) });
+  check(http.request(...purchase(event)), {
+    'a ticket, or sold out': (res) => [201, 409].includes(res.status),
+  });
   sleep(1);
 }

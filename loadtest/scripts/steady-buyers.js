@@ -1,7 +1,9 @@
-// 8 buyers buy one ticket after another for a minute. A buyer who gets no ticket repeats the purchase with the same key.
-// Restart parts of the shop meanwhile: the summary says how many purchases were repeated, and whether one was lost.
+// 8 buyers buy one ticket after another for a minute. A buyer who gets no ticket repeats the purchase with
+// the same key. Restart parts of the shop meanwhile: the summary says how many purchases were repeated, and
+// whether one was lost.
 //
-// With UNTIL_EVENT=id, the sale ends as soon as an event with this id exists. Unlike Ctrl-C, that interrupts no purchase.
+// With UNTIL_EVENT=id, the sale ends as soon as an event with this id exists. Unlike Ctrl-C, that interrupts
+// no purchase.
 import http from 'k6/http';
 import { sleep } from 'k6';
 import { Counter, Trend } from 'k6/metrics';
@@ -21,8 +23,19 @@ const waited = new Trend('waited', true);
 
 /** @type {import('k6/options').Options} */
 export const options = {
-  scenarios: { sale: { executor: 'per-vu-iterations', vus: BUYERS, maxDuration: `${SALE_SECONDS + 2 * REPEAT_SECONDS}s` } },
-  thresholds: { completed: ['count>0'], given_up: ['count==0'], audits_passed: ['count==1'], iterations: [`count==${BUYERS}`] },
+  scenarios: {
+    sale: {
+      executor: 'per-vu-iterations',
+      vus: BUYERS,
+      maxDuration: `${SALE_SECONDS + 2 * REPEAT_SECONDS}s`,
+    },
+  },
+  thresholds: {
+    completed: ['count>0'],
+    given_up: ['count==0'],
+    audits_passed: ['count==1'],
+    iterations: [`count==${BUYERS}`],
+  },
   teardownTimeout: `${2 * REPEAT_SECONDS}s`,
 };
 

@@ -12,7 +12,8 @@ const ui = swagger({
 });
 
 /**
- * Makes "Execute" call the origin of this page. The shop may not know it, for example behind a proxy that replaces `Host`.
+ * Makes "Execute" call the origin of this page. The shop may not know it, for example behind a proxy that
+ * replaces `Host`.
  * @template {{ url: string, text: string, ok: boolean }} Response
  * @param {Response} response
  */
@@ -24,7 +25,8 @@ function withoutServer(response) {
 }
 
 /**
- * Writes the id of a new purchase or round into the requests that need it. Ids are random, so no example can have one.
+ * Writes the id of a new purchase or round into the requests that need it. Ids are random, so no example can
+ * have one.
  * @param {{ headers: { location?: string } }} response
  */
 function fillInId(response) {

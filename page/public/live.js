@@ -1,7 +1,8 @@
 // Live updates from the front door.
 //
-// A browser has only six connections to one server. If each tab kept one for its stream, the buttons of six tabs would have
-// none. So all tabs share one stream, which ends with the last tab. The front door then removes this page's faults and scene.
+// A browser has only six connections to one server. If each tab kept one for its stream, the buttons of six
+// tabs would have none. So all tabs share one stream, which ends with the last tab. The front door then
+// removes this page's faults and scene.
 
 import { freshKey } from "./api.js";
 import { browserStorage } from "./storage.js";
@@ -33,7 +34,9 @@ function deliver({ name, data }) {
 export function start() {
   if ("SharedWorker" in window) {
     new BroadcastChannel(PAGE).addEventListener("message", ({ data }) => deliver(data));
-    new SharedWorker("/assets/stream.js", { type: "module", name: PAGE }).addEventListener("error", () => connect(PAGE, deliver));
+    new SharedWorker("/assets/stream.js", { type: "module", name: PAGE }).addEventListener("error", () =>
+      connect(PAGE, deliver),
+    );
   } else connect(PAGE, deliver);
   // The browser keeps a page that the user has left, with its connection.
   addEventListener("pagehide", disconnect);

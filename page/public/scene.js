@@ -3,7 +3,13 @@
 import { explain, ifEnglish, t } from "./words.js";
 
 /**
- * @typedef {{ step: string, token?: number | null, available?: number, version?: number, is_used?: boolean }} Step
+ * @typedef {{
+ *   step: string,
+ *   token?: number | null,
+ *   available?: number,
+ *   version?: number,
+ *   is_used?: boolean,
+ * }} Step
  * @typedef {{ challenge: string, protection: string, payment_key: string }} Setup
  *
  * @typedef {object} Column
@@ -33,10 +39,26 @@ export const STEPS = ["lock", "read", "write", "unlock", "charge"];
 
 /** @type {(setup: Setup) => Scene} Returns what to show before the shop has a scene. */
 export function emptyScene(setup) {
-  const column = { started: 0, steps: [], numbers: [], sql: null, keep_alive: "normal", loses_reply: false, answer: null };
+  const column = {
+    started: 0,
+    steps: [],
+    numbers: [],
+    sql: null,
+    keep_alive: "normal",
+    loses_reply: false,
+    answer: null,
+  };
   return {
-    event_id: "", started_at: "", setup, columns: [column, column], row: null, lock: { state: "free" }, statements: [],
-    has_vote: false, votes: { yes: 0, no: 0, is_closed: false }, result: null,
+    event_id: "",
+    started_at: "",
+    setup,
+    columns: [column, column],
+    row: null,
+    lock: { state: "free" },
+    statements: [],
+    has_vote: false,
+    votes: { yes: 0, no: 0, is_closed: false },
+    result: null,
   };
 }
 
@@ -47,16 +69,22 @@ export const isAboutSeats = ({ challenge }) => challenge === "sell-twice";
 export const buyersOf = (setup) => ["Ana", isAboutSeats(setup) ? "Ben" : "Ana"];
 
 /** @type {(setup: Setup) => string[]} Returns the names of the two requests. */
-export const namesOf = (setup) => (isAboutSeats(setup) ? buyersOf(setup) : [1, 2].map((click) => t("click {0}", click)));
+export const namesOf = (setup) =>
+  isAboutSeats(setup) ? buyersOf(setup) : [1, 2].map((click) => t("click {0}", click));
 
 /** @param {Setup} setup */
 export const hasLock = ({ protection }) => protection.startsWith("raft");
 
-/** @type {(setup: Setup) => string | undefined} Returns the isolation level, if the read and the write share a transaction. */
-export const levelOf = ({ protection }) => ({ transaction: "read committed", serializable: "serializable" })[protection];
+/**
+ * Returns the isolation level, if the read and the write share a transaction.
+ * @type {(setup: Setup) => string | undefined}
+ */
+export const levelOf = ({ protection }) =>
+  ({ transaction: "read committed", serializable: "serializable" })[protection];
 
 /** @param {Setup} setup */
-export const questionOf = (setup) => t(isAboutSeats(setup) ? "Will the seat be sold twice?" : "Will Ana pay twice?");
+export const questionOf = (setup) =>
+  t(isAboutSeats(setup) ? "Will the seat be sold twice?" : "Will Ana pay twice?");
 
 /**
  * Returns the audit's answer to the question, and its colour. Both are empty until the purchases have ended.
@@ -68,7 +96,14 @@ export function resultOf({ setup, result }) {
   const { sold, oversold, double_charged: extra } = result;
   const look = oversold || extra ? "bad" : sold ? "good" : "unsure";
   if (!sold) return [t("No: nothing was sold."), look];
-  if (!isAboutSeats(setup)) return [t(extra > 1 ? "Yes: Ana paid {0} times." : extra ? "Yes: Ana paid twice." : "No: Ana paid once.", extra + 1), look];
+  if (!isAboutSeats(setup))
+    return [
+      t(
+        extra > 1 ? "Yes: Ana paid {0} times." : extra ? "Yes: Ana paid twice." : "No: Ana paid once.",
+        extra + 1,
+      ),
+      look,
+    ];
   const seat = t(oversold ? "Yes: the seat was sold twice." : "No: the seat was sold once.");
   return [extra ? `${seat} ${t("A card was charged twice.")}` : seat, look];
 }
@@ -82,16 +117,25 @@ export function resultOf({ setup, result }) {
  */
 export function describeStep(setup, column, at) {
   const { started, steps, answer } = column;
-  if (steps[at]) return [finished(setup, column, steps[at]), steps[at].step.startsWith("refused") ? "refused" : "done"];
-  if (at < started && !answer) return [at === 0 && hasLock(setup) ? t("waits for the lock…") : "…", "running"];
+  if (steps[at])
+    return [finished(setup, column, steps[at]), steps[at].step.startsWith("refused") ? "refused" : "done"];
+  if (at < started && !answer)
+    return [at === 0 && hasLock(setup) ? t("waits for the lock…") : "…", "running"];
   if (at === STEPS.length - 1 && at < started && answer === "ticket") {
-    const retry = setup.payment_key === "fresh" ? "reply lost; retried with a new payment key" : "reply lost; retried with the same payment key";
+    const retry =
+      setup.payment_key === "fresh"
+        ? "reply lost; retried with a new payment key"
+        : "reply lost; retried with the same payment key";
     return [t(column.loses_reply ? retry : "the card is charged"), "done"];
   }
   // A request that ends inside the critical section also leaves it.
-  if (answer && steps.length && STEPS[at] === "unlock") return [finished(setup, column, { step: "unlocked" }), "done"];
+  if (answer && steps.length && STEPS[at] === "unlock")
+    return [finished(setup, column, { step: "unlocked" }), "done"];
   if (answer) return ["", "skipped"];
-  return [at === STEPS.length - 1 && column.loses_reply ? t("the reply will be lost") : "", at === steps.length ? "next" : "later"];
+  return [
+    at === STEPS.length - 1 && column.loses_reply ? t("the reply will be lost") : "",
+    at === steps.length ? "next" : "later",
+  ];
 }
 
 /**
@@ -108,7 +152,13 @@ function finished(setup, column, { step, token, available, version, is_used: isU
     case "read_stock":
       return `${levelOf(setup) ? "begin; " : ""}available = ${available}, version\u00a0=\u00a0${version}`;
     case "read_key":
-      return t(setup.protection === "database" ? "needs no read" : isUsed ? "the purchase key is used" : "the purchase key is unused");
+      return t(
+        setup.protection === "database"
+          ? "needs no read"
+          : isUsed
+            ? "the purchase key is used"
+            : "the purchase key is unused",
+      );
     case "written":
       if (levelOf(setup)) return t("takes the seat, and commits");
       return t(isAboutSeats(setup) ? "takes the seat" : "saves a purchase");
@@ -116,7 +166,9 @@ function finished(setup, column, { step, token, available, version, is_used: isU
       return t("refused: the token is too old");
     case "refused_change":
       if (levelOf(setup)) return t("error 40001: rollback, then a new read");
-      return t(setup.protection === "raft" ? "refused: the version has changed" : "refused: the row has changed");
+      return t(
+        setup.protection === "raft" ? "refused: the version has changed" : "refused: the row has changed",
+      );
     default:
       return t(hasLock(setup) && !hasExpired ? "releases the lock" : "nothing to release");
   }

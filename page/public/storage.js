@@ -1,4 +1,5 @@
-// What the page remembers. A browser can block its storage, or have no room in it. Values then last until the next reload.
+// What the page remembers. A browser can block its storage, or have no room in it. Values then last until the
+// next reload.
 
 /** @param {"localStorage" | "sessionStorage"} kind */
 function storageOf(kind) {

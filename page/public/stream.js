@@ -1,7 +1,8 @@
 // Keeps a connection to `/v1/stream`. This file is also the shared worker that does so for all tabs.
 //
-// Some proxies forward an answer only when it is complete, or when their buffer is full. So if the stream is silent, the page also
-// asks for a short stream, which ends after half a second. If that one arrives first, the page continues with short streams.
+// Some proxies forward an answer only when it is complete, or when their buffer is full. So if the stream is
+// silent, the page also asks for a short stream, which ends after half a second. If that one arrives first,
+// the page continues with short streams.
 
 const MESSAGES = ["alive", "topology", "locks", "lab", "cleared", "scene", "round", "sales", "audience"];
 const RETRY_MS = 1000;
@@ -20,7 +21,10 @@ class Connection {
   #endless;
   /** @type {number[]} */
   #timers = [];
-  /** @type {Map<string, string | undefined>} The last data of each message. Each short stream repeats the whole state. */
+  /**
+   * The last data of each message. Each short stream repeats the whole state.
+   * @type {Map<string, string | undefined>}
+   */
   #delivered = new Map();
   #isOpen = false;
 
@@ -31,10 +35,14 @@ class Connection {
   constructor(page, deliver) {
     this.page = page;
     this.deliver = deliver;
-    this.#endless = this.#listen("", () => this.#fail(), (message) => {
-      if (message.name === "alive") this.#short?.close();
-      this.#receive(message);
-    });
+    this.#endless = this.#listen(
+      "",
+      () => this.#fail(),
+      (message) => {
+        if (message.name === "alive") this.#short?.close();
+        this.#receive(message);
+      },
+    );
     this.#watch();
   }
 
@@ -59,7 +67,8 @@ class Connection {
       if (!messages.length) return this.#fail();
       this.#endless.close();
       this.#readShortStream();
-      for (const message of messages) if (this.#delivered.get(message.name) !== message.data) this.#receive(message);
+      for (const message of messages)
+        if (this.#delivered.get(message.name) !== message.data) this.#receive(message);
     };
     this.#short?.close();
     this.#short = this.#listen("&end_after=500ms", onEnd, (message) => messages.push(message));
@@ -102,7 +111,8 @@ let connection;
 /**
  * Opens a new connection in place of the old one. The server begins with its whole state.
  * @param {string} page
- * @param {(message: Message) => void} deliver also gets "open" when messages begin to arrive, and "error" when they have stopped
+ * @param {(message: Message) => void} deliver also gets "open" when messages begin to arrive, and "error"
+ *   when they have stopped
  */
 export function connect(page, deliver) {
   disconnect();

@@ -1,10 +1,17 @@
-// What the page may claim, from what it knows. Green needs evidence, and nothing on the screen may contradict it.
+// What the page may claim, from what it knows. Green needs evidence, and nothing on the screen may contradict
+// it.
 //
-// These functions only compute. `page/tests/verdicts.test.mjs` gives them generated clusters, rounds and sales.
+// These functions only compute. `page/tests/verdicts.test.mjs` gives them generated clusters, rounds and
+// sales.
 
 /**
  * @typedef {{ id: number, role: string, term: number }} Status
- * @typedef {{ leader: number | null, connected_ids: number[], voters: number, nodes: { status?: Status }[] }} Cluster
+ * @typedef {{
+ *   leader: number | null,
+ *   connected_ids: number[],
+ *   voters: number,
+ *   nodes: { status?: Status }[],
+ * }} Cluster
  *
  * @typedef {object} Majority
  * @property {"majority" | "electing" | "lost"} state
@@ -15,7 +22,8 @@
 /**
  * Says whether the lock cluster can grant a lock.
  * @param {Cluster} cluster
- * @param {number[]} cut the nodes that are isolated or do not answer. The leader needs seconds to notice that.
+ * @param {number[]} cut the nodes that are isolated or do not answer. The leader needs seconds to notice
+ *   that.
  * @returns {Majority}
  */
 export function judgeCluster({ leader, connected_ids: connected, voters, nodes }, cut) {
@@ -31,7 +39,11 @@ export function judgeCluster({ leader, connected_ids: connected, voters, nodes }
   return { state: "lost", count: Math.max(count, Math.min(running.length, 1)), out };
 }
 
-/** @typedef {{ verdict: string } & Record<"sold" | "capacity" | "oversold" | "double_charged" | "unserved", number>} Result */
+/**
+ * @typedef {{
+ *   verdict: string,
+ * } & Record<"sold" | "capacity" | "oversold" | "double_charged" | "unserved", number>} Result
+ */
 
 /**
  * Returns the colour of a round's result: none while there is no result.
@@ -40,7 +52,8 @@ export function judgeCluster({ leader, connected_ids: connected, voters, nodes }
  */
 export function lookOf(result) {
   if (!result) return "";
-  if (["fail", "race reproduced"].includes(result.verdict) || result.oversold || result.double_charged) return "bad";
+  if (["fail", "race reproduced"].includes(result.verdict) || result.oversold || result.double_charged)
+    return "bad";
   return ["pass", "race not reproduced"].includes(result.verdict) && !result.unserved ? "good" : "unsure";
 }
 
@@ -57,8 +70,8 @@ export function lookOf(result) {
  */
 
 /**
- * Chooses the sales for the two halves of a view. A sale stays beside a newer one only if both had the same conditions, and
- * if the newer one does not bring its own second round.
+ * Chooses the sales for the two halves of a view. A sale stays beside a newer one only if both had the same
+ * conditions, and if the newer one does not bring its own second round.
  * @template {{ request: Request }} Sale
  * @param {Sale[]} sales the oldest first
  * @param {(protection: Protection) => number} sideOf 0 or 1
@@ -66,7 +79,8 @@ export function lookOf(result) {
  */
 export function sideBySide(sales, sideOf) {
   /** @param {Sale} sale */
-  const conditions = ({ request: it }) => [it.capacity, it.buyers, it.clicks, it.retry_storm, it.payment_key ?? "stable"].join();
+  const conditions = ({ request: it }) =>
+    [it.capacity, it.buyers, it.clicks, it.retry_storm, it.payment_key ?? "stable"].join();
   /** @type {(Sale | undefined)[]} */
   const sides = [undefined, undefined];
   for (const sale of sales) {
@@ -88,7 +102,8 @@ export function sideBySide(sales, sideOf) {
  */
 
 /**
- * Says whether a completed purchase has its seat alone. `number` is missing if the purchase has no seat number.
+ * Says whether a completed purchase has its seat alone. `number` is missing if the purchase has no seat
+ * number.
  * @param {Room} room
  * @param {{ available_read?: number, written_at?: string }} timings of the purchase
  * @returns {{ look: "" | "good" | "unsure" | "bad", number?: number, times: number }}
@@ -98,11 +113,13 @@ export function judgeSeat({ event, read_at: readAt, is_protected: isProtected, c
   // A write that has overwritten another one leaves too many seats in the sum.
   const addsUp = available + held + sold === capacity && sold <= capacity;
   // Once a seat has returned, the number that was read does not name a seat.
-  const number = timings.available_read && !event.returned ? capacity - timings.available_read + 1 : undefined;
+  const number =
+    timings.available_read && !event.returned ? capacity - timings.available_read + 1 : undefined;
   const times = repeated.find((seat) => seat.number === number)?.times ?? 1;
   const isCurrent = !timings.written_at || Date.parse(readAt) > Date.parse(timings.written_at);
   // Here two purchases read the same number only if a seat became free again between them.
-  if (isProtected && addsUp) return { look: isCurrent ? "good" : "", number: times > 1 ? undefined : number, times: 1 };
+  if (isProtected && addsUp)
+    return { look: isCurrent ? "good" : "", number: times > 1 ? undefined : number, times: 1 };
   if (times > 1) return { look: "bad", number, times };
   const isAlone = isCurrent && counted >= sold && (addsUp || (number && !held));
   return { look: isAlone ? "good" : addsUp ? "" : "unsure", number, times };

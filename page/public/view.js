@@ -49,7 +49,10 @@ export function isFilledWith(parent, children) {
  */
 export function fill(parent, children) {
   if (isFilledWith(parent, children)) return;
-  filled.set(parent, children.map((child) => child.cloneNode(true)));
+  filled.set(
+    parent,
+    children.map((child) => child.cloneNode(true)),
+  );
   parent.replaceChildren(...children);
 }
 
@@ -65,7 +68,8 @@ export const sleep = (ms) => new Promise((wake) => setTimeout(wake, ms));
 export async function whileShown(element, pauseMs, work) {
   for (;;) {
     // `reportError` needs iOS 15.4.
-    if (!document.hidden && !element.closest("[hidden]")) await work().catch(window.reportError ?? console.error);
+    if (!document.hidden && !element.closest("[hidden]"))
+      await work().catch(window.reportError ?? console.error);
     await sleep(pauseMs);
   }
 }

@@ -9,13 +9,22 @@ export async function checkLane(shop, page, strategy) {
   const round = (await shop.rounds()).find(({ request }) => request.strategy === strategy);
   const audit = await shop.audit(round.event_id);
   const [lane, isKept] = [`.lane[aria-label=${strategy}]`, audit.verdict === "pass"];
-  await shows(page, `${lane} [data-look=${isKept ? "good" : "bad"}] [data-event="${round.event_id}"][data-audit=sold]`, audit.sold);
-  const broken = audit.oversold ? /^More tickets than seats|^Seats stay empty/ : /same seat|^Seats stay empty|broken promise/;
+  await shows(
+    page,
+    `${lane} [data-look=${isKept ? "good" : "bad"}] [data-event="${round.event_id}"][data-audit=sold]`,
+    audit.sold,
+  );
+  const broken = audit.oversold
+    ? /^More tickets than seats|^Seats stay empty/
+    : /same seat|^Seats stay empty|broken promise/;
   await shows(page, `${lane} .status`, isKept ? /^Every ticket has its own seat/ : broken);
   await eventually(async () => {
     const count = (selector) => page.locator(`${lane} ${selector}`).count();
     // Each ticket is one figure: on a seat, in a pile, or among those whose seat is not known.
-    assert.deepEqual([await count(".seat"), await count(":is(.taken, .pile > g, .standing .ochre > g > g)")], [audit.capacity, audit.sold]);
+    assert.deepEqual(
+      [await count(".seat"), await count(":is(.taken, .pile > g, .standing .ochre > g > g)")],
+      [audit.capacity, audit.sold],
+    );
     const finding = await page.textContent(`${lane} .finding`);
     assert.equal(parseInt(finding) || 0, audit.oversold || (await count(".shared")), finding);
   });

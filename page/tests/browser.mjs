@@ -7,7 +7,10 @@ import { Shop, WITHIN_MS, eventually } from "./shop.mjs";
 export const PROJECTOR = { width: 1280, height: 720 };
 export const PHONE = { width: 390, height: 844 };
 
-/** Runs `work` with a new shop and a new browser. Fails if a page has thrown an error or has called another host. */
+/**
+ * Runs `work` with a new shop and a new browser. Fails if a page has thrown an error or has called another
+ * host.
+ */
 export async function withShop(work, settings) {
   const args = ["--disable-gpu", "--no-proxy-server", "--host-resolver-rules=MAP *.example 127.0.0.1"];
   const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args });
@@ -17,11 +20,26 @@ export async function withShop(work, settings) {
   /** Opens a page on a device of its own. `prepare` can change that device first. */
   async function visit(path, { prepare, ...options } = {}) {
     const { origin } = new URL(path, shop.url);
-    const context = await browser.newContext({ viewport: PROJECTOR, locale: "en-US", baseURL: shop.url, reducedMotion: "reduce", ...options });
+    const context = await browser.newContext({
+      viewport: PROJECTOR,
+      locale: "en-US",
+      baseURL: shop.url,
+      reducedMotion: "reduce",
+      ...options,
+    });
     context.setDefaultTimeout(WITHIN_MS);
     context.on("weberror", (error) => problems.push(error.error().stack));
-    context.on("console", (message) => message.text().includes("Content Security Policy") && problems.push(message.text()));
-    context.on("request", (request) => /^(data|blob):/.test(request.url()) || request.url().startsWith(origin) || problems.push(request.url()));
+    context.on(
+      "console",
+      (message) => message.text().includes("Content Security Policy") && problems.push(message.text()),
+    );
+    context.on(
+      "request",
+      (request) =>
+        /^(data|blob):/.test(request.url()) ||
+        request.url().startsWith(origin) ||
+        problems.push(request.url()),
+    );
     const page = await context.newPage();
     await prepare?.(page);
     await page.goto(path);
@@ -36,7 +54,9 @@ export async function withShop(work, settings) {
   }
 
   try {
-    shop = process.env.SHOP_URL ? Shop.at(process.env.SHOP_URL, process.env.PRESENTER_TOKEN) : await Shop.start(settings);
+    shop = process.env.SHOP_URL
+      ? Shop.at(process.env.SHOP_URL, process.env.PRESENTER_TOKEN)
+      : await Shop.start(settings);
     await work({ shop, visit, present });
   } finally {
     await browser.close();
@@ -45,7 +65,10 @@ export async function withShop(work, settings) {
   }
 }
 
-/** Waits until the visible elements have these texts. A string or a pattern stands for all of them, joined by "|". */
+/**
+ * Waits until the visible elements have these texts. A string or a pattern stands for all of them, joined by
+ * "|".
+ */
 export function shows(page, selector, expected) {
   return eventually(async () => {
     const text = (await page.locator(selector).filter({ visible: true }).allTextContents()).join("|");

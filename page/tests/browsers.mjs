@@ -1,4 +1,5 @@
-// Gives the whole talk in Firefox and in WebKit, the engine of Safari. A second browser of the same kind answers and buys.
+// Gives the whole talk in Firefox and in WebKit, the engine of Safari. A second browser of the same kind
+// answers and buys.
 
 import assert from "node:assert/strict";
 import test from "node:test";
@@ -14,12 +15,13 @@ const ARROW_RIGHT = "\uE014";
 const PRESSES_MAX = 60;
 
 /** Waits until a move has ended on another slide than `before`. */
-const slideAfter = (page, before) => eventually(async () => {
-  const slide = await page.evaluate(readSlide);
-  assert(slide.state && slide.state !== "moving");
-  assert.notDeepEqual(slide, before);
-  return slide;
-});
+const slideAfter = (page, before) =>
+  eventually(async () => {
+    const slide = await page.evaluate(readSlide);
+    assert(slide.state && slide.state !== "moving");
+    assert.notDeepEqual(slide, before);
+    return slide;
+  });
 
 async function buyBesideThePhone(shop, phone, hasLock) {
   await phone.click("#buy");
@@ -63,11 +65,16 @@ for (const name of Object.keys(BROWSERS)) {
   test(name, async (t) => {
     const shop = await Shop.start({ flags: ["--public-url", "http://room.example"] });
     t.after(() => shop.stop());
-    const page = await openIn(t, name, `${shop.url}/?lang=en#token=${shop.token}`, { width: 1280, height: 900 });
+    const page = await openIn(t, name, `${shop.url}/?lang=en#token=${shop.token}`, {
+      width: 1280,
+      height: 900,
+    });
     const phone = await openIn(t, name, `${shop.url}/buy?lang=en`, PHONE);
     t.diagnostic(`version ${page.version}`);
     await page.shows(".joined", /^1 joined$/);
-    await eventually(async () => assert(await page.evaluate(() => performance.getEntries().some(({ name }) => name.includes("qr.svg")))));
+    await eventually(async () =>
+      assert(await page.evaluate(() => performance.getEntries().some(({ name }) => name.includes("qr.svg")))),
+    );
     await giveTalk(t, shop, page, phone);
 
     await page.click("#open-notes");
@@ -83,7 +90,9 @@ for (const name of Object.keys(BROWSERS)) {
 
     const proxy = Object.assign(await startProxy(t, { prefix: "/shop" }), { target: shop.url });
     // A page that stops itself never ends loading, for which `goto` would wait.
-    await page.evaluate((url) => { setTimeout(() => location.assign(url)); }, `${proxy.url}/?lang=en`);
+    await page.evaluate((url) => {
+      setTimeout(() => location.assign(url));
+    }, `${proxy.url}/?lang=en`);
     await page.shows("h1", /^The shop cannot run under a path$/);
     await page.save("path");
   });

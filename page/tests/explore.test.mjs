@@ -7,151 +7,179 @@ import { button, openTab, press, sendBuyers, shows, withShop } from "./browser.m
 import { checkLayout } from "./layout.mjs";
 import { eventually } from "./shop.mjs";
 
-const isLive = (page) => page.locator("#chips:has(#chip-stream.good) #chip-leader.good").waitFor({ state: "attached" });
+const isLive = (page) =>
+  page.locator("#chips:has(#chip-stream.good) #chip-leader.good").waitFor({ state: "attached" });
 
-test("Explore", (t) => withShop(async ({ shop, visit, present }) => {
-  const page = await present();
-  const isArmed = (points) => eventually(async () => assert.deepEqual(await shop.armed(), points));
+test("Explore", (t) =>
+  withShop(async ({ shop, visit, present }) => {
+    const page = await present();
+    const isArmed = (points) => eventually(async () => assert.deepEqual(await shop.armed(), points));
 
-  await t.test("only strategies with a server are offered", async () => {
-    const { strategies } = await shop.get("/v1/strategies");
-    const offered = () => page.locator(".lane option:not([hidden])").evaluateAll((options) => options.map(({ value }) => value));
-    await eventually(async () => assert.deepEqual((await offered()).sort(), strategies.sort()));
-    // A strategy that is added to the server does not change the order of these.
-    const always = "none process raft-unfenced raft-early raft atomic optimistic raft-global".split(" ");
-    const withServer = ["row", "advisory", "transaction", "serializable", "redis", "etcd", "consul"];
-    assert.deepEqual((await offered()).filter((name) => [...always, ...withServer].includes(name)), always);
-  });
+    await t.test("only strategies with a server are offered", async () => {
+      const { strategies } = await shop.get("/v1/strategies");
+      const offered = () =>
+        page
+          .locator(".lane option:not([hidden])")
+          .evaluateAll((options) => options.map(({ value }) => value));
+      await eventually(async () => assert.deepEqual((await offered()).sort(), strategies.sort()));
+      // A strategy that is added to the server does not change the order of these.
+      const always = "none process raft-unfenced raft-early raft atomic optimistic raft-global".split(" ");
+      const withServer = ["row", "advisory", "transaction", "serializable", "redis", "etcd", "consul"];
+      assert.deepEqual(
+        (await offered()).filter((name) => [...always, ...withServer].includes(name)),
+        always,
+      );
+    });
 
-  await t.test("under every switch, 10 buyers of 10 seats get the audit's verdict", async () => {
-    await page.getByRole("spinbutton", { name: "Buyers" }).fill("10");
-    await openTab(page, "Faults");
-    const boxes = await page.locator("#switches input").all();
-    assert.equal(boxes.length, 4);
-    for (const box of boxes) {
-      await box.check();
-      await isArmed([await box.getAttribute("value")]);
+    await t.test("under every switch, 10 buyers of 10 seats get the audit's verdict", async () => {
+      await page.getByRole("spinbutton", { name: "Buyers" }).fill("10");
+      await openTab(page, "Faults");
+      const boxes = await page.locator("#switches input").all();
+      assert.equal(boxes.length, 4);
+      for (const box of boxes) {
+        await box.check();
+        await isArmed([await box.getAttribute("value")]);
+        await sendBuyers(page);
+        const { oversold, verdict } = await checkLane(shop, page, "none");
+        if (box === boxes[0]) assert.deepEqual([oversold, verdict], [0, "fail"]);
+        assert.equal((await checkLane(shop, page, "raft")).verdict, "pass");
+        await box.uncheck();
+        await isArmed([]);
+      }
+      await checkLayout(page, "faults");
+    });
+
+    await t.test("another strategy does not label the old result, and a shell's round appears", async () => {
+      await page.locator(".lane select").last().selectOption("optimistic");
+      await shows(page, ".lane[aria-label=optimistic] :is(.finding, .count, .taken)", ["Not run yet", "?"]);
+      await shop.call("POST", "/v1/rounds", {
+        strategy: "atomic",
+        capacity: 5,
+        buyers: 8,
+        retry_storm: false,
+      });
+      await shows(page, ".lane[aria-label=atomic] .status", /own seat/);
+      await checkLane(shop, page, "atomic");
+    });
+
+    await t.test(
+      "a leader without followers has no majority, and the result of a round is unknown",
+      async () => {
+        await openTab(page, "Lock cluster");
+        const followers = await page
+          .locator("#nodes li:not(.leader) button")
+          .evaluateAll((all) => all.map(({ value }) => `#nodes [value="${value}"]`));
+        for (const follower of followers) await page.click(follower);
+        await shows(page, "#chip-leader.bad", "no majority: 1 of 3");
+        await checkLayout(page, "cluster");
+        await openTab(page, "Scores");
+        await page.locator(".lane select").last().selectOption("raft");
+        await sendBuyers(page.locator(".lane").last(), "Only this one");
+        await shows(page, ".lane[aria-label=raft] [data-look=unsure] .finding", "The result is unknown");
+        await shows(page, "#score-rows tr:first-child td", [10, 10, 0, 0, "unknown"]);
+        await checkLayout(page, "unknown");
+        await openTab(page, "Money");
+        const clicks = { capacity: 32, buyers: 16, clicks: 2, retry_storm: false, probe: false };
+        await shop.call("POST", "/v1/rounds", { strategy: "raft", charge_strategy: "raft", ...clicks });
+        await shows(page, ".side [data-look=unsure] :is(.finding, .count)", ["The result is unknown", "?"]);
+        await press(page, "Clear");
+        await page.locator("footer").waitFor({ state: "hidden" });
+      },
+    );
+
+    await t.test("a cleared stage stays empty after a reload", async () => {
+      await page.goto("/explore");
+      await isLive(page);
+      await checkEmpty(page);
+    });
+
+    await t.test("buttons work with seven tabs", async () => {
+      const tabs = [];
+      for (const path of [
+        "/explore",
+        "/explore",
+        "/explore#money",
+        "/explore#log",
+        "/explore#steps",
+        "/explore#sale",
+      ]) {
+        tabs.push(await page.context().newPage());
+        await tabs.at(-1).goto(path);
+        await isLive(tabs.at(-1));
+      }
+      await page.getByRole("spinbutton", { name: "Buyers" }).fill("3");
       await sendBuyers(page);
-      const { oversold, verdict } = await checkLane(shop, page, "none");
-      if (box === boxes[0]) assert.deepEqual([oversold, verdict], [0, "fail"]);
-      assert.equal((await checkLane(shop, page, "raft")).verdict, "pass");
-      await box.uncheck();
-      await isArmed([]);
-    }
-    await checkLayout(page, "faults");
-  });
+      for (const tab of [page, tabs[0]]) await checkLane(shop, tab, "raft");
+      for (const tab of tabs) await tab.close();
+    });
 
-  await t.test("another strategy does not label the old result, and a shell's round appears", async () => {
-    await page.locator(".lane select").last().selectOption("optimistic");
-    await shows(page, ".lane[aria-label=optimistic] :is(.finding, .count, .taken)", ["Not run yet", "?"]);
-    await shop.call("POST", "/v1/rounds", { strategy: "atomic", capacity: 5, buyers: 8, retry_storm: false });
-    await shows(page, ".lane[aria-label=atomic] .status", /own seat/);
-    await checkLane(shop, page, "atomic");
-  });
+    await t.test("the code, the colours and the language have switches", async () => {
+      await openTab(page, "Seats");
+      await openTab(page, "Phones");
+      await press(page, "Show a large code");
+      await page.waitForFunction(() => document.querySelector("#large-code:popover-open")?.naturalWidth > 0);
+      await page.keyboard.press("Escape");
+      await press(page, "Switch between light and dark");
+      assert.equal(await page.evaluate(() => getComputedStyle(document.documentElement).colorScheme), "dark");
+      await openTab(page, "ES");
+      for (const tab of ["Fallos", "Clúster de bloqueo"]) {
+        await openTab(page, tab);
+        await checkLayout(page, tab.slice(0, 2));
+      }
+      await openTab(page, "EN");
+      await shows(page, "#tabs [aria-current=true]", "Lock cluster");
+    });
 
-  await t.test("a leader without followers has no majority, and the result of a round is unknown", async () => {
-    await openTab(page, "Lock cluster");
-    const followers = await page.locator("#nodes li:not(.leader) button").evaluateAll((all) => all.map(({ value }) => `#nodes [value="${value}"]`));
-    for (const follower of followers) await page.click(follower);
-    await shows(page, "#chip-leader.bad", "no majority: 1 of 3");
-    await checkLayout(page, "cluster");
-    await openTab(page, "Scores");
-    await page.locator(".lane select").last().selectOption("raft");
-    await sendBuyers(page.locator(".lane").last(), "Only this one");
-    await shows(page, ".lane[aria-label=raft] [data-look=unsure] .finding", "The result is unknown");
-    await shows(page, "#score-rows tr:first-child td", [10, 10, 0, 0, "unknown"]);
-    await checkLayout(page, "unknown");
-    await openTab(page, "Money");
-    const clicks = { capacity: 32, buyers: 16, clicks: 2, retry_storm: false, probe: false };
-    await shop.call("POST", "/v1/rounds", { strategy: "raft", charge_strategy: "raft", ...clicks });
-    await shows(page, ".side [data-look=unsure] :is(.finding, .count)", ["The result is unknown", "?"]);
-    await press(page, "Clear");
-    await page.locator("footer").waitFor({ state: "hidden" });
-  });
+    await t.test(
+      "the page says when the shop has stopped, except beside a lab's result, and continues when it is back",
+      async () => {
+        const lab = { title: "Lab", question: "Who pays?", guesses: ["1. Ana", "2. Ben"] };
+        await shop.call("PUT", "/v1/lab", { ...lab, result: [["buyer"], ["Ana"]], why: "She was first." });
+        await openTab(page, "Lab");
+        await shows(page, "#lab td", "Ana");
+        await shop.stop();
+        await page.locator("#chip-stream.bad").waitFor({ state: "attached" });
+        await shows(page, "#lab td", "Ana");
+        assert(await page.locator("footer").isHidden());
+        await openTab(page, "Seats");
+        await openTab(page, "Lock cluster");
+        await shows(page, "#chips li", "reconnecting…");
+        await shop.run();
+        await isLive(page);
+      },
+    );
 
-  await t.test("a cleared stage stays empty after a reload", async () => {
-    await page.goto("/explore");
-    await isLive(page);
-    await checkEmpty(page);
-  });
+    await t.test("a closed page leaves no request waiting and no fault set", async () => {
+      await shop.call("PUT", "/v1/faults/billing.after-capture", { effect: "delay=1ms" });
+      await page.locator("#nodes li:not(.leader) button").first().click();
+      await openTab(page, "Faults");
+      for (const box of await page.locator("#switches input").all()) await box.check();
+      await openTab(page, "Step by step");
+      await page.selectOption("[name=protection]", "raft");
+      await button(page, "Step Ana").focus();
+      for (const done of ["lock", "lock|read"]) {
+        await page.keyboard.press("Enter");
+        await shows(page, ".actor .done b", done);
+      }
+      await press(page, "Step Ben");
+      await shows(page, ".doing.running", "waits for the lock…");
+      await page.reload();
+      await shows(page, ".doing.running", "waits for the lock…");
+      const { event_id: eventId } = await shop.scene();
+      assert.equal((await shop.armed()).length, 6);
 
-  await t.test("buttons work with seven tabs", async () => {
-    const tabs = [];
-    for (const path of ["/explore", "/explore", "/explore#money", "/explore#log", "/explore#steps", "/explore#sale"]) {
-      tabs.push(await page.context().newPage());
-      await tabs.at(-1).goto(path);
-      await isLive(tabs.at(-1));
-    }
-    await page.getByRole("spinbutton", { name: "Buyers" }).fill("3");
-    await sendBuyers(page);
-    for (const tab of [page, tabs[0]]) await checkLane(shop, tab, "raft");
-    for (const tab of tabs) await tab.close();
-  });
+      // The page of another device does not keep them, and a fault that was set from a shell stays.
+      const visitor = await visit("/explore#steps");
+      await page.close();
+      await isArmed(["billing.after-capture"]);
+      await shows(visitor, "#result", /No scene is running/);
+      const { purchases, sold, verdict } = await shop.audit(eventId);
+      assert.deepEqual([purchases.pending, sold, verdict], [0, 1, "pass"]);
+      await eventually(async () => assert.deepEqual((await shop.get("/v1/locks")).locks, []));
 
-  await t.test("the code, the colours and the language have switches", async () => {
-    await openTab(page, "Seats");
-    await openTab(page, "Phones");
-    await press(page, "Show a large code");
-    await page.waitForFunction(() => document.querySelector("#large-code:popover-open")?.naturalWidth > 0);
-    await page.keyboard.press("Escape");
-    await press(page, "Switch between light and dark");
-    assert.equal(await page.evaluate(() => getComputedStyle(document.documentElement).colorScheme), "dark");
-    await openTab(page, "ES");
-    for (const tab of ["Fallos", "Clúster de bloqueo"]) {
-      await openTab(page, tab);
-      await checkLayout(page, tab.slice(0, 2));
-    }
-    await openTab(page, "EN");
-    await shows(page, "#tabs [aria-current=true]", "Lock cluster");
-  });
-
-  await t.test("the page says when the shop has stopped, except beside a lab's result, and continues when it is back", async () => {
-    const lab = { title: "Lab", question: "Who pays?", guesses: ["1. Ana", "2. Ben"] };
-    await shop.call("PUT", "/v1/lab", { ...lab, result: [["buyer"], ["Ana"]], why: "She was first." });
-    await openTab(page, "Lab");
-    await shows(page, "#lab td", "Ana");
-    await shop.stop();
-    await page.locator("#chip-stream.bad").waitFor({ state: "attached" });
-    await shows(page, "#lab td", "Ana");
-    assert(await page.locator("footer").isHidden());
-    await openTab(page, "Seats");
-    await openTab(page, "Lock cluster");
-    await shows(page, "#chips li", "reconnecting…");
-    await shop.run();
-    await isLive(page);
-  });
-
-  await t.test("a closed page leaves no request waiting and no fault set", async () => {
-    await shop.call("PUT", "/v1/faults/billing.after-capture", { effect: "delay=1ms" });
-    await page.locator("#nodes li:not(.leader) button").first().click();
-    await openTab(page, "Faults");
-    for (const box of await page.locator("#switches input").all()) await box.check();
-    await openTab(page, "Step by step");
-    await page.selectOption("[name=protection]", "raft");
-    await button(page, "Step Ana").focus();
-    for (const done of ["lock", "lock|read"]) {
-      await page.keyboard.press("Enter");
-      await shows(page, ".actor .done b", done);
-    }
-    await press(page, "Step Ben");
-    await shows(page, ".doing.running", "waits for the lock…");
-    await page.reload();
-    await shows(page, ".doing.running", "waits for the lock…");
-    const { event_id: eventId } = await shop.scene();
-    assert.equal((await shop.armed()).length, 6);
-
-    // The page of another device does not keep them, and a fault that was set from a shell stays.
-    const visitor = await visit("/explore#steps");
-    await page.close();
-    await isArmed(["billing.after-capture"]);
-    await shows(visitor, "#result", /No scene is running/);
-    const { purchases, sold, verdict } = await shop.audit(eventId);
-    assert.deepEqual([purchases.pending, sold, verdict], [0, 1, "pass"]);
-    await eventually(async () => assert.deepEqual((await shop.get("/v1/locks")).locks, []));
-
-    await press(visitor, "Step Ana");
-    await shows(visitor, "#notice", /presenter/);
-    await checkLayout(visitor, "error");
-    assert.equal(await shop.scene(), null);
-  });
-}));
+      await press(visitor, "Step Ana");
+      await shows(visitor, "#notice", /presenter/);
+      await checkLayout(visitor, "error");
+      assert.equal(await shop.scene(), null);
+    });
+  }));

@@ -1,21 +1,51 @@
-// Draws the hall and the card statements for sales that a real race makes only by chance, and checks what they say.
+// Draws the hall and the card statements for sales that a real race makes only by chance, and checks what
+// they say.
 
 import assert from "node:assert/strict";
 
-/** Returns a finished sale in which each seat, from the first one on, has this number of buyers, or buyers with these names. */
+/**
+ * Returns a finished sale in which each seat, from the first one on, has this number of buyers, or buyers
+ * with these names.
+ */
 function hall(capacity, seats, look, more) {
-  const sales = seats.flatMap((buyers, seat) => (Array.isArray(buyers) ? buyers : Array(buyers).fill(`burst-${seat}-`))
-    .map((buyer) => ({ buyer, tickets: 1, available_read: capacity - seat })));
-  return { eventId: Array.isArray(seats[0]) ? "room-none-1" : "round", capacity, sales, sold: sales.length, look, ...more };
+  const sales = seats.flatMap((buyers, seat) =>
+    (Array.isArray(buyers) ? buyers : Array(buyers).fill(`burst-${seat}-`)).map((buyer) => ({
+      buyer,
+      tickets: 1,
+      available_read: capacity - seat,
+    })),
+  );
+  return {
+    eventId: Array.isArray(seats[0]) ? "room-none-1" : "round",
+    capacity,
+    sales,
+    sold: sales.length,
+    look,
+    ...more,
+  };
 }
 
 function cards(counts, look, doubleCharged) {
-  const statements = counts?.map((count, at) => ({ buyer: `burst-${at}-`, charges: Array(count).fill({ amount_minor: 4900, currency: "EUR" }) }));
+  const statements = counts?.map((count, at) => ({
+    buyer: `burst-${at}-`,
+    charges: Array(count).fill({ amount_minor: 4900, currency: "EUR" }),
+  }));
   return { eventId: "round", buyers: 16, statements, look, doubleCharged };
 }
 
 const times = (count, value) => Array(count).fill(value);
-const NAMES = ["María Fernanda", "Maximilian", "<b>Ana", "Ben", "Oluwaseun Adeyemi", "Guadalupe", "Li", "Christopher", "Zoe", "Jean-Baptiste"];
+const NAMES = [
+  "María Fernanda",
+  "Maximilian",
+  "<b>Ana",
+  "Ben",
+  "Oluwaseun Adeyemi",
+  "Guadalupe",
+  "Li",
+  "Christopher",
+  "Zoe",
+  "Jean-Baptiste",
+];
 
 /** The data, and the English words of its picture. */
 const CASES = [
@@ -33,15 +63,28 @@ const CASES = [
   [hall(40, [1, 120, 33, 2, 1, 1, 8], "bad"), /163 must share/],
   [hall(10, [], "unsure"), /^\? The result is unknown 0$/],
   [hall(10, [1], "unsure", { sold: undefined }), /^\? The result is unknown \?$/],
-  [hall(10, [0, 0, 30], "bad", { sold: 100 }), /^90 tickets too many 100 70 sold, seat not known \? \? 30× \?/],
+  [
+    hall(10, [0, 0, 30], "bad", { sold: 100 }),
+    /^90 tickets too many 100 70 sold, seat not known \? \? 30× \?/,
+  ],
   [hall(10, [], "good", { sold: 10 }), /^One ticket per seat 10$/],
-  [hall(10, NAMES.map((name) => [name]), "good"), new RegExp(NAMES.join(" "))],
+  [
+    hall(
+      10,
+      NAMES.map((name) => [name]),
+      "good",
+    ),
+    new RegExp(NAMES.join(" ")),
+  ],
   [hall(10, [NAMES.slice(0, 7), NAMES.slice(7, 9), [NAMES[9]]], "bad"), new RegExp(NAMES.join(".*"))],
   [hall(1, [NAMES.slice(0, 2)], "bad"), /^1 ticket too many 2 2× María Fernanda, Maximilian$/],
   [hall(1, [times(20, NAMES).flat()], "bad"), /200× María Fernanda, .* and 1\d\d more$/],
   [hall(1, [["W".repeat(128)]], "good", { soldOut: 18 }), /W{12,}…$/],
   [{ capacity: 10 }, /^Not run yet \?$/],
-  [cards([2, 1, 2, 2, 1, ...times(11, 2)], "bad", 14), /^14 of 16 cards charged twice 14 Ana €49.00 €49.00 Ben €49.00 Carla/],
+  [
+    cards([2, 1, 2, 2, 1, ...times(11, 2)], "bad", 14),
+    /^14 of 16 cards charged twice 14 Ana €49.00 €49.00 Ben €49.00 Carla/,
+  ],
   [cards(times(16, 1), "good", 0), /^No card is charged twice 0 Ana €49.00 Ben/],
   [cards([1], "unsure", 0), /^\? The result is unknown \? Ana €49.00 Ben no charge/],
   [cards(undefined, "bad", 3), /Ana \? Ben \?/],
@@ -50,17 +93,24 @@ const CASES = [
 /** Replaces the content of the page. */
 export async function checkHalves(page, language) {
   const drawn = await page.evaluate(drawAll, JSON.stringify(CASES.map(([data]) => data)));
-  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/halves-${language}.png`, fullPage: true });
+  if (process.env.SCREENSHOTS)
+    await page.screenshot({ path: `${process.env.SCREENSHOTS}/halves-${language}.png`, fullPage: true });
   drawn.forEach(({ words, faults, isGreen }, at) => {
     const [{ look }, expected] = CASES[at];
     if (language === "en") assert.match(words, expected);
-    assert.deepEqual([faults, isGreen, words.includes("…")], [[], look === "good", expected.source.includes("…")], `${words}: ${faults}`);
+    assert.deepEqual(
+      [faults, isGreen, words.includes("…")],
+      [[], look === "good", expected.source.includes("…")],
+      `${words}: ${faults}`,
+    );
   });
 }
 
 /** Runs in the page. */
 async function drawAll(cases) {
-  const modules = await Promise.all(["draw", "hall", "cards"].map((name) => import(`/assets/pictures/${name}.js`)));
+  const modules = await Promise.all(
+    ["draw", "hall", "cards"].map((name) => import(`/assets/pictures/${name}.js`)),
+  );
   const { picture, drawHall, drawCards } = Object.assign({}, ...modules);
   for (const child of document.body.children) child.hidden = true;
   document.body.className = "";
@@ -72,11 +122,17 @@ async function drawAll(cases) {
     const faults = width > 564 || height > 490 ? ["the picture leaves its frame"] : [];
     const parts = [...half.querySelectorAll(".seat, .pile, .standing > g, text:not(.seat *, .standing *)")];
     const boxes = parts.map((part) => part.getBoundingClientRect());
-    boxes.forEach((a, at) => boxes.slice(at + 1).forEach((b) => {
-      const touches = a.left < b.right && b.left < a.right && a.top + 2 < b.bottom && b.top + 2 < a.bottom;
-      if (touches) faults.push(`${parts[at].classList} touches another part`);
-    }));
+    boxes.forEach((a, at) =>
+      boxes.slice(at + 1).forEach((b) => {
+        const touches = a.left < b.right && b.left < a.right && a.top + 2 < b.bottom && b.top + 2 < a.bottom;
+        if (touches) faults.push(`${parts[at].classList} touches another part`);
+      }),
+    );
     const words = [...half.querySelectorAll("text:not(.title)")].map((text) => text.textContent).join(" ");
-    return { words: words.replace(/\s+/g, " ").trim(), faults, isGreen: Boolean(half.querySelector(".good, .good-pale")) };
+    return {
+      words: words.replace(/\s+/g, " ").trim(),
+      faults,
+      isGreen: Boolean(half.querySelector(".good, .good-pale")),
+    };
   });
 }

@@ -1,5 +1,6 @@
-// Gives the whole talk, and prints its slides with their notes as one PDF. The pictures stay drawings, so the file is small.
-// The shop uses SQLite, as under `cargo run`. The part about transactions needs a second shop, on PostgreSQL.
+// Gives the whole talk, and prints its slides with their notes as one PDF. The pictures stay drawings, so the
+// file is small. The shop uses SQLite, as under `cargo run`. The part about transactions needs a second shop,
+// on PostgreSQL.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -13,7 +14,10 @@ import { checkFigures, hasMissedRace, play, pressKey, settled } from "./talk.mjs
 const TRIES_MAX = 5;
 /** These frames only tell an audience when to tap. */
 const LEFT_OUT = ["room 0", "room 1", "room 3"];
-/** Some sentences of the talk are true only on the live page. `frames` replaces them, by frame and by selector. */
+/**
+ * Some sentences of the talk are true only on the live page. `frames` replaces them, by frame and by
+ * selector.
+ */
 const WORDS = {
   en: {
     script: en,
@@ -23,17 +27,20 @@ const WORDS = {
       "opening 0": {
         "#picture .t20": "",
         "#line": "This is a recording. Reading it takes ten minutes.",
-        "#explanation": "Ana and Ben click “Buy” on the last seat at the same moment. We will see what goes wrong, and how to prevent it. These pages were recorded from a real shop. When a page asks a question, guess before you turn to the next one. In your own shop, the same slides run live, and some numbers will differ.",
+        "#explanation":
+          "Ana and Ben click “Buy” on the last seat at the same moment. We will see what goes wrong, and how to prevent it. These pages were recorded from a real shop. When a page asks a question, guess before you turn to the next one. In your own shop, the same slides run live, and some numbers will differ.",
       },
       "race 4": { "#key span": "Let the room buy" },
       "room 2": {
         "#line": "Several guests have bought the same seat.",
-        "#explanation": "In the live talk, the audience now buys with phones. In this recording, a script plays five guests. Fingers are slower than programs, so each purchase waits two seconds between its read and its write. Then we try again, with the lock.",
+        "#explanation":
+          "In the live talk, the audience now buys with phones. In this recording, a script plays five guests. Fingers are slower than programs, so each purchase waits two seconds between its read and its write. Then we try again, with the lock.",
       },
       "transaction 4": { "#picture .source": "Measured on PostgreSQL by lab 13" },
       "closing 1": {
         "#picture .t28": "“Explore”, at the top of the shop’s page, has all the switches.",
-        "#explanation": "All that you have seen runs on one computer. Start it with “cargo run” or “docker compose up”, and open the link that it prints.",
+        "#explanation":
+          "All that you have seen runs on one computer. Start it with “cargo run” or “docker compose up”, and open the link that it prints.",
       },
     },
   },
@@ -45,16 +52,19 @@ const WORDS = {
       "opening 0": {
         "#picture .t20": "",
         "#line": "Esto es una grabación. Se lee en diez minutos.",
-        "#explanation": "Ana y Ben pulsan «Comprar» en el último asiento al mismo tiempo. Veremos qué sale mal y cómo evitarlo. Estas páginas se grabaron con una tienda real. Ante cada pregunta, adivina antes de pasar la página. En tu tienda, la charla funciona en vivo, y algunos números serán distintos.",
+        "#explanation":
+          "Ana y Ben pulsan «Comprar» en el último asiento al mismo tiempo. Veremos qué sale mal y cómo evitarlo. Estas páginas se grabaron con una tienda real. Ante cada pregunta, adivina antes de pasar la página. En tu tienda, la charla funciona en vivo, y algunos números serán distintos.",
       },
       "room 2": {
         "#line": "Varios invitados compraron el mismo asiento.",
-        "#explanation": "En la charla en vivo, el público compra ahora con sus teléfonos. En esta grabación, un programa simula a cinco invitados. Los dedos son más lentos que los programas, así que cada compra espera dos segundos entre leer y escribir. Después lo repetimos con el bloqueo.",
+        "#explanation":
+          "En la charla en vivo, el público compra ahora con sus teléfonos. En esta grabación, un programa simula a cinco invitados. Los dedos son más lentos que los programas, así que cada compra espera dos segundos entre leer y escribir. Después lo repetimos con el bloqueo.",
       },
       "transaction 4": { "#picture .source": "Medido en PostgreSQL (laboratorio 13)" },
       "closing 1": {
         "#picture .t28": "«Explorar», en la página de la tienda, tiene todos los controles.",
-        "#explanation": "Todo lo que viste funciona en una sola computadora. Inícialo con «cargo run» o «docker compose up», y abre el enlace que aparece.",
+        "#explanation":
+          "Todo lo que viste funciona en una sola computadora. Inícialo con «cargo run» o «docker compose up», y abre el enlace que aparece.",
       },
     },
   },
@@ -65,7 +75,8 @@ function copySlide({ heading, texts, isFirst }) {
   const slide = document.querySelector("#slide").cloneNode(true);
   slide.className = document.body.className;
   slide.querySelector("noscript").remove();
-  slide.querySelector("#menu").outerHTML = `<p class="recording">${heading.map((words) => `<span>${words}</span>`).join("")}</p>`;
+  slide.querySelector("#menu").outerHTML =
+    `<p class="recording">${heading.map((words) => `<span>${words}</span>`).join("")}</p>`;
   slide.querySelector("#explanation").hidden = false;
   for (const [selector, words] of Object.entries(texts)) slide.querySelector(selector).textContent = words;
   // Only the first frame of a beat is in the table of contents. The bar at the bottom leads there, too.
@@ -76,9 +87,18 @@ function copySlide({ heading, texts, isFirst }) {
 
 async function buyAsGuests(shop) {
   const items = [{ event_id: await shop.newestEvent(), quantity: 1 }];
-  await Promise.all(["Ana", "Ben", "Carla", "Dan", "Eva"].map((buyer) =>
-    shop.call("POST", "/v1/purchases", { buyer, items, card: "card_ok" }, { "idempotency-key": items[0].event_id })
-      .catch((error) => assert.match(error.message, /sold-out/))));
+  await Promise.all(
+    ["Ana", "Ben", "Carla", "Dan", "Eva"].map((buyer) =>
+      shop
+        .call(
+          "POST",
+          "/v1/purchases",
+          { buyer, items, card: "card_ok" },
+          { "idempotency-key": items[0].event_id },
+        )
+        .catch((error) => assert.match(error.message, /sold-out/)),
+    ),
+  );
 }
 
 /** Returns the slides of a beat. If its race does not happen, it begins again. */
@@ -93,9 +113,13 @@ async function recordBeat(shop, page, beat, words, tries = TRIES_MAX) {
     // The buyers in a picture come from the stream, which is a little later than the result.
     await page.waitForTimeout(600);
     // Without phones, the live key would lead past the beat of the room.
-    const texts = { "#key span": key ?? words.script[beats[at + 1]]?.entry, ...words.frames[`${beat} ${frame}`] };
+    const texts = {
+      "#key span": key ?? words.script[beats[at + 1]]?.entry,
+      ...words.frames[`${beat} ${frame}`],
+    };
     const heading = [words.title, words.part(at + 1, beats.length)];
-    if (!LEFT_OUT.includes(`${beat} ${frame}`)) slides.push(await page.evaluate(copySlide, { heading, texts, isFirst: !slides.length }));
+    if (!LEFT_OUT.includes(`${beat} ${frame}`))
+      slides.push(await page.evaluate(copySlide, { heading, texts, isFirst: !slides.length }));
     if (beat === "room" && frame % 2) await buyAsGuests(shop);
   }
   return slides;
@@ -105,7 +129,9 @@ async function recordBeat(shop, page, beat, words, tries = TRIES_MAX) {
 async function withShopOnPostgres(work) {
   const [server, prefix] = [process.env.TEST_DATABASE_URL, `recording_${randomBytes(6).toString("hex")}`];
   try {
-    await withShop(work, { flags: ["--database-url", Object.assign(new URL(server), { pathname: prefix }).href] });
+    await withShop(work, {
+      flags: ["--database-url", Object.assign(new URL(server), { pathname: prefix }).href],
+    });
   } finally {
     const input = `select format('drop database %I with (force)', datname) from pg_database where datname like '${prefix}%' \\gexec`;
     execFileSync("psql", ["--no-psqlrc", server], { input });
@@ -122,17 +148,21 @@ async function openTalk({ shop, visit }, language) {
 export async function recordHandout(world, language) {
   const [words, slides, page] = [WORDS[language], [], await openTalk(world, language)];
   for (const beat of Object.keys(words.script)) {
-    const record = async (shop, page) => slides.push(...await recordBeat(shop, page, beat, words));
-    if (beat === "transaction") await withShopOnPostgres(async (second) => record(second.shop, await openTalk(second, language)));
+    const record = async (shop, page) => slides.push(...(await recordBeat(shop, page, beat, words)));
+    if (beat === "transaction")
+      await withShopOnPostgres(async (second) => record(second.shop, await openTalk(second, language)));
     else await record(world.shop, page);
   }
 
   await page.route("**/talk/main.js", (route) => route.fulfill({ contentType: "text/javascript", body: "" }));
   await page.goto("/");
   await page.addStyleTag({ path: fileURLToPath(new URL("handout.css", import.meta.url)) });
-  await page.evaluate(async (values) => {
-    [document.documentElement.lang, document.title, document.body.innerHTML] = values;
-    await Promise.all([...document.fonts].map((font) => font.load()));
-  }, [language, words.title, slides.join("")]);
+  await page.evaluate(
+    async (values) => {
+      [document.documentElement.lang, document.title, document.body.innerHTML] = values;
+      await Promise.all([...document.fonts].map((font) => font.load()));
+    },
+    [language, words.title, slides.join("")],
+  );
   return page.pdf({ preferCSSPageSize: true, printBackground: true, tagged: true, outline: true });
 }

@@ -1,7 +1,7 @@
 // Measures how many sales an open log view costs. The browser runs on the shop's machine, as in a demo.
 //
-// Buyers buy without a pause, while rounds without a page alternate with rounds with the log view. The order within a pair
-// alternates, too, because the shop becomes slower as its databases grow.
+// Buyers buy without a pause, while rounds without a page alternate with rounds with the log view. The order
+// within a pair alternates, too, because the shop becomes slower as its databases grow.
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { shows, withShop } from "./browser.mjs";
@@ -37,8 +37,11 @@ await withShop(async ({ shop, visit }) => {
   const pairs = [];
   for (let at = 0; at < PAIRS; at++) {
     const pair = {};
-    for (const name of at % 2 ? ["open", "closed"] : ["closed", "open"]) pair[name] = await salesPerSecond(name === "open");
-    console.log(`sales per second: ${pair.closed.toFixed(0)} without a page, ${pair.open.toFixed(0)} with the log view`);
+    for (const name of at % 2 ? ["open", "closed"] : ["closed", "open"])
+      pair[name] = await salesPerSecond(name === "open");
+    console.log(
+      `sales per second: ${pair.closed.toFixed(0)} without a page, ${pair.open.toFixed(0)} with the log view`,
+    );
     pairs.push(pair);
   }
   isSelling = false;
@@ -47,5 +50,7 @@ await withShop(async ({ shop, visit }) => {
   const [closed, open] = ["closed", "open"].map((name) => mean(pairs.map((pair) => pair[name])));
   const costs = pairs.map((pair) => (100 * (pair.closed - pair.open)) / closed);
   const error = Math.sqrt(mean(costs.map((cost) => (cost - mean(costs)) ** 2)) / (PAIRS - 1));
-  console.log(`mean: ${closed.toFixed(0)} and ${open.toFixed(0)}; the log view costs ${mean(costs).toFixed(1)} % (standard error ${error.toFixed(1)})`);
+  console.log(
+    `mean: ${closed.toFixed(0)} and ${open.toFixed(0)}; the log view costs ${mean(costs).toFixed(1)} % (standard error ${error.toFixed(1)})`,
+  );
 });

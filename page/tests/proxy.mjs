@@ -12,13 +12,19 @@ export async function startProxy(t, { host = "localhost", prefix = "", buffers =
   const server = createServer((asked, answer) => {
     if (!asked.url.startsWith(`${prefix}/`)) return answer.writeHead(404).end();
     const { method, headers } = asked;
-    const forwarded = request(proxy.target + asked.url.slice(prefix.length), { method, headers, agent: false }, (response) => {
-      const held = [];
-      answer.writeHead(response.statusCode, response.headers);
-      response.on("data", (data) => (proxy.buffers ? held.push(data) : answer.write(data)));
-      response.on("end", () => answer.end(Buffer.concat(held))).on("error", () => answer.destroy());
-    });
-    asked.pipe(forwarded).on("error", () => (answer.headersSent ? answer.destroy() : answer.writeHead(502).end()));
+    const forwarded = request(
+      proxy.target + asked.url.slice(prefix.length),
+      { method, headers, agent: false },
+      (response) => {
+        const held = [];
+        answer.writeHead(response.statusCode, response.headers);
+        response.on("data", (data) => (proxy.buffers ? held.push(data) : answer.write(data)));
+        response.on("end", () => answer.end(Buffer.concat(held))).on("error", () => answer.destroy());
+      },
+    );
+    asked
+      .pipe(forwarded)
+      .on("error", () => (answer.headersSent ? answer.destroy() : answer.writeHead(502).end()));
     answer.on("close", () => forwarded.destroy());
   });
   await once(server.listen(0, "127.0.0.1"), "listening");

@@ -1,14 +1,27 @@
-// Plays every order of the steps of two requests against a small model of the shop, with the services' real statements.
-// Each moment has the scene that the shop would report, and the true history of the database row.
+// Plays every order of the steps of two requests against a small model of the shop, with the services' real
+// statements. Each moment has the scene that the shop would report, and the true history of the database row.
 
 import { readFileSync } from "node:fs";
 
 const RUST = ["services/inventory/src/store/section.rs", "libs/guard/src/fence.rs"]
-  .map((path) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8")).join();
+  .map((path) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8"))
+  .join();
 const statement = (name) => new RegExp(`const ${name}: &str = "([^"]+)"`).exec(RUST)[1];
 const STATEMENTS = {
-  "sell-twice": { "none": "PLAIN", "raft-unfenced": "PLAIN", "raft": "FENCED", "database": "CONDITIONAL", "transaction": "PLAIN", "serializable": "PLAIN" },
-  "pay-twice": { "none": "WRITE_UNCHECKED", "raft-unfenced": "WRITE_UNCHECKED", "raft": "WRITE_FENCED", "database": "WRITE_IF_FREE" },
+  "sell-twice": {
+    "none": "PLAIN",
+    "raft-unfenced": "PLAIN",
+    "raft": "FENCED",
+    "database": "CONDITIONAL",
+    "transaction": "PLAIN",
+    "serializable": "PLAIN",
+  },
+  "pay-twice": {
+    "none": "WRITE_UNCHECKED",
+    "raft-unfenced": "WRITE_UNCHECKED",
+    "raft": "WRITE_FENCED",
+    "database": "WRITE_IF_FREE",
+  },
 };
 
 /** Returns each moment of each order, under each challenge and protection. */
@@ -26,9 +39,24 @@ export function allMoments() {
   }
   for (const [challenge, protections] of Object.entries(STATEMENTS)) {
     for (const [protection, name] of Object.entries(protections)) {
-      const column = { started: 0, steps: [], numbers: [], sql: null, next_sql: statement(name), keep_alive: "normal", answer: null };
-      const row = challenge === "sell-twice" ? { available: 1, version: 0, token: 0 } : { owner: null, token: 0 };
-      const scene = { event_id: "gala", setup: { challenge, protection, payment_key: "stable" }, columns: [column, column], row, result: null };
+      const column = {
+        started: 0,
+        steps: [],
+        numbers: [],
+        sql: null,
+        next_sql: statement(name),
+        keep_alive: "normal",
+        answer: null,
+      };
+      const row =
+        challenge === "sell-twice" ? { available: 1, version: 0, token: 0 } : { owner: null, token: 0 };
+      const scene = {
+        event_id: "gala",
+        setup: { challenge, protection, payment_key: "stable" },
+        columns: [column, column],
+        row,
+        result: null,
+      };
       visit({ scene, history: [], holder: null, lastToken: 9998, count: 0 });
     }
   }
@@ -61,20 +89,29 @@ function lock(moment, at) {
 }
 
 function read({ scene: { setup, columns, row } }, at) {
-  if (setup.challenge === "sell-twice") return { step: "read_stock", available: row.available, version: row.version };
+  if (setup.challenge === "sell-twice")
+    return { step: "read_stock", available: row.available, version: row.version };
   if (setup.protection === "raft") row.token = Math.max(row.token, columns[at].steps[0].token);
   return { step: "read_key", is_used: setup.protection !== "database" && row.owner !== null };
 }
 
 function write(moment, at) {
-  const { setup: { challenge, protection }, columns, row } = moment.scene;
+  const {
+    setup: { challenge, protection },
+    columns,
+    row,
+  } = moment.scene;
   const [{ token }, seen] = columns[at].steps;
   if (seen.is_used || seen.available === 0) return end(moment, at);
   columns[at].sql = columns[at].next_sql;
   if (protection === "raft" && row.token > token) return { step: "refused_token" };
-  if (["raft", "serializable"].includes(protection) && row.version !== seen.version) return { step: "refused_change" };
+  if (["raft", "serializable"].includes(protection) && row.version !== seen.version)
+    return { step: "refused_change" };
   if (protection === "database" && (row.owner || row.available === 0)) return { step: "refused_change" };
-  Object.assign(row, challenge === "sell-twice" ? { available: 0, version: row.version + 1 } : { owner: "a purchase" });
+  Object.assign(
+    row,
+    challenge === "sell-twice" ? { available: 0, version: row.version + 1 } : { owner: "a purchase" },
+  );
   if (protection === "raft") row.token = token;
   return { step: "written" };
 }
@@ -85,5 +122,10 @@ function end(moment, at) {
   scene.columns[at].answer = scene.columns[at].steps[2]?.step === "written" ? "ticket" : "sold-out";
   if (!scene.columns[1 - at].answer) return;
   const sold = scene.columns.filter(({ answer }) => answer === "ticket").length;
-  scene.result = { sold, oversold: 0, double_charged: 0, [scene.setup.challenge === "sell-twice" ? "oversold" : "double_charged"]: sold - 1 };
+  scene.result = {
+    sold,
+    oversold: 0,
+    double_charged: 0,
+    [scene.setup.challenge === "sell-twice" ? "oversold" : "double_charged"]: sold - 1,
+  };
 }

@@ -1,4 +1,5 @@
-// Compares the rows of the race's picture with the truth, at each moment of each order of the steps. No browser is needed.
+// Compares the rows of the race's picture with the truth, at each moment of each order of the steps. No
+// browser is needed.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -15,16 +16,27 @@ const STEPS = MOMENTS.flatMap(({ scene, history }) => {
   const rows = rowsOf(scene).filter(({ kind }) => /read|write|refused/.test(kind));
   const steps = history.filter(({ step }) => step !== "locked");
   assert.equal(rows.length, steps.length);
-  return steps.map((step, at) => ({ ...step, scene, before: history.slice(0, history.indexOf(step)), shown: rows[at] }));
+  return steps.map((step, at) => ({
+    ...step,
+    scene,
+    before: history.slice(0, history.indexOf(step)),
+    shown: rows[at],
+  }));
 });
 
 test("reads and writes stand in their order, beside the database row of their moment", () => {
   assert(MOMENTS.length > 1000);
   for (const { column, step, row, shown } of STEPS) {
-    assert.deepEqual([shown.column, shown.kind === "write", shown.kind === "refused"], [column, step === "written", step.startsWith("refused")]);
+    assert.deepEqual(
+      [shown.column, shown.kind === "write", shown.kind === "refused"],
+      [column, step === "written", step.startsWith("refused")],
+    );
     if (shown.kind === "refused" || shown.kind === "no-read") continue;
     const { available, version, token = 0, isUsed = false } = shown.stored;
-    assert.deepEqual([available, version, token, isUsed], [row.available, row.version, row.token, Boolean(row.owner)]);
+    assert.deepEqual(
+      [available, version, token, isUsed],
+      [row.available, row.version, row.token, Boolean(row.owner)],
+    );
   }
 });
 
@@ -38,17 +50,32 @@ test("only a second accepted write is harmful, and only a write behind the other
 });
 
 test("a write is late if the other request got the lock meanwhile", () => {
-  for (const { scene, column, before, holder, shown } of STEPS.filter(({ step }) => !step.startsWith("read"))) {
+  for (const { scene, column, before, holder, shown } of STEPS.filter(
+    ({ step }) => !step.startsWith("read"),
+  )) {
     const newest = before.findLast(({ step }) => step === "locked").column;
-    assert.equal(shown.isLate, scene.setup.protection.startsWith("raft") && newest !== column && holder !== column);
+    assert.equal(
+      shown.isLate,
+      scene.setup.protection.startsWith("raft") && newest !== column && holder !== column,
+    );
   }
 });
 
 test("a refusal shows the condition that is false, with its true values", () => {
   const refusals = STEPS.filter(({ shown }) => shown.check);
   assert.equal(new Set(refusals.map(({ shown }) => shown.check.by)).size, 5);
-  for (const { scene, column, row, shown: { check: { by, own, stored } } } of refusals) {
-    const { steps: [{ token }, { version }], sql } = scene.columns[column];
+  for (const {
+    scene,
+    column,
+    row,
+    shown: {
+      check: { by, own, stored },
+    },
+  } of refusals) {
+    const {
+      steps: [{ token }, { version }],
+      sql,
+    } = scene.columns[column];
     assert.equal(by === "isolation", scene.setup.protection === "serializable");
     if (by === "isolation") continue;
     assert(sql.split("where")[1].includes(by));
@@ -69,10 +96,14 @@ test("a request waits, is paused, or writes next only if that is true", () => {
     scene.columns.forEach(({ started, steps, answer, keep_alive: keepAlive }, column) => {
       const rows = rowsOf(scene, column);
       const has = (kind) => rows.some((row) => row.column === column && row.kind === kind);
-      assert.equal(has("next"), steps.length === 2 && !answer && steps[1].available !== 0 && !steps[1].is_used);
+      assert.equal(
+        has("next"),
+        steps.length === 2 && !answer && steps[1].available !== 0 && !steps[1].is_used,
+      );
       if (holder !== null) assert.equal(has("wait"), started > steps.length && !answer);
       const isPaused = rows.some((row) => row.column !== column && row.meanwhile === "paused");
-      if (keepAlive === "normal" || (steps.length < 3 && !answer)) assert.equal(isPaused, keepAlive !== "normal");
+      if (keepAlive === "normal" || (steps.length < 3 && !answer))
+        assert.equal(isPaused, keepAlive !== "normal");
     });
   }
 });
@@ -80,10 +111,21 @@ test("a request waits, is paused, or writes next only if that is true", () => {
 test("an excerpt is the real statement with its values and all its checks, and marks each omission", () => {
   const values = { available_read: 7, version_read: 5, token: 323, quantity: 1 };
   for (const sql of new Set(MOMENTS.map(({ scene }) => scene.columns[0].next_sql))) {
-    const whole = sql.trim().replace(/\s+/g, " ").replace(/\$(\w+)/g, (name, key) => values[key] ?? name);
+    const whole = sql
+      .trim()
+      .replace(/\s+/g, " ")
+      .replace(/\$(\w+)/g, (name, key) => values[key] ?? name);
     const lines = excerptOf(sql, values).map((parts) => parts.map(({ words }) => words).join(""));
     assert(lines.length <= 3 && lines.every(({ length }) => length <= LETTERS), lines.join("\n"));
-    assert.match(whole, new RegExp(`^${lines.join(" ").replace(/[.+()]/g, "\\$&").replaceAll("…", ".+")}$`));
+    assert.match(
+      whole,
+      new RegExp(
+        `^${lines
+          .join(" ")
+          .replace(/[.+()]/g, "\\$&")
+          .replaceAll("…", ".+")}$`,
+      ),
+    );
     for (const check of whole.split(" and ").slice(1)) assert(lines.join(" ").includes(check));
   }
 });

@@ -1,4 +1,5 @@
-// Renews the recordings of the talk, each with a new shop: a few beats as the README's animation, and all of them as a PDF.
+// Renews the recordings of the talk, each with a new shop: a few beats as the README's animation, and all of
+// them as a PDF.
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
@@ -12,7 +13,12 @@ const { GIFEncoder, applyPalette, quantize } = gifenc;
 
 const BYTES_MAX = { gif: 1_500_000, pdf: 2_000_000 };
 /** How long each frame of a beat is shown, in seconds. A frame with 0 is left out. */
-const SECONDS = { oversold: [1.5, 2.5, 3.5], race: [0, 1.5, 1.5, 2.5, 3.5], token: [0, 2.5, 3.5], leader: [0, 2.5, 4] };
+const SECONDS = {
+  oversold: [1.5, 2.5, 3.5],
+  race: [0, 1.5, 1.5, 2.5, 3.5],
+  token: [0, 2.5, 3.5],
+  leader: [0, 2.5, 4],
+};
 
 async function recordAnimation({ shop, visit }) {
   const [page, gif] = [await visit(`/#token=${shop.token}`), GIFEncoder()];
@@ -32,7 +38,11 @@ async function recordAnimation({ shop, visit }) {
   return gif.bytes();
 }
 
-for (const [name, record, language] of [["talk.gif", recordAnimation], ["talk.pdf", recordHandout, "en"], ["talk.es.pdf", recordHandout, "es"]]) {
+for (const [name, record, language] of [
+  ["talk.gif", recordAnimation],
+  ["talk.pdf", recordHandout, "en"],
+  ["talk.es.pdf", recordHandout, "es"],
+]) {
   await withShop(async (world) => {
     const bytes = await record(world, language);
     assert(bytes.length < BYTES_MAX[name.split(".").at(-1)], `${name} has ${bytes.length} bytes`);

@@ -9,12 +9,17 @@ const SETTLED = "#steps:not([aria-busy=true]), #steps:has(#holder.held):has(li:f
 
 /** Makes choices in the menus, and then one click for each letter of `ACTIONS`. */
 export async function play(page, clicks, choices = {}) {
-  const settle = () => page.waitForFunction((selector) => document.querySelector(selector), SETTLED, { polling: 30 });
-  for (const [name, value] of Object.entries(choices)) await page.selectOption(`#steps [name=${name}]`, value).then(settle);
+  const settle = () =>
+    page.waitForFunction((selector) => document.querySelector(selector), SETTLED, { polling: 30 });
+  for (const [name, value] of Object.entries(choices))
+    await page.selectOption(`#steps [name=${name}]`, value).then(settle);
   for (const click of clicks) await page.click(`[value=${ACTIONS[click]}]`).then(settle);
 }
 
-/** Checks the result of the scene: whether its challenge has succeeded, the picture's verdict, and the card statements. */
+/**
+ * Checks the result of the scene: whether its challenge has succeeded, the picture's verdict, and the card
+ * statements.
+ */
 export async function checkScene(shop, page, hasSucceeded) {
   await shows(page, "#result", /^(Yes|No):/);
   assert.match(await page.textContent("#result"), hasSucceeded ? /^Yes/ : /^No: .* once/);
@@ -25,5 +30,9 @@ export async function checkScene(shop, page, hasSucceeded) {
   assert.equal(audit.verdict, hasSucceeded ? "fail" : "pass");
   await shows(page, "#steps .charge", Array(1 + wrong).fill("€49.00"));
   const count = isAboutSeats ? audit.sold : audit.double_charged;
-  await shows(page, `#steps .outcome:has(.${hasSucceeded ? "bad" : "good"}) [data-event="${eventId}"]`, new RegExp(`^\\D*${count}\\b`));
+  await shows(
+    page,
+    `#steps .outcome:has(.${hasSucceeded ? "bad" : "good"}) [data-event="${eventId}"]`,
+    new RegExp(`^\\D*${count}\\b`),
+  );
 }

@@ -11,7 +11,15 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 export const WITHIN_MS = Number(process.env.WITHIN_MS ?? 60_000);
-const PORTS = { "port": 1, "checkout-ports": 2, "inventory-ports": 2, "billing-ports": 2, "gateway-port": 1, "lock-client-ports": 3, "lock-peer-ports": 3 };
+const PORTS = {
+  "port": 1,
+  "checkout-ports": 2,
+  "inventory-ports": 2,
+  "billing-ports": 2,
+  "gateway-port": 1,
+  "lock-client-ports": 3,
+  "lock-peer-ports": 3,
+};
 
 /** Repeats `look` until it does not throw, and returns its result. */
 export async function eventually(look) {
@@ -25,8 +33,8 @@ export async function eventually(look) {
 }
 
 /**
- * Reserves 100 ports until this process ends, and returns the first. As with `free_ports` in libs/kit, the process that listens
- * on the first port owns the others. They are below the ports of outgoing connections.
+ * Reserves 100 ports until this process ends, and returns the first. As with `free_ports` in libs/kit, the
+ * process that listens on the first port owns the others. They are below the ports of outgoing connections.
  */
 export async function reservePorts() {
   const first = 100 * randomInt(230, 320);
@@ -48,7 +56,12 @@ export class Shop {
     const shop = Object.assign(new Shop(), { makesToken });
     let port = await reservePorts();
     shop.folder = mkdtempSync(join(tmpdir(), "page-test-"));
-    shop.flags = [...flags, "--data-dir", shop.folder, ...(process.env.PAGE_DIR ? ["--page-dir", process.env.PAGE_DIR] : [])];
+    shop.flags = [
+      ...flags,
+      "--data-dir",
+      shop.folder,
+      ...(process.env.PAGE_DIR ? ["--page-dir", process.env.PAGE_DIR] : []),
+    ];
     for (const [flag, count] of Object.entries(PORTS)) {
       const ports = Array.from({ length: count }, () => ++port);
       shop.flags.push(`--${flag}`, ports.join());
@@ -63,10 +76,13 @@ export class Shop {
     return shop;
   }
 
-  /** The environment has only the token: a variable such as DATABASE_URL would lead to another shop's data. */
+  /**
+   * The environment has only the token: a variable such as DATABASE_URL would lead to another shop's data.
+   */
   spawn(...args) {
     const env = { PRESENTER_TOKEN: this.makesToken ? undefined : this.token, RUST_LOG: "error" };
-    // Linux shares the processor between sessions, and each browser has one. Without its own, a shop can miss keep-alives.
+    // Linux shares the processor between sessions, and each browser has one. Without its own, a shop can miss
+    // keep-alives.
     return spawn(process.env.LAST_TICKET, args, { env, detached: true, stdio: ["ignore", "pipe", "pipe"] });
   }
 
@@ -75,7 +91,8 @@ export class Shop {
     this.ended = once(this.program, "close");
     this.output = "";
     const ready = new Promise((resolve) => {
-      for (const stream of [this.program.stdout, this.program.stderr]) stream.on("data", (data) => /ready http/.test((this.output += data)) && resolve(true));
+      for (const stream of [this.program.stdout, this.program.stderr])
+        stream.on("data", (data) => /ready http/.test((this.output += data)) && resolve(true));
     });
     if ((await Promise.race([ready, this.ended, sleep(WITHIN_MS, false, { ref: false })])) === true) return;
     this.program.kill("SIGKILL");
@@ -103,8 +120,15 @@ export class Shop {
   rounds = async () => (await this.get("/v1/rounds")).rounds;
   scene = async () => (await this.get("/v1/scene")).scene;
   newestEvent = async () => (await this.get("/v1/events?limit=1")).events[0].id;
-  armed = async () => (await this.get("/v1/faults")).points.filter(({ armed }) => armed).map(({ point }) => point);
-  createEvent = (id, capacity, price = { amount_minor: 4900, currency: "EUR" }) => this.call("POST", "/v1/events", { id, name: id, capacity, price });
+  armed = async () =>
+    (await this.get("/v1/faults")).points.filter(({ armed }) => armed).map(({ point }) => point);
+  createEvent = (id, capacity, price = { amount_minor: 4900, currency: "EUR" }) =>
+    this.call("POST", "/v1/events", { id, name: id, capacity, price });
   buy = (eventId, card = "card_ok", headers = {}) =>
-    this.call("POST", "/v1/purchases", { buyer: "Zoe", items: [{ event_id: eventId, quantity: 1 }], card }, { "idempotency-key": randomUUID(), ...headers });
+    this.call(
+      "POST",
+      "/v1/purchases",
+      { buyer: "Zoe", items: [{ event_id: eventId, quantity: 1 }], card },
+      { "idempotency-key": randomUUID(), ...headers },
+    );
 }

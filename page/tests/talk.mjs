@@ -27,7 +27,9 @@ export async function pressKey(page, key = "ArrowRight") {
 /** Opens the page again with a copy of its session storage, as the browser's "Duplicate tab" does. */
 export async function duplicate(page) {
   const opened = page.waitForEvent("popup");
-  await page.evaluate(() => { open(location.href); });
+  await page.evaluate(() => {
+    open(location.href);
+  });
   const copy = await opened;
   await standsBy(copy);
   return copy;
@@ -35,12 +37,16 @@ export async function duplicate(page) {
 
 export const standsBy = (page) => page.locator("#slide[data-state=standby]").waitFor();
 
-export const hasMissedRace = ({ beat, state, line }) => state === "trouble" && UNAIDED.includes(beat) && /no harm|no hizo daño|Only one|Solo un/.test(line);
+export const hasMissedRace = ({ beat, state, line }) =>
+  state === "trouble" && UNAIDED.includes(beat) && /no harm|no hizo daño|Only one|Solo un/.test(line);
 
 /** Goes to the beginning of a beat, and presses the key this often. */
 export async function play(page, beat, presses = 0) {
   if (await page.evaluate((beat) => location.hash === `#${beat}`, beat)) await page.keyboard.press("r");
-  else await page.evaluate((beat) => { location.hash = beat; }, beat);
+  else
+    await page.evaluate((beat) => {
+      location.hash = beat;
+    }, beat);
   await page.locator(`#slide[data-beat=${beat}]`).waitFor();
   for (let press = 0; press < presses; press++) {
     const { state, line } = await pressKey(page);
@@ -58,16 +64,24 @@ export function framesOf(script, hasPostgres) {
 
 /** Compares each number that the picture takes from the audit with the audit. Returns the numbers. */
 export async function checkFigures(shop, page) {
-  const figures = await page.locator("#picture [data-audit]").evaluateAll((all) => all.map(({ dataset, textContent }) => ({ ...dataset, textContent })));
-  return Promise.all(figures.map(async ({ event, audit: field, textContent }) => {
-    const shown = Number(/\d+/.exec(textContent)[0]);
-    assert.equal(shown, (await shop.audit(event))[field], `${field}: ${textContent}`);
-    return shown;
-  }));
+  const figures = await page
+    .locator("#picture [data-audit]")
+    .evaluateAll((all) => all.map(({ dataset, textContent }) => ({ ...dataset, textContent })));
+  return Promise.all(
+    figures.map(async ({ event, audit: field, textContent }) => {
+      const shown = Number(/\d+/.exec(textContent)[0]);
+      assert.equal(shown, (await shop.audit(event))[field], `${field}: ${textContent}`);
+      return shown;
+    }),
+  );
 }
 
 /** Waits until the shop has no fault, no waiting request and no held lock. */
-export const checkNothingIsLeft = (shop) => eventually(async () => {
-  assert.deepEqual([await shop.armed(), await shop.scene(), (await shop.get("/v1/locks")).locks], [[], null, []]);
-  assert.equal((await shop.get("/v1/audience")).poll, null);
-});
+export const checkNothingIsLeft = (shop) =>
+  eventually(async () => {
+    assert.deepEqual(
+      [await shop.armed(), await shop.scene(), (await shop.get("/v1/locks")).locks],
+      [[], null, []],
+    );
+    assert.equal((await shop.get("/v1/audience")).poll, null);
+  });

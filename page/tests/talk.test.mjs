@@ -1,6 +1,6 @@
-// Gives the whole talk in both languages, to a room with two phones. The Spanish talk needs only one key.
-// The English one changes between two tabs, and gets each key of a clicker in each beat.
-// Its own shops use SQLite. docker/check gives it a shop on PostgreSQL, where the part about transactions runs live.
+// Gives the whole talk in both languages, to a room with two phones. The Spanish talk needs only one key. The
+// English one changes between two tabs, and gets each key of a clicker in each beat. Its own shops use
+// SQLite. docker/check gives it a shop on PostgreSQL, where the part about transactions runs live.
 
 import assert from "node:assert/strict";
 import test from "node:test";
@@ -13,15 +13,27 @@ import { checkAccessibility, checkLayout } from "./layout.mjs";
 import { checkScene, play as playSteps } from "./scene.mjs";
 import { eventually } from "./shop.mjs";
 import {
-  checkFigures, checkNothingIsLeft, duplicate, framesOf, hasMissedRace, pressKey, settled, standsBy,
+  checkFigures,
+  checkNothingIsLeft,
+  duplicate,
+  framesOf,
+  hasMissedRace,
+  pressKey,
+  settled,
+  standsBy,
 } from "./talk.mjs";
 
 const PRESSES_MAX = 55;
-/** A slide is the same drawing in each size, so the large one is only for people who look at the screenshots. */
+/**
+ * A slide is the same drawing in each size, so the large one is only for people who look at the screenshots.
+ */
 const SIZES = process.env.SCREENSHOTS ? [{ width: 1920, height: 1080 }, PROJECTOR] : [PROJECTOR];
 const over = (least) => (number) => number > least;
 
-/** For each frame with a result: the audit's numbers in its picture, and the right option of the poll before it. */
+/**
+ * For each frame with a result: the audit's numbers in its picture, and the right option of the poll before
+ * it.
+ */
 const RESULTS = {
   "purchase 1": { figures: [1, 1] },
   "oversold 1": { figures: [over(10)], right: ([sold]) => (sold > 20 ? 2 : 1) },
@@ -31,10 +43,21 @@ const RESULTS = {
   "room 3": { figures: [2] },
   "room 4": { figures: [2, 1] },
   "mutex 1": { figures: [over(10)], right: 1 },
-  "transaction 1": { texts: [".level, .boundary", ["read committed", "read committed", "begin", "begin", "commit"]] },
+  "transaction 1": {
+    texts: [".level, .boundary", ["read committed", "read committed", "begin", "begin", "commit"]],
+  },
   "transaction 2": { figures: [2], right: 1, texts: [".boundary", ["begin", "begin", "commit", "commit"]] },
-  "transaction 3": { figures: [1], audit: { verdict: "pass" }, texts: [".level, .boundary, .check", /^serializable.*commit\|rollback\|.*error 40001/] },
-  "transaction 4": { texts: [".tickets, .source", new RegExp(`^${Object.values(TICKETS).flat().join("\\|")}\\|.*(measured on|medido en) PostgreSQL`)] },
+  "transaction 3": {
+    figures: [1],
+    audit: { verdict: "pass" },
+    texts: [".level, .boundary, .check", /^serializable.*commit\|rollback\|.*error 40001/],
+  },
+  "transaction 4": {
+    texts: [
+      ".tickets, .source",
+      new RegExp(`^${Object.values(TICKETS).flat().join("\\|")}\\|.*(measured on|medido en) PostgreSQL`),
+    ],
+  },
   "statement 2": { figures: [1], right: 0 },
   "double-click 1": { figures: [over(0)], right: 1 },
   "double-click 2": { figures: [over(0), 0] },
@@ -48,7 +71,11 @@ const RESULTS = {
 
 async function checkResult(shop, page, { figures = [], audit, texts }) {
   const shown = await checkFigures(shop, page);
-  assert(shown.length === figures.length && figures.every((wanted, at) => wanted === shown[at] || wanted.call?.(null, shown[at])), `figures: ${shown}`);
+  assert(
+    shown.length === figures.length &&
+      figures.every((wanted, at) => wanted === shown[at] || wanted.call?.(null, shown[at])),
+    `figures: ${shown}`,
+  );
   if (audit) {
     const found = await shop.audit(await shop.newestEvent());
     assert.deepEqual({ ...found, ...audit }, found);
@@ -59,17 +86,20 @@ async function checkResult(shop, page, { figures = [], audit, texts }) {
 
 /** The first phone chooses the first option, and the second phone the second. */
 async function answer(shop, page, phones, { line, poll = line }) {
-  await Promise.all(phones.map(async (phone, option) => {
-    await phone.locator("#question").getByText(poll).waitFor();
-    await phone.click(`[data-option="${option}"]`);
-  }));
+  await Promise.all(
+    phones.map(async (phone, option) => {
+      await phone.locator("#question").getByText(poll).waitFor();
+      await phone.click(`[data-option="${option}"]`);
+    }),
+  );
   await shows(page, "#corner b", /^2 (of|de) \d/);
   assert.equal((await shop.get("/v1/audience")).poll.tally, null, "the tally is known before the answer");
 }
 
 async function checkVerdicts(page, phones, right) {
   await shows(page, "#corner b", new RegExp(`^${Number(right < 2)} (of|de) 2`));
-  for (const [option, phone] of phones.entries()) await shows(phone, "#verdict", option === right ? /right|^Acertaste/ : /wrong|No acertaste/);
+  for (const [option, phone] of phones.entries())
+    await shows(phone, "#verdict", option === right ? /right|^Acertaste/ : /wrong|No acertaste/);
 }
 
 async function buyTogether(shop, phones) {
@@ -117,7 +147,7 @@ async function giveTalk(t, { shop, visit }, language, script) {
   if (!process.env.SHOP_URL) await shows(page, "#picture :is(.address, image)", []);
   assert(!page.url().includes(shop.token), "the room can see the address bar");
 
-  let otherTab = language === "en" && !process.env.SHOP_URL && await duplicate(page);
+  let otherTab = language === "en" && !process.env.SHOP_URL && (await duplicate(page));
   const seen = new Set();
   let [presses, isAsked] = [0, false];
   for (let slide = await settled(page); ; slide = await pressKey(page), presses++) {
@@ -134,13 +164,19 @@ async function giveTalk(t, { shop, visit }, language, script) {
     await t.test(name, async () => {
       const figures = await checkResult(shop, page, result);
       if (isAsked) await checkVerdicts(page, phones, result.right.call?.(null, figures) ?? result.right);
-      // The other containers change nothing for the phones, so under Compose they answer only the first question.
+      // The other containers change nothing for the phones, so under Compose they answer only the first
+      // question.
       isAsked = Boolean(frame.options) && (!process.env.SHOP_URL || slide.beat === "guess");
       if (isAsked) await answer(shop, page, phones, frame);
       if (name === "room 1" || name === "room 3") await buyTogether(shop, phones);
-      if (name === "purchase 1") await shows(page, ".cluster", process.env.SHOP_URL ? /inside|dentro/ : /one process|un solo proceso/);
+      if (name === "purchase 1")
+        await shows(page, ".cluster", process.env.SHOP_URL ? /inside|dentro/ : /one process|un solo proceso/);
       if (language === "es") await checkSpanish(page);
-      assert.equal(await page.evaluate(() => document.getAnimations().length), 0, "the visitor has asked for reduced motion");
+      assert.equal(
+        await page.evaluate(() => document.getAnimations().length),
+        0,
+        "the visitor has asked for reduced motion",
+      );
       await checkLayout(page, `talk-${language}-${String(seen.size).padStart(2, "0")}-${slide.beat}`, SIZES);
       if (frame === frames.at(-1) && !process.env.SHOP_URL) await checkAccessibility(page);
     });
@@ -157,7 +193,8 @@ async function giveTalk(t, { shop, visit }, language, script) {
   assert.deepEqual([...seen], framesOf(script, hasPostgres));
   await checkNothingIsLeft(shop);
   t.diagnostic(`${presses} presses`);
-  if (hasPostgres && language === "en") await t.test("a transaction in “Step by step”", () => stepThroughTransaction(shop, page, phones[0]));
+  if (hasPostgres && language === "en")
+    await t.test("a transaction in “Step by step”", () => stepThroughTransaction(shop, page, phones[0]));
 }
 
 test("both languages have the same beats, frames and options", () => {
@@ -166,5 +203,10 @@ test("both languages have the same beats, frames and options", () => {
 });
 
 // One shop can give only one talk at a time.
-test("the talk", { concurrency: !process.env.SHOP_URL }, (t) => Promise.all(Object.entries({ en, es }).map(([language, script]) =>
-  t.test(language, { concurrency: 1 }, (t) => withShop((world) => giveTalk(t, world, language, script))))));
+test("the talk", { concurrency: !process.env.SHOP_URL }, (t) =>
+  Promise.all(
+    Object.entries({ en, es }).map(([language, script]) =>
+      t.test(language, { concurrency: 1 }, (t) => withShop((world) => giveTalk(t, world, language, script))),
+    ),
+  ),
+);

@@ -36,8 +36,15 @@ export function createEvent(capacity) {
  * @returns {[string, string, string, import('k6/http').Params]}
  */
 export function purchase(event) {
-  const order = { buyer: `buyer-${__VU}-${__ITER}`, items: [{ event_id: event, quantity: 1 }], card: 'card_ok' };
-  const params = { headers: { ...headers, 'Idempotency-Key': crypto.randomUUID() }, tags: { name: 'purchase' } };
+  const order = {
+    buyer: `buyer-${__VU}-${__ITER}`,
+    items: [{ event_id: event, quantity: 1 }],
+    card: 'card_ok',
+  };
+  const params = {
+    headers: { ...headers, 'Idempotency-Key': crypto.randomUUID() },
+    tags: { name: 'purchase' },
+  };
   return ['POST', `${BASE_URL}/v1/purchases`, JSON.stringify(order), params];
 }
 

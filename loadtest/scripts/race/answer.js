@@ -23,12 +23,20 @@ import { leavesOf, oneLine, parseJson } from './text.js';
 
 const TEXT_MAX = 20_000;
 
-/** @param {Response} res @param {Answer['buyer'] & {key: string}} buyer @param {Step} step @param {boolean} [isSale] @returns {Answer} */
+/**
+ * @param {Response} res
+ * @param {Answer['buyer'] & {key: string}} buyer
+ * @param {Step} step
+ * @param {boolean} [isSale]
+ * @returns {Answer}
+ */
 export function answerOf(res, { number, seat, key }, step, isSale) {
   const whole = `${res.body ?? ''}\n${redirectOf(res)}`;
   const hasRefusedText = REFUSED_TEXT && whole.includes(REFUSED_TEXT);
   // The last sale may also say "sold out". But "fully booked" does not say "booked".
-  const hasSoldText = SOLD_TEXT && (REFUSED_TEXT?.includes(SOLD_TEXT) ? whole.replaceAll(REFUSED_TEXT, ' ') : whole).includes(SOLD_TEXT);
+  const hasSoldText =
+    SOLD_TEXT &&
+    (REFUSED_TEXT?.includes(SOLD_TEXT) ? whole.replaceAll(REFUSED_TEXT, ' ') : whole).includes(SOLD_TEXT);
   /** @type {Answer['stated']} */
   let stated = null;
   if ((hasSoldText && res.status < 500) || (isSale && !hasRefusedText)) stated = 'sale';
@@ -39,13 +47,20 @@ export function answerOf(res, { number, seat, key }, step, isSale) {
 
   const json = parseJson(String(res.body));
   const leaves = leavesOf(res.body && json !== undefined ? json : contentOf(res));
-  const fields = leaves.map(([path, value]) => withoutNumbers(path) + (typeof value === 'string' ? '' : `=${value}`));
+  const fields = leaves.map(
+    ([path, value]) => withoutNumbers(path) + (typeof value === 'string' ? '' : `=${value}`),
+  );
   const form = `${res.status} ${[...new Set(fields)].sort()}`;
   // What the buyer has sent is not an id. A short value stays, because it may equal an id by chance.
-  const words = wordsOf([['url', redirectOf(res)], ...leaves], [key, ...secretsOf(res)].filter((sent) => sent.length >= 8));
+  const words = wordsOf(
+    [['url', redirectOf(res)], ...leaves],
+    [key, ...secretsOf(res)].filter((sent) => sent.length >= 8),
+  );
   const text = show(res, 2000);
   const request = res.request.url + res.request.body;
-  const echoes = (text.match(/[\p{L}\d]+/gu) ?? []).filter((word) => request.includes(word) || request.includes(encodeURI(word)));
+  const echoes = (text.match(/[\p{L}\d]+/gu) ?? []).filter(
+    (word) => request.includes(word) || request.includes(encodeURI(word)),
+  );
   const cause = hasRefusedText ? 'sold out' : obstacleOf(res);
   const reason = stated === 'sale' ? undefined : cause;
   const buyer = { number, seat };
@@ -53,7 +68,10 @@ export function answerOf(res, { number, seat, key }, step, isSale) {
   return { buyer, step, status: res.status, stated, isNamed, reason, form, words, seats, text, echoes };
 }
 
-/** Whether the shop may or may not have sold a ticket. @param {{status: number, stated?: Answer['stated']}} answer */
+/**
+ * Whether the shop may or may not have sold a ticket.
+ * @param {{status: number, stated?: Answer['stated']}} answer
+ */
 export function isLost({ status, stated }) {
   return !stated && (status === 0 || status >= 500);
 }
@@ -88,7 +106,10 @@ function obstacleOf(res) {
 /** @param {[string, unknown][]} leaves @param {string[]} secrets */
 function wordsOf(leaves, secrets) {
   // A time is not an id, so each becomes 0: a date, a time of day, a fraction, or a Unix time of these weeks.
-  const times = new RegExp(`\\b\\d{4}-\\d\\d-\\d\\d\\S*|\\d+[:.]\\d[\\d:.]*|\\b${String(Date.now()).slice(0, 3)}\\d{7,}`, 'g');
+  const times = new RegExp(
+    `\\b\\d{4}-\\d\\d-\\d\\d\\S*|\\d+[:.]\\d[\\d:.]*|\\b${String(Date.now()).slice(0, 3)}\\d{7,}`,
+    'g',
+  );
   /** @type {Answer['words']} */
   const words = {};
   for (const [path, value] of leaves) {
@@ -116,7 +137,9 @@ function contentOf(res) {
 
 /** Returns the path and the query that an answer points to, or has led to. @param {Response} res */
 function redirectOf(res) {
-  const [from, to] = [res.request.url, res.headers.Location ?? res.url].map((url) => url.replace(/^\w+:\/\/[^/]*\/?/, '/'));
+  const [from, to] = [res.request.url, res.headers.Location ?? res.url].map((url) =>
+    url.replace(/^\w+:\/\/[^/]*\/?/, '/'),
+  );
   return from === to ? '' : to;
 }
 
@@ -124,8 +147,13 @@ function redirectOf(res) {
 function secretsOf({ request }) {
   const harmless = /^(content-|accept|user-agent|idempotency|connection|sec-)/i;
   const headers = Object.entries(request.headers ?? {}).filter(([name]) => !harmless.test(name));
-  const parts = [...headers.flatMap(([, value]) => String(value).split(';')), ...request.url.split(/[?&]/).slice(1)];
-  return parts.map((part) => part.replace(/^\s*[\w.-]+[ =](?=[^=])/, '')).filter((secret) => secret.length > 2);
+  const parts = [
+    ...headers.flatMap(([, value]) => String(value).split(';')),
+    ...request.url.split(/[?&]/).slice(1),
+  ];
+  return parts
+    .map((part) => part.replace(/^\s*[\w.-]+[ =](?=[^=])/, ''))
+    .filter((secret) => secret.length > 2);
 }
 
 /** @param {string} text @param {string[]} secrets @param {string} mask */

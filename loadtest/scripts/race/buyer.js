@@ -10,10 +10,18 @@ import { unknown } from './thresholds.js';
  * @import { ObjectBatchRequest, Params, RequestBody as Body, Response } from 'k6/http'
  * @typedef {{method: string, url: string, body: Body, headers: Record<string, string>}} Purchase
  * @typedef {ReturnType<typeof newBuyer>} Buyer
- * @typedef {{reset?(): void, prepare?(buyer: Buyer, purchase: Purchase): Response | void, isSale?(res: Response): boolean,
- *   countTickets?(): unknown, hasNamedSeats?: boolean}} Shop
+ * @typedef {{
+ *   reset?(): void,
+ *   prepare?(buyer: Buyer, purchase: Purchase): Response | void,
+ *   isSale?(res: Response): boolean,
+ *   countTickets?(): unknown,
+ *   hasNamedSeats?: boolean,
+ * }} Shop
  * @import { Answer, Step } from './answer.js'
- * @typedef {{request?(meetingPoint: string): ObjectBatchRequest, read(res: Response, step: Step): Answer}} Prepared
+ * @typedef {{
+ *   request?(meetingPoint: string): ObjectBatchRequest,
+ *   read(res: Response, step: Step): Answer,
+ * }} Prepared
  */
 
 const TIMEOUT_CODE = 1050;
@@ -24,11 +32,23 @@ export function newBuyer(number, seat, key = crypto.randomUUID()) {
   const jar = new http.CookieJar();
   const url = fill(URLS[number % URLS.length], { number, seat, key });
   const origin = originOf(url);
-  /** @param {string} method @param {string} path @param {Body | null} [body] @param {Params} [params] @returns {Response} */
+  /**
+   * @param {string} method
+   * @param {string} path
+   * @param {Body | null} [body]
+   * @param {Params} [params]
+   * @returns {Response}
+   */
   const request = (method, path, body, params) =>
     http.request(method, path.startsWith('/') ? origin + path : path, body, { jar, ...params });
   return {
-    number, seat, key, jar, url, origin, request,
+    number,
+    seat,
+    key,
+    jar,
+    url,
+    origin,
+    request,
     /** @param {string} path @param {Params} [params] */
     get: (path, params) => request('GET', path, null, params),
     /** @param {string} path @param {Body} [body] @param {Params} [params] */
@@ -40,7 +60,10 @@ export function newBuyer(number, seat, key = crypto.randomUUID()) {
 
 /** @param {string} text @param {{number: number, seat: number, key: string}} buyer */
 export function fill(text, { number, seat, key }) {
-  return text.replace(/{buyer}/g, String(number)).replace(/{seat}/g, String(seat)).replace(/{key}/g, key);
+  return text
+    .replace(/{buyer}/g, String(number))
+    .replace(/{seat}/g, String(seat))
+    .replace(/{key}/g, key);
 }
 
 /** @param {string} url */
@@ -54,14 +77,25 @@ export function doubt(reason) {
   note({ doubt: reason });
 }
 
-/** Takes the earlier steps. If one refuses, that is the answer. @param {Shop} shop @param {Buyer} buyer @returns {Prepared} */
+/**
+ * Takes the earlier steps. If one refuses, that is the answer.
+ * @param {Shop} shop
+ * @param {Buyer} buyer
+ * @returns {Prepared}
+ */
 export function prepare(shop, buyer) {
   /** @type {Purchase} */
-  const purchase = { method: METHOD, url: buyer.url, body: fill(BODY, buyer), headers: { 'idempotency-key': buyer.key } };
+  const purchase = {
+    method: METHOD,
+    url: buyer.url,
+    body: fill(BODY, buyer),
+    headers: { 'idempotency-key': buyer.key },
+  };
   for (const [name, value] of Object.entries(HEADERS)) purchase.headers[name] = fill(value, buyer);
   const refusal = shop.prepare?.(buyer, purchase);
   if (refusal) {
-    if (refusal.status === undefined) throw new Error('prepare() returns nothing, or the response that refuses the buyer');
+    if (refusal.status === undefined)
+      throw new Error('prepare() returns nothing, or the response that refuses the buyer');
     if (isLost(answerOf(refusal, buyer, 'first'))) throw new Error(`an earlier step got ${show(refusal)}`);
     return { read: (_, step) => answerOf(refusal, buyer, step, false) };
   }
@@ -79,10 +113,16 @@ export function prepare(shop, buyer) {
     request(meetingPoint) {
       const tags = { name: 'purchase', ...(meetingPoint && { together: meetingPoint }) };
       const next = fill(URLS[(buyer.number + calls++) % URLS.length], buyer);
-      return { method, url: ownUrl === buyer.url ? next : ownUrl, body, params: { headers, jar: buyer.jar, tags } };
+      return {
+        method,
+        url: ownUrl === buyer.url ? next : ownUrl,
+        body,
+        params: { headers, jar: buyer.jar, tags },
+      };
     },
     read(res, step) {
-      if (res.error_code === TIMEOUT_CODE) doubt('A purchase has timed out, and the shop may still sell its ticket.');
+      if (res.error_code === TIMEOUT_CODE)
+        doubt('A purchase has timed out, and the shop may still sell its ticket.');
       const isSale = shop.isSale && !isLost(res) ? Boolean(shop.isSale(res)) : undefined;
       return { ...answerOf(res, buyer, step, isSale), retry: calls - 1 };
     },
@@ -98,7 +138,14 @@ export function send(purchases, step, meetingPoint = '') {
   return answers;
 }
 
-/** Buys alone. @param {Shop} shop @param {Buyer} buyer @param {Step} step @param {boolean} hasKeys @param {number} [retriesMax] */
+/**
+ * Buys alone.
+ * @param {Shop} shop
+ * @param {Buyer} buyer
+ * @param {Step} step
+ * @param {boolean} hasKeys
+ * @param {number} [retriesMax]
+ */
 export function buy(shop, buyer, step, hasKeys, retriesMax) {
   const purchase = prepare(shop, buyer);
   return withRetries(send([purchase], step), purchase, hasKeys, retriesMax);
@@ -109,11 +156,14 @@ let retriesHelp = true;
 
 /**
  * Returns these answers, and those of the retries that they need.
- * @param {Answer[]} first @param {Prepared} purchase @param {boolean} hasKeys whether the shop has answered a repeat with the same id
+ * @param {Answer[]} first
+ * @param {Prepared} purchase
+ * @param {boolean} hasKeys whether the shop has answered a repeat with the same id
  */
 export function withRetries(first, purchase, hasKeys = false, retriesMax = 10) {
   /** @param {Answer} answer */
-  const needsRetry = ({ status, isNamed }) => (status ? !isNamed && (status === 429 || status >= 500) : hasKeys);
+  const needsRetry = ({ status, isNamed }) =>
+    status ? !isNamed && (status === 429 || status >= 500) : hasKeys;
   const answers = [...first];
   const { step } = first[0];
   for (let retry = 1; retriesHelp && answers.every(needsRetry); retry++) {

@@ -1,5 +1,5 @@
-// Reads the number of tickets in the shop's own records. For --count-command, `loadtest race` serves the command's output at
-// COUNT_URL. No error shows that URL or that output, because each may contain a password.
+// Reads the number of tickets in the shop's own records. For --count-command, `loadtest race` serves the
+// command's output at COUNT_URL. No error shows that URL or that output, because each may contain a password.
 import http from 'k6/http';
 import { sleep } from 'k6';
 import { fill, newBuyer, originOf } from './buyer.js';
@@ -22,13 +22,20 @@ export function readCount(shop) {
   const headers = Object.fromEntries(sent.map(([name, value]) => [name, fill(value, newBuyer(1, 1))]));
   const res = http.get(url, { headers, redirects: 0, tags: { name: 'count' } });
   const body = String(res.body ?? '').trim();
-  if (res.status !== 200) throw new Error(IS_COMMAND ? body : `the URL of the count got ${res.status || 'no answer'} instead of 200`);
+  if (res.status !== 200)
+    throw new Error(
+      IS_COMMAND ? body : `the URL of the count got ${res.status || 'no answer'} instead of 200`,
+    );
   if (!field) return numberIn(body, IS_COMMAND ? 'the output of --count-command' : 'the answer of the count');
   const value = field.split('.').reduce((json, name) => json?.[name], parseJson(body));
   return numberIn(String(value), 'the field behind the # of the count');
 }
 
-/** Waits until the count is stable or `enough`, and longer while tickets are missing. @param {Shop} shop @param {number} expected */
+/**
+ * Waits until the count is stable or `enough`, and longer while tickets are missing.
+ * @param {Shop} shop
+ * @param {number} expected
+ */
 export function stableCount(shop, expected, enough = Infinity) {
   let count = readCount(shop);
   const start = Date.now();
@@ -51,11 +58,18 @@ export function stableCount(shop, expected, enough = Infinity) {
   throw new Error('the count was not stable after 2 minutes');
 }
 
-/** Returns the only number of a JSON text, or of a table as psql and sqlite3 print it. @param {string} text @param {string} source */
+/**
+ * Returns the only number of a JSON text, or of a table as psql and sqlite3 print it.
+ * @param {string} text
+ * @param {string} source
+ */
 function numberIn(text, source) {
   const json = parseJson(text);
   // Brackets have remarks, such as "(1 row)".
-  const lines = text.replace(/\(.*?\)/g, '').split(/[\r\n]/).filter((line) => /\b\d/.test(line));
+  const lines = text
+    .replace(/\(.*?\)/g, '')
+    .split(/[\r\n]/)
+    .filter((line) => /\b\d/.test(line));
   const fields = leavesOf(json).filter(([, value]) => /^-?[\d.]+$/.test(String(value)));
   const numbers = json === undefined ? lines : fields.map(([, value]) => String(value));
   const whole = numbers.length === 1 && numbers[0].match(/^[\s|│"]*(-?\d{1,15})(?:\.0)?[\s|│"]*$/);
@@ -63,5 +77,9 @@ function numberIn(text, source) {
   const problem = `${source} must be one whole number${numbers.length === 1 ? '' : `, but has ${amount(numbers.length, 'number')}`}`;
   const choices = Array.isArray(json) ? ['#length'] : fields.map(([path]) => `#${path.slice(1)}`);
   const canChoose = COUNT_URL && !IS_COMMAND && typeof json === 'object' && choices.length > 0;
-  throw new Error(canChoose ? `${problem}; end its URL with the field of the tickets: ${oneLine(choices.join(' or '))}` : problem);
+  throw new Error(
+    canChoose
+      ? `${problem}; end its URL with the field of the tickets: ${oneLine(choices.join(' or '))}`
+      : problem,
+  );
 }

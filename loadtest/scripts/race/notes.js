@@ -1,11 +1,23 @@
-// Carries what the buyers have seen to the summary. The virtual users of k6 share no memory, so each note travels as the name
-// of a check.
+// Carries what the buyers have seen to the summary. The virtual users of k6 share no memory, so each note
+// travels as the name of a check.
 import { check } from 'k6';
 
 /**
- * @typedef {{before: number, after: number, beforeRush: number, secondTickets: number, isLate?: boolean}} Count
- * @typedef {{answer?: import('./answer.js').Answer, doubt?: string, count?: Count, isLate?: boolean,
- *   remembersBuyers?: boolean, hasEnded?: boolean}} Note
+ * @typedef {{
+ *   before: number,
+ *   after: number,
+ *   beforeRush: number,
+ *   secondTickets: number,
+ *   isLate?: boolean,
+ * }} Count
+ * @typedef {{
+ *   answer?: import('./answer.js').Answer,
+ *   doubt?: string,
+ *   count?: Count,
+ *   isLate?: boolean,
+ *   remembersBuyers?: boolean,
+ *   hasEnded?: boolean,
+ * }} Note
  * @typedef {{name: string, checks: {name: string}[], groups: Group[]}} Group
  */
 
@@ -21,7 +33,9 @@ export function note(content) {
 
 /** Returns the notes in the order of the run. @param {Group} root @returns {Note[]} */
 export function notesIn(root) {
-  const [setup, teardown] = ['setup', 'teardown'].map((step) => root.groups.find(({ name }) => name === step));
+  const [setup, teardown] = ['setup', 'teardown'].map((step) =>
+    root.groups.find(({ name }) => name === step),
+  );
   return [setup, root, teardown].flatMap((group) => {
     const own = group?.checks.filter(({ name }) => name.startsWith(PREFIX)) ?? [];
     return own.map(({ name }) => JSON.parse(name.slice(PREFIX.length))).sort((a, b) => a.order - b.order);

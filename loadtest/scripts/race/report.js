@@ -11,7 +11,16 @@ import { judge } from './verdict.js';
 /** @import { Shop, Summary, Verdict } from './verdict.js' */
 
 /** @type {Reading['kind'][]} */
-const KINDS = ['sale', 'order', 'second ticket', 'same ticket', 'unclear repeat', 'refusal', 'retried', 'unknown'];
+const KINDS = [
+  'sale',
+  'order',
+  'second ticket',
+  'same ticket',
+  'unclear repeat',
+  'refusal',
+  'retried',
+  'unknown',
+];
 const EXAMPLE_WIDTH = 54;
 const GROUPS_OF_A_KIND_MAX = 5;
 
@@ -20,27 +29,37 @@ export function report(data, shop) {
   const verdict = judge(data, shop);
   const unlessFailed = verdict.doubt ? 'unknown' : 'pass';
   const result = verdict.isOversold || verdict.secondTickets ? 'fail' : unlessFailed;
-  const meetsThresholds = Object.values(data.metrics).every(({ thresholds }) => Object.values(thresholds ?? {}).every(({ ok }) => ok));
+  const meetsThresholds = Object.values(data.metrics).every(({ thresholds }) =>
+    Object.values(thresholds ?? {}).every(({ ok }) => ok),
+  );
   const countFlags = VERDICT_FILE ? "--count URL or --count-command 'COMMAND'" : setting('COUNT_URL', 'URL');
   const advice = [
     verdict.conflict,
     verdict.doubt,
-    !VERDICT_FILE && meetsThresholds !== (result === 'pass') &&
+    !VERDICT_FILE &&
+      meetsThresholds !== (result === 'pass') &&
       'The thresholds, and so the exit status, differ from this verdict. Use `loadtest race`.',
   ];
   const sentences = [
     aboutSeats(verdict),
     aboutRepeats(verdict),
     result === 'pass' && !shop.hasNamedSeats && aboutComparedSeats(ofKind(verdict.readings, 'sale')),
-    !shop.hasCount && verdict.hasSucceeded &&
+    !shop.hasCount &&
+      verdict.hasSucceeded &&
       `This run has counted answers, which mislead if a shop queues its orders.\nTo count the tickets, add ${countFlags}.`,
     result === 'pass' && SEATS < TWICE + 3 && 'So few seats can hide a lost update. Use more.',
     // `loadtest race` sums up the rounds.
     result === 'pass' && !__ENV.ROUND && 'The last seat was contested once. A short race needs several runs.',
     verdict.isOversold && 'How to repair it: docs/strategies.md#you-may-need-no-lock',
   ];
-  const paragraphs = [table(verdict), ...(ROUND === 0 ? [[...advice, aboutCheck(verdict)]] : [aboutRun(verdict), advice, sentences]).map(wrap)];
-  const stdout = paragraphs.filter((lines) => lines.length).map((lines) => `${lines.join('\n')}\n`).join('\n');
+  const paragraphs = [
+    table(verdict),
+    ...(ROUND === 0 ? [[...advice, aboutCheck(verdict)]] : [aboutRun(verdict), advice, sentences]).map(wrap),
+  ];
+  const stdout = paragraphs
+    .filter((lines) => lines.length)
+    .map((lines) => `${lines.join('\n')}\n`)
+    .join('\n');
   const findings = verdict.remembersBuyers ? `${result} remembers-buyers` : result;
   return VERDICT_FILE ? { stdout, [VERDICT_FILE]: findings } : { stdout };
 }
@@ -54,12 +73,17 @@ function table({ readings }) {
     const shapes = [...new Set(answers.map(({ shape }) => shape))].slice(0, GROUPS_OF_A_KIND_MAX);
     for (const shape of shapes) {
       const group = answers.filter((answer) => answer.shape === shape);
-      const mark = markOf(group, readings.filter((other) => other.shape !== shape && other.kind !== 'same ticket'), echoes);
+      const mark = markOf(
+        group,
+        readings.filter((other) => other.shape !== shape && other.kind !== 'same ticket'),
+        echoes,
+      );
       lines.push(row(group.length, kind, example(group[0], mark)));
       // The shop may have saved a ticket before its error.
       const needsCount = isLost(group[0]) && shape !== lastOf(readings)?.shape;
       if (kind !== 'unknown' || !mark || needsCount) continue;
-      if (group[0].status < 300) lines.push(row('', '', `if a sale:    ${setting('SOLD_TEXT', `'${mark}'`)}`));
+      if (group[0].status < 300)
+        lines.push(row('', '', `if a sale:    ${setting('SOLD_TEXT', `'${mark}'`)}`));
       lines.push(row('', '', `if a refusal: ${setting('REFUSED_TEXT', `'${mark}'`)}`));
     }
     const more = answers.filter(({ shape }) => !shapes.includes(shape)).length;
@@ -74,22 +98,37 @@ function row(answers, kind, text) {
 }
 
 /**
- * Returns a JSON member or a word that only this group has. It has no character that is special within a shell's single quotes.
- * It is not a name or an id: several buyers have received it, and none has sent it.
- * @param {Reading[]} group @param {Reading[]} others @param {string} echoes
+ * Returns a JSON member or a word that only this group has. It has no character that is special within a
+ * shell's single quotes. It is not a name or an id: several buyers have received it, and none has sent it.
+ * @param {Reading[]} group
+ * @param {Reading[]} others
+ * @param {string} echoes
  */
 function markOf(group, others, echoes) {
   if (!group[0].status || !others.length || buyersOf(group) < 2) return undefined;
-  const pieces = group[0].text.slice('200 '.length).match(/"\w+": ?(true|false|null|-?\d+)|[\w\u00c0-\u1fff\u3040-\ud7ff]{2,22}(?!\w*":)/g) ?? [];
-  const own = pieces.filter((piece) => !echoes.includes(piece) &&
-    !others.some(({ text }) => text.includes(piece)) && group.every(({ text }) => text.includes(piece)));
+  const pieces =
+    group[0].text
+      .slice('200 '.length)
+      .match(/"\w+": ?(true|false|null|-?\d+)|[\w\u00c0-\u1fff\u3040-\ud7ff]{2,22}(?!\w*":)/g) ?? [];
+  const own = pieces.filter(
+    (piece) =>
+      !echoes.includes(piece) &&
+      !others.some(({ text }) => text.includes(piece)) &&
+      group.every(({ text }) => text.includes(piece)),
+  );
   return own.find((piece) => /^\D{4,}$/.test(piece)) ?? own[0];
 }
 
-/** Shortens an answer to its beginning, or to the part that differs from the others. @param {Reading} answer */
+/**
+ * Shortens an answer to its beginning, or to the part that differs from the others.
+ * @param {Reading} answer
+ */
 function example({ status, text }, mark = '') {
   const at = text.indexOf(mark);
-  return oneLine(at + mark.length > EXAMPLE_WIDTH ? `${status} …${text.slice(Math.max(0, at - 16))}` : text, EXAMPLE_WIDTH);
+  return oneLine(
+    at + mark.length > EXAMPLE_WIDTH ? `${status} …${text.slice(Math.max(0, at - 16))}` : text,
+    EXAMPLE_WIDTH,
+  );
 }
 
 /** @param {Verdict} verdict */
@@ -97,16 +136,22 @@ function aboutRun({ meetings, count, readings, competitors }) {
   const rush = readings.filter(({ step }) => step === 'rush');
   const time = meetings?.[0]?.sent ? ` within ${meetings[0].within_ms.toFixed(1)} ms` : '';
   return [
-    rush.length ? `The rush: ${buyersOf(rush)} buyers${time}. ${competitors} of them competed for a free seat.` : 'No buyer reached the rush.',
+    rush.length
+      ? `The rush: ${buyersOf(rush)} buyers${time}. ${competitors} of them competed for a free seat.`
+      : 'No buyer reached the rush.',
     count && `The count: ${count.before} before the run, and ${count.after} after it.`,
-    meetings?.some((point) => point.incomplete_groups) && 'Warning: some buyers were too slow to join the rush.',
-    competitors > 0 && rush.every(({ kind }) => kind === 'refusal') && 'Warning: the shop refused all buyers of the rush.',
+    meetings?.some((point) => point.incomplete_groups) &&
+      'Warning: some buyers were too slow to join the rush.',
+    competitors > 0 &&
+      rush.every(({ kind }) => kind === 'refusal') &&
+      'Warning: the shop refused all buyers of the rush.',
   ];
 }
 
 /** @param {Verdict} verdict */
 function aboutSeats({ least, most, isOversold, isExact, sharedSeat, freeSeats, secondTickets, doubt }) {
-  if (doubt && secondTickets && freeSeats <= 0) return 'An oversell was not tested: a repeat took the last seat.';
+  if (doubt && secondTickets && freeSeats <= 0)
+    return 'An oversell was not tested: a repeat took the last seat.';
   if (doubt) return 'Unknown: could not tell whether your shop oversells.';
   const result = `${amount(isOversold ? least : most, 'ticket')} for ${amount(SEATS, 'seat')}.`;
   if (!isOversold) return `No oversell: your shop sold ${isExact ? '' : 'at most '}${result}`;
@@ -126,9 +171,13 @@ function aboutSharedSeat(shared) {
 
 /** @param {Verdict} verdict */
 function aboutRepeats({ secondTickets, countsOnce }) {
-  if (TWICE === 0) return `A repeated purchase was not tested${SEATS === 1 ? ': that needs 2 seats or more' : ''}.`;
-  if (secondTickets) return `A repeated purchase gets a second ticket. To skip this test, add ${setting('TWICE', '0')}.`;
-  return countsOnce ? 'A repeated purchase counts once.' : 'Unknown: could not tell whether a repeated purchase counts twice.';
+  if (TWICE === 0)
+    return `A repeated purchase was not tested${SEATS === 1 ? ': that needs 2 seats or more' : ''}.`;
+  if (secondTickets)
+    return `A repeated purchase gets a second ticket. To skip this test, add ${setting('TWICE', '0')}.`;
+  return countsOnce
+    ? 'A repeated purchase counts once.'
+    : 'Unknown: could not tell whether a repeated purchase counts twice.';
 }
 
 /** @param {(string | false | undefined)[]} texts */

@@ -1,5 +1,5 @@
-// The steps of a run: start reading here. They send the purchases and note the answers, from which verdict.js decides.
-// You need not change the files of this folder. docs/your-service.md explains their rules.
+// The steps of a run: start reading here. They send the purchases and note the answers, from which verdict.js
+// decides. You need not change the files of this folder. docs/your-service.md explains their rules.
 import exec from 'k6/execution';
 import { isLost, isSuccess } from './answer.js';
 import { buy, doubt, newBuyer, prepare, send, withRetries } from './buyer.js';
@@ -18,8 +18,18 @@ export { SEATS };
 /**
  * @import { Answer, Step } from './answer.js'
  * @typedef {import('./buyer.js').Shop & {hasCount: boolean, hasNamedSeats: boolean}} Shop
- * @typedef {{answers: Answer[], buyers: number, hasKeys: boolean, countBefore: number, secondTickets: number, crowd: number,
- *   alone: number, taken: number, hasFailed?: boolean, repeater?: {number: number, seat: number, key?: string}}} Start before the rush
+ * @typedef {{
+ *   answers: Answer[],
+ *   buyers: number,
+ *   hasKeys: boolean,
+ *   countBefore: number,
+ *   secondTickets: number,
+ *   crowd: number,
+ *   alone: number,
+ *   taken: number,
+ *   hasFailed?: boolean,
+ *   repeater?: {number: number, seat: number, key?: string},
+ * }} Start before the rush
  */
 
 /** `loadtest race --help` promises this, so that users know how many accounts to create. */
@@ -27,7 +37,8 @@ const HIGHEST_BUYER = TWICE + BUYERS + SEATS + 1;
 
 /** Returns what a k6 script exports. @param {import('./buyer.js').Shop} steps */
 export function race(steps) {
-  if (__ENV.NEEDS_RESET && !steps.reset) throw new Error('--rounds needs --reset, --reset-command, or reset() in a script');
+  if (__ENV.NEEDS_RESET && !steps.reset)
+    throw new Error('--rounds needs --reset, --reset-command, or reset() in a script');
   const hasCount = Boolean(COUNT_URL || steps.countTickets);
   const shop = { ...steps, hasCount, hasNamedSeats: steps.hasNamedSeats || TEMPLATE.includes('{seat}') };
   return {
@@ -35,7 +46,8 @@ export function race(steps) {
       scenarios: { rush: { executor: 'per-vu-iterations', exec: 'rush', vus: BUYERS, iterations: 1 } },
       setupTimeout: '5m',
       teardownTimeout: '5m',
-      // An open connection would block a server with one thread. And k6 silently repeats a purchase if a reused one is closed.
+      // An open connection would block a server with one thread. And k6 silently repeats a purchase if a
+      // reused one is closed.
       noConnectionReuse: true,
       thresholds: thresholds(hasCount),
     },
@@ -46,12 +58,24 @@ export function race(steps) {
   };
 }
 
-/** 1. A lone purchase shows what a sale looks like. If the first purchase fails, the run ends. @param {Shop} shop */
+/**
+ * 1. A lone purchase shows what a sale looks like. If the first purchase fails, the run ends.
+ * @param {Shop} shop
+ */
 function begin(shop) {
   shop.reset?.();
   const countBefore = shop.hasCount ? readCount(shop) : 0;
   /** @type {Start} */
-  const start = { answers: [], buyers: 0, hasKeys: false, countBefore, secondTickets: 0, crowd: 0, alone: 0, taken: 0 };
+  const start = {
+    answers: [],
+    buyers: 0,
+    hasKeys: false,
+    countBefore,
+    secondTickets: 0,
+    crowd: 0,
+    alone: 0,
+    taken: 0,
+  };
   if (!shop.hasNamedSeats && /seat(s|_?id|_?no|_?number)?["\s:=/[]+[\w-]*{buyer}/i.test(TEMPLATE)) {
     doubt('Each buyer asked for another seat, so none competed. Write {seat} for the number of the seat.');
   }
@@ -74,7 +98,11 @@ function earlyBuyer(start) {
   return newBuyer(earlier === 0 ? TWICE + BUYERS + 1 : TWICE + 1 - earlier, SEATS - earlier);
 }
 
-/** 2. Some buyers send their purchase twice, until a repeat seems to take a seat. @param {Shop} shop @param {Start} start */
+/**
+ * 2. Some buyers send their purchase twice, until a repeat seems to take a seat.
+ * @param {Shop} shop
+ * @param {Start} start
+ */
 function repeatPurchases(shop, start) {
   for (let turn = 1; turn <= TWICE; turn++) {
     const buyer = earlyBuyer(start);
@@ -83,14 +111,17 @@ function repeatPurchases(shop, start) {
     const clicks = turn === 1 && TWICE > 1 ? [purchase] : [purchase, purchase];
     const meeting = clicks.length > 1 ? 'the same purchase twice' : '';
     // A crowd of one could show no lost update, so it comes now.
-    const crowd = turn === TWICE && SEATS - start.buyers === 2 && ROUND !== 2 ? [prepare(shop, earlyBuyer(start))] : [];
+    const crowd =
+      turn === TWICE && SEATS - start.buyers === 2 && ROUND !== 2 ? [prepare(shop, earlyBuyer(start))] : [];
     let copies = send([...clicks, ...crowd], 'first', meeting);
     for (const other of crowd) start.answers.push(...withRetries(copies.splice(-1), other));
     if (crowd.length && !copies.some(isSuccess)) copies = send(clicks, 'first', meeting);
     const answers = withRetries(copies, purchase, false, start.buyers === 1 ? 1 : undefined);
-    // Also after a double click: the shop may have refused one copy only because the other one was in progress.
+    // Also after a double click: the shop may have refused one copy only because the other one was in
+    // progress.
     const successes = answers.filter(isSuccess);
-    if (successes[0]?.form !== successes[1]?.form) answers.push(...withRetries(send([purchase], 'repeat'), purchase));
+    if (successes[0]?.form !== successes[1]?.form)
+      answers.push(...withRetries(send([purchase], 'repeat'), purchase));
     if (successes.length > 0) start.repeater ??= { number: buyer.number, seat: buyer.seat, key: buyer.key };
     start.answers.push(...answers);
     if (!start.answers.some(isSuccess)) return;
@@ -107,7 +138,8 @@ function repeatPurchases(shop, start) {
       const suspects = ofKind(readings, 'second ticket', 'unclear repeat');
       // An id shows only beside that of another buyer.
       if (start.buyers > 1) start.secondTickets = suspects.filter(({ repeatsId }) => !repeatsId).length;
-      // If one id is equal and another differs, only the refusals will explain why. That is worth one more turn.
+      // If one id is equal and another differs, only the refusals will explain why. That is worth one more
+      // turn.
       const canSpareSeats = suspects.length === 1 && start.buyers + 3 < SEATS;
       if (suspects.some(({ repeatsId }) => !repeatsId || !canSpareSeats)) return;
     }
@@ -115,17 +147,23 @@ function repeatPurchases(shop, start) {
 }
 
 /**
- * 3. A crowd buys all seats but one at once, which shows a lost update. Lone buyers replace those that are refused.
- * With more seats left, a few workers could sell them in full turns, so that no buyers meet at the last one.
- * @param {Shop} shop @param {Start} start
+ * 3. A crowd buys all seats but one at once, which shows a lost update. Lone buyers replace those that are
+ * refused. With more seats left, a few workers could sell them in full turns, so that no buyers meet at the
+ * last one.
+ * @param {Shop} shop
+ * @param {Start} start
  */
 function leaveOneSeat(shop, start) {
   const goal = ROUND === 0 ? SEATS : SEATS - 1;
   start.taken = buyersOf(start.answers.filter(isSuccess)) + start.secondTickets;
   if (ROUND === 2 || goal === 0) return;
   if (ROUND > 0) start.crowd = goal - Math.max(start.buyers, start.taken);
-  const crowd = Array.from({ length: start.crowd }, (_, at) => prepare(shop, newBuyer(TWICE + 1 + at, 2 + at)));
-  const answers = send(crowd, 'crowd', 'all seats but one').flatMap((answer, at) => withRetries([answer], crowd[at], start.hasKeys));
+  const crowd = Array.from({ length: start.crowd }, (_, at) =>
+    prepare(shop, newBuyer(TWICE + 1 + at, 2 + at)),
+  );
+  const answers = send(crowd, 'crowd', 'all seats but one').flatMap((answer, at) =>
+    withRetries([answer], crowd[at], start.hasKeys),
+  );
   addTaken(shop, start, answers);
   while (!shop.hasNamedSeats && start.taken < goal) {
     const own = buy(shop, lateBuyer(start), 'crowd', start.hasKeys);
@@ -137,12 +175,22 @@ function leaveOneSeat(shop, start) {
   if (!shop.hasCount) measure(answers, start.answers);
 }
 
-/** Returns the seats that these answers took, and waits for a queue. @param {Shop} shop @param {Start} start @param {Answer[]} answers */
+/**
+ * Returns the seats that these answers took, and waits for a queue.
+ * @param {Shop} shop
+ * @param {Start} start
+ * @param {Answer[]} answers
+ */
 function addTaken(shop, start, answers) {
   const before = start.countBefore + start.taken;
   const expected = before + buyersOf(answers.filter(({ stated }) => stated !== 'refusal'));
-  const added = shop.hasCount ? stableCount(shop, expected, expected) - before :
-    buyersOf(likelySales(readTickets([...start.answers, ...answers]).readings).filter(({ step }) => step === 'crowd'));
+  const added = shop.hasCount
+    ? stableCount(shop, expected, expected) - before
+    : buyersOf(
+        likelySales(readTickets([...start.answers, ...answers]).readings).filter(
+          ({ step }) => step === 'crowd',
+        ),
+      );
   start.taken += added;
   return added;
 }
@@ -155,13 +203,21 @@ function rush(shop, start) {
   if (!shop.hasCount) measure(answers, start.answers);
 }
 
-/** 5. Lone purchases take the seats that are left, and show what a refusal looks like. @param {Shop} shop @param {Start} start */
+/**
+ * 5. Lone purchases take the seats that are left, and show what a refusal looks like.
+ * @param {Shop} shop
+ * @param {Start} start
+ */
 function finish(shop, start) {
   const answers = [...start.answers];
   if (!start.hasFailed) attempt(() => answers.push(...buyTheRest(shop, start)));
   if (ROUND === 0 && !shop.hasCount) note({ remembersBuyers: remembersBuyers(shop, start, answers) });
   if (shop.hasCount) attempt(() => countAgain(shop, start));
-  else measure([...answers, ...(readTickets(answers).isSoldOut ? replay(shop, start.repeater, ['replay', 'replay']) : [])]);
+  else
+    measure([
+      ...answers,
+      ...(readTickets(answers).isSoldOut ? replay(shop, start.repeater, ['replay', 'replay']) : []),
+    ]);
   note({ hasEnded: true });
 }
 
@@ -196,7 +252,9 @@ function buyTheRest(shop, start) {
     const last = answers[answers.length - 1];
     if (shop.hasNamedSeats && last.status) continue;
     // One answer with a new shape may be the sale of the last seat, so it takes two.
-    const lastTwo = readTickets([...start.answers, ...answers.slice(-2)]).readings.slice(start.answers.length);
+    const lastTwo = readTickets([...start.answers, ...answers.slice(-2)]).readings.slice(
+      start.answers.length,
+    );
     if (isLost(last) || last.stated === 'refusal' || ofKind(lastTwo, 'refusal').length === 2) break;
   } while (start.alone + Math.min(start.buyers, 1) < buyersMax);
   return answers;

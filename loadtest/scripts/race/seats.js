@@ -15,8 +15,29 @@ import { oneLine } from './text.js';
  */
 
 /** A name with one of these words says something about seats, but not which seat a buyer has. */
-const OTHER_WORDS = ['amount', 'available', 'capacity', 'category', 'class', 'cost', 'count', 'fee', 'free',
-  'left', 'max', 'next', 'per', 'price', 'quantity', 'remaining', 'sold', 'status', 'taken', 'total', 'type'];
+const OTHER_WORDS = [
+  'amount',
+  'available',
+  'capacity',
+  'category',
+  'class',
+  'cost',
+  'count',
+  'fee',
+  'free',
+  'left',
+  'max',
+  'next',
+  'per',
+  'price',
+  'quantity',
+  'remaining',
+  'sold',
+  'status',
+  'taken',
+  'total',
+  'type',
+];
 /** The end of a name that certainly means one seat, as in `assigned_seat`, `seatNo` and `seats[].id`. */
 const ONE_SEAT = /\bseat(s item)?( (code|id|label|no|nr|number)(s? item)?)?$/;
 const IS_SWITCHED_OFF = SEAT_FIELDS.join() === 'none';
@@ -47,8 +68,9 @@ export function isPartOfSeat(path) {
 /** Says what a pass has shown about the seats. @param {Sale[]} sales */
 export function aboutComparedSeats(sales) {
   const [first] = comparableSeats(sales);
-  return first ? `No two buyers got the same "${oneLine(first.field, 48)}".` :
-    `Seat numbers were not compared. If your answers have one, add ${setting('SEAT_FIELD')}.`;
+  return first
+    ? `No two buyers got the same "${oneLine(first.field, 48)}".`
+    : `Seat numbers were not compared. If your answers have one, add ${setting('SEAT_FIELD')}.`;
 }
 
 /** Returns a seat that was certainly sold to several buyers. @param {Sale[]} sales */
@@ -69,8 +91,10 @@ export function doubtAboutSeats(sales, possible) {
   }
   const lacksSeat = (/** @type {Sale} */ sale) => sale.seats.length === 0;
   if (IS_NAMED && (sales.some(lacksSeat) || possible.every(lacksSeat))) {
-    return `${setting('SEAT_FIELD', SEAT_FIELDS.join())} does not name one value in the JSON of each sale. ` +
-      'Check that each of these fields exists, and write its whole path, such as ticket.seat.';
+    return (
+      `${setting('SEAT_FIELD', SEAT_FIELDS.join())} does not name one value in the JSON of each sale. ` +
+      'Check that each of these fields exists, and write its whole path, such as ticket.seat.'
+    );
   }
   return undefined;
 }
@@ -158,5 +182,8 @@ function valueOf(name, fields) {
 
 /** Turns `tickets[0].seat` and `#tickets.0.seat` into `tickets.seat`. @param {string} path */
 function nameOf(path) {
-  return path.replace(/\[0?]|\.0\b/g, '').replace(/^[#$.]+/, '').replace(/[ -]+/g, '_');
+  return path
+    .replace(/\[0?]|\.0\b/g, '')
+    .replace(/^[#$.]+/, '')
+    .replace(/[ -]+/g, '_');
 }

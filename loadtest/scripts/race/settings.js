@@ -10,31 +10,41 @@ export const BUYERS = wholeNumber('BUYERS', SEATS + 20, SEATS + 1);
 // Round 0 checks the reset, with buyers who come one by one. Round 2 has its rush at all seats that are left.
 export const ROUND = wholeNumber('ROUND', 1, 0);
 // The buyers who send their purchase twice. Each needs two free seats, or a second ticket could not show.
-export const TWICE = wholeNumber('TWICE', SEATS < 6 ? Math.min(SEATS - 1, 1) : Math.min(5, Math.floor((SEATS - 1) / 2)), 0);
+export const TWICE = wholeNumber(
+  'TWICE',
+  SEATS < 6 ? Math.min(SEATS - 1, 1) : Math.min(5, Math.floor((SEATS - 1) / 2)),
+  0,
+);
 export const COUNT_WAIT_S = wholeNumber('COUNT_WAIT', 2, 0);
 export const IS_QUEUED = __ENV.QUEUED === '1';
 export const { SOLD_TEXT, REFUSED_TEXT, COUNT_URL, VERDICT_FILE } = __ENV;
-export const SEAT_FIELDS = (__ENV.SEAT_FIELD ?? '').split(',').map((name) => name.trim()).filter(Boolean);
+export const SEAT_FIELDS = (__ENV.SEAT_FIELD ?? '')
+  .split(',')
+  .map((name) => name.trim())
+  .filter(Boolean);
 export const TEMPLATE = [...URLS, BODY, JSON.stringify(HEADERS)].join(' ');
 
 if (!URLS.length || !URLS.every((url) => /^https?:\/\//.test(url))) {
   throw new Error('set a URL without spaces, such as http://127.0.0.1:3000/buy');
 }
-if (URLS.some((url) => /^[^?]*,[\w.-]+:\d+\//.test(url))) throw new Error('begin each URL of a list with http:// or https://');
+if (URLS.some((url) => /^[^?]*,[\w.-]+:\d+\//.test(url)))
+  throw new Error('begin each URL of a list with http:// or https://');
 if (!/^[A-Z]+$/.test(METHOD)) throw new Error(`${setting('METHOD')} must be a method, such as POST`);
 if (2 * TWICE > SEATS) throw new Error(`${setting('TWICE')} can be at most half of ${setting('SEATS')}`);
 
 /** Names a setting as the user writes it: a flag of `loadtest race`, or a variable. @param {string} name */
 export function setting(name, value = '') {
   if (!__ENV.VERDICT_FILE) return value ? `-e ${name}=${value}` : name;
-  const flag = { HEADERS: '-H', METHOD: '-X', BODY: '-d' }[name] ?? `--${name.toLowerCase().replace('_', '-')}`;
+  const flag =
+    { HEADERS: '-H', METHOD: '-X', BODY: '-d' }[name] ?? `--${name.toLowerCase().replace('_', '-')}`;
   return `${flag} ${value}`.trim();
 }
 
 /** @param {string} name @param {number} usual @param {number} least */
 function wholeNumber(name, usual, least) {
   const value = Number(__ENV[name] || usual);
-  if (!Number.isInteger(value) || value < least) throw new Error(`${setting(name)} must be a whole number, ${least} or more`);
+  if (!Number.isInteger(value) || value < least)
+    throw new Error(`${setting(name)} must be a whole number, ${least} or more`);
   return value;
 }
 
@@ -53,14 +63,20 @@ function headersOf(text) {
   /** @type {Map<string, string>} */
   const headers = new Map();
   // In most quotes, a shell leaves \n as two characters.
-  for (const line of items.join('\n').split(/\n|(?:\\r)?\\n(?=\s*[\w-]+\s*:|\s*$)/).filter((line) => line.trim())) {
+  for (const line of items
+    .join('\n')
+    .split(/\n|(?:\\r)?\\n(?=\s*[\w-]+\s*:|\s*$)/)
+    .filter((line) => line.trim())) {
     const match = line.trim().match(/^([\w.-]+)\s*:\s*(.*)$/);
     if (!match) throw wrong;
     const name = match[1].toLowerCase();
     // A fixed key, as in a request that was copied from a browser, would make all purchases one.
     const value = name.endsWith('idempotency-key') ? match[2].replace(/^[^{]+$/, '{key}') : match[2];
     const earlier = headers.get(name);
-    headers.set(name, earlier && earlier !== value ? earlier + (name === 'cookie' ? '; ' : ', ') + value : value);
+    headers.set(
+      name,
+      earlier && earlier !== value ? earlier + (name === 'cookie' ? '; ' : ', ') + value : value,
+    );
   }
   return Object.fromEntries(headers);
 }

@@ -1,5 +1,6 @@
-// Tells sales from refusals, in any language. It compares the shape of each answer with two examples: the first purchase,
-// which found a free seat, and the last one, which found none. The number of seats plays no part in this.
+// Tells sales from refusals, in any language. It compares the shape of each answer with two examples: the
+// first purchase, which found a free seat, and the last one, which found none. The number of seats plays no
+// part in this.
 import { isLost, isSuccess, valueAt } from './answer.js';
 import { isPartOfSeat } from './seats.js';
 import { REFUSED_TEXT } from './settings.js';
@@ -7,45 +8,71 @@ import { REFUSED_TEXT } from './settings.js';
 /**
  * @import { Answer } from './answer.js'
  * @typedef {Answer & {shape: string, wording: string[]}} Shaped
- * @typedef {'sale' | 'order' | 'second ticket' | 'same ticket' | 'unclear repeat' | 'refusal' | 'retried' | 'unknown'} Kind
+ * @typedef {'sale' | 'order' | 'second ticket' | 'same ticket' | 'unclear repeat' | 'refusal' | 'retried'
+ *   | 'unknown'} Kind
  * @typedef {Shaped & {kind: Kind}} Reading
  */
 
 /** A code has few values: one for a sale, one for "sold out", and perhaps one for "try again". */
 const CODES_MAX = 3;
 
-/** Reads each answer as a sale, a refusal or unknown. @param {Answer[]} answers in the order of the run @returns {Reading[]} */
+/**
+ * Reads each answer as a sale, a refusal or unknown.
+ * @param {Answer[]} answers in the order of the run
+ * @returns {Reading[]}
+ */
 export function readShapes(answers) {
   const all = withCodes(withShapes(withoutFalseSales(answers)));
   const last = lastOf(all);
   const successes = all.filter(isSuccess);
   const others = successes.filter(({ shape }) => shape !== last?.shape);
-  const firsts = successes.filter(({ step, buyer }) => step === 'first' && buyer.number === all[0].buyer.number);
-  // With one seat, no purchase comes before the rush. The sale is then the only shape that differs from the last answer.
-  const sale = onlyShape(firsts) ?? others.find(({ stated }) => stated) ??
+  const firsts = successes.filter(
+    ({ step, buyer }) => step === 'first' && buyer.number === all[0].buyer.number,
+  );
+  // With one seat, no purchase comes before the rush. The sale is then the only shape that differs from the
+  // last answer.
+  const sale =
+    onlyShape(firsts) ??
+    others.find(({ stated }) => stated) ??
     onlyShape(others.filter(({ step }) => step === 'crowd')) ??
-    onlyShape(others.filter(({ step }) => step === 'rush' || step === 'rest')) ?? onlyShape(firsts.length ? [] : others);
-  // A first buyer who clicks twice can get two shapes. Until another buyer shows which is the sale, neither is the refusal.
+    onlyShape(others.filter(({ step }) => step === 'rush' || step === 'rest')) ??
+    onlyShape(firsts.length ? [] : others);
+  // A first buyer who clicks twice can get two shapes. Until another buyer shows which is the sale, neither
+  // is the refusal.
   const mayBeSale = !sale && firsts.some(({ shape }) => shape === last?.shape);
   // A 5xx is not an example: the shop may have saved the ticket before its error.
   const mayRefuse = last && !isLost(last) && last.stated !== 'sale' && !mayBeSale;
-  const refusal = mayRefuse && (last.stated || all.some(({ shape }) => shape !== last.shape)) ? last : undefined;
+  const refusal =
+    mayRefuse && (last.stated || all.some(({ shape }) => shape !== last.shape)) ? last : undefined;
   return all.map((answer) => ({ ...answer, kind: answer.stated ?? compare(answer, sale, refusal) }));
 }
 
-/** Guesses the sales while no refusal is known. Their words can vary, as in "1 seat left". @param {Reading[]} readings */
+/**
+ * Guesses the sales while no refusal is known. Their words can vary, as in "1 seat left".
+ * @param {Reading[]} readings
+ */
 export function likelySales(readings) {
   const sale = readings.find(({ kind }) => kind === 'sale');
   const isOfSale = (/** @type {string} */ word) => word !== '#' && sale?.wording.includes(word);
-  return readings.filter(isSuccess).filter(({ kind, form, wording }) =>
-    kind === 'sale' || REFUSED_TEXT || (form === sale?.form && wording.some(isOfSale)));
+  return readings
+    .filter(isSuccess)
+    .filter(
+      ({ kind, form, wording }) =>
+        kind === 'sale' || REFUSED_TEXT || (form === sale?.form && wording.some(isOfSale)),
+    );
 }
 
-/** A 4xx is not a sale if the last one has the user's text, as "sold out" has "sold". @param {Answer[]} answers @returns {Answer[]} */
+/**
+ * A 4xx is not a sale if the last one has the user's text, as "sold out" has "sold".
+ * @param {Answer[]} answers
+ * @returns {Answer[]}
+ */
 function withoutFalseSales(answers) {
   const isInError = (/** @type {Answer=} */ answer) => answer?.stated === 'sale' && answer.status >= 400;
   if (!isInError(lastOf(answers))) return answers;
-  return answers.map((answer) => (isInError(answer) ? { ...answer, stated: 'refusal', isNamed: false } : answer));
+  return answers.map((answer) =>
+    isInError(answer) ? { ...answer, stated: 'refusal', isNamed: false } : answer,
+  );
 }
 
 /** Returns the answer to the last buyer. @template {Answer} T @param {T[]} answers */
@@ -61,16 +88,20 @@ function compare(answer, sale, refusal) {
   // If the user's text describes one of the two examples, an answer without that text is the opposite.
   if (sale?.isNamed) return 'refusal';
   if (refusal?.isNamed) return 'sale';
-  // A refusal may give another reason, if it has the fields that only refusals have, and no word that only sales have.
+  // A refusal may give another reason, if it has the fields that only refusals have, and no word that only
+  // sales have.
   if (!sale || answer.form === sale.form || answer.form !== refusal?.form) return 'unknown';
-  const isOfSale = (/** @type {string} */ word) => word !== '#' && sale.wording.includes(word) && !refusal.wording.includes(word);
+  const isOfSale = (/** @type {string} */ word) =>
+    word !== '#' && sale.wording.includes(word) && !refusal.wording.includes(word);
   return answer.wording.some(isOfSale) ? 'unknown' : 'refusal';
 }
 
 /**
- * A shape is the form of an answer and its words, without those that vary among answers of one kind. These are the words with
- * a digit, single letters such as a row, and the words that only one buyer has received, such as a booking code.
- * @param {Answer[]} answers @returns {Shaped[]}
+ * A shape is the form of an answer and its words, without those that vary among answers of one kind. These
+ * are the words with a digit, single letters such as a row, and the words that only one buyer has received,
+ * such as a booking code.
+ * @param {Answer[]} answers
+ * @returns {Shaped[]}
  */
 function withShapes(answers) {
   const wordsOf = (/** @type {Answer} */ answer) => Object.values(answer.words).flat();
@@ -79,7 +110,8 @@ function withShapes(answers) {
   for (const answer of answers) {
     for (const word of wordsOf(answer)) {
       if (!firstReceiver.has(word)) firstReceiver.set(word, answer.buyer.number);
-      else if (firstReceiver.get(word) !== answer.buyer.number && !fixed.has(word) && !/\d|^\w$/.test(word)) fixed.add(word);
+      else if (firstReceiver.get(word) !== answer.buyer.number && !fixed.has(word) && !/\d|^\w$/.test(word))
+        fixed.add(word);
     }
   }
   return answers.map((answer) => {
@@ -89,8 +121,8 @@ function withShapes(answers) {
 }
 
 /**
- * A number can be all that tells a refusal from the first sale: a code such as `"updated": 0`, or 0 in place of an id. This
- * adds such numbers to the shape.
+ * A number can be all that tells a refusal from the first sale: a code such as `"updated": 0`, or 0 in place
+ * of an id. This adds such numbers to the shape.
  * @param {Shaped[]} answers
  */
 function withCodes(answers) {
@@ -116,22 +148,42 @@ function withCodes(answers) {
   return answers.map((answer) => {
     if (answer.shape !== first.shape) return answer;
     const missingIds = ids.filter((place) => Number(valueAt(answer, place)) <= 0);
-    return { ...answer, shape: `${answer.shape} ${codes.map((place) => codeAt(answer, place))} ${missingIds}` };
+    return {
+      ...answer,
+      shape: `${answer.shape} ${codes.map((place) => codeAt(answer, place))} ${missingIds}`,
+    };
   });
 }
 
-/** Whether two answers have the same shape, and agree in each value that is a code. @param {Shaped} one @param {Shaped} other @param {Shaped[]} all */
+/**
+ * Whether two answers have the same shape, and agree in each value that is a code.
+ * @param {Shaped} one
+ * @param {Shaped} other
+ * @param {Shaped[]} all
+ */
 export function hasSameCodes(one, other, all) {
   const alike = all.filter(({ shape }) => shape === one.shape);
-  const isCode = (/** @type {string} */ place) => new Set(alike.map((it) => valueAt(it, place))).size <= Math.min(CODES_MAX, alike.length / 2);
-  return one.shape === other.shape && Object.keys(one.words).filter(isCode).every((place) => valueAt(one, place) === valueAt(other, place));
+  const isCode = (/** @type {string} */ place) =>
+    new Set(alike.map((it) => valueAt(it, place))).size <= Math.min(CODES_MAX, alike.length / 2);
+  return (
+    one.shape === other.shape &&
+    Object.keys(one.words)
+      .filter(isCode)
+      .every((place) => valueAt(one, place) === valueAt(other, place))
+  );
 }
 
-/** Whether a number falls by up to one with each sale, as the free seats do. @param {Answer[]} sales @param {string} place */
+/**
+ * Whether a number falls by up to one with each sale, as the free seats do.
+ * @param {Answer[]} sales
+ * @param {string} place
+ */
 export function countsDown(sales, place) {
   const numbers = sales.map((sale) => Number(valueAt(sale, place) || NaN));
   const start = Math.max(...numbers.filter((_, at) => sales[at].buyer.number === sales[0].buyer.number));
-  return numbers.every((number) => Number.isSafeInteger(number) && number <= start && number >= start - sales.length);
+  return numbers.every(
+    (number) => Number.isSafeInteger(number) && number <= start && number >= start - sales.length,
+  );
 }
 
 /** Returns the first answer, if all have its shape. @param {Shaped[]} answers */

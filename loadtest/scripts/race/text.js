@@ -1,22 +1,35 @@
 // Reads and prints the texts that come from a shop.
 
-/** Numbers become strings, so that a long id keeps all digits. @param {string} text @returns {any} undefined if it is not JSON */
+/**
+ * Numbers become strings, so that a long id keeps all digits.
+ * @param {string} text
+ * @returns {any} undefined if it is not JSON
+ */
 export function parseJson(text) {
   try {
     JSON.parse(text);
-    return JSON.parse(text.replace(/"(?:\\.|[^"\\])*"|(-?\d[\d.eE+-]*)/g, (all, number) => (number ? `"${all}"` : all)));
+    return JSON.parse(
+      text.replace(/"(?:\\.|[^"\\])*"|(-?\d[\d.eE+-]*)/g, (all, number) => (number ? `"${all}"` : all)),
+    );
   } catch {
     return undefined;
   }
 }
 
-/** Returns each plain value with its path, such as `.order.id`. @param {unknown} json @returns {[string, unknown][]} */
+/**
+ * Returns each plain value with its path, such as `.order.id`.
+ * @param {unknown} json
+ * @returns {[string, unknown][]}
+ */
 export function leavesOf(json, path = '') {
   if (json === null || typeof json !== 'object') return [[path, json]];
   return Object.entries(json).flatMap(([name, member]) => leavesOf(member, `${path}.${name}`));
 }
 
-/** Shortens a text, and removes control characters, and the password and the query of a URL. @param {string} text */
+/**
+ * Shortens a text, and removes control characters, and the password and the query of a URL.
+ * @param {string} text
+ */
 export function oneLine(text, most = 140) {
   const line = text.replace(/(https?:\/\/)(?:[^/\s]*@)?([^\s"?]*)[^\s"]*/g, '$1$2');
   const letters = [...line.replace(/[^!-~\u00a1-\u2027\u2070-\uffff]+/g, ' ').trim()];

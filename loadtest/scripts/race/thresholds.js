@@ -1,5 +1,6 @@
-// Gives `k6 run` its exit status, which only thresholds can set. They cannot wait for the verdict, so each step of the run adds
-// what it can tell from its own answers and the earlier ones. `loadtest race` takes its status from the verdict instead.
+// Gives `k6 run` its exit status, which only thresholds can set. They cannot wait for the verdict, so each
+// step of the run adds what it can tell from its own answers and the earlier ones. `loadtest race` takes its
+// status from the verdict instead.
 import { Counter, Rate } from 'k6/metrics';
 import { isLost } from './answer.js';
 import { BUYERS, SEATS, VERDICT_FILE } from './settings.js';
@@ -7,8 +8,11 @@ import { ofKind, readTickets } from './tickets.js';
 
 /** @import { Answer } from './answer.js' */
 
-export const [sold, soldTwice, counted, unknown] = ['sold', 'sold_twice', 'counted', 'unknown'].map((name) => new Counter(name));
-// Each retry adds `true`, and a proof that retries are safe adds `false`. So the rate is 1 if there are retries and no proof.
+export const [sold, soldTwice, counted, unknown] = ['sold', 'sold_twice', 'counted', 'unknown'].map(
+  (name) => new Counter(name),
+);
+// Each retry adds `true`, and a proof that retries are safe adds `false`. So the rate is 1 if there are
+// retries and no proof.
 const unprovenRetries = new Rate('unproven_retries');
 
 /** @param {boolean} hasCount @returns {Record<string, string[]>} */

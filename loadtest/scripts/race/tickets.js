@@ -1,5 +1,5 @@
-// Decides whether several answers to one purchase show one ticket or two. Only ids can prove that two sales are one ticket.
-// An id is recognised by how its values behave, not by its name.
+// Decides whether several answers to one purchase show one ticket or two. Only ids can prove that two sales
+// are one ticket. An id is recognised by how its values behave, not by its name.
 import { isLost, valueAt } from './answer.js';
 import { countsDown, lastOf, readShapes } from './shapes.js';
 
@@ -16,7 +16,9 @@ export function readTickets(answers) {
 
   const places = firstSales.size > 1 ? Object.keys(sales[0].words) : [];
   const stocks = places.filter((place) => countsDown(sales, place));
-  const ids = places.filter((place) => !stocks.includes(place) && isUnique(sales, place) && !isEcho(sales, place));
+  const ids = places.filter(
+    (place) => !stocks.includes(place) && isUnique(sales, place) && !isEcho(sales, place),
+  );
   // A value that also changes when nothing is sold, such as the id of a request, proves no second ticket.
   const proofs = [...stocks, ...ids.filter((place) => !varies(refusals, place) && !varies(replays, place))];
 
@@ -40,11 +42,16 @@ export function readTickets(answers) {
     if (repeatsId(answer)) return differs && answer.step !== 'replay' ? 'unclear repeat' : 'same ticket';
     if (answer.kind === 'unknown') return 'unknown';
     // No seat was left for a replay, unless each has got a new id.
-    if (answer.step === 'replay') return ids.some((place) => varies(replays, place)) ? 'unclear repeat' : 'same ticket';
+    if (answer.step === 'replay')
+      return ids.some((place) => varies(replays, place)) ? 'unclear repeat' : 'same ticket';
     return differs ? 'second ticket' : 'unclear repeat';
   }
 
-  const readings = all.map((answer) => ({ ...answer, kind: kindOf(answer), repeatsId: Boolean(repeatsId(answer)) }));
+  const readings = all.map((answer) => ({
+    ...answer,
+    kind: kindOf(answer),
+    repeatsId: Boolean(repeatsId(answer)),
+  }));
   return { readings, trustsRetries, isSoldOut: lastOf(all)?.kind === 'refusal' };
 }
 
@@ -64,10 +71,16 @@ function isUnique(sales, place) {
   return !owners.has('') && sales.every((sale) => owners.get(valueAt(sale, place)) === sale.buyer.number);
 }
 
-/** Whether the values only repeat what the buyers have sent, as `user-7` does. @param {Reading[]} sales @param {string} place */
+/**
+ * Whether the values only repeat what the buyers have sent, as `user-7` does.
+ * @param {Reading[]} sales
+ * @param {string} place
+ */
 function isEcho(sales, place) {
   return /** @type {const} */ (['number', 'seat']).some((sent) => {
-    const rests = sales.map((sale) => valueAt(sale, place).replace(new RegExp(`^(.*)${sale.buyer[sent]}`), '$1'));
+    const rests = sales.map((sale) =>
+      valueAt(sale, place).replace(new RegExp(`^(.*)${sale.buyer[sent]}`), '$1'),
+    );
     return new Set(rests).size === 1;
   });
 }

@@ -1,9 +1,20 @@
-// Decides the verdict. A pass needs buyers who competed for the last seat, and a count that agrees with the answers. Without a
-// count, the answers give a lowest and a highest number: "Oversold" must be true of the lowest, and "No oversell" of the highest.
+// Decides the verdict. A pass needs buyers who competed for the last seat, and a count that agrees with the
+// answers. Without a count, the answers give a lowest and a highest number: "Oversold" must be true of the
+// lowest, and "No oversell" of the highest.
 import { isLost, isSuccess } from './answer.js';
 import { notesIn } from './notes.js';
 import { doubtAboutSeats, provenSharedSeat } from './seats.js';
-import { BUYERS, IS_QUEUED, REFUSED_TEXT, ROUND, SEATS, SOLD_TEXT, TEMPLATE, TWICE, setting } from './settings.js';
+import {
+  BUYERS,
+  IS_QUEUED,
+  REFUSED_TEXT,
+  ROUND,
+  SEATS,
+  SOLD_TEXT,
+  TEMPLATE,
+  TWICE,
+  setting,
+} from './settings.js';
 import { hasSameCodes, lastOf } from './shapes.js';
 import { amount, oneLine } from './text.js';
 import { buyersOf, ofKind, readTickets } from './tickets.js';
@@ -11,18 +22,32 @@ import { buyersOf, ofKind, readTickets } from './tickets.js';
 /**
  * @import { Count, Group } from './notes.js'
  * @import { Reading } from './shapes.js'
- * @typedef {{scenario: string | null, sent: number, within_ms: number, open_at_once: number, incomplete_groups: number}} Meeting
+ * @typedef {{
+ *   scenario: string | null,
+ *   sent: number,
+ *   within_ms: number,
+ *   open_at_once: number,
+ *   incomplete_groups: number,
+ * }} Meeting
  * @typedef {{values: Record<string, number>, thresholds?: Record<string, {ok: boolean}>}} Metric
  * @typedef {{root_group: Group, metrics: Record<string, Metric>, meeting_points?: Meeting[]}} Summary
  * @typedef {{hasCount: boolean, hasNamedSeats: boolean}} Shop
- * @typedef {{least: number, most: number, secondTickets: number, sharedSeat?: {seat: string | number, buyers: number},
- *   conflict?: string, doubt?: string}} Tickets
+ * @typedef {{
+ *   least: number,
+ *   most: number,
+ *   secondTickets: number,
+ *   sharedSeat?: {seat: string | number, buyers: number},
+ *   conflict?: string,
+ *   doubt?: string,
+ * }} Tickets
  * @typedef {ReturnType<typeof judge>} Verdict
  */
 
-const CHECK_STOCK = __ENV.ROUND ? 'Check that the reset restores the seats and clears each cache. Also check' :
-  'Reset the stock, and check';
-const CHECK_SEATS = `${CHECK_STOCK} ${setting('SEATS')}.` +
+const CHECK_STOCK = __ENV.ROUND
+  ? 'Check that the reset restores the seats and clears each cache. Also check'
+  : 'Reset the stock, and check';
+const CHECK_SEATS =
+  `${CHECK_STOCK} ${setting('SEATS')}.` +
   (TEMPLATE.includes('{buyer}') ? '' : ' If each user may buy only once, write {buyer} into the request.');
 const TELL_APART = `Name a text of a sale with ${setting('SOLD_TEXT', 'TEXT')}, or of a refusal with ${setting('REFUSED_TEXT', 'TEXT')}.`;
 
@@ -33,7 +58,9 @@ export function judge(data, shop) {
   const { readings, isSoldOut } = readTickets(answers.filter(({ step }) => step !== 'return'));
   // A success proves no ticket if the shop decides later, or if it has given the last buyer the same answer.
   const neverRefuses = lastOf(readings)?.kind === 'sale';
-  for (const answer of ofKind(readings, 'sale', 'second ticket', 'unclear repeat', 'unknown').filter(isSuccess)) {
+  for (const answer of ofKind(readings, 'sale', 'second ticket', 'unclear repeat', 'unknown').filter(
+    isSuccess,
+  )) {
     if (IS_QUEUED || (answer.status === 202 && !answer.isNamed)) answer.kind = 'order';
     else if (neverRefuses && !answer.isNamed) answer.kind = 'unknown';
   }
@@ -44,16 +71,23 @@ export function judge(data, shop) {
   const tickets = count ? byCount(count, readings, early, shop) : byAnswers(readings, isSoldOut, shop);
   const taken = readings.filter(({ kind }) => kind !== 'refusal' && kind !== 'retried');
   const served = [...early, ...taken.filter(({ step }) => step === 'crowd')];
-  const freeSeats = shop.hasNamedSeats ? 1 : SEATS - (count?.beforeRush ?? buyersOf(served) + tickets.secondTickets);
+  const freeSeats = shop.hasNamedSeats
+    ? 1
+    : SEATS - (count?.beforeRush ?? buyersOf(served) + tickets.secondTickets);
   const { competitors, stopped } = competitorsIn(readings, freeSeats);
   // k6 has no meeting points.
-  const meetings = data.meeting_points?.filter((point) => point.scenario).sort((a, b) => b.open_at_once - a.open_at_once);
+  const meetings = data.meeting_points
+    ?.filter((point) => point.scenario)
+    .sort((a, b) => b.open_at_once - a.open_at_once);
   const haveMet = meetings?.some((point) => point.open_at_once > 1 && point.sent >= competitors) ?? true;
   const hasSucceeded = taken.some(isSuccess);
-  const wasRepeated = early.some(({ buyer }) => beforeRush.filter((other) => other.buyer.number === buyer.number).length > 1);
+  const wasRepeated = early.some(
+    ({ buyer }) => beforeRush.filter((other) => other.buyer.number === buyer.number).length > 1,
+  );
 
   let doubt = notes.find((note) => note.doubt)?.doubt;
-  if (data.metrics.iterations?.values.count !== BUYERS || !notes.at(-1)?.hasEnded) doubt = 'The test did not run to its end.';
+  if (data.metrics.iterations?.values.count !== BUYERS || !notes.at(-1)?.hasEnded)
+    doubt = 'The test did not run to its end.';
   const last = readings.at(-1);
   // Some shops refuse with a 500.
   if (last && isLost(last) && last.status !== 500 && readings.some((answer) => !isLost(answer))) {
@@ -63,24 +97,36 @@ export function judge(data, shop) {
   const isExact = !doubt && tickets.least === tickets.most;
   doubt ??= hasSucceeded ? tickets.doubt : whyNoSuccess(readings);
   if (ROUND > 0) {
-    if (TWICE > 0 && !wasRepeated) doubt ??= 'The shop refused the first buyers, so no purchase could be repeated.';
+    if (TWICE > 0 && !wasRepeated)
+      doubt ??= 'The shop refused the first buyers, so no purchase could be repeated.';
     if (freeSeats < 1 || (freeSeats > 1 && competitors && ROUND !== 2)) {
       doubt ??= `The rush found ${freeSeats} free seats instead of one. ${count || tickets.secondTickets ? '' : TELL_APART}`;
     }
     if (!competitors && stopped) doubt ??= whyNoCompetition(stopped);
-    if (!competitors || !haveMet) doubt ??= 'The buyers did not meet. If an earlier step takes the seat, give it the tag `together`.';
+    if (!competitors || !haveMet)
+      doubt ??= 'The buyers did not meet. If an earlier step takes the seat, give it the tag `together`.';
     if (__ENV.ROUND && taken[0]?.step === 'rest') {
       doubt ??= 'The first sale came after the rush. Is the reset late? If not, use more seats.';
     }
   }
 
   const isOversold = tickets.least > SEATS || Boolean(tickets.sharedSeat);
-  const areRepeatsClear = count ? isExact : ofKind(early, 'unknown', 'order', 'unclear repeat', 'retried').length === 0;
+  const areRepeatsClear = count
+    ? isExact
+    : ofKind(early, 'unknown', 'order', 'unclear repeat', 'retried').length === 0;
   const countsOnce = !doubt || (isOversold && wasRepeated && areRepeatsClear);
   const seatDoubt = hasSucceeded && doubtAboutSeatsIn(readings);
   if (seatDoubt) doubt = doubt ? `${doubt}\n${seatDoubt}` : seatDoubt;
   return {
-    ...tickets, readings, count, meetings, freeSeats, hasSucceeded, isOversold, isExact, countsOnce,
+    ...tickets,
+    readings,
+    count,
+    meetings,
+    freeSeats,
+    hasSucceeded,
+    isOversold,
+    isExact,
+    countsOnce,
     competitors: haveMet ? competitors : 0,
     doubt: isOversold ? undefined : doubt,
     remembersBuyers: notes.some((note) => note.remembersBuyers),
@@ -102,13 +148,17 @@ function doubtAboutSeatsIn(readings) {
  */
 function competitorsIn(readings, free) {
   // The buyers after the rush show what "sold out" looks like. Some shops say it with a 500.
-  const examples = readings.filter(({ step, kind, status }) => step === 'rest' && (kind === 'refusal' || status === 500));
+  const examples = readings.filter(
+    ({ step, kind, status }) => step === 'rest' && (kind === 'refusal' || status === 500),
+  );
   /** @param {Reading} answer */
   function hasCompeted(answer) {
     const { kind, reason, status, isNamed } = answer;
     if (reason) return reason === 'sold out';
     if (kind === 'sale' || kind === 'order') return true;
-    return examples.some((example) => hasSameCodes(answer, example, readings) || (isNamed && example.status === status));
+    return examples.some(
+      (example) => hasSameCodes(answer, example, readings) || (isNamed && example.status === status),
+    );
   }
   const rush = readings.filter(({ step }) => step === 'rush');
   const competitors = [];
@@ -120,34 +170,56 @@ function competitorsIn(readings, free) {
   return { competitors: buyersOf(competitors), stopped: rush.find((answer) => !hasCompeted(answer)) };
 }
 
-/** @param {Count} count @param {Reading[]} readings @param {Reading[]} early @param {Shop} shop @returns {Tickets} */
+/**
+ * @param {Count} count
+ * @param {Reading[]} readings
+ * @param {Reading[]} early
+ * @param {Shop} shop
+ * @returns {Tickets}
+ */
 function byCount({ before, after, secondTickets, isLate }, readings, early, shop) {
   const tickets = after - before;
   const sales = ofKind(readings, 'sale');
   const sure = sales.length + secondTickets;
   const later = readings.filter((answer) => answer.kind !== 'refusal' && !early.includes(answer));
   const possible = buyersOf(early) + secondTickets + later.length;
-  // The count must show that all unclear answers have a ticket, or none. An error that the last buyer also gets is ignored.
+  // The count must show that all unclear answers have a ticket, or none. An error that the last buyer also
+  // gets is ignored.
   const last = lastOf(readings)?.buyer.number;
-  const errors = readings.filter((answer) => isLost(answer) && answer.buyer.number === last).map(({ shape }) => shape);
+  const errors = readings
+    .filter((answer) => isLost(answer) && answer.buyer.number === last)
+    .map(({ shape }) => shape);
   const unclear = ofKind(readings, 'unknown').filter(({ shape }) => !errors.includes(shape));
-  const agrees = tickets === sure || (tickets <= possible && tickets >= buyersOf([...sales, ...unclear]) + secondTickets);
-  const conflict = agrees ? '' : `The count and the answers disagree: ${amount(tickets, 'ticket')}, but ${amount(sales.length, 'sale')}` +
-    (unclear.length ? ` and ${buyersOf(unclear)} unclear.` : '.');
+  const agrees =
+    tickets === sure || (tickets <= possible && tickets >= buyersOf([...sales, ...unclear]) + secondTickets);
+  const conflict = agrees
+    ? ''
+    : `The count and the answers disagree: ${amount(tickets, 'ticket')}, but ${amount(sales.length, 'sale')}` +
+      (unclear.length ? ` and ${buyersOf(unclear)} unclear.` : '.');
   if (tickets > possible) {
-    return { least: sales.length, most: tickets, secondTickets: 0, conflict, doubt: 'Unless the count includes a waiting list, that is an oversell.' };
+    return {
+      least: sales.length,
+      most: tickets,
+      secondTickets: 0,
+      conflict,
+      doubt: 'Unless the count includes a waiting list, that is an oversell.',
+    };
   }
   let doubt;
   if (tickets < 0) doubt = 'The count went down. It must be the number of tickets, not of free seats.';
   else if (tickets < SEATS) {
-    doubt = `The count rose by only ${tickets}. ${sure > tickets ? 'Check that it counts these tickets.' : CHECK_SEATS}` +
-      (isLate || ofKind(readings, 'order').length ? ` For a slow queue, add ${setting('COUNT_WAIT', '10')}.` : '');
+    doubt =
+      `The count rose by only ${tickets}. ${sure > tickets ? 'Check that it counts these tickets.' : CHECK_SEATS}` +
+      (isLate || ofKind(readings, 'order').length
+        ? ` For a slow queue, add ${setting('COUNT_WAIT', '10')}.`
+        : '');
   } else if (!agrees) {
-    if (isLate) doubt = `Tickets came after the answers. If your shop queues its orders, add ${setting('QUEUED')}.`;
+    if (isLate)
+      doubt = `Tickets came after the answers. If your shop queues its orders, add ${setting('QUEUED')}.`;
     else if (unclear.length) doubt = aboutUnknown(unclear);
     else doubt = 'See docs/your-service.md#count-the-tickets.';
   }
-  const sharedSeat = agrees ? provenSharedSeat(sales) ?? sharedSeatOf(sales, shop) : undefined;
+  const sharedSeat = agrees ? (provenSharedSeat(sales) ?? sharedSeatOf(sales, shop)) : undefined;
   return { least: tickets, most: Math.max(tickets, sure), secondTickets, sharedSeat, conflict, doubt };
 }
 
@@ -178,7 +250,8 @@ function doubtOf(readings, most, mayOversell, isSoldOut) {
   if (!isSoldOut) return `The shop never seemed to sell out. ${TELL_APART}`;
   // The last sale may have the text of a refusal, too.
   const advice = REFUSED_TEXT && !SOLD_TEXT ? TELL_APART : CHECK_SEATS;
-  if (most < SEATS) return `The answers show only ${amount(most, 'ticket')} for ${amount(SEATS, 'seat')}. ${advice}`;
+  if (most < SEATS)
+    return `The answers show only ${amount(most, 'ticket')} for ${amount(SEATS, 'seat')}. ${advice}`;
   if (!mayOversell) return undefined;
   if (unknown.length) return aboutUnknown(unknown);
   return `No id shows whether a repeated purchase took a seat. Reset the stock, and add ${setting('TWICE', '0')}.`;
@@ -187,27 +260,43 @@ function doubtOf(readings, most, mayOversell, isSoldOut) {
 /** @param {Reading[]} readings */
 function whyNoSuccess(readings) {
   const first = readings.find(isLost) ?? readings[0];
-  if (readings.every(({ status }) => !status)) return 'The shop did not answer. Check the URL, and that each instance runs.';
-  const login = first.reason === 'login' ? `It asks for a login. If that page is a sale, add ${setting('SOLD_TEXT', 'TEXT')}.\n` : '';
-  return `No purchase succeeded. To buyer ${first.buyer.number}, the shop answered:\n${oneLine(first.text, 500)}\n${login}` +
-    (isLost(first) ? aboutUnknown(readings) : `${CHECK_STOCK} the URL, ${setting('BODY')} and ${setting('HEADERS')}. ` +
-      'For a login or a cart, see `loadtest race --init`.');
+  if (readings.every(({ status }) => !status))
+    return 'The shop did not answer. Check the URL, and that each instance runs.';
+  const login =
+    first.reason === 'login'
+      ? `It asks for a login. If that page is a sale, add ${setting('SOLD_TEXT', 'TEXT')}.\n`
+      : '';
+  return (
+    `No purchase succeeded. To buyer ${first.buyer.number}, the shop answered:\n${oneLine(first.text, 500)}\n${login}` +
+    (isLost(first)
+      ? aboutUnknown(readings)
+      : `${CHECK_STOCK} the URL, ${setting('BODY')} and ${setting('HEADERS')}. ` +
+        'For a login or a cart, see `loadtest race --init`.')
+  );
 }
 
 /** @param {Reading} stopped an answer of the rush that is neither a sale nor "sold out" */
 function whyNoCompetition(stopped) {
-  return `Too few buyers got a ticket or "sold out". Others got:\n${oneLine(stopped.text, 300)}\n` +
+  return (
+    `Too few buyers got a ticket or "sold out". Others got:\n${oneLine(stopped.text, 300)}\n` +
     (stopped.reason ? `That looks like a ${stopped.reason}. ` : '') +
-    `If it means that no seat was left for them, name a part of it with ${setting('REFUSED_TEXT', 'TEXT')}.`;
+    `If it means that no seat was left for them, name a part of it with ${setting('REFUSED_TEXT', 'TEXT')}.`
+  );
 }
 
 /** @param {Reading[]} readings */
 function aboutUnknown(readings) {
   const lost = buyersOf(readings.filter(isLost));
-  return lost ? `${amount(lost, 'purchase')} got no clear answer, and may have a ticket.` : `Some answers are unclear. ${TELL_APART}`;
+  return lost
+    ? `${amount(lost, 'purchase')} got no clear answer, and may have a ticket.`
+    : `Some answers are unclear. ${TELL_APART}`;
 }
 
-/** Returns a seat that the buyers of several answers have chosen. @param {Reading[]} sales @param {Shop} shop */
+/**
+ * Returns a seat that the buyers of several answers have chosen.
+ * @param {Reading[]} sales
+ * @param {Shop} shop
+ */
 function sharedSeatOf(sales, { hasNamedSeats }) {
   const seats = sales.map(({ buyer }) => buyer.seat).sort((a, b) => a - b);
   const shared = seats.find((seat, at) => seat === seats[at + 1]);

@@ -1,4 +1,5 @@
-// The view "Audit": the figures of one event, and each promise with its verdict. A promise opens to show the evidence.
+// The view "Audit": the figures of one event, and each promise with its verdict. A promise opens to show the
+// evidence.
 
 import { ask } from "../api.js";
 import { figure, look, make, say } from "../dom.js";
@@ -41,7 +42,10 @@ export function start() {
   whileShown(find("#report"), REFRESH_MS, checkAge);
 }
 
-/** While this view is shown, the menu changes only because its list has arrived. That must not replace a typed id. */
+/**
+ * While this view is shown, the menu changes only because its list has arrived. That must not replace a typed
+ * id.
+ */
 function followMenu() {
   const isShown = !find("#audit").hidden;
   if (isShown && field.value) return;
@@ -64,29 +68,59 @@ export async function run() {
   if (!ok) return;
   request.report = report;
   find("#report").hidden = false;
-  find("#audit-verdict").replaceChildren(make("span", { "data-look": look(report.verdict) }, t(report.verdict)));
+  find("#audit-verdict").replaceChildren(
+    make("span", { "data-look": look(report.verdict) }, t(report.verdict)),
+  );
   say(find("#audit-age"), t("{0}, read at {1}.", report.event_id, new Date().toLocaleTimeString(LANGUAGE)));
   find("#audit-figures").replaceChildren(...figuresOf(report));
-  find("#promises").replaceChildren(...Object.entries(PROMISES).map(([id, promise]) => drawPromise(id, promise, report.invariants[id])));
+  find("#promises").replaceChildren(
+    ...Object.entries(PROMISES).map(([id, promise]) => drawPromise(id, promise, report.invariants[id])),
+  );
 }
 
-/** Takes the green from a report when the event's stock has changed. Without inventory's records, a report has no stock. */
+/**
+ * Takes the green from a report when the event's stock has changed. Without inventory's records, a report has
+ * no stock.
+ */
 async function checkAge() {
   const { report } = newest;
   if (!report?.capacity) return;
   const { ok, body } = await ask("GET", `/v1/events/${report.event_id}`, { timeoutMs: TIMEOUT_MS });
-  if (!ok || report !== newest.report || ["available", "held", "sold"].every((name) => report[name] === body[name])) return;
+  if (
+    !ok ||
+    report !== newest.report ||
+    ["available", "held", "sold"].every((name) => report[name] === body[name])
+  )
+    return;
   for (const kept of document.querySelectorAll("#report [data-look=good]")) kept.removeAttribute("data-look");
   say(find("#audit-age"), t("The sale has changed since this audit. Run it again."));
 }
 
 /** @type {(id: string, promise: string, finding?: { verdict: string, detail: string }) => HTMLElement} */
 function drawPromise(id, promise, { verdict, detail } = { verdict: "", detail: "" }) {
-  const mark = verdict === "pass" || verdict === "fail" ? icon(verdict === "pass" ? "yes" : "no", 0, 0) : text(0, 8, "bold middle", verdict ? "?" : "–");
-  return make("details", { "data-look": look(verdict), "open": verdict === "fail" },
-    make("summary", {}, picture(t(verdict || "skipped"), [mark], [-14, -14, 28, 28]), make("small", {}, id), t(promise)),
-    make("p", {}, verdict ? (ifEnglish(detail) ?? t(SUMMARIES[verdict])) : t("Checked only in rounds, by the buyers.")),
-    verdict && !ifEnglish(detail) ? make("p", {}, t("The numbers, in English: "), make("q", { lang: "en" }, detail)) : null);
+  const mark =
+    verdict === "pass" || verdict === "fail"
+      ? icon(verdict === "pass" ? "yes" : "no", 0, 0)
+      : text(0, 8, "bold middle", verdict ? "?" : "–");
+  return make(
+    "details",
+    { "data-look": look(verdict), "open": verdict === "fail" },
+    make(
+      "summary",
+      {},
+      picture(t(verdict || "skipped"), [mark], [-14, -14, 28, 28]),
+      make("small", {}, id),
+      t(promise),
+    ),
+    make(
+      "p",
+      {},
+      verdict ? (ifEnglish(detail) ?? t(SUMMARIES[verdict])) : t("Checked only in rounds, by the buyers."),
+    ),
+    verdict && !ifEnglish(detail)
+      ? make("p", {}, t("The numbers, in English: "), make("q", { lang: "en" }, detail))
+      : null,
+  );
 }
 
 /** @type {(report: Record<string, any>) => HTMLElement[]} */
@@ -94,10 +128,17 @@ function figuresOf({ purchases, ...report }) {
   /** @type {(term: string, count: number) => HTMLElement} */
   const harm = (term, count) => figure(term, count, { "data-look": count > 0 && "bad" });
   return [
-    figure(t("sold, of seats"), `${report.sold} / ${report.capacity}`), harm(t("oversold"), report.oversold), harm(t("undersold"), report.undersold),
-    figure(t("completed"), purchases.completed), figure(t("declined"), purchases.declined), figure(t("sold out"), purchases.sold_out),
-    figure(t("pending"), purchases.pending), figure(t("charged"), report.charged), harm(t("charged twice"), report.double_charged),
-    harm(t("charged, no ticket"), report.charged_without_ticket), harm(t("ticket, no charge"), report.ticket_without_charge),
+    figure(t("sold, of seats"), `${report.sold} / ${report.capacity}`),
+    harm(t("oversold"), report.oversold),
+    harm(t("undersold"), report.undersold),
+    figure(t("completed"), purchases.completed),
+    figure(t("declined"), purchases.declined),
+    figure(t("sold out"), purchases.sold_out),
+    figure(t("pending"), purchases.pending),
+    figure(t("charged"), report.charged),
+    harm(t("charged twice"), report.double_charged),
+    harm(t("charged, no ticket"), report.charged_without_ticket),
+    harm(t("ticket, no charge"), report.ticket_without_charge),
     figure(t("stale tokens refused"), report.stale_tokens_rejected),
   ];
 }

@@ -1,6 +1,8 @@
-// The panel "Distance": delays the messages between the lock nodes, and measures what that costs, as lab 3 does.
+// The panel "Distance": delays the messages between the lock nodes, and measures what that costs, as lab 3
+// does.
 //
-// The delay stays when the panel is closed, so that the other views can be tried with it. The line of states shows it meanwhile.
+// The delay stays when the panel is closed, so that the other views can be tried with it. The line of states
+// shows it meanwhile.
 
 import { ask, freshKey } from "../api.js";
 import { make, ms, say } from "../dom.js";
@@ -12,8 +14,19 @@ import { succeeded } from "./notice.js";
 import { play } from "./rounds.js";
 
 /** @typedef {{ strategy: string, charge_strategy: string }} Protection */
-/** @typedef {number | "unknown" | "running"} Figure It is unknown if a buyer got no ticket, or if the delay has changed. */
-/** @typedef {{ name: string, delayMs: number, radio: HTMLInputElement, cells: HTMLElement[], figures: Figure[][] }} Place */
+/**
+ * @typedef {number | "unknown" | "running"} Figure It is unknown if a buyer got no ticket, or if the delay
+ *   has changed.
+ */
+/**
+ * @typedef {{
+ *   name: string,
+ *   delayMs: number,
+ *   radio: HTMLInputElement,
+ *   cells: HTMLElement[],
+ *   figures: Figure[][],
+ * }} Place
+ */
 
 const POINT = "raft.round-trip";
 const REFRESH_MS = 1000;
@@ -22,15 +35,33 @@ const ONE_BY_ONE = 5;
 /** The buyers who come at once. There is a seat for each. */
 const AT_ONCE = 30;
 /** @type {Protection[]} Three locks, and the control with none. */
-const PROTECTIONS = [{ strategy: "raft", charge_strategy: "raft" }, { strategy: "atomic", charge_strategy: "unique" }];
-const COLUMNS = [{ measure: fastestPurchase, format: ms }, { measure: salesPerSecond, format: Math.round }];
+const PROTECTIONS = [
+  { strategy: "raft", charge_strategy: "raft" },
+  { strategy: "atomic", charge_strategy: "unique" },
+];
+const COLUMNS = [
+  { measure: fastestPurchase, format: ms },
+  { measure: salesPerSecond, format: Math.round },
+];
 
 /** @type {Place[]} Each has a figure for each column and each protection, once it is measured. */
-const places = Object.entries({ "No delay": 0, "One building": 2, "One region": 30, "Two continents": 80 }).map(([name, delayMs]) => ({
-  name, delayMs, radio: make("input", { type: "radio", name: "distance" }), cells: COLUMNS.map(() => make("td")), figures: [],
+const places = Object.entries({
+  "No delay": 0,
+  "One building": 2,
+  "One region": 30,
+  "Two continents": 80,
+}).map(([name, delayMs]) => ({
+  name,
+  delayMs,
+  radio: make("input", { type: "radio", name: "distance" }),
+  cells: COLUMNS.map(() => make("td")),
+  figures: [],
 }));
 const chip = make("li", { id: "chip-distance", class: "unsure" });
-/** The changes of the delay wait for each other: two requests at the same time could arrive in the other order. */
+/**
+ * The changes of the delay wait for each other: two requests at the same time could arrive in the other
+ * order.
+ */
 let lastChange = Promise.resolve();
 let changing = 0;
 let isMeasuring = false;
@@ -39,7 +70,11 @@ export const isSet = () => Boolean(faults.stateOf(POINT)?.rule);
 
 /**
  * Returns the place whose delay all nodes have. A delay that was set from a shell may fit none.
- * @param {{ rule?: { effect: string, percent: number, scope?: string }, armed: number, instances: number }} [point]
+ * @param {{
+ *   rule?: { effect: string, percent: number, scope?: string },
+ *   armed: number,
+ *   instances: number,
+ * }} [point]
  */
 function placeOf(point) {
   if (!point?.rule) return point && places[0];
@@ -92,12 +127,21 @@ async function measureAt(place) {
  * @returns {Promise<Figure>} milliseconds
  */
 async function fastestPurchase({ strategy, charge_strategy: chargeStrategy }) {
-  const event = { id: `gala-${freshKey().slice(0, 8)}`, name: "Gala", capacity: ONE_BY_ONE, price: { amount_minor: 4900, currency: "EUR" } };
+  const event = {
+    id: `gala-${freshKey().slice(0, 8)}`,
+    name: "Gala",
+    capacity: ONE_BY_ONE,
+    price: { amount_minor: 4900, currency: "EUR" },
+  };
   if (!succeeded(await ask("POST", "/v1/events", { body: event }))) return "unknown";
   const times = [];
   while (times.length < ONE_BY_ONE) {
     const answer = await ask("POST", "/v1/purchases", {
-      headers: { "idempotency-key": freshKey(), "lock-strategy": strategy, "charge-strategy": chargeStrategy },
+      headers: {
+        "idempotency-key": freshKey(),
+        "lock-strategy": strategy,
+        "charge-strategy": chargeStrategy,
+      },
       body: { buyer: "Ana", items: [{ event_id: event.id, quantity: 1 }], card: "card_ok" },
     });
     if (!succeeded(answer) || answer.status !== 201) return "unknown";
@@ -133,16 +177,29 @@ function draw() {
 
 /** @param {number} column Its bars have one scale. */
 function drawBars(column) {
-  const largest = Math.max(...places.flatMap(({ figures }) => figures[column] ?? []).map((figure) => Number(figure) || 0));
+  const largest = Math.max(
+    ...places.flatMap(({ figures }) => figures[column] ?? []).map((figure) => Number(figure) || 0),
+  );
   for (const { cells, figures } of places) {
-    fill(cells[column], PROTECTIONS.map(({ strategy }, at) => {
-      const figure = figures[column]?.[at];
-      const bar = make("i", { class: strategy });
-      const isKnown = typeof figure === "number";
-      bar.style.setProperty("--share", isKnown ? figure / largest : 0);
-      const words = isKnown ? COLUMNS[column].format(figure) : ({ running: "…", unknown: t("unknown") }[figure] ?? "?");
-      return make("p", {}, make("span", { class: "sr" }, `${strategy}: `), bar, make("b", { class: !isKnown && "empty" }, words));
-    }));
+    fill(
+      cells[column],
+      PROTECTIONS.map(({ strategy }, at) => {
+        const figure = figures[column]?.[at];
+        const bar = make("i", { class: strategy });
+        const isKnown = typeof figure === "number";
+        bar.style.setProperty("--share", isKnown ? figure / largest : 0);
+        const words = isKnown
+          ? COLUMNS[column].format(figure)
+          : ({ running: "…", unknown: t("unknown") }[figure] ?? "?");
+        return make(
+          "p",
+          {},
+          make("span", { class: "sr" }, `${strategy}: `),
+          bar,
+          make("b", { class: !isKnown && "empty" }, words),
+        );
+      }),
+    );
   }
 }
 
@@ -151,14 +208,21 @@ async function showRoundTrip() {
   /** @type {{ round_trip_ms: number | null }[]} */
   const measured = body?.round_trips ?? [];
   const times = measured.flatMap(({ round_trip_ms: time }) => time ?? []);
-  const words = t("Measured round trip to the nearest member: {0}", times.length ? ms(Math.min(...times)) : "?");
+  const words = t(
+    "Measured round trip to the nearest member: {0}",
+    times.length ? ms(Math.min(...times)) : "?",
+  );
   say(find("#round-trip"), faults.stateOf(POINT) ? words : t("This shop cannot delay the messages."));
 }
 
 /** @param {number} step The nodes are further apart with each step. */
 function drawNodes(step) {
   const gap = [50, 66, 98, 140][step];
-  const nodes = picture("", [line(`M${-gap} 0H${gap}`, "soft dotted"), ...[-gap, 0, gap].map((x) => icon("member", x, 0))], [-166, -26, 332, 52]);
+  const nodes = picture(
+    "",
+    [line(`M${-gap} 0H${gap}`, "soft dotted"), ...[-gap, 0, gap].map((x) => icon("member", x, 0))],
+    [-166, -26, 332, 52],
+  );
   nodes.setAttribute("aria-hidden", "true");
   return nodes;
 }
@@ -172,7 +236,13 @@ export function clear() {
 export function start() {
   places.forEach((place, step) => {
     place.radio.addEventListener("change", () => choose(place));
-    const name = make("span", {}, t(place.name), " ", make("small", {}, t("round trip: +{0}", ms(place.delayMs))));
+    const name = make(
+      "span",
+      {},
+      t(place.name),
+      " ",
+      make("small", {}, t("round trip: +{0}", ms(place.delayMs))),
+    );
     const label = make("label", { class: "check" }, place.radio, name, drawNodes(step));
     find("#distance tbody").append(make("tr", {}, make("th", { scope: "row" }, label), ...place.cells));
   });

@@ -1,5 +1,6 @@
-// Shows the hall or the card statements in an element of "Explore". Unlike a slide, this element changes its shape: with the
-// window, and when a panel opens. The picture is drawn again in the new shape, so that its words stay large.
+// Shows the hall or the card statements in an element of "Explore". Unlike a slide, this element changes its
+// shape: with the window, and when a panel opens. The picture is drawn again in the new shape, so that its
+// words stay large.
 
 import { picture } from "../pictures/draw.js";
 import { HALF, describeHalf } from "../pictures/half.js";
@@ -21,7 +22,9 @@ export function easel(element, heightMin, draw) {
     const width = element.clientWidth / scale;
     const height = element.clientHeight / scale;
     const half = draw({ width, height });
-    element.replaceChildren(picture(describeHalf(half), [half], [-EDGE, -EDGE, width + 2 * EDGE, height + 2 * EDGE]));
+    element.replaceChildren(
+      picture(describeHalf(half), [half], [-EDGE, -EDGE, width + 2 * EDGE, height + 2 * EDGE]),
+    );
   };
   new ResizeObserver(show).observe(element);
   return show;

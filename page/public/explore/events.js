@@ -1,5 +1,5 @@
-// The events of the views "Buy" and "Audit": their menu, which grows page by page, and the form for a new one.
-// A link can name the first choice. That event is read by its id, however old it is.
+// The events of the views "Buy" and "Audit": their menu, which grows page by page, and the form for a new
+// one. A link can name the first choice. That event is read by its id, however old it is.
 
 import { ask, freshKey } from "../api.js";
 import { DIGITS } from "../currencies.js";
@@ -43,13 +43,18 @@ export function start() {
     dispatchEvent(new HashChangeEvent("hashchange"));
   });
   find("#older-events").addEventListener("click", () => readPage(next));
-  find("[name=currency]").append(...Object.keys(DIGITS).map((code) => make("option", { selected: code === "EUR" }, code)));
+  find("[name=currency]").append(
+    ...Object.keys(DIGITS).map((code) => make("option", { selected: code === "EUR" }, code)),
+  );
   find("#create").addEventListener("input", () => priceField.setCustomValidity(""));
   onSubmit("#create", create);
   whileShown(document.body, RETRY_MS, async () => mustRetry && refresh());
 }
 
-/** Keeps the choice for a reload. The Back button changes only the view, because the purchase key belongs to this event. */
+/**
+ * Keeps the choice for a reload. The Back button changes only the view, because the purchase key belongs to
+ * this event.
+ */
 function writeAddress() {
   const address = new URL(location.href);
   address.searchParams.set("event", chosen);
@@ -66,7 +71,10 @@ export async function refresh() {
   if (menu.value) return;
   if (ok) return choose(body);
   mustRetry = status === 0 || status >= 500;
-  sayWhy(find("#event-notice"), { status, words: mustRetry ? words : t("This shop has no event {0}. Choose another one.", id) });
+  sayWhy(find("#event-notice"), {
+    status,
+    words: mustRetry ? words : t("This shop has no event {0}. Choose another one.", id),
+  });
 }
 
 /** @param {string} [after] */
@@ -88,8 +96,14 @@ async function create({ name, capacity, price, currency, max_per_buyer: limit, r
   const { minor, refusal = "" } = readPrice(price, currency);
   priceField.setCustomValidity(refusal);
   if (!priceField.reportValidity()) return;
-  const rules = { capacity: Number(capacity), max_per_buyer: Number(limit) || undefined, resell_cancelled: Boolean(resells) };
-  const answer = await ask("POST", "/v1/events", { body: { id: newId, name, price: { amount_minor: minor, currency }, ...rules } });
+  const rules = {
+    capacity: Number(capacity),
+    max_per_buyer: Number(limit) || undefined,
+    resell_cancelled: Boolean(resells),
+  };
+  const answer = await ask("POST", "/v1/events", {
+    body: { id: newId, name, price: { amount_minor: minor, currency }, ...rules },
+  });
   // Without a clear answer, the event may exist. Then the next try must use the same id.
   if (answer.status > 0 && answer.status < 500) newId = freshKey();
   if (answer.ok) choose(answer.body);
@@ -105,15 +119,29 @@ function choose(event) {
 
 function draw(id = chosen) {
   const all = [...events.values()].sort((a, b) => Date.parse(b.created_at) - Date.parse(a.created_at));
-  const none = events.has(id) ? [] : [make("option", { value: "" }, t(all.length || next ? "Choose an event" : "No events yet. Create one."))];
-  const options = () => all.map((event) => make("option", { value: event.id }, `${titleOf(event)} · ${event.capacity} ${t("seats")}`));
+  const none = events.has(id)
+    ? []
+    : [
+        make(
+          "option",
+          { value: "" },
+          t(all.length || next ? "Choose an event" : "No events yet. Create one."),
+        ),
+      ];
+  const options = () =>
+    all.map((event) =>
+      make("option", { value: event.id }, `${titleOf(event)} · ${event.capacity} ${t("seats")}`),
+    );
   fill(menu, [...none, ...options()]);
   fill(find("#audit-events"), options());
   menu.value = events.has(id) ? id : "";
   find("#older-events").hidden = !next;
 }
 
-/** @type {(event: Event) => string} Translates the names that the shop has chosen. Those of users stay as they are. */
+/**
+ * Translates the names that the shop has chosen. Those of users stay as they are.
+ * @type {(event: Event) => string}
+ */
 function titleOf({ id, name }) {
   if (id.startsWith("scene-") && name === "Step by step") return t(name);
   return /^round\d/.test(id) ? name.replace(/^Round/, t("Round")) : name;

@@ -1,4 +1,5 @@
-// Reads forms, and says in the language of the page why a field is refused. The browser would say it in its own language.
+// Reads forms, and says in the language of the page why a field is refused. The browser would say it in its
+// own language.
 
 import { find } from "../view.js";
 import { t } from "../words.js";
@@ -6,7 +7,10 @@ import { t } from "../words.js";
 /** @type {Set<HTMLInputElement>} */
 const refused = new Set();
 
-/** @type {(selector: string, action: (fields: Record<string, string>) => void) => void} The pressed button counts as a field. */
+/**
+ * The pressed button counts as a field.
+ * @type {(selector: string, action: (fields: Record<string, string>) => void) => void}
+ */
 export function onSubmit(selector, action) {
   const form = /** @type {HTMLFormElement} */ (find(selector));
   form.addEventListener("submit", (event) => {
@@ -16,17 +20,25 @@ export function onSubmit(selector, action) {
 }
 
 export function explainRefusals() {
-  addEventListener("invalid", ({ target: field }) => {
-    if (!(field instanceof HTMLInputElement) || field.validity.customError) return;
-    field.setCustomValidity(refusal(field));
-    refused.add(field);
-  }, true);
+  addEventListener(
+    "invalid",
+    ({ target: field }) => {
+      if (!(field instanceof HTMLInputElement) || field.validity.customError) return;
+      field.setCustomValidity(refusal(field));
+      refused.add(field);
+    },
+    true,
+  );
   // A field with a message is invalid, whatever its value. So the message ends before the next try.
   for (const name of ["input", "click", "keydown"]) {
-    addEventListener(name, () => {
-      for (const field of refused) field.setCustomValidity("");
-      refused.clear();
-    }, true);
+    addEventListener(
+      name,
+      () => {
+        for (const field of refused) field.setCustomValidity("");
+        refused.clear();
+      },
+      true,
+    );
   }
 }
 
@@ -35,7 +47,12 @@ export function explainRefusals() {
  * @returns {string}
  */
 function refusal({ type, min, max, validity }) {
-  if (type === "number") return max ? t("Write a whole number from {0} to {1}.", min, max) : t("Write a whole number of {0} or more.", min);
+  if (type === "number")
+    return max
+      ? t("Write a whole number from {0} to {1}.", min, max)
+      : t("Write a whole number of {0} or more.", min);
   if (validity.valueMissing) return t("Fill in this field.");
-  return t(validity.tooLong ? "This text is too long." : "An id has 1 to 64 characters: a to z, digits and dashes.");
+  return t(
+    validity.tooLong ? "This text is too long." : "An id has 1 to 64 characters: a to z, digits and dashes.",
+  );
 }

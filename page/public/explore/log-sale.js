@@ -22,7 +22,8 @@ export async function oneBuyer(watch, tell, cleared) {
 }
 
 /**
- * Ana buys, the leader is isolated, and Ben buys. They take only the event's lock, so that all entries fit on the screen.
+ * Ana buys, the leader is isolated, and Ben buys. They take only the event's lock, so that all entries fit on
+ * the screen.
  * @param {LogWatch} watch
  * @param {Tell} tell
  * @param {AbortSignal} cleared
@@ -44,7 +45,8 @@ export async function isolateLeader(watch, tell, cleared) {
  * @param {AbortSignal} cleared
  */
 async function buyWithoutLeader(eventId, tell, cleared) {
-  // An isolated leader appends entries for only a second. Right after the health checks, Ben's request is among the first.
+  // An isolated leader appends entries for only a second. Right after the health checks, Ben's request is
+  // among the first.
   const topology = await ask("GET", "/v1/topology?fresh=true");
   if (cleared.aborted || !succeeded(topology)) return false;
   const { leader } = topology.body.cluster;
@@ -57,7 +59,12 @@ async function buyWithoutLeader(eventId, tell, cleared) {
 }
 
 async function createEvent() {
-  const body = { id: `gala-${freshKey().slice(0, 3)}`, name: "Gala", capacity: 100, price: { amount_minor: 4900, currency: "EUR" } };
+  const body = {
+    id: `gala-${freshKey().slice(0, 3)}`,
+    name: "Gala",
+    capacity: 100,
+    price: { amount_minor: 4900, currency: "EUR" },
+  };
   return succeeded(await ask("POST", "/v1/events", { body })) ? body.id : undefined;
 }
 
@@ -74,5 +81,9 @@ async function buy(buyer, eventId, chargeStrategy, cleared) {
     body: { buyer, items: [{ event_id: eventId, quantity: 1 }], card: "card_ok" },
   });
   if (!cleared.aborted) succeeded(answer);
-  return t(answer.status === 201 ? "{0} got a ticket after {1}." : "{0} had no ticket after {1}.", buyer, ms(answer.ms));
+  return t(
+    answer.status === 201 ? "{0} got a ticket after {1}." : "{0} had no ticket after {1}.",
+    buyer,
+    ms(answer.ms),
+  );
 }

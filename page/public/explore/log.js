@@ -1,6 +1,8 @@
-// The view "Log": the picture of the lock cluster, two sales to watch in it, and a button that isolates each node.
+// The view "Log": the picture of the lock cluster, two sales to watch in it, and a button that isolates each
+// node.
 //
-// Only the logs are polled. The topology and the faults are those of the whole page, so the picture and the footer always agree.
+// Only the logs are polled. The topology and the faults are those of the whole page, so the picture and the
+// footer always agree.
 
 import * as cluster from "../cluster.js";
 import { make, say } from "../dom.js";
@@ -16,7 +18,10 @@ import { t } from "../words.js";
 /** @typedef {import("../pictures/raft.js").View} View */
 
 const REFRESH_MS = 300;
-/** During a large sale, entries pass too fast to be read. Then the view waits longer, and leaves the processor to the sale. */
+/**
+ * During a large sale, entries pass too fast to be read. Then the view waits longer, and leaves the processor
+ * to the sale.
+ */
 const BUSY_REFRESH_MS = 2000;
 /** In a window with room for less text, the words of the wide picture would be too small. */
 const WIDE_REM = 52;
@@ -63,7 +68,10 @@ function draw() {
     const term = members.find((member) => member.id === id)?.term;
     say(element, term === undefined ? "–" : t("term {0}", term));
   }
-  const [look, words] = known && shown ? cluster.describeMajority({ ...known, majority: shown.majority }) : ["bad", t("no answer")];
+  const [look, words] =
+    known && shown
+      ? cluster.describeMajority({ ...known, majority: shown.majority })
+      : ["bad", t("no answer")];
   find("#majority").dataset.look = look;
   say(find("#majority"), words);
   say(find("#log-lesson"), lesson());
@@ -82,8 +90,10 @@ function addButton(id) {
 }
 
 function lesson() {
-  if (shown?.fate === "stuck") return t("Member {0} cannot commit its entry without a majority.", shown.members[0].id);
-  if (shown?.fate === "replaced") return t("Member {0} has replaced its entry with that of the new leader.", shown.members[0].id);
+  if (shown?.fate === "stuck")
+    return t("Member {0} cannot commit its entry without a majority.", shown.members[0].id);
+  if (shown?.fate === "replaced")
+    return t("Member {0} has replaced its entry with that of the new leader.", shown.members[0].id);
   return t("An entry counts when a majority of the members has it.");
 }
 
@@ -95,7 +105,10 @@ export function clear() {
 }
 
 export function start() {
-  const sales = new Map([[find("#one-buyer"), oneBuyer], [find("#isolate-leader"), isolateLeader]]);
+  const sales = new Map([
+    [find("#one-buyer"), oneBuyer],
+    [find("#isolate-leader"), isolateLeader],
+  ]);
   for (const [button, sell] of sales) {
     onPress(button, async () => {
       for (const each of sales.keys()) enable(each, false);
@@ -110,7 +123,10 @@ export function start() {
     for (const { buyer, locks } of sold) for (const lock of locks) watch.askers.remember(lock, buyer);
   });
   on("scene", (/** @type {{ scene: import("../scene.js").Scene | null }} */ { scene }) => {
-    scene?.columns.forEach(({ steps: [locked] }, at) => locked?.token && watch.askers.remember(locked.token, buyersOf(scene.setup)[at]));
+    scene?.columns.forEach(
+      ({ steps: [locked] }, at) =>
+        locked?.token && watch.askers.remember(locked.token, buyersOf(scene.setup)[at]),
+    );
   });
   addEventListener("resize", draw);
   cluster.share(() => (find("#log").hidden ? [] : silent), draw);

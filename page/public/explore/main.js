@@ -43,10 +43,13 @@ function showView() {
 function reflowWhenZoomed() {
   const styles = /** @type {HTMLLinkElement} */ (find("#narrow"));
   const smallWindows = styles.media;
-  followZoom((zoom) => { styles.media = zoom > 1 ? "all" : smallWindows; });
+  followZoom((zoom) => {
+    styles.media = zoom > 1 ? "all" : smallWindows;
+  });
 }
 
-if (location.pathname === "/workbench") history.replaceState(null, "", `/explore${location.search}${location.hash || "#sale"}`);
+if (location.pathname === "/workbench")
+  history.replaceState(null, "", `/explore${location.search}${location.hash || "#sale"}`);
 translate();
 switchTheme();
 reflowWhenZoomed();
@@ -54,7 +57,11 @@ refuseSeparators();
 explainRefusals();
 for (const part of [faults, distance, money, log, steps, events, buy, audit, seats]) part.start();
 // The line of states shows isolated and distant nodes in every view, so it must learn when they are back.
-whileShown(document.body, FAULTS_REFRESH_MS, async () => (faults.isolated().length || distance.isSet() || showsFaults()) && faults.refresh());
+whileShown(
+  document.body,
+  FAULTS_REFRESH_MS,
+  async () => (faults.isolated().length || distance.isSet() || showsFaults()) && faults.refresh(),
+);
 find(".skip").addEventListener("click", () => find("main").focus());
 addEventListener("hashchange", showView);
 showView();

@@ -36,7 +36,15 @@ class Side {
       const { round, statements } = this;
       const eventId = round?.event_id;
       const doubleCharged = round?.result?.double_charged;
-      return drawCards({ title, eventId, buyers: BUYERS, statements, doubleCharged, look: lookOfRound(round), size });
+      return drawCards({
+        title,
+        eventId,
+        buyers: BUYERS,
+        statements,
+        doubleCharged,
+        look: lookOfRound(round),
+        size,
+      });
     });
   }
 
@@ -73,12 +81,18 @@ const sides = [new Side("none", t("Without the lock")), new Side("raft", t("With
  * @param {Round} round
  */
 export function isDoubleClick({ request }) {
-  return request.clicks === 2 && request.buyers === BUYERS && sides.some(({ strategy }) => strategy === request.charge_strategy);
+  return (
+    request.clicks === 2 &&
+    request.buyers === BUYERS &&
+    sides.some(({ strategy }) => strategy === request.charge_strategy)
+  );
 }
 
 /** @param {Round[]} rounds the oldest first */
 export function show(rounds) {
-  const shown = sideBySide(rounds.filter(isDoubleClick), (request) => sides.findIndex(({ strategy }) => strategy === request.charge_strategy));
+  const shown = sideBySide(rounds.filter(isDoubleClick), (request) =>
+    sides.findIndex(({ strategy }) => strategy === request.charge_strategy),
+  );
   sides.forEach((side, at) => side.show(shown[at]));
 }
 
@@ -86,7 +100,8 @@ export function start() {
   const button = find("#double-click");
   onPress(button, async () => {
     enable(button, false);
-    // Only the protection of the money differs. There is a seat for every click, so that "sold out" prevents no charge.
+    // Only the protection of the money differs. There is a seat for every click, so that "sold out" prevents
+    // no charge.
     const [first, then] = sides.map(({ strategy }) => ({ strategy: "raft", charge_strategy: strategy }));
     succeeded(await play({ ...first, then, buyers: BUYERS, clicks: 2, capacity: 2 * BUYERS }));
     enable(button, true);

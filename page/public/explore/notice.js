@@ -1,4 +1,5 @@
-// The notice: why the last request of the user has failed. It ends with its cause, and after ten seconds at the latest.
+// The notice: why the last request of the user has failed. It ends with its cause, and after ten seconds at
+// the latest.
 
 import { slug } from "../api.js";
 import { say } from "../dom.js";
@@ -24,7 +25,8 @@ const asking = new Map();
 export function succeeded(answer) {
   const { ok, status, words } = answer;
   if (ok) dismiss();
-  else show(words, status === 0 ? "connection" : status >= 500 ? "outage" : (CAUSES[slug(answer)] ?? "other"));
+  else
+    show(words, status === 0 ? "connection" : status >= 500 ? "outage" : (CAUSES[slug(answer)] ?? "other"));
   return ok;
 }
 

@@ -1,4 +1,5 @@
-// Runs a round, and puts its state into words. Whether all went well is the server's verdict: the page does not decide it.
+// Runs a round, and puts its state into words. Whether all went well is the server's verdict: the page does
+// not decide it.
 
 import { ask } from "../api.js";
 import { lookOf } from "../verdicts.js";
@@ -11,7 +12,12 @@ import { ifEnglish, t } from "../words.js";
  * @property {string} event_id
  * @property {string} status
  * @property {import("../verdicts.js").Request} request
- * @property {{ phase: string, answered: number, expected: number, outcomes: Record<string, number> }} progress
+ * @property {{
+ *   phase: string,
+ *   answered: number,
+ *   expected: number,
+ *   outcomes: Record<string, number>,
+ * }} progress
  * @property {import("../verdicts.js").Result & { purchases_per_s: number }} [result]
  * @property {string} [detail]
  * @property {string} [next] the second round that `request.then` has started
@@ -29,8 +35,8 @@ const PHASES = {
 };
 
 /**
- * Runs a round to its end, and the second one if `request.then` names one. The front door starts that, so a reload does not
- * lose it. Returns the last answer.
+ * Runs a round to its end, and the second one if `request.then` names one. The front door starts that, so a
+ * reload does not lose it. Returns the last answer.
  * @param {object} request
  * @returns {Promise<{ ok: boolean, status: number, words: string, body?: Round }>}
  */
@@ -53,7 +59,8 @@ export async function play(request) {
  * Returns the colour of a round. One that has ended without a result is unknown.
  * @param {Round} [round]
  */
-export const lookOfRound = (round) => (!round || round.status === "running" ? "" : lookOf(round.result) || "unsure");
+export const lookOfRound = (round) =>
+  !round || round.status === "running" ? "" : lookOf(round.result) || "unsure";
 
 /**
  * Describes a round in a sentence.
@@ -64,8 +71,15 @@ export const lookOfRound = (round) => (!round || round.status === "running" ? ""
  */
 export function describe({ status, progress, result, detail }, kept, broken) {
   if (status === "running") return t(PHASES[progress.phase], progress.answered, progress.expected);
-  if (!result) return ifEnglish(detail) ?? t(status === "skipped" ? "This strategy is not available." : "The round could not finish.");
-  if (lookOf(result) === "good") return result.verdict === "pass" ? kept : `${kept} ${t("This strategy does not promise it.")}`;
+  if (!result)
+    return (
+      ifEnglish(detail) ??
+      t(status === "skipped" ? "This strategy is not available." : "The round could not finish.")
+    );
+  if (lookOf(result) === "good")
+    return result.verdict === "pass" ? kept : `${kept} ${t("This strategy does not promise it.")}`;
   if (lookOf(result) === "bad") return broken || t("The audit has found a broken promise.");
-  return result.unserved ? t("Buyers without a ticket or a refusal: {0}.", result.unserved) : t("The audit has no verdict.");
+  return result.unserved
+    ? t("Buyers without a ticket or a refusal: {0}.", result.unserved)
+    : t("The audit has no verdict.");
 }

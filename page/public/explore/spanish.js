@@ -46,7 +46,8 @@ Object.assign(SPANISH, {
   "From an earlier round.": "De una ronda anterior.",
   "This strategy is not available.": "Esta estrategia no está disponible.",
   // the scoreboard
-  "No round yet. Send the buyers, or start a round from a shell.": "Aún no hay rondas. Envía a los compradores o inicia una ronda desde la terminal.",
+  "No round yet. Send the buyers, or start a round from a shell.":
+    "Aún no hay rondas. Envía a los compradores o inicia una ronda desde la terminal.",
   "strategy": "estrategia",
   "buyers": "compradores",
   "running": "en curso",
@@ -97,13 +98,15 @@ Object.assign(SPANISH, {
     "Respuestas perdidas: el inventario reserva el asiento, pero su respuesta se pierde. Se envía la misma petición otra vez.",
   "Slow bank: each payment takes one second longer. The seats stay reserved meanwhile.":
     "Banco lento: cada pago tarda un segundo más. Mientras tanto, los asientos siguen reservados.",
-  "Slow lock cluster: each change of a lock takes 0.1 s longer.": "Clúster lento: cada cambio de un bloqueo tarda 0.1 s más.",
+  "Slow lock cluster: each change of a lock takes 0.1 s longer.":
+    "Clúster lento: cada cambio de un bloqueo tarda 0.1 s más.",
   "Faults are turned off in this shop.": "Los fallos están desactivados en esta tienda.",
   "old leader": "líder anterior",
   "lone leader": "líder aislado",
   // the money
   "Money": "Dinero",
-  "Each buyer wants one ticket and clicks twice. How many pay twice?": "Cada uno quiere un boleto y hace doble clic. ¿Cuántos pagan dos veces?",
+  "Each buyer wants one ticket and clicks twice. How many pay twice?":
+    "Cada uno quiere un boleto y hace doble clic. ¿Cuántos pagan dos veces?",
   "Send the double clicks": "Enviar los dobles clics",
   "Tickets sold: {0}.": "Boletos vendidos: {0}.",
   "Two clicks became two purchases.": "Dos clics se volvieron dos compras.",
@@ -117,16 +120,20 @@ Object.assign(SPANISH, {
   "Sell to the room with the lock": "Vender a la sala con bloqueo",
   "Each purchase takes one second between reading and writing, so that thumbs are fast enough for the race.":
     "Cada compra tarda un segundo entre leer y escribir, para que los pulgares alcancen a competir.",
-  "Phones cannot reach this address. Start the shop with": "Los teléfonos no llegan a esta dirección. Inicia la tienda con",
+  "Phones cannot reach this address. Start the shop with":
+    "Los teléfonos no llegan a esta dirección. Inicia la tienda con",
   // the views "Buy", "Locks" and "Audit"
   "Skip the menu": "Saltar el menú",
   "What does the shop answer to a purchase?": "¿Qué responde la tienda a una compra?",
-  "A retry has the same purchase key, so the shop can recognize it.": "Un reintento lleva la misma clave de compra, para que la tienda lo reconozca.",
+  "A retry has the same purchase key, so the shop can recognize it.":
+    "Un reintento lleva la misma clave de compra, para que la tienda lo reconozca.",
   "Enter the id of an event.": "Escribe el id de un evento.",
   "Who holds a lock, and who waits?": "¿Quién tiene un bloqueo y quién espera?",
-  "A lock has one holder at a time. Each new holder gets a higher token.": "Un bloqueo tiene un solo dueño a la vez. Cada nuevo dueño recibe un token mayor.",
+  "A lock has one holder at a time. Each new holder gets a higher token.":
+    "Un bloqueo tiene un solo dueño a la vez. Cada nuevo dueño recibe un token mayor.",
   "Has the shop kept its promises?": "¿Cumplió la tienda sus promesas?",
-  "The audit compares the records of all services. Open a promise to see its numbers.": "La auditoría compara los registros de los servicios. Abre una promesa para ver sus cifras.",
+  "The audit compares the records of all services. Open a promise to see its numbers.":
+    "La auditoría compara los registros de los servicios. Abre una promesa para ver sus cifras.",
   "Choose or create an event first.": "Primero elige o crea un evento.",
   "{0} of {1} left": "Libres: {0} de {1}",
   "A purchase holds its locks for only a moment. To hold one for longer, use “Step by step”.":
@@ -165,7 +172,8 @@ Object.assign(SPANISH, {
   "New purchase key": "Nueva clave de compra",
   "Send again with the same purchase key": "Enviar otra vez con la misma clave de compra",
   "Send 3 at once": "Enviar 3 a la vez",
-  "The result is not known. Send the same request again.": "No se conoce el resultado. Envía otra vez la misma petición.",
+  "The result is not known. Send the same request again.":
+    "No se conoce el resultado. Envía otra vez la misma petición.",
   "purchase key {0}": "clave de compra {0}",
   "replayed": "repetida",
   "Answers": "Respuestas",
@@ -180,7 +188,8 @@ Object.assign(SPANISH, {
   "Reading the databases…": "Leyendo las bases de datos…",
   "Checked only in rounds, by the buyers.": "Solo se comprueba en las rondas.",
   "{0}, read at {1}.": "{0}, leído a las {1}.",
-  "The sale has changed since this audit. Run it again.": "La venta cambió después de esta auditoría. Repítela.",
+  "The sale has changed since this audit. Run it again.":
+    "La venta cambió después de esta auditoría. Repítela.",
   "The records show that it was kept.": "Los registros muestran que se cumplió.",
   "The records show that it was broken.": "Los registros muestran que no se cumplió.",
   "Records are missing, or purchases are in progress.": "Faltan registros, o hay compras en curso.",
@@ -194,7 +203,8 @@ Object.assign(SPANISH, {
   "Fencing tokens never decrease": "Los fencing tokens nunca disminuyen",
   "No errors under load": "Sin errores bajo carga",
   "No free seat is refused": "No se niega ningún asiento libre",
-  "The records of all services agree about each purchase": "Los registros de todos los servicios coinciden en cada compra",
+  "The records of all services agree about each purchase":
+    "Los registros de todos los servicios coinciden en cada compra",
   "sold, of seats": "vendidos, de asientos",
   "undersold": "vendidos de menos",
   "completed": "completadas",
@@ -229,13 +239,17 @@ Object.assign(SPANISH, {
   "This text is too long.": "Este texto es demasiado largo.",
   "Write a whole number from {0} to {1}.": "Escribe un número entero de {0} a {1}.",
   "Write a whole number of {0} or more.": "Escribe un número entero de {0} o más.",
-  "An id has 1 to 64 characters: a to z, digits and dashes.": "Un id tiene de 1 a 64 caracteres: de la a a la z, dígitos y guiones.",
+  "An id has 1 to 64 characters: a to z, digits and dashes.":
+    "Un id tiene de 1 a 64 caracteres: de la a a la z, dígitos y guiones.",
   // the view "Log"
   "One buyer": "Un comprador",
   "Isolate the leader during the sale": "Aislar al líder durante la venta",
-  "An entry counts when a majority of the members has it.": "Una entrada cuenta cuando la tiene la mayoría de los miembros.",
-  "Member {0} cannot commit its entry without a majority.": "El miembro {0} no puede confirmar su entrada sin mayoría.",
-  "Member {0} has replaced its entry with that of the new leader.": "El miembro {0} sustituyó su entrada por la del nuevo líder.",
+  "An entry counts when a majority of the members has it.":
+    "Una entrada cuenta cuando la tiene la mayoría de los miembros.",
+  "Member {0} cannot commit its entry without a majority.":
+    "El miembro {0} no puede confirmar su entrada sin mayoría.",
+  "Member {0} has replaced its entry with that of the new leader.":
+    "El miembro {0} sustituyó su entrada por la del nuevo líder.",
   "There is no leader to isolate.": "No hay líder que aislar.",
   "Then member {0} was isolated.": "Luego se aisló el miembro {0}.",
   "{0} got a ticket after {1}.": "{0} compró en {1}.",
@@ -268,7 +282,8 @@ Object.assign(SPANISH, {
 
   // the panel "Distance"
   "Distance": "Distancia",
-  "What does the distance between the lock cluster’s members cost?": "¿Cuánto cuesta la distancia entre los miembros del clúster de bloqueo?",
+  "What does the distance between the lock cluster’s members cost?":
+    "¿Cuánto cuesta la distancia entre los miembros del clúster de bloqueo?",
   "Measure": "Medir",
   "Where the members are": "Dónde están los miembros",
   "One purchase": "Una compra",

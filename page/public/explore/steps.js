@@ -1,4 +1,5 @@
-// Ana and Ben, step by step. The buttons release real requests, which wait inside the services; the view shows what they report.
+// Ana and Ben, step by step. The buttons release real requests, which wait inside the services; the view
+// shows what they report.
 
 import { ask } from "../api.js";
 import { make, say } from "../dom.js";
@@ -7,7 +8,19 @@ import { PAGE, on } from "../live.js";
 import { dismiss, succeeded } from "./notice.js";
 import { drawRace } from "../pictures/race.js";
 import { money } from "../price.js";
-import { STEPS, buyersOf, describeAnswer, describeStep, emptyScene, hasLock, isAboutSeats, levelOf, namesOf, questionOf, resultOf } from "../scene.js";
+import {
+  STEPS,
+  buyersOf,
+  describeAnswer,
+  describeStep,
+  emptyScene,
+  hasLock,
+  isAboutSeats,
+  levelOf,
+  namesOf,
+  questionOf,
+  resultOf,
+} from "../scene.js";
 import { enable, fill, find, onPress } from "../view.js";
 import { t } from "../words.js";
 
@@ -26,20 +39,25 @@ let revision = 0;
 let queue = Promise.resolve();
 let queued = 0;
 
-const chosen = () => /** @type {Setup} */ (Object.fromEntries(selects.map(({ name, value }) => [name, value])));
+const chosen = () =>
+  /** @type {Setup} */ (Object.fromEntries(selects.map(({ name, value }) => [name, value])));
 /** @param {string} action */
 const button = (action) => find(`[value=${action}]`, view);
 /** @param {Column} column */
-const isBusy = (column) => !column.answer && (column.steps.length < column.started || column.keep_alive === "stopped");
+const isBusy = (column) =>
+  !column.answer && (column.steps.length < column.started || column.keep_alive === "stopped");
 
 /** @param {() => Promise<unknown>} work */
 function enqueue(work) {
   queued++;
   view.ariaBusy = "true";
-  queue = queue.then(work).catch(reportError).then(() => {
-    queued--;
-    draw();
-  });
+  queue = queue
+    .then(work)
+    .catch(reportError)
+    .then(() => {
+      queued--;
+      draw();
+    });
 }
 
 /**
@@ -55,12 +73,14 @@ async function send(method, path, body) {
 const reset = () => send("PUT", `/v1/scene?page=${PAGE}`, chosen());
 
 /**
- * Starts the scene of the menus. Only the seats can have a transaction, so the other menu may return to its first choice.
+ * Starts the scene of the menus. Only the seats can have a transaction, so the other menu may return to its
+ * first choice.
  * @param {HTMLSelectElement} changed
  */
 function choose(changed) {
   const [challenge, protection] = selects;
-  if (levelOf(chosen()) && !isAboutSeats(chosen())) (changed === challenge ? protection : challenge).selectedIndex = 0;
+  if (levelOf(chosen()) && !isAboutSeats(chosen()))
+    (changed === challenge ? protection : challenge).selectedIndex = 0;
   enqueue(reset);
 }
 
@@ -92,30 +112,51 @@ export function draw() {
   const fields = Object.entries(row ?? {}).filter(([name]) => name !== "table");
   say(find("#row"), fields.map(([name, value]) => `${name}=${value}`).join(" ") || (scene ? "?" : ""));
   drawLock(shown);
-  enable(button("lose-reply"), columns.some(({ answer, started, loses_reply: loses }) => !answer && !loses && started < STEPS.length));
+  enable(
+    button("lose-reply"),
+    columns.some(({ answer, started, loses_reply: loses }) => !answer && !loses && started < STEPS.length),
+  );
   drawVote(shown);
 }
 
-/** @type {(card: Element, scene: Scene, at: number) => void} Shows the button of a request, and how far it has come. */
+/**
+ * Shows the button of a request, and how far it has come.
+ * @type {(card: Element, scene: Scene, at: number) => void}
+ */
 function drawActor(card, { setup, columns, statements }, at) {
   const column = columns[at];
   say(find("button", card), t("Step {0}", namesOf(setup)[at]));
   enable(find("button", card), !column.answer && !isBusy(column));
   const steps = STEPS.map((_, step) => describeStep(setup, column, step));
-  fill(find("ol", card), steps.map(([title, state], step) =>
-    make("li", { class: step === 0 && column.keep_alive === "expired" ? "expired" : state, title },
-      make("i", { class: "order" }, String(column.numbers[step] ?? "")), make("b", {}, t(STEPS[step])))));
-  const [words, state] = steps.find(([, state]) => state === "refused") ?? steps[column.started - 1] ?? ["", ""];
+  fill(
+    find("ol", card),
+    steps.map(([title, state], step) =>
+      make(
+        "li",
+        { class: step === 0 && column.keep_alive === "expired" ? "expired" : state, title },
+        make("i", { class: "order" }, String(column.numbers[step] ?? "")),
+        make("b", {}, t(STEPS[step])),
+      ),
+    ),
+  );
+  const [words, state] = steps.find(([, state]) => state === "refused") ??
+    steps[column.started - 1] ?? ["", ""];
   say(find(".doing", card), words);
   find(".doing", card).className = `doing ${state}`;
   say(find(".answer", card), describeAnswer(column));
 
   // Both clicks of Ana use one card, which is shown once.
   const buyer = buyersOf(setup)[at];
-  const charges = (statements?.find((it) => it.buyer === buyer)?.charges ?? []).map((it) => make("b", { class: "charge" }, money(it)));
+  const charges = (statements?.find((it) => it.buyer === buyer)?.charges ?? []).map((it) =>
+    make("b", { class: "charge" }, money(it)),
+  );
   const willLose = column.loses_reply && !column.answer;
   const empty = make("span", {}, !statements ? "?" : willLose ? t("the reply will be lost") : t("no charge"));
-  const statement = [make("span", {}, t("{0}’s card:", buyer)), ...charges, ...(willLose || !charges.length ? [empty] : [])];
+  const statement = [
+    make("span", {}, t("{0}’s card:", buyer)),
+    ...charges,
+    ...(willLose || !charges.length ? [empty] : []),
+  ];
   fill(find(".charges", card), at === 0 || isAboutSeats(setup) ? statement : willLose ? [empty] : []);
 }
 
@@ -123,11 +164,16 @@ function drawActor(card, { setup, columns, statements }, at) {
 function drawLock({ setup, columns, lock: { state, token } }) {
   const at = columns.findIndex(({ steps }) => token && steps[0]?.token === token);
   const isExpiring = columns[at]?.keep_alive === "stopped";
-  const holder = token ? [namesOf(setup)[at], t("token {0}", token)].filter(Boolean).join(", ") : t(state === "free" ? "free" : "no answer");
+  const holder = token
+    ? [namesOf(setup)[at], t("token {0}", token)].filter(Boolean).join(", ")
+    : t(state === "free" ? "free" : "no answer");
   say(find("#holder"), hasLock(setup) ? t("Lock: {0}", holder) : t("no lock"));
   find("#holder").className = isExpiring ? "expiring" : token ? "held" : "";
   say(button("expire-lock"), t(isExpiring ? "No more keep-alives…" : "Let the lock expire"));
-  enable(button("expire-lock"), at >= 0 && !isExpiring && !columns[at].answer && columns[at].started <= STEPS.indexOf("unlock"));
+  enable(
+    button("expire-lock"),
+    at >= 0 && !isExpiring && !columns[at].answer && columns[at].started <= STEPS.indexOf("unlock"),
+  );
 }
 
 /** @param {Scene} shown */
@@ -137,7 +183,10 @@ function drawVote(shown) {
   const [result, look] = resultOf(shown);
   say(find("#question"), questionOf(shown.setup));
   // A tally before the result would change the guesses.
-  say(find("#tally"), yes + no === 0 ? "" : result ? t("Votes: {0} yes, {1} no", yes, no) : t("Answers: {0}", yes + no));
+  say(
+    find("#tally"),
+    yes + no === 0 ? "" : result ? t("Votes: {0} yes, {1} no", yes, no) : t("Answers: {0}", yes + no),
+  );
   const invite = invitation.isReachable ? "Vote at {0}" : "";
   const hint = !scene ? "No scene is running. Reset starts one." : isClosed ? "The vote is closed." : invite;
   say(find("#result"), result || t(hint, invitation.address));
@@ -154,9 +203,12 @@ export function clear() {
 export function start() {
   for (const select of selects) select.addEventListener("change", () => choose(select));
   onPress(find("#reset"), () => enqueue(reset));
-  for (const action of ["step-first", "step-second", "expire-lock", "lose-reply"]) onPress(button(action), () => enqueue(() => act(action)));
+  for (const action of ["step-first", "step-second", "expire-lock", "lose-reply"])
+    onPress(button(action), () => enqueue(() => act(action)));
   // A front door that has restarted has no scene, and no revision yet.
-  on("open", () => { revision = 0; });
+  on("open", () => {
+    revision = 0;
+  });
   on("scene", receive);
   draw();
 }

@@ -1,17 +1,23 @@
 // Names the service that has asked for a lock in the log, and the buyer if the page knows her.
 //
-// The log has neither. Each service has its own names for locks. The locks of a purchase key and of a payment come with each
-// sale. An event's lock is shared by all buyers, so it has a buyer only in a scene, or in a purchase that this page has sent.
+// The log has neither. Each service has its own names for locks. The locks of a purchase key and of a payment
+// come with each sale. An event's lock is shared by all buyers, so it has a buyer only in a scene, or in a
+// purchase that this page has sent.
 
 import { tabStorage } from "../storage.js";
 
 /**
  * @typedef {import("./window.js").Entry} Entry
- * @typedef {{ lock: string, buyer: string, after: number, until?: number }} Turn the indexes of the log during one purchase
+ * @typedef {{ lock: string, buyer: string, after: number, until?: number }} Turn the indexes of the log
+ *   during one purchase
  */
 
 /** @type {[RegExp, string][]} */
-const SERVICES = [[/^purchase\//, "checkout"], [/^(event\/|shop$)/, "inventory"], [/^payment\//, "billing"]];
+const SERVICES = [
+  [/^purchase\//, "checkout"],
+  [/^(event\/|shop$)/, "inventory"],
+  [/^payment\//, "billing"],
+];
 /** Many more than the 16 entries that a node lists. */
 const BUYERS_MAX = 500;
 const TURNS_MAX = 16;
@@ -31,8 +37,13 @@ export class Askers {
     if (!action?.name) return { service: "", buyer: "" };
     const { name, token } = action;
     // A lock is released in the background, maybe during the next purchase. Its token leads to its grant.
-    const first = Math.min(index, ...all.filter((entry) => token && entry.action?.token === token).map((entry) => entry.index));
-    const turn = this.#turns.find(({ lock, after, until = Infinity }) => lock === name && after < first && first <= until);
+    const first = Math.min(
+      index,
+      ...all.filter((entry) => token && entry.action?.token === token).map((entry) => entry.index),
+    );
+    const turn = this.#turns.find(
+      ({ lock, after, until = Infinity }) => lock === name && after < first && first <= until,
+    );
     return {
       service: SERVICES.find(([names]) => names.test(name))?.[1] ?? "",
       buyer: this.#buyers.get(name) ?? this.#buyers.get(token ?? 0) ?? turn?.buyer ?? "",

@@ -1,7 +1,7 @@
 // Follows an entry that a leader cannot commit, until it is committed or replaced.
 //
-// The nodes list routine entries and old entries only on request. So one reading finds the place where a leader's commits have
-// stopped, and the next readings ask all nodes what they have there.
+// The nodes list routine entries and old entries only on request. So one reading finds the place where a
+// leader's commits have stopped, and the next readings ask all nodes what they have there.
 
 import { copiesOf, isSame } from "./window.js";
 
@@ -15,7 +15,10 @@ export class Stuck {
   entry;
   /** @type {"none" | "unknown" | "stuck" | "replaced" | "committed"} */
   fate = "none";
-  /** The first index that a later leader is known to have committed. No entry of this leader survives from there on. */
+  /**
+   * The first index that a later leader is known to have committed. No entry of this leader survives from
+   * there on.
+   */
   #lostFrom = Infinity;
 
   /**
@@ -32,7 +35,9 @@ export class Stuck {
    * @param {number} voters
    */
   update(logs, voters) {
-    const later = logs.flatMap(({ entries }) => entries).filter(({ committed, term }) => committed && term > this.first.term);
+    const later = logs
+      .flatMap(({ entries }) => entries)
+      .filter(({ committed, term }) => committed && term > this.first.term);
     this.#lostFrom = Math.min(this.#lostFrom, ...later.map(({ index }) => index));
     const own = logs.find(({ id }) => id === this.node)?.entries;
     const written = own?.filter(({ term }) => term === this.first.term) ?? [];
@@ -40,7 +45,8 @@ export class Stuck {
       this.fate = "committed";
       return;
     }
-    // An entry that reached a majority just before the cut will count, although this leader does not know that.
+    // An entry that reached a majority just before the cut will count, although this leader does not know
+    // that.
     const waiting = written.filter((entry) => !entry.committed && 2 * copiesOf(entry, logs) <= voters);
     this.entry = waiting.find(({ action }) => action) ?? waiting[0] ?? this.entry;
     if (waiting.length) this.fate = "stuck";

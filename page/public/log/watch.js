@@ -1,7 +1,8 @@
-// Reads the logs of the lock nodes, and describes the cluster for `pictures/raft.js`. The talk and the view "Log" use it.
+// Reads the logs of the lock nodes, and describes the cluster for `pictures/raft.js`. The talk and the view
+// "Log" use it.
 //
-// It remembers what one reading cannot say: which buyer an entry belongs to, and which entry was stuck before it was replaced.
-// It needs no element of a page, and no stream.
+// It remembers what one reading cannot say: which buyer an entry belongs to, and which entry was stuck before
+// it was replaced. It needs no element of a page, and no stream.
 
 import { ask } from "../api.js";
 import { Askers } from "./askers.js";
@@ -16,7 +17,12 @@ import { judgeCluster } from "../verdicts.js";
  * @typedef {import("../pictures/raft-log.js").Row} Row
  * @typedef {import("../verdicts.js").Status & { snapshot_index?: number | null }} Status
  * @typedef {Omit<import("../verdicts.js").Cluster, "nodes"> & { nodes: { status?: Status }[] }} Cluster
- * @typedef {{ point: string, armed: number, instances: number, rule?: { effect: string, percent: number, scope?: string } }} Point
+ * @typedef {{
+ *   point: string,
+ *   armed: number,
+ *   instances: number,
+ *   rule?: { effect: string, percent: number, scope?: string },
+ * }} Point
  */
 
 const TIMEOUT_MS = 3000;
@@ -38,13 +44,19 @@ export class LogWatch {
   /** @type {Promise<View | undefined> | undefined} */
   #reading;
 
-  /** Reads the shop, and returns the view, or nothing if the shop does not answer. Calls that overlap share one reading. */
+  /**
+   * Reads the shop, and returns the view, or nothing if the shop does not answer. Calls that overlap share
+   * one reading.
+   */
   read() {
-    return (this.#reading ??= this.#readAll().finally(() => { this.#reading = undefined; }));
+    return (this.#reading ??= this.#readAll().finally(() => {
+      this.#reading = undefined;
+    }));
   }
 
   /**
-   * Runs one purchase, and names its buyer in the entries of the event's lock. The picture starts at an event's first purchase.
+   * Runs one purchase, and names its buyer in the entries of the event's lock. The picture starts at an
+   * event's first purchase.
    * @template Result
    * @param {string} eventId
    * @param {string} buyer
@@ -54,9 +66,15 @@ export class LogWatch {
     this.moveOn();
     const before = await fetchLogs();
     if (!before.length) return work();
-    const committed = before.flatMap(({ entries }) => entries).filter((entry) => entry.committed && entry.action);
+    const committed = before
+      .flatMap(({ entries }) => entries)
+      .filter((entry) => entry.committed && entry.action);
     /** @type {import("./askers.js").Turn} */
-    const turn = { lock: `event/${eventId}`, buyer, after: Math.max(0, ...committed.map(({ index }) => index)) };
+    const turn = {
+      lock: `event/${eventId}`,
+      buyer,
+      after: Math.max(0, ...committed.map(({ index }) => index)),
+    };
     this.askers.save(turn);
     try {
       return await work();
@@ -84,7 +102,8 @@ export class LogWatch {
   async readLogs(cluster, isolated) {
     const { state, out } = judgeCluster(cluster, isolated);
     let logs = await fetchLogs(this.#stuck?.first.index);
-    const found = this.#stuck?.fate !== "stuck" && findStuck(logs, cluster, state === "majority" ? out : idsOf(cluster));
+    const found =
+      this.#stuck?.fate !== "stuck" && findStuck(logs, cluster, state === "majority" ? out : idsOf(cluster));
     if (found) logs = await fetchLogs(found.first.index);
     const unclear = unclearTokens(logs.flatMap(({ entries }) => entries));
     if (state === "majority" && unclear.some((token) => !this.#ended.includes(token))) {
@@ -117,11 +136,17 @@ export class LogWatch {
     const members = idsOf(cluster).map((id, at) => {
       const log = this.#logs.find((log) => log.id === id);
       const status = log && cluster.nodes[at].status;
-      const role = status?.role === "leader" && id !== leader ? (id === cluster.leader ? "lone" : "old") : (status?.role ?? "silent");
+      const role =
+        status?.role === "leader" && id !== leader
+          ? id === cluster.leader
+            ? "lone"
+            : "old"
+          : (status?.role ?? "silent");
       return { id, role, term: status?.term, rows: log && this.#rowsOf(log) };
     });
     // A leader keeps its place while it is cut off, and until its replaced entry is forgotten.
-    this.#top = this.#stuck?.node ?? members.find(({ role }) => role === "old")?.id ?? cluster.leader ?? this.#top;
+    this.#top =
+      this.#stuck?.node ?? members.find(({ role }) => role === "old")?.id ?? cluster.leader ?? this.#top;
     members.sort((a, b) => Number(b.id === this.#top) - Number(a.id === this.#top));
     const fate = /** @type {View["fate"]} */ (this.#stuck?.fate ?? "none");
     return { leader, isolated, majority, fate, voters: cluster.voters, members };
@@ -144,10 +169,15 @@ export class LogWatch {
     const { node, entry: stuck, fate } = this.#stuck ?? {};
     const own = node === id && (fate === "stuck" || fate === "replaced") ? fate : undefined;
     const began = this.askers.saleBegan(all);
-    const { chosen, isFolded } = choose(entries.filter(({ index, committed }) => index > began && (committed || own !== "stuck")), stuck);
+    const { chosen, isFolded } = choose(
+      entries.filter(({ index, committed }) => index > began && (committed || own !== "stuck")),
+      stuck,
+    );
     if (own && stuck) chosen.splice(chosen.filter(({ term }) => term <= stuck.term).length, 0, stuck);
     // A node that is cut off does not have the releases that the others have committed since.
-    const ended = unclearTokens(entries.filter(({ committed }) => committed)).filter((token) => this.#ended.includes(token));
+    const ended = unclearTokens(entries.filter(({ committed }) => committed)).filter((token) =>
+      this.#ended.includes(token),
+    );
     return chosen.map((entry) => {
       const kind = kindOf(entry);
       const token = entry.action?.token ?? 0;
@@ -169,7 +199,8 @@ const idsOf = ({ nodes }) => nodes.map(({ status }, at) => status?.id ?? at + 1)
 
 /** @type {(point: Point) => number[]} Returns the node that this fault point isolates, if there is one. */
 function isolatedBy({ point, rule, armed, instances }) {
-  const failsAlways = rule?.effect.startsWith("error") && rule.percent === 100 && !rule.scope && armed === instances;
+  const failsAlways =
+    rule?.effect.startsWith("error") && rule.percent === 100 && !rule.scope && armed === instances;
   return failsAlways && point.startsWith("raft.peer/") ? [Number(point.split("/")[1])] : [];
 }
 
@@ -182,14 +213,17 @@ function isolatedBy({ point, rule, armed, instances }) {
 function findStuck(logs, cluster, withoutMajority) {
   for (const { status } of cluster.nodes) {
     if (status?.role !== "leader" || !withoutMajority.includes(status.id)) continue;
-    const first = logs.find(({ id }) => id === status.id)?.entries.find(({ committed, term }) => !committed && term === status.term);
+    const first = logs
+      .find(({ id }) => id === status.id)
+      ?.entries.find(({ committed, term }) => !committed && term === status.term);
     if (first) return new Stuck(status.id, first);
   }
   return undefined;
 }
 
 /**
- * Adds the entries that a node has in its snapshot. A node that was away for long receives them in this form, and does not list them.
+ * Adds the entries that a node has in its snapshot. A node that was away for long receives them in this form,
+ * and does not list them.
  * @param {Log} log
  * @param {Log[]} logs
  * @param {Cluster} cluster
@@ -198,13 +232,15 @@ function withSnapshot(log, logs, cluster) {
   const last = cluster.nodes.find(({ status }) => status?.id === log.id)?.status?.snapshot_index ?? -1;
   const entries = [...log.entries];
   for (const entry of logs.flatMap((other) => other.entries)) {
-    if (entry.committed && entry.index <= last && !entries.some((own) => isSame(own, entry))) entries.push(entry);
+    if (entry.committed && entry.index <= last && !entries.some((own) => isSame(own, entry)))
+      entries.push(entry);
   }
   return { ...log, entries: entries.sort((a, b) => a.index - b.index) };
 }
 
 /** @type {(from?: number) => Promise<Log[]>} */
-const fetchLogs = async (from) => (await get(from ? `/v1/cluster/log?from=${from}` : "/v1/cluster/log"))?.nodes ?? [];
+const fetchLogs = async (from) =>
+  (await get(from ? `/v1/cluster/log?from=${from}` : "/v1/cluster/log"))?.nodes ?? [];
 
 /**
  * Returns the tokens that hold no lock now, or nothing without a complete list of the locks.

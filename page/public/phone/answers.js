@@ -1,7 +1,7 @@
 // The answers of this phone, and its score. A poll and the vote on a scene both become a `Question`.
 //
-// An answer counts as given only when the shop has acknowledged it. Until then it is stored and retried, also after a reload.
-// The score never leaves the phone.
+// An answer counts as given only when the shop has acknowledged it. Until then it is stored and retried, also
+// after a reload. The score never leaves the phone.
 
 import { ask, slug } from "../api.js";
 import { isAboutSeats, questionOf, resultOf } from "../scene.js";
@@ -62,7 +62,11 @@ export function fromPoll(poll) {
     isClosed: poll.is_closed,
     right: poll.right,
     why: poll.why ?? "",
-    send: (option) => ask("POST", "/v1/poll/answers", { body: { poll: poll.id, phone: PHONE, option }, timeoutMs: TIMEOUT_MS }),
+    send: (option) =>
+      ask("POST", "/v1/poll/answers", {
+        body: { poll: poll.id, phone: PHONE, option },
+        timeoutMs: TIMEOUT_MS,
+      }),
   };
 }
 
@@ -79,11 +83,15 @@ export function fromScene(scene) {
     isClosed: scene.votes.is_closed,
     right: ["good", "bad"].includes(look) ? (hasHappened ? 0 : 1) : null,
     why,
-    send: (option) => ask("POST", "/v1/scene/votes", { body: { voter: PHONE, guess: option === 0 }, timeoutMs: TIMEOUT_MS }),
+    send: (option) =>
+      ask("POST", "/v1/scene/votes", { body: { voter: PHONE, guess: option === 0 }, timeoutMs: TIMEOUT_MS }),
   };
 }
 
-/** @type {(question: Question) => string} A poll that has ended and is asked again has the same id, but none of its answers. */
+/**
+ * A poll that has ended and is asked again has the same id, but none of its answers.
+ * @type {(question: Question) => string}
+ */
 export const nameOf = ({ id, since }) => `${id} ${since}`;
 
 /** @type {(question: Question) => Answer} */
@@ -95,7 +103,8 @@ export function answerTo({ id, since, options }) {
 }
 
 /** @type {(question: Question, answer: Answer) => void} */
-const save = ({ id, since, options }, answer) => remember("answer", { id, since, count: options.length, answer });
+const save = ({ id, since, options }, answer) =>
+  remember("answer", { id, since, count: options.length, answer });
 
 /** @type {(question: Question, option: number, onChange: () => void) => void} */
 export function choose(question, option, onChange) {
@@ -105,7 +114,8 @@ export function choose(question, option, onChange) {
 }
 
 /**
- * Sends the answer that waits, if there is one. Only one request runs at a time, so that the last choice arrives last.
+ * Sends the answer that waits, if there is one. Only one request runs at a time, so that the last choice
+ * arrives last.
  * @param {Question} question
  * @param {() => void} onChange
  */
@@ -120,7 +130,11 @@ export async function sendAnswer(question, onChange) {
   const { wanted } = answerTo(question);
   if (needsRetry(reply) || wanted === undefined) return;
   if (reply.ok) save(question, { given: sent, wanted: wanted === sent ? undefined : wanted });
-  else save(question, { given: earlier, refusal: slug(reply) === "vote-closed" ? t("Your last choice came too late.") : reply.words });
+  else
+    save(question, {
+      given: earlier,
+      refusal: slug(reply) === "vote-closed" ? t("Your last choice came too late.") : reply.words,
+    });
   onChange();
 }
 
@@ -134,7 +148,8 @@ export function scoreWith(question) {
   const { given } = answerTo(question);
   /** @type {{ id: string, since: number, isRight: boolean }[]} */
   let marks = recall("score") ?? [];
-  if (given !== undefined) marks = [...marks.filter((mark) => mark.id !== id), { id, since, isRight: given === right }];
+  if (given !== undefined)
+    marks = [...marks.filter((mark) => mark.id !== id), { id, since, isRight: given === right }];
   marks = marks.filter((mark) => since - mark.since < SCORED_FOR_MS).slice(-SCORED_MAX);
   remember("score", marks);
   return marks.map(({ isRight }) => isRight);

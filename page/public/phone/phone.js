@@ -1,9 +1,10 @@
 // The page for the phones in the room. It reads the shop, and shows one thing at a time.
 //
-// That is the newest of three: the poll, the vote on a scene, and the sale to the room. What was replaced once does not come
-// back. All times are the shop's, so a phone's own clock may be wrong.
+// That is the newest of three: the poll, the vote on a scene, and the sale to the room. What was replaced
+// once does not come back. All times are the shop's, so a phone's own clock may be wrong.
 //
-// This file and all that it imports must run on iOS 15.0. page/tests/devices.test.mjs lists what is missing there.
+// This file and all that it imports must run on iOS 15.0. page/tests/devices.test.mjs lists what is missing
+// there.
 //
 // benchmarks/phones makes the same requests at the same intervals. Change both together.
 
@@ -27,7 +28,10 @@ let poll;
 let vote;
 /** @type {{ room: import("./sale.js").Room, purchase: Purchase, since: number } | undefined} */
 let sale;
-/** @type {{ audience?: string, room?: string }} Why the last reading has failed: empty if it has not, missing before the first. */
+/**
+ * Why the last reading has failed: empty if it has not, missing before the first.
+ * @type {{ audience?: string, room?: string }}
+ */
 const failures = {};
 
 /**
@@ -72,7 +76,10 @@ async function readRoom() {
   const clearedAt = advance("stage cleared", Date.parse(room.cleared_at));
   const since = Date.parse(room.event?.created_at);
   if (room.event && since >= clearedAt) {
-    const purchase = sale && sale.room.event.id === room.event.id ? sale.purchase : new Purchase(room.event.id, show, readRoom);
+    const purchase =
+      sale && sale.room.event.id === room.event.id
+        ? sale.purchase
+        : new Purchase(room.event.id, show, readRoom);
     sale = { room, purchase, since };
   } else sale = undefined;
   await unlessReplaced(sale)?.purchase.refresh();

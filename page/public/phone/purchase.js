@@ -1,13 +1,16 @@
 // This phone's purchase in one sale to the room.
 //
-// An order has one purchase key (the header Idempotency-Key), and is stored before it is sent. So a second tap, a second tab,
-// a reload and a lost reply all repeat the same order, and the phone buys once.
+// An order has one purchase key (the header Idempotency-Key), and is stored before it is sent. So a second
+// tap, a second tab, a reload and a lost reply all repeat the same order, and the phone buys once.
 
 import { ask, freshKey, slug } from "../api.js";
 import { sleep } from "../view.js";
 import { needsRetry, read, recall, remember } from "./device.js";
 
-/** @typedef {{ buyer: string, key: string, id?: string }} Order `id` is that of the purchase, once the shop has named it */
+/**
+ * @typedef {{ buyer: string, key: string, id?: string }} Order `id` is that of the purchase, once the shop
+ *   has named it
+ */
 
 const RETRY_MS = 1000;
 /** A purchase may wait in the lock's queue behind the whole room. */
@@ -48,7 +51,9 @@ export class Purchase {
     this.send(earlier ?? { buyer, key: freshKey() });
   }
 
-  /** Reads the purchase again, because it can be cancelled later. Repeats an order whose outcome is unknown. */
+  /**
+   * Reads the purchase again, because it can be cancelled later. Repeats an order whose outcome is unknown.
+   */
   async refresh() {
     const { order } = this;
     if (order && !order.id) this.send(order);
@@ -63,7 +68,12 @@ export class Purchase {
   async send(order) {
     if (this.isSending) return;
     const body = { buyer: order.buyer, items: [{ event_id: this.eventId, quantity: 1 }], card: "card_ok" };
-    const post = () => ask("POST", "/v1/purchases", { headers: { "idempotency-key": order.key }, body, timeoutMs: TIMEOUT_MS });
+    const post = () =>
+      ask("POST", "/v1/purchases", {
+        headers: { "idempotency-key": order.key },
+        body,
+        timeoutMs: TIMEOUT_MS,
+      });
     this.order = order;
     this.isSending = true;
     this.failure = "";

@@ -1,4 +1,5 @@
-// Shows a question with its options, and then whether this phone was right. A phone never shows the answers of the others.
+// Shows a question with its options, and then whether this phone was right. A phone never shows the answers
+// of the others.
 
 import { make, say } from "../dom.js";
 import { enable, fill, find, onPress } from "../view.js";
@@ -23,13 +24,18 @@ export function showQuestion(question, onChange) {
   say(find("#asked"), words);
   // A run can end without a right answer, and then says why.
   say(find("#detail"), why || detail);
-  find("#question").classList.toggle("long", words.length > LONG_QUESTION || options.some(({ length }) => length > LONG_OPTION));
+  find("#question").classList.toggle(
+    "long",
+    words.length > LONG_QUESTION || options.some(({ length }) => length > LONG_OPTION),
+  );
   makeButtons(question, onChange);
-  find("#options").querySelectorAll("button").forEach((button, option) => {
-    button.setAttribute("aria-pressed", String(option === given));
-    button.classList.toggle("sending", option === wanted && !isClosed);
-    enable(button, !isClosed);
-  });
+  find("#options")
+    .querySelectorAll("button")
+    .forEach((button, option) => {
+      button.setAttribute("aria-pressed", String(option === given));
+      button.classList.toggle("sending", option === wanted && !isClosed);
+      enable(button, !isClosed);
+    });
   say(find("#choice"), describeChoice(question));
   showScreen("question", nameOf(question));
 }
@@ -39,12 +45,20 @@ function makeButtons(question, onChange) {
   const subject = JSON.stringify([nameOf(question), question.options]);
   if (madeFor === subject) return;
   madeFor = subject;
-  find("#options").replaceChildren(...question.options.map((words, option) => {
-    const label = make("b", { translate: "no" }, LETTERS[option]);
-    const button = make("button", { "type": "button", "data-option": option }, label, " ", make("span", {}, words));
-    onPress(button, () => choose(question, option, onChange));
-    return button;
-  }));
+  find("#options").replaceChildren(
+    ...question.options.map((words, option) => {
+      const label = make("b", { translate: "no" }, LETTERS[option]);
+      const button = make(
+        "button",
+        { "type": "button", "data-option": option },
+        label,
+        " ",
+        make("span", {}, words),
+      );
+      onPress(button, () => choose(question, option, onChange));
+      return button;
+    }),
+  );
 }
 
 /** @type {(question: Question) => string} */
@@ -61,7 +75,10 @@ function describeChoice(question) {
 function showResult(question, right) {
   const { wanted, given, refusal } = answerTo(question);
   const missing = wanted !== undefined || refusal ? "Your answer was not confirmed" : "You did not answer";
-  say(find("#verdict"), t(given === undefined ? missing : given === right ? "You were right" : "You were wrong"));
+  say(
+    find("#verdict"),
+    t(given === undefined ? missing : given === right ? "You were right" : "You were wrong"),
+  );
   fill(find("#result .emblem"), given === undefined ? [] : [sign(given === right ? "yes" : "no")]);
   say(find("#right"), t("The answer is {0}: {1}", LETTERS[right], question.options[right]));
   say(find("#why"), question.why);
@@ -71,6 +88,9 @@ function showResult(question, right) {
   const marks = scoreWith(question);
   find("#private").hidden = marks.length === 0;
   say(find("#score"), t("{0} of {1}", marks.filter(Boolean).length, marks.length));
-  fill(find("#marks"), marks.map((isRight) => sign(isRight ? "yes" : "no")));
+  fill(
+    find("#marks"),
+    marks.map((isRight) => sign(isRight ? "yes" : "no")),
+  );
   showScreen("result", nameOf(question));
 }

@@ -13,7 +13,11 @@ import { showScreen, sign } from "./screen.js";
 /**
  * @typedef {import("./purchase.js").Purchase} Purchase
  * @typedef {import("../verdicts.js").Room & { event: { id: string, oversold: number } }} Room
- * @typedef {{ buyer: string, amount: import("../price.js").Money, timings: Parameters<typeof judgeSeat>[1] }} Completed
+ * @typedef {{
+ *   buyer: string,
+ *   amount: import("../price.js").Money,
+ *   timings: Parameters<typeof judgeSeat>[1],
+ * }} Completed
  */
 
 /** A ticket draws at most this many buyers of its seat. */
@@ -35,7 +39,8 @@ find("#sale .emblem").append(sign("seat"));
 export function showSale(room, purchase, isCurrent) {
   if (purchase.reply?.body?.status === "completed") return showTicket(room, purchase.reply.body, isCurrent);
   const { id, capacity, sold, oversold } = room.event;
-  const stock = t("Seats: {0}. Sold: {1}.", capacity, sold) + (oversold ? ` ${t("Oversold: {0}.", oversold)}` : "");
+  const stock =
+    t("Seats: {0}. Sold: {1}.", capacity, sold) + (oversold ? ` ${t("Oversold: {0}.", oversold)}` : "");
   const [words, canBuy] = describe(room, purchase);
   say(find("#stock"), isCurrent ? stock : "");
   say(find("#answer"), words);
@@ -48,7 +53,10 @@ export function showSale(room, purchase, isCurrent) {
   showScreen("sale", id);
 }
 
-/** @type {(room: Room, purchase: Purchase) => [string, boolean]} Returns what to tell a buyer without a ticket, and whether they can buy. */
+/**
+ * Returns what to tell a buyer without a ticket, and whether they can buy.
+ * @type {(room: Room, purchase: Purchase) => [string, boolean]}
+ */
 function describe({ event }, { reply, order, isSending }) {
   const status = reply?.ok && reply.body.status;
   const hasSeats = event.available > 0;
@@ -56,17 +64,25 @@ function describe({ event }, { reply, order, isSending }) {
   if (status) return [t("Your purchase was cancelled."), hasSeats];
   if (reply && slug(reply) !== "sold-out") return [reply.words, hasSeats && !order];
   if (hasSeats) return ["", true];
-  return [t(event.held ? "All seats are reserved. One may become free again." : "Sold out. You have paid nothing."), false];
+  return [
+    t(event.held ? "All seats are reserved. One may become free again." : "Sold out. You have paid nothing."),
+    false,
+  ];
 }
 
 /** @type {(room: Room, purchase: Completed, isCurrent: boolean) => void} */
 function showTicket(room, { buyer, amount, timings }, isCurrent) {
   const { look: judged, number, times } = judgeSeat(room, timings);
-  // A seat that was sold twice stays so. A seat that was sold once may have been sold again since the last reading.
+  // A seat that was sold twice stays so. A seat that was sold once may have been sold again since the last
+  // reading.
   const look = judged === "good" && !isCurrent ? "" : judged;
   const [sold, count, shared] = {
     "good": [t("was sold"), t("once"), t("The seat is yours alone.")],
-    "bad": [t("was sold"), t("{0} times", times), t(times > 2 ? "You share it with {0} people." : "You share it with one person.", times - 1)],
+    "bad": [
+      t("was sold"),
+      t("{0} times", times),
+      t(times > 2 ? "You share it with {0} people." : "You share it with one person.", times - 1),
+    ],
     "unsure": [t("It may have been sold again."), "", ""],
     "": [t("Checking whether it is yours alone…"), "", ""],
   }[look];

@@ -4,11 +4,18 @@ import { icon, shape } from "../pictures/shape.js";
 import { find } from "../view.js";
 
 /** The part of the plane that shows each icon: x, y, width and height. */
-const FRAMES = { yes: "-20 -20 40 40", no: "-20 -20 40 40", ticket: "-48 -48 96 96", seat: "-75 -118 150 150", person: "-19 -44 38 44" };
+const FRAMES = {
+  yes: "-20 -20 40 40",
+  no: "-20 -20 40 40",
+  ticket: "-48 -48 96 96",
+  seat: "-75 -118 150 150",
+  person: "-19 -44 38 44",
+};
 let shown = "";
 
 /**
- * Shows one section of the page. If it or its subject is new, its heading gets the focus, so that a screen reader reads it.
+ * Shows one section of the page. If it or its subject is new, its heading gets the focus, so that a screen
+ * reader reads it.
  * @param {"lobby" | "question" | "result" | "sale" | "ticket"} screen
  * @param {string} [subject] names the question or the sale
  * @param {string} [look] the colour of the page
@@ -22,4 +29,5 @@ export function showScreen(screen, subject = "", look = "") {
 }
 
 /** @type {(name: keyof FRAMES) => SVGElement} An icon that stands beside words with the same meaning. */
-export const sign = (name) => shape("svg", { "class": name, "viewBox": FRAMES[name], "aria-hidden": "true" }, icon(name, 0, 0));
+export const sign = (name) =>
+  shape("svg", { "class": name, "viewBox": FRAMES[name], "aria-hidden": "true" }, icon(name, 0, 0));

@@ -6,15 +6,19 @@ export default {
   "Connecting…": "Conectando…",
   "You have joined": "Ya estás dentro",
   "Phones in the room: {0}": "Teléfonos en la sala: {0}",
-  "Keep this page open. The next question will appear here.": "Deja esta página abierta. La próxima pregunta aparecerá aquí.",
+  "Keep this page open. The next question will appear here.":
+    "Deja esta página abierta. La próxima pregunta aparecerá aquí.",
   // a question
   "Yes": "Sí",
   "There is no protection.": "No hay protección.",
   "There is only a lock.": "Solo hay un bloqueo.",
   "There is a lock, and each write is checked.": "Hay un bloqueo, y se comprueba cada escritura.",
-  "There is no lock, but the write has a condition.": "No hay bloqueo, pero la escritura tiene una condición.",
-  "Each buyer has a transaction, at the default level.": "Cada comprador tiene una transacción, con el nivel por defecto.",
-  "Each buyer has a transaction, at the strictest level.": "Cada comprador tiene una transacción, con el nivel más estricto.",
+  "There is no lock, but the write has a condition.":
+    "No hay bloqueo, pero la escritura tiene una condición.",
+  "Each buyer has a transaction, at the default level.":
+    "Cada comprador tiene una transacción, con el nivel por defecto.",
+  "Each buyer has a transaction, at the strictest level.":
+    "Cada comprador tiene una transacción, con el nivel más estricto.",
   "Choose one answer.": "Elige una respuesta.",
   "Sending {0}…": "Enviando {0}…",
   "You chose {0}.": "Elegiste {0}.",
@@ -39,7 +43,8 @@ export default {
   "The money is not real.": "El dinero no es real.",
   "Buying…": "Comprando…",
   "Your purchase was cancelled.": "Tu compra se canceló.",
-  "All seats are reserved. One may become free again.": "Todos los asientos están reservados. Alguno puede quedar libre.",
+  "All seats are reserved. One may become free again.":
+    "Todos los asientos están reservados. Alguno puede quedar libre.",
   "Sold out. You have paid nothing.": "Agotado. No has pagado nada.",
   // the ticket
   "Your ticket · {0}": "Tu boleto · {0}",

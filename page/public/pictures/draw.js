@@ -1,7 +1,8 @@
-// The shapes from which all pictures are made. A picture is a function from the shop's data to an SVG element.
+// The shapes from which all pictures are made. A picture is a function from the shop's data to an SVG
+// element.
 //
-// Coordinates are those of a slide of 1280 × 720. A `look` is a list of classes from `pictures.css`, such as "t28 bold ana".
-// Words are always inserted as text, because any buyer can choose a name.
+// Coordinates are those of a slide of 1280 × 720. A `look` is a list of classes from `pictures.css`, such as
+// "t28 bold ana". Words are always inserted as text, because any buyer can choose a name.
 
 import { icon, shape } from "./shape.js";
 
@@ -24,7 +25,11 @@ await Promise.allSettled([400, 700].map((weight) => document.fonts.load(`${weigh
  * @param {number[]} [frame] x, y, width and height
  */
 export const picture = (description, children, frame = MIDDLE) =>
-  shape("svg", { "class": "picture", "viewBox": frame.join(" "), "role": "img", "aria-label": description }, ...children);
+  shape(
+    "svg",
+    { "class": "picture", "viewBox": frame.join(" "), "role": "img", "aria-label": description },
+    ...children,
+  );
 
 /** @type {(x: number, y: number, ...children: Child[]) => SVGElement} Moves its children by x and y. */
 export const moved = (x, y, ...children) => shape("g", { transform: `translate(${x} ${y})` }, ...children);
@@ -32,8 +37,11 @@ export const moved = (x, y, ...children) => shape("g", { transform: `translate($
 /** @type {(look: string, ...children: Child[]) => SVGElement} */
 export const group = (look, ...children) => shape("g", { class: look }, ...children);
 
-/** @type {(x: number, y: number, width: number, height: number, look: string, radius?: number) => SVGElement} */
-export const box = (x, y, width, height, look, radius = 14) => shape("rect", { x, y, width, height, rx: radius, class: look });
+/**
+ * @type {(x: number, y: number, width: number, height: number, look: string, radius?: number) => SVGElement}
+ */
+export const box = (x, y, width, height, look, radius = 14) =>
+  shape("rect", { x, y, width, height, rx: radius, class: look });
 
 /** @type {(x: number, y: number, radius: number, look: string) => SVGElement} */
 export const disc = (x, y, radius, look) => shape("circle", { cx: x, cy: y, r: radius, class: look });
@@ -44,10 +52,17 @@ export const line = (path, look) => shape("path", { d: path, class: `stroke ${lo
 /** @type {(from: number, to: number, y: number, look: string) => SVGElement} A horizontal arrow. */
 export function arrow(from, to, y, look) {
   const back = 11 * Math.sign(from - to);
-  return group("", line(`M${from} ${y}H${to}`, look), line(`M${to + back} ${y - 10}L${to} ${y}l${back} 10`, `${look} solid`));
+  return group(
+    "",
+    line(`M${from} ${y}H${to}`, look),
+    line(`M${to + back} ${y - 10}L${to} ${y}l${back} 10`, `${look} solid`),
+  );
 }
 
-/** @type {(x: number, y: number, look: string, ...words: Child[]) => SVGElement} One line of text; y is its baseline. */
+/**
+ * One line of text; y is its baseline.
+ * @type {(x: number, y: number, look: string, ...words: Child[]) => SVGElement}
+ */
 export const text = (x, y, look, ...words) => shape("text", { x, y, class: look }, ...words);
 
 /** @type {(look: string) => number} */
@@ -59,7 +74,10 @@ export function widthOf(words, look) {
   return ruler.measureText(words).width;
 }
 
-/** @type {(x: number, y: number, width: number, look: string, words: string) => SVGElement} Text in as many lines as it needs. */
+/**
+ * Text in as many lines as it needs.
+ * @type {(x: number, y: number, width: number, look: string, words: string) => SVGElement}
+ */
 export function paragraph(x, y, width, look, words) {
   /** @type {string[]} */
   const lines = [];
@@ -71,7 +89,8 @@ export function paragraph(x, y, width, look, words) {
 }
 
 /**
- * Marks the element that shows a number of the audit. The browser tests compare each marked element with the audit.
+ * Marks the element that shows a number of the audit. The browser tests compare each marked element with the
+ * audit.
  * @param {string} eventId
  * @param {string} field of `GET /v1/audit/{event_id}`, such as "sold"
  * @param {SVGElement} element its first number is the field's value

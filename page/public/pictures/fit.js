@@ -1,4 +1,5 @@
-// Fits words of unknown length into a given room: titles in two languages, and the names that buyers have typed.
+// Fits words of unknown length into a given room: titles in two languages, and the names that buyers have
+// typed.
 
 import { t } from "../words.js";
 import { text, widthOf } from "./draw.js";
@@ -8,7 +9,10 @@ const SIZES = [32, 28, 24, 20];
 const LINE_HEIGHT = 1.2;
 const letters = new Intl.Segmenter();
 
-/** @type {(words: string, width: number, look: string) => string} Cuts the words only if they are wider than `width`. */
+/**
+ * Cuts the words only if they are wider than `width`.
+ * @type {(words: string, width: number, look: string) => string}
+ */
 export function shorten(words, width, look) {
   if (widthOf(words, look) <= width) return words;
   let start = "";
@@ -19,14 +23,18 @@ export function shorten(words, width, look) {
   return `${start}…`;
 }
 
-/** @type {(x: number, y: number, width: number, largest: number, look: string, words: string) => SVGElement} One line, as large as fits. */
+/**
+ * One line, as large as fits.
+ * @type {(x: number, y: number, width: number, largest: number, look: string, words: string) => SVGElement}
+ */
 export function fitted(x, y, width, largest, look, words) {
   const size = SIZES.find((size) => size <= largest && widthOf(words, `t${size} ${look}`) <= width) ?? 20;
   return text(x, y, `t${size} ${look}`, shorten(words, width, `t${size} ${look}`));
 }
 
 /**
- * Lists names to the right of (0, 0), as large as fits. If the smallest size is too large, the list ends with "and 3 more".
+ * Lists names to the right of (0, 0), as large as fits. If the smallest size is too large, the list ends with
+ * "and 3 more".
  * @param {string[]} names
  * @param {{ width: number, height: number, largest: number }} room
  * @param {string} look
@@ -36,12 +44,17 @@ export function listNames(names, { width, height, largest }, look) {
   /** @type {(count: number, size: number) => string[]} */
   const linesOf = (count, size) => {
     const listed = names.slice(0, count).map((name, at) => (at < count - 1 ? `${name},` : name));
-    return wrap(count < names.length ? [...listed, t("and {0} more", names.length - count)] : listed, width, `t${size} ${look}`);
+    return wrap(
+      count < names.length ? [...listed, t("and {0} more", names.length - count)] : listed,
+      width,
+      `t${size} ${look}`,
+    );
   };
   /** @type {(size: number) => number} */
   const linesMax = (size) => Math.max(1, Math.floor(height / (size * LINE_HEIGHT)));
   /** @type {(lines: string[], size: number) => boolean} */
-  const fits = (lines, size) => lines.length <= linesMax(size) && lines.every((line) => widthOf(line, `t${size} ${look}`) <= width);
+  const fits = (lines, size) =>
+    lines.length <= linesMax(size) && lines.every((line) => widthOf(line, `t${size} ${look}`) <= width);
 
   const size = SIZES.find((size) => size <= largest && fits(linesOf(names.length, size), size)) ?? 20;
   let count = names.length;
@@ -52,10 +65,20 @@ export function listNames(names, { width, height, largest }, look) {
   const lines = linesOf(count, size);
   lines.push(lines.splice(Math.min(lines.length, linesMax(size)) - 1).join(" "));
   const sized = `t${size} ${look}`;
-  return lines.map((line, at) => text(0, size * (0.35 + LINE_HEIGHT * (at - (lines.length - 1) / 2)), sized, `${shorten(line, width, sized)} `));
+  return lines.map((line, at) =>
+    text(
+      0,
+      size * (0.35 + LINE_HEIGHT * (at - (lines.length - 1) / 2)),
+      sized,
+      `${shorten(line, width, sized)} `,
+    ),
+  );
 }
 
-/** @type {(names: string[], width: number, look: string) => string[]} A name stays in one line, if a line is wide enough for it. */
+/**
+ * A name stays in one line, if a line is wide enough for it.
+ * @type {(names: string[], width: number, look: string) => string[]}
+ */
 function wrap(names, width, look) {
   /** @type {string[]} */
   const lines = [];

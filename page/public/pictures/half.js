@@ -1,5 +1,5 @@
-// One half of a comparison: a frame with a title, a large number, and what this number means. The hall and the card statements
-// are drawn into it.
+// One half of a comparison: a frame with a title, a large number, and what this number means. The hall and
+// the card statements are drawn into it.
 
 import { t } from "../words.js";
 import { audited, box, group, icon, moved, shape, text, widthOf } from "./draw.js";
@@ -28,28 +28,41 @@ const COLOURS = { "": "soft", "good": "good", "unsure": "ochre", "bad": "bad" };
 
 /**
  * @param {Half} half
- * @param {(room: Size) => import("./draw.js").Child[]} drawContent draws below the title, with its own corner at (0, 0)
+ * @param {(room: Size) => import("./draw.js").Child[]} drawContent draws below the title, with its own corner
+ *   at (0, 0)
  * @returns {SVGElement}
  */
-export function drawHalf({ title, eventId, look, finding, count, field, size: { width, height } = HALF }, drawContent) {
+export function drawHalf(
+  { title, eventId, look, finding, count, field, size: { width, height } = HALF },
+  drawContent,
+) {
   const digits = String(count ?? "?");
   const large = `${digits.length > 3 ? "t64" : "t88"} bold end`;
   const number = text(width - 28, 88, `count ${large} ${COLOURS[look]}`, digits);
   const free = width - 76 - widthOf(digits, large);
   const indent = look ? 28 : 0;
   const words = !eventId ? t("Not run yet") : look === "unsure" ? t("The result is unknown") : finding;
-  return shape("g", { "class": "half", "data-look": look },
+  return shape(
+    "g",
+    { "class": "half", "data-look": look },
     box(0, 0, width, height, eventId ? "outline thin edge" : "stroke thin dashed grey", 20),
     fitted(32, 50, free, 32, "title bold", title),
-    group(COLOURS[look],
-      look === "unsure" ? text(41, 86, "t24 bold middle", "?") : look && icon(look === "good" ? "yes" : "no", 41, 78),
-      fitted(32 + indent, 86, free - indent, 24, "finding bold", words)),
+    group(
+      COLOURS[look],
+      look === "unsure"
+        ? text(41, 86, "t24 bold middle", "?")
+        : look && icon(look === "good" ? "yes" : "no", 41, 78),
+      fitted(32 + indent, 86, free - indent, 24, "finding bold", words),
+    ),
     eventId && field && count !== undefined ? audited(eventId, field, number) : number,
-    moved(MARGIN, HEAD, ...drawContent({ width: width - 2 * MARGIN, height: height - HEAD - FOOT })));
+    moved(MARGIN, HEAD, ...drawContent({ width: width - 2 * MARGIN, height: height - HEAD - FOOT })),
+  );
 }
 
 /** @type {(half: SVGElement) => string} Says what a drawn half shows, for a screen reader. */
 export function describeHalf(half) {
-  const [title, count, finding] = [".title", ".count", ".finding"].map((part) => half.querySelector(part)?.textContent);
+  const [title, count, finding] = [".title", ".count", ".finding"].map(
+    (part) => half.querySelector(part)?.textContent,
+  );
   return `${title}: ${count}. ${finding}.`;
 }

@@ -1,6 +1,8 @@
-// Draws the seats of the hall in one of three ways: with piles of buyers, with the buyers' names, or as a grid of many seats.
+// Draws the seats of the hall in one of three ways: with piles of buyers, with the buyers' names, or as a
+// grid of many seats.
 //
-// Each figure is one buyer, so the figures shrink until all of them fit. Each drawing has its corner at (0, 0).
+// Each figure is one buyer, so the figures shrink until all of them fit. Each drawing has its corner at (0,
+// 0).
 
 import { t } from "../words.js";
 import { group, icon, moved, paragraph, shape, text, widthOf } from "./draw.js";
@@ -34,12 +36,23 @@ export function drawPiles(seats, { width, height }, evidence) {
   const pileWidth = Math.min(cell - 16, 380);
   /** @type {(scale: number) => number[]} */
   const pileHeights = (scale) => tallest.map((count) => heightOf(count, PERSON, scale, pileWidth));
-  const small = shrink(0.8 * scale, (small) => sum(pileHeights(small)) <= height - rows.length * scale * SEAT.height);
+  const small = shrink(
+    0.8 * scale,
+    (small) => sum(pileHeights(small)) <= height - rows.length * scale * SEAT.height,
+  );
   const heights = pileHeights(small).map((pile) => pile + scale * SEAT.height);
 
-  const drawn = rows.flatMap((row, at) => row.map((buyers, column) => moved((column + 0.5) * cell, height - sum(heights.slice(at + 1)),
-    drawSeat(buyers, scale, cell, evidence),
-    buyers.length > 1 && moved(0, -84 * scale, group("pile bad", ...drawPeople(buyers.length, small, pileWidth))))));
+  const drawn = rows.flatMap((row, at) =>
+    row.map((buyers, column) =>
+      moved(
+        (column + 0.5) * cell,
+        height - sum(heights.slice(at + 1)),
+        drawSeat(buyers, scale, cell, evidence),
+        buyers.length > 1 &&
+          moved(0, -84 * scale, group("pile bad", ...drawPeople(buyers.length, small, pileWidth))),
+      ),
+    ),
+  );
 
   // Often all buyers are on the first seats. Then there is room to say what the last pile means.
   const last = rows[0].map(({ length }) => length > 1).lastIndexOf(true);
@@ -48,12 +61,17 @@ export function drawPiles(seats, { width, height }, evidence) {
   const pile = heightOf(count, PERSON, small, pileWidth);
   if (width - left >= NOTE.width && pile >= NOTE.height && !evidence.hasGaps) {
     const foot = height - sum(heights.slice(1)) - scale * SEAT.height;
-    drawn.push(paragraph(left, foot - pile / 2 - 6, NOTE.width, "t24 bad", t("{0} buyers got the same seat", count)));
+    drawn.push(
+      paragraph(left, foot - pile / 2 - 6, NOTE.width, "t24 bad", t("{0} buyers got the same seat", count)),
+    );
   }
   return drawn;
 }
 
-/** @type {DrawSeats} The sold seats with the names beside them. The free seats share one row, which leaves more room for names. */
+/**
+ * The sold seats with the names beside them. The free seats share one row, which leaves more room for names.
+ * @type {DrawSeats}
+ */
 export function drawNames(seats, { width, height }, evidence) {
   if (seats.length === 1) return drawLastSeat(seats, { width, height }, evidence);
   const sold = seats.filter(({ length }) => length);
@@ -66,15 +84,27 @@ export function drawNames(seats, { width, height }, evidence) {
   const seatWidth = Math.max(scale * SEAT.width, 48);
   // The height that the seats leave goes to the rows with many names.
   const needs = rows.map((row) => Math.max(...row.map(({ length }) => length)));
-  const heights = needs.map((need) => scale * SEAT.height + ((above - rows.length * scale * SEAT.height) * need) / sum(needs));
+  const heights = needs.map(
+    (need) => scale * SEAT.height + ((above - rows.length * scale * SEAT.height) * need) / sum(needs),
+  );
 
-  const named = rows.flatMap((row, at) => row.map((buyers, column) => {
-    const room = { width: cell - seatWidth - 14, height: heights[at] - 4, largest: cell < width ? 24 : 32 };
-    return moved(column * cell, sum(heights.slice(0, at)) + heights[at] / 2,
-      moved(seatWidth / 2, 41 * scale, drawSeat(buyers, scale, seatWidth, evidence)),
-      moved(seatWidth + 8, 0, listBuyers(buyers, room)));
-  }));
-  return [...named, ...free.map((none, at) => moved((at + 0.5) * freeScale * SEAT.width, height, drawSeat(none, freeScale, 0, evidence)))];
+  const named = rows.flatMap((row, at) =>
+    row.map((buyers, column) => {
+      const room = { width: cell - seatWidth - 14, height: heights[at] - 4, largest: cell < width ? 24 : 32 };
+      return moved(
+        column * cell,
+        sum(heights.slice(0, at)) + heights[at] / 2,
+        moved(seatWidth / 2, 41 * scale, drawSeat(buyers, scale, seatWidth, evidence)),
+        moved(seatWidth + 8, 0, listBuyers(buyers, room)),
+      );
+    }),
+  );
+  return [
+    ...named,
+    ...free.map((none, at) =>
+      moved((at + 0.5) * freeScale * SEAT.width, height, drawSeat(none, freeScale, 0, evidence)),
+    ),
+  ];
 }
 
 /** @type {DrawSeats} A single seat has room for both: its pile, and the names. */
@@ -82,11 +112,15 @@ function drawLastSeat([buyers], { width, height }, evidence) {
   const left = width / 3;
   const beside = buyers.length > 5 ? height : Math.min(height, 1.7 * SEAT.height);
   const names = listBuyers(buyers, { width: width - left - 20, height: beside, largest: 32 });
-  return [...drawPiles([buyers], { width: left, height }, evidence), moved(left + 16, height - beside / 2, names)];
+  return [
+    ...drawPiles([buyers], { width: left, height }, evidence),
+    moved(left + 16, height - beside / 2, names),
+  ];
 }
 
 /** @type {(buyers: string[], room: Size & { largest: number }) => SVGElement} */
-const listBuyers = (buyers, room) => group("names", ...listNames(buyers, room, buyers.length > 1 ? "bad" : "bold"));
+const listBuyers = (buyers, room) =>
+  group("names", ...listNames(buyers, room, buyers.length > 1 ? "bad" : "bold"));
 
 /** @type {DrawSeats} */
 export function drawGrid(seats, { width, height }, evidence) {
@@ -94,39 +128,83 @@ export function drawGrid(seats, { width, height }, evidence) {
   const rowCount = Math.ceil(seats.length / perRow(SEAT, scale, width));
   const rows = inRows(seats, Math.ceil(seats.length / rowCount));
   const cell = width / rows[0].length;
-  return rows.flatMap((row, at) => row.map((buyers, column) =>
-    moved((column + 0.5) * cell, height - (rows.length - 1 - at) * scale * SEAT.height, drawSeat(buyers, scale, cell, evidence))));
+  return rows.flatMap((row, at) =>
+    row.map((buyers, column) =>
+      moved(
+        (column + 0.5) * cell,
+        height - (rows.length - 1 - at) * scale * SEAT.height,
+        drawSeat(buyers, scale, cell, evidence),
+      ),
+    ),
+  );
 }
 
-/** @type {(count: number, room: Size) => SVGElement} People who stand at the right of the room, next to their label. */
+/**
+ * People who stand at the right of the room, next to their label.
+ * @type {(count: number, room: Size) => SVGElement}
+ */
 export function drawCrowd(count, { width, height }) {
   const scale = shrink(count > 20 ? 0.49 : 0.8, (scale) => heightOf(count, PERSON, scale, width) <= height);
   const middle = width - Math.min(width, count * scale * PERSON.width) / 2;
-  return moved(middle + 8, (height + heightOf(count, PERSON, scale, width)) / 2, ...drawPeople(count, scale, width));
+  return moved(
+    middle + 8,
+    (height + heightOf(count, PERSON, scale, width)) / 2,
+    ...drawPeople(count, scale, width),
+  );
 }
 
-/** @type {(buyers: string[], scale: number, width: number, evidence: Evidence) => SVGElement} A seat that stands on (0, 0). */
+/**
+ * A seat that stands on (0, 0).
+ * @type {(buyers: string[], scale: number, width: number, evidence: Evidence) => SVGElement}
+ */
 function drawSeat(buyers, scale, width, { isKept, hasGaps }) {
   const hasText = scale >= 0.3;
   if (!buyers.length) {
-    return group("seat", icon("seat", 0, 0, scale, "edge"), hasGaps && hasText && text(0, 7 - 52 * scale, "t20 bold middle soft", "?"));
+    return group(
+      "seat",
+      icon("seat", 0, 0, scale, "edge"),
+      hasGaps && hasText && text(0, 7 - 52 * scale, "t20 bold middle soft", "?"),
+    );
   }
-  const tooltip = shape("title", {}, buyers.slice(0, TOOLTIP_NAMES_MAX).join(", "), buyers.length > TOOLTIP_NAMES_MAX && "…");
+  const tooltip = shape(
+    "title",
+    {},
+    buyers.slice(0, TOOLTIP_NAMES_MAX).join(", "),
+    buyers.length > TOOLTIP_NAMES_MAX && "…",
+  );
   if (buyers.length === 1) {
     const person = icon("person", 0, -28 * scale, 1.14 * scale, isKept ? "good" : "soft");
     return group("seat taken", tooltip, icon("seat", 0, 0, scale, isKept ? "good-pale" : "edge"), person);
   }
   const times = `${buyers.length}×`;
-  const size = [46, 32, 28, 24].find((size) => size <= 30 * scale && widthOf(times, `t${size} bold`) <= 56 * scale) ?? 20;
-  const label = hasText && [times, String(buyers.length)].find((words) => widthOf(words, `t${size} bold`) <= width - 4);
-  return group("seat shared", tooltip, icon("seat", 0, 0, scale, label ? "bad-pale" : "bad"),
-    label && text(0, 0.35 * size - 52 * scale, `times t${size} bold middle bad`, label));
+  const size =
+    [46, 32, 28, 24].find((size) => size <= 30 * scale && widthOf(times, `t${size} bold`) <= 56 * scale) ??
+    20;
+  const label =
+    hasText && [times, String(buyers.length)].find((words) => widthOf(words, `t${size} bold`) <= width - 4);
+  return group(
+    "seat shared",
+    tooltip,
+    icon("seat", 0, 0, scale, label ? "bad-pale" : "bad"),
+    label && text(0, 0.35 * size - 52 * scale, `times t${size} bold middle bad`, label),
+  );
 }
 
-/** @type {(count: number, scale: number, width: number) => SVGElement[]} Rows of people. The lowest has its middle at (0, 0). */
+/**
+ * Rows of people. The lowest has its middle at (0, 0).
+ * @type {(count: number, scale: number, width: number) => SVGElement[]}
+ */
 function drawPeople(count, scale, width) {
   return inRows(Array.from({ length: count }), perRow(PERSON, scale, width)).flatMap((row, at) =>
-    row.map((_, column) => icon("person", (column - (row.length - 1) / 2) * scale * PERSON.width, -at * scale * PERSON.height, scale)));
+    row.map((_, column) =>
+      icon(
+        "person",
+        (column - (row.length - 1) / 2) * scale * PERSON.width,
+        -at * scale * PERSON.height,
+        scale,
+      ),
+    ),
+  );
 }
 
 /** @type {(scale: number, fits: (scale: number) => boolean) => number} Reduces a scale until it fits. */
@@ -139,10 +217,14 @@ function shrink(scale, fits) {
 const perRow = (item, scale, width) => Math.max(1, Math.floor(width / (scale * item.width)));
 
 /** @type {(count: number, item: Size, scale: number, width: number) => number} */
-const heightOf = (count, item, scale, width) => Math.ceil(count / perRow(item, scale, width)) * scale * item.height;
+const heightOf = (count, item, scale, width) =>
+  Math.ceil(count / perRow(item, scale, width)) * scale * item.height;
 
 /** @type {<T>(items: T[], length: number) => T[][]} */
-const inRows = (items, length) => Array.from({ length: Math.ceil(items.length / length) }, (_, at) => items.slice(at * length, (at + 1) * length));
+const inRows = (items, length) =>
+  Array.from({ length: Math.ceil(items.length / length) }, (_, at) =>
+    items.slice(at * length, (at + 1) * length),
+  );
 
 /** @type {(numbers: number[]) => number} */
 const sum = (numbers) => numbers.reduce((all, number) => all + number, 0);

@@ -1,7 +1,9 @@
-// The hall: which buyers got which seat. This file finds that out and says what it means; `hall-seats.js` draws the seats.
+// The hall: which buyers got which seat. This file finds that out and says what it means; `hall-seats.js`
+// draws the seats.
 //
-// A purchase reads how many seats are free, and takes the seat with this number. So two purchases that read the same number
-// took the same seat. The front door keeps only the last 2000 sales, so the audit may count tickets whose seat is not known.
+// A purchase reads how many seats are free, and takes the seat with this number. So two purchases that read
+// the same number took the same seat. The front door keeps only the last 2000 sales, so the audit may count
+// tickets whose seat is not known.
 
 import { nameOf, t } from "../words.js";
 import { group, moved, paragraph } from "./draw.js";
@@ -30,13 +32,27 @@ const LABEL_WIDTH = 176;
 const CROWD_HEIGHT_MIN = 60;
 
 /** @type {(hall: Hall) => SVGElement} */
-export function drawHall({ title, capacity, eventId, sales = [], isSafe = false, sold, soldOut = 0, look: verdict = "", size }) {
+export function drawHall({
+  title,
+  capacity,
+  eventId,
+  sales = [],
+  isSafe = false,
+  sold,
+  soldOut = 0,
+  look: verdict = "",
+  size,
+}) {
   const seen = sales.reduce((sum, { tickets }) => sum + tickets, 0);
   const count = sold ?? seen;
   const missing = Math.max(count - seen, 0);
   const isKept = verdict === "good";
   // A good verdict is the evidence that each missing sale has a seat of its own.
-  const seats = seatBuyers(capacity, isKept ? [...sales, { buyer: "", tickets: missing }] : sales, isSafe || isKept);
+  const seats = seatBuyers(
+    capacity,
+    isKept ? [...sales, { buyer: "", tickets: missing }] : sales,
+    isSafe || isKept,
+  );
   const shared = seats.filter((buyers) => buyers.length > 1);
   const look = count > capacity || shared.length ? "bad" : verdict;
 
@@ -44,7 +60,11 @@ export function drawHall({ title, capacity, eventId, sales = [], isSafe = false,
   const unplaced = isKept ? 0 : missing;
   const sharing = isLarge ? 0 : shared.flat().length;
   const standing = [
-    { count: soldOut, colour: "grey", words: t(soldOut === 1 ? "1 is told “sold out”" : "{0} are told “sold out”", soldOut) },
+    {
+      count: soldOut,
+      colour: "grey",
+      words: t(soldOut === 1 ? "1 is told “sold out”" : "{0} are told “sold out”", soldOut),
+    },
     { count: unplaced, colour: "ochre", words: t("{0} sold, seat not known", unplaced) },
     { count: sharing, colour: "bad", words: t("{0} must share a seat", sharing) },
   ].filter(({ count }) => count > 0);
@@ -52,23 +72,37 @@ export function drawHall({ title, capacity, eventId, sales = [], isSafe = false,
 
   const isCounted = eventId && (sold !== undefined || look !== "unsure");
   const number = { count: isCounted ? count : undefined, field: sold === undefined ? undefined : "sold" };
-  return drawHalf({ title, eventId, look, finding: findingOf(look, count, capacity, shared.length), ...number, size }, ({ width, height }) => {
-    // Piles and names need the height more than a crowd does.
-    const share = (drawSeats === drawNames && capacity > 1) || (isLarge && shared.length) ? 0.22 : isLarge ? 0.45 : 0.3;
-    const each = Math.max(CROWD_HEIGHT_MIN, (share * height) / Math.max(standing.length, 1));
-    const top = each * standing.length;
-    return [
-      ...standing.map((people, at) => moved(0, at * each, drawStanding(people, { width, height: each }))),
-      capacity > 0 && moved(0, top, ...drawSeats(seats, { width, height: height - top }, { isKept: look === "good", hasGaps: unplaced > 0 })),
-    ];
-  });
+  return drawHalf(
+    { title, eventId, look, finding: findingOf(look, count, capacity, shared.length), ...number, size },
+    ({ width, height }) => {
+      // Piles and names need the height more than a crowd does.
+      const share =
+        (drawSeats === drawNames && capacity > 1) || (isLarge && shared.length) ? 0.22 : isLarge ? 0.45 : 0.3;
+      const each = Math.max(CROWD_HEIGHT_MIN, (share * height) / Math.max(standing.length, 1));
+      const top = each * standing.length;
+      return [
+        ...standing.map((people, at) => moved(0, at * each, drawStanding(people, { width, height: each }))),
+        capacity > 0 &&
+          moved(
+            0,
+            top,
+            ...drawSeats(
+              seats,
+              { width, height: height - top },
+              { isKept: look === "good", hasGaps: unplaced > 0 },
+            ),
+          ),
+      ];
+    },
+  );
 }
 
 /**
  * Returns the names of the buyers of each seat.
  * @param {number} capacity
  * @param {Sale[]} sales
- * @param {boolean} isSafe then two purchases read the same number only if a seat became free again between them
+ * @param {boolean} isSafe then two purchases read the same number only if a seat became free again between
+ *   them
  * @returns {string[][]}
  */
 export function seatBuyers(capacity, sales, isSafe) {
@@ -78,7 +112,8 @@ export function seatBuyers(capacity, sales, isSafe) {
     for (let ticket = 0; ticket < tickets; ticket++) {
       // `atomic` reads no number. Its purchases get the next free seat.
       const wanted = read ? seats[capacity - read + ticket] : undefined;
-      const seat = !wanted || (isSafe && wanted.length) ? (seats.find((buyers) => !buyers.length) ?? wanted) : wanted;
+      const seat =
+        !wanted || (isSafe && wanted.length) ? (seats.find((buyers) => !buyers.length) ?? wanted) : wanted;
       seat?.push(nameOf(buyer));
     }
   }
@@ -87,7 +122,8 @@ export function seatBuyers(capacity, sales, isSafe) {
 
 /** @type {(look: string, sold: number, capacity: number, shared: number) => string} */
 function findingOf(look, sold, capacity, shared) {
-  if (sold > capacity) return t(sold === capacity + 1 ? "1 ticket too many" : "{0} tickets too many", sold - capacity);
+  if (sold > capacity)
+    return t(sold === capacity + 1 ? "1 ticket too many" : "{0} tickets too many", sold - capacity);
   if (shared) return t(shared === 1 ? "1 seat has several buyers" : "{0} seats have several buyers", shared);
   if (look === "good") return t(sold ? "One ticket per seat" : "No ticket was sold");
   return t(look === "bad" ? "A promise is broken" : "Tickets sold so far");
@@ -96,8 +132,16 @@ function findingOf(look, sold, capacity, shared) {
 /** @type {(people: Standing, room: Size) => SVGElement} */
 function drawStanding({ count, colour, words }, { width, height }) {
   const look = `${count > 99 ? "t20" : "t24"} ${colour === "grey" ? "soft" : colour}`;
-  const label = paragraph(0, 0, LABEL_WIDTH - 16, look, words.replace(/“.*”/, (quote) => quote.replaceAll(" ", "\u00a0")));
-  return group("standing",
+  const label = paragraph(
+    0,
+    0,
+    LABEL_WIDTH - 16,
+    look,
+    words.replace(/“.*”/, (quote) => quote.replaceAll(" ", "\u00a0")),
+  );
+  return group(
+    "standing",
     group(colour, drawCrowd(count, { width: width - LABEL_WIDTH - 8, height: height - 10 })),
-    moved(width - LABEL_WIDTH + 12, height / 2 + 21 - 14 * label.childElementCount, label));
+    moved(width - LABEL_WIDTH + 12, height / 2 + 21 - 14 * label.childElementCount, label),
+  );
 }

@@ -19,10 +19,16 @@ export const ICONS = {
   ben: [[`${BODY}M-10-33a10 10 0 0 0 20 0zM10-34.4a10 10 0 0 0-19.4-3.6H-16a1.8 1.8 0 0 0 0 3.6z`, "ben"]],
   seat: [
     [rounded(-29, -82, 58, 60, 18), "dim"],
-    [`${rounded(-41, -46, 13, 38, 6)}${rounded(28, -46, 13, 38, 6)}${rounded(-26, -28, 52, 18, 7)}M-37-12h6V0h-6zM31-12h6V0h-6z`],
+    [
+      `${rounded(-41, -46, 13, 38, 6)}${rounded(28, -46, 13, 38, 6)}${rounded(-26, -28, 52, 18, 7)}M-37-12h6V0h-6zM31-12h6V0h-6z`,
+    ],
   ],
   lock: [[LOCK], [SHACKLE, "stroke"]],
-  member: [[circle(0, 0, 24), "gold"], [LOCK, "on-gold"], [SHACKLE, "stroke on-gold"]],
+  member: [
+    [circle(0, 0, 24), "gold"],
+    [LOCK, "on-gold"],
+    [SHACKLE, "stroke on-gold"],
+  ],
   yes: [["M-9 1l6 6 12-14", "stroke"]],
   no: [["M-7-7l14 14m0-14l-14 14", "stroke"]],
   key: [[`${circle(-9, 0, 6)}M-3 0h18v7m-7-7v5`, "stroke"]],
@@ -31,5 +37,8 @@ export const ICONS = {
   database: [["M-80-20v44c0 16 160 16 160 0v-44c0-16-160-16-160 0c0 16 160 16 160 0", "outline thin"]],
   card: [["M-48-18v-4q0-10 10-10h76q10 0 10 10v4zM-48-6h96v28q0 10-10 10h-76q-10 0-10-10zM-36 13v7h30v-7z"]],
   ticket: [["M-30-18h60v12a6 6 0 0 0 0 12v12h-60V6a6 6 0 0 0 0-12zM9-13v6h3v-6zM9-3v6h3v-6zM9 7v6h3V7z"]],
-  server: [[rounded(-24, -20, 48, 17, 5) + rounded(-24, 3, 48, 17, 5)], ["M14-11.5v0m0 23v0", "stroke thick white"]],
+  server: [
+    [rounded(-24, -20, 48, 17, 5) + rounded(-24, 3, 48, 17, 5)],
+    ["M14-11.5v0m0 23v0", "stroke thick white"],
+  ],
 };

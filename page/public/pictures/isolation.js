@@ -28,20 +28,33 @@ const leftOf = (level) => FIRST_CELL + level * (WIDTH + GAP);
 export function drawIsolation(levels, tickets) {
   const title = t("Tickets for 1 seat and 2 buyers");
   const source = t("Not live: measured on PostgreSQL by lab 13");
-  const rows = KINDS.map(([kind, words]) => `${t(words)}: ${levels.map((level, at) => `${level} ${tickets[kind][at]}`).join(", ")}`);
+  const rows = KINDS.map(
+    ([kind, words]) =>
+      `${t(words)}: ${levels.map((level, at) => `${level} ${tickets[kind][at]}`).join(", ")}`,
+  );
   return picture([title, source, ...rows].join(". "), [
     fitted(LEFT, 186, FIRST_CELL - LEFT - GAP, 28, "bold", title),
     text(LEFT, 216, "t24 soft", t("each buyer inside a transaction")),
     text(leftOf(1) + WIDTH / 2, 144, "t24 soft middle", t("isolation level")),
     line(`M${FIRST_CELL} 156H${leftOf(2) + WIDTH}`, "thin edge"),
-    ...levels.map((level, at) => moved(leftOf(at) + WIDTH / 2, 0,
-      text(0, 186, "t24 bold middle level", level),
-      text(0, 216, "t24 soft middle", [t("the default"), t("stricter"), t("the strictest")][at]))),
-    ...KINDS.map(([kind, words, sql], row) => moved(0, TOP + row * (HEIGHT + GAP),
-      box(LEFT, 0, FIRST_CELL - LEFT - GAP, HEIGHT, "well"),
-      text(LEFT + 16, 46, "t28 bold", t(words)),
-      text(LEFT + 16, 82, "t20 soft code", sql),
-      ...tickets[kind].map((sold, at) => moved(leftOf(at), 0, drawCell(sold))))),
+    ...levels.map((level, at) =>
+      moved(
+        leftOf(at) + WIDTH / 2,
+        0,
+        text(0, 186, "t24 bold middle level", level),
+        text(0, 216, "t24 soft middle", [t("the default"), t("stricter"), t("the strictest")][at]),
+      ),
+    ),
+    ...KINDS.map(([kind, words, sql], row) =>
+      moved(
+        0,
+        TOP + row * (HEIGHT + GAP),
+        box(LEFT, 0, FIRST_CELL - LEFT - GAP, HEIGHT, "well"),
+        text(LEFT + 16, 46, "t28 bold", t(words)),
+        text(LEFT + 16, 82, "t20 soft code", sql),
+        ...tickets[kind].map((sold, at) => moved(leftOf(at), 0, drawCell(sold))),
+      ),
+    ),
     text(LEFT, 610, "t24 bold source", source),
     text(1216, 610, "t24 soft end", t("Error 40001: the other buyer must retry")),
   ]);
@@ -50,8 +63,14 @@ export function drawIsolation(levels, tickets) {
 /** @param {number} sold */
 function drawCell(sold) {
   const isOversold = sold > 1;
-  return group("", box(0, 0, WIDTH, HEIGHT, isOversold ? "bad" : "good"), group("white",
-    icon("ticket", WIDTH / 2 + 20, 40, 0.85),
-    text(WIDTH / 2 - 32, 56, "t46 bold middle tickets", String(sold)),
-    text(WIDTH / 2, 90, "t24 middle", isOversold ? t("sold twice") : t("with error 40001"))));
+  return group(
+    "",
+    box(0, 0, WIDTH, HEIGHT, isOversold ? "bad" : "good"),
+    group(
+      "white",
+      icon("ticket", WIDTH / 2 + 20, 40, 0.85),
+      text(WIDTH / 2 - 32, 56, "t46 bold middle tickets", String(sold)),
+      text(WIDTH / 2, 90, "t24 middle", isOversold ? t("sold twice") : t("with error 40001")),
+    ),
+  );
 }

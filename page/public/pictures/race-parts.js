@@ -1,5 +1,5 @@
-// The parts of the race's picture that show the database: its row at one moment, a check that refuses a write, and the
-// audit's verdict. Each part has its corner at (0, 0), and `race.js` moves it to its place.
+// The parts of the race's picture that show the database: its row at one moment, a check that refuses a
+// write, and the audit's verdict. Each part has its corner at (0, 0), and `race.js` moves it to its place.
 
 import { isAboutSeats, levelOf } from "../scene.js";
 import { t } from "../words.js";
@@ -25,9 +25,14 @@ export const PEOPLE = /** @type {const} */ (["ana", "ben"]);
 export const lockWidth = (token) => (token ? 52 + widthOf(String(token), "bold") : 44);
 
 /** @type {(right: number, token?: number) => SVGElement} The lock, with its token if writes check it. */
-export const drawLock = (right, token) => moved(right - lockWidth(token), 9,
-  background({ width: lockWidth(token), height: 38, look: "gold", radius: 19 }), iconAt("lock", { x: 22, y: 19, scale: 0.85, look: "on-gold" }),
-  token ? textAt(String(token), { x: 39, y: 28, look: "bold on-gold token" }) : null);
+export const drawLock = (right, token) =>
+  moved(
+    right - lockWidth(token),
+    9,
+    background({ width: lockWidth(token), height: 38, look: "gold", radius: 19 }),
+    iconAt("lock", { x: 22, y: 19, scale: 0.85, look: "on-gold" }),
+    token ? textAt(String(token), { x: 39, y: 28, look: "bold on-gold token" }) : null,
+  );
 
 /** @param {{ available?: number, isUsed?: boolean }} stored */
 export function valueOf({ available, isUsed }) {
@@ -37,30 +42,63 @@ export function valueOf({ available, isUsed }) {
 
 /** @type {(height: number) => SVGElement} A database row that is not known, or not yet. */
 export const drawUnknown = (height) =>
-  group("soft", background({ width: CELL, height, look: "stroke thin dashed" }), textAt("?", { x: CELL / 2, y: height / 2 + 16, look: "t46 bold middle" }));
+  group(
+    "soft",
+    background({ width: CELL, height, look: "stroke thin dashed" }),
+    textAt("?", { x: CELL / 2, y: height / 2 + 16, look: "t46 bold middle" }),
+  );
 
 /** @type {(scene: Scene, stored: Stored) => SVGElement} */
 export function drawStored({ setup }, stored) {
   const { owners, token, version } = stored;
   const [owner] = owners;
   const showsVersion = setup.protection === "raft" && version !== undefined;
-  const seat = group("", iconAt("seat", { x: 38, y: 52, scale: 0.58, look: owner === undefined ? "grey" : "edge" }), owner !== undefined && iconAt(PEOPLE[owner], { x: 38, y: 39, scale: 0.7 }));
+  const seat = group(
+    "",
+    iconAt("seat", { x: 38, y: 52, scale: 0.58, look: owner === undefined ? "grey" : "edge" }),
+    owner !== undefined && iconAt(PEOPLE[owner], { x: 38, y: 39, scale: 0.7 }),
+  );
   const width = CELL - 88 - (token ? lockWidth(token) : 0);
-  return group("stored", background({ width: CELL, height: SMALL, look: "white" }),
-    isAboutSeats(setup) ? seat : iconAt("key", { x: 38, y: 28, scale: 1.3, look: stored.isUsed ? "ana" : "grey" }),
-    fittedAt(valueOf(stored), { x: 74, y: showsVersion ? 25 : 39, width, largest: showsVersion ? 24 : 32, look: "bold" }),
+  return group(
+    "stored",
+    background({ width: CELL, height: SMALL, look: "white" }),
+    isAboutSeats(setup)
+      ? seat
+      : iconAt("key", { x: 38, y: 28, scale: 1.3, look: stored.isUsed ? "ana" : "grey" }),
+    fittedAt(valueOf(stored), {
+      x: 74,
+      y: showsVersion ? 25 : 39,
+      width,
+      largest: showsVersion ? 24 : 32,
+      look: "bold",
+    }),
     showsVersion && fittedAt(t("version {0}", version), { x: 74, y: 49, width, largest: 20, look: "soft" }),
-    token ? drawLock(CELL - 8, token) : null);
+    token ? drawLock(CELL - 8, token) : null,
+  );
 }
 
 /** @type {(scene: Scene, stored: Stored) => SVGElement} The database row after the second accepted write. */
 export function drawHarm({ setup }, stored) {
   const twice = isAboutSeats(setup)
-    ? [iconAt("seat", { x: 68, y: 116, scale: 1.25, look: "bad-pale" }), iconAt("ana", { x: 49, y: 82, scale: 1.1 }), iconAt("ben", { x: 87, y: 82, scale: 1.1 })]
+    ? [
+        iconAt("seat", { x: 68, y: 116, scale: 1.25, look: "bad-pale" }),
+        iconAt("ana", { x: 49, y: 82, scale: 1.1 }),
+        iconAt("ben", { x: 87, y: 82, scale: 1.1 }),
+      ]
     : [42, 88].map((y) => iconAt("ticket", { x: 68, y, scale: 1.1, look: "bad" }));
-  return group("stored", background({ width: CELL, height: LARGE, look: "outline bad" }), ...twice,
-    fittedAt(isAboutSeats(setup) ? valueOf(stored) : t("used twice"), { x: 136, y: 62, width: 156, largest: 32, look: "bold" }),
-    fittedAt(t("no check"), { x: 136, y: 94, width: 156, largest: 24, look: "bold bad" }));
+  return group(
+    "stored",
+    background({ width: CELL, height: LARGE, look: "outline bad" }),
+    ...twice,
+    fittedAt(isAboutSeats(setup) ? valueOf(stored) : t("used twice"), {
+      x: 136,
+      y: 62,
+      width: 156,
+      largest: 32,
+      look: "bold",
+    }),
+    fittedAt(t("no check"), { x: 136, y: 94, width: 156, largest: 24, look: "bold bad" }),
+  );
 }
 
 /** @type {(scene: Scene, check: import("./race-rows.js").Check, name: string) => SVGElement} */
@@ -69,25 +107,62 @@ export function drawCheck({ setup }, { by, own, stored }, name) {
   const mine = String(own ?? "?");
   const rows = String(stored ?? "?");
   const [title, left, sign, right, ...labels] = {
-    token: [t("Refused by the token"), mine, isAboutSeats(setup) ? "≥" : "=", rows, t("{0}’s", name), t("the row’s")],
+    token: [
+      t("Refused by the token"),
+      mine,
+      isAboutSeats(setup) ? "≥" : "=",
+      rows,
+      t("{0}’s", name),
+      t("the row’s"),
+    ],
     version: [t("Refused by the version"), mine, "=", rows, t("{0} read", name), t("the row’s")],
     available: [t("Refused by the condition"), rows, "≥", mine, t("free now"), t("wanted")],
     owner: [t("Refused by the condition"), t("used"), "=", t("unused"), t("the row’s"), t("expected")],
   }[by];
   const sizes = [46, 32, 28, 24];
   const valueWidth = 92;
-  const size = sizes.find((it) => [left, right].every((value) => widthOf(value, `t${it} bold`) <= valueWidth)) ?? 20;
-  return group("check", background({ width: CELL, height: LARGE, look: "good" }), group("white",
-    fittedAt(title, { x: CELL / 2, y: 31, width: CELL - 20, largest: 24, look: "bold middle" }),
-    ...[left, sign, right].map((words, at) => textAt(words, { x: 64 + 66 * at, y: 67 + size / 3, look: `t${size} bold middle` })),
-    ...labels.map((words, at) => fittedAt(words, { x: 64 + 132 * at, y: 115, width: 116, largest: 20, look: "middle" })),
-    iconAt("no", { x: 272, y: 66, scale: 1.6 })));
+  const size =
+    sizes.find((it) => [left, right].every((value) => widthOf(value, `t${it} bold`) <= valueWidth)) ?? 20;
+  return group(
+    "check",
+    background({ width: CELL, height: LARGE, look: "good" }),
+    group(
+      "white",
+      fittedAt(title, { x: CELL / 2, y: 31, width: CELL - 20, largest: 24, look: "bold middle" }),
+      ...[left, sign, right].map((words, at) =>
+        textAt(words, { x: 64 + 66 * at, y: 67 + size / 3, look: `t${size} bold middle` }),
+      ),
+      ...labels.map((words, at) =>
+        fittedAt(words, { x: 64 + 132 * at, y: 115, width: 116, largest: 20, look: "middle" }),
+      ),
+      iconAt("no", { x: 272, y: 66, scale: 1.6 }),
+    ),
+  );
 }
 
-const drawSerializationFailure = () => group("check", background({ width: CELL, height: LARGE, look: "good" }), group("white",
-  fittedAt(t("Refused by PostgreSQL"), { x: CELL / 2, y: 31, width: CELL - 20, largest: 24, look: "bold middle" }),
-  textAt("error 40001", { x: CELL / 2, y: 82, look: "t46 bold middle" }),
-  fittedAt(t("the row changed after the read"), { x: CELL / 2, y: 115, width: CELL - 20, largest: 20, look: "middle" })));
+const drawSerializationFailure = () =>
+  group(
+    "check",
+    background({ width: CELL, height: LARGE, look: "good" }),
+    group(
+      "white",
+      fittedAt(t("Refused by PostgreSQL"), {
+        x: CELL / 2,
+        y: 31,
+        width: CELL - 20,
+        largest: 24,
+        look: "bold middle",
+      }),
+      textAt("error 40001", { x: CELL / 2, y: 82, look: "t46 bold middle" }),
+      fittedAt(t("the row changed after the read"), {
+        x: CELL / 2,
+        y: 115,
+        width: CELL - 20,
+        largest: 20,
+        look: "middle",
+      }),
+    ),
+  );
 
 /**
  * Draws what the audit has counted. A scene in which nothing was sold proves nothing, so it is not green.
@@ -95,14 +170,32 @@ const drawSerializationFailure = () => group("check", background({ width: CELL, 
  */
 export function drawVerdict(scene, { sold, oversold, double_charged: extra }) {
   const look = oversold || extra ? "bad" : sold ? "good" : "soft";
-  const [title, field, count] = isAboutSeats(scene.setup) && (oversold || !extra)
-    ? [t(oversold ? "Sold twice" : "Sold once"), "sold", t(sold === 1 ? "{0} ticket for 1 seat" : "{0} tickets for 1 seat", sold)]
-    : [t(["Paid once", "Paid twice"][extra] ?? "Overpaid"), "double_charged", t("Extra charges: {0}", extra)];
-  return group("outcome", discAt({ x: 28, y: 54, radius: 28, look }),
-    look === "soft" ? textAt("?", { x: 28, y: 65, look: "t32 bold middle white" }) : iconAt(look === "bad" ? "no" : "yes", { x: 28, y: 54, scale: 1.4, look: "white" }),
+  const [title, field, count] =
+    isAboutSeats(scene.setup) && (oversold || !extra)
+      ? [
+          t(oversold ? "Sold twice" : "Sold once"),
+          "sold",
+          t(sold === 1 ? "{0} ticket for 1 seat" : "{0} tickets for 1 seat", sold),
+        ]
+      : [
+          t(["Paid once", "Paid twice"][extra] ?? "Overpaid"),
+          "double_charged",
+          t("Extra charges: {0}", extra),
+        ];
+  return group(
+    "outcome",
+    discAt({ x: 28, y: 54, radius: 28, look }),
+    look === "soft"
+      ? textAt("?", { x: 28, y: 65, look: "t32 bold middle white" })
+      : iconAt(look === "bad" ? "no" : "yes", { x: 28, y: 54, scale: 1.4, look: "white" }),
     textAt(look === "soft" ? t("Nothing sold") : title, { x: 70, y: 52, look: `t46 bold ${look}` }),
-    audited(scene.event_id, field, fittedAt(count, { x: 70, y: 88, width: LANE - 70, largest: 24, look: "soft" })),
-    fittedAt(remarkOn(scene), { x: 70, y: 118, width: LANE - 70, largest: 24, look: "bold" }));
+    audited(
+      scene.event_id,
+      field,
+      fittedAt(count, { x: 70, y: 88, width: LANE - 70, largest: 24, look: "soft" }),
+    ),
+    fittedAt(remarkOn(scene), { x: 70, y: 118, width: LANE - 70, largest: 24, look: "bold" }),
+  );
 }
 
 /** @param {Scene} scene */
@@ -112,10 +205,15 @@ function remarkOn({ setup, columns, result }) {
   }
   if (setup.protection === "database") return t("a condition, no lock");
   if (levelOf(setup) && result?.oversold) return t("even in a transaction");
-  if (levelOf(setup) && columns.some(({ steps, answer }) => steps[2]?.step === "refused_change" && answer === "sold-out")) {
+  if (
+    levelOf(setup) &&
+    columns.some(({ steps, answer }) => steps[2]?.step === "refused_change" && answer === "sold-out")
+  ) {
     return t("the retry finds no seat");
   }
-  return setup.protection === "raft-unfenced" && (result?.oversold || result?.double_charged) ? t("even with the lock") : "";
+  return setup.protection === "raft-unfenced" && (result?.oversold || result?.double_charged)
+    ? t("even with the lock")
+    : "";
 }
 
 // These functions give names to the numbers that the shapes take by position.

@@ -1,7 +1,9 @@
-// Turns a scene into the rows of its picture: which request did what, in the order of time. `race.js` draws them.
+// Turns a scene into the rows of its picture: which request did what, in the order of time. `race.js` draws
+// them.
 //
-// The services report each read, and whether each write was accepted. What the database row holds after an accepted write
-// follows from its statement. This module has no words and no DOM, so a test can give it every order of the steps.
+// The services report each read, and whether each write was accepted. What the database row holds after an
+// accepted write follows from its statement. This module has no words and no DOM, so a test can give it every
+// order of the steps.
 
 /**
  * @typedef {import("../scene.js").Scene} Scene
@@ -14,7 +16,8 @@
  * @property {number[]} owners the columns whose writes were accepted
  *
  * @typedef {object} Check the condition that has refused a write
- * @property {"token" | "version" | "available" | "owner" | "isolation"} by "isolation" is not a condition of the statement, but the error 40001
+ * @property {"token" | "version" | "available" | "owner" | "isolation"} by "isolation" is not a condition of
+ *   the statement, but the error 40001
  * @property {number} [own] the request's value
  * @property {number} [stored] the database row's value; missing if no reported step explains the refusal
  *
@@ -50,7 +53,12 @@ export function rowsOf(scene, next) {
     if (started && !steps.length && !answer && isInside) rows.push({ column, kind: "wait" });
   });
   columns.forEach((_, column) => markPause(scene, rows, column));
-  if (next !== undefined && columns[next].steps.length === WRITE && !columns[next].answer && wantsToWrite(columns[next].steps[READ])) {
+  if (
+    next !== undefined &&
+    columns[next].steps.length === WRITE &&
+    !columns[next].answer &&
+    wantsToWrite(columns[next].steps[READ])
+  ) {
     rows.push({ column: next, kind: "next" });
   }
   columns.forEach((_, column) => markMemory(scene, rows, column));
@@ -61,12 +69,15 @@ export function rowsOf(scene, next) {
 export const isWrite = ({ kind }) => kind === "write" || kind === "refused" || kind === "next";
 
 /** @param {import("../scene.js").Step} read */
-const wantsToWrite = ({ available, is_used: isUsed }) => (available === undefined ? !isUsed : available >= QUANTITY);
+const wantsToWrite = ({ available, is_used: isUsed }) =>
+  available === undefined ? !isUsed : available >= QUANTITY;
 
 /** @param {Scene} scene */
 function finishedRows({ setup, columns }) {
   const inOrder = columns
-    .flatMap(({ steps, numbers }, column) => steps.slice(0, WRITE + 1).map((step, at) => ({ ...step, column, at, number: numbers[at] ?? 0 })))
+    .flatMap(({ steps, numbers }, column) =>
+      steps.slice(0, WRITE + 1).map((step, at) => ({ ...step, column, at, number: numbers[at] ?? 0 })),
+    )
     .sort((a, b) => a.number - b.number);
   /** @type {Row[]} */
   const rows = [];
@@ -78,7 +89,8 @@ function finishedRows({ setup, columns }) {
     const isLate = rows.some((row) => row.column !== column && row.handover);
     if (at === LOCK) {
       const handover = columns[1 - column].keep_alive === "normal" ? "released" : "expired";
-      if (token) rows.push({ column, kind: "lock", getsLock: true, handover: rows.length ? handover : undefined });
+      if (token)
+        rows.push({ column, kind: "lock", getsLock: true, handover: rows.length ? handover : undefined });
     } else if (step === "read_key" && setup.protection === "database") {
       rows.push({ column, kind: "no-read" });
     } else if (at === READ) {
@@ -89,7 +101,10 @@ function finishedRows({ setup, columns }) {
       rows.push({ ...(rows.at(-1)?.column === column && rows.pop()), column, kind: "read", stored });
     } else if (step === "written") {
       const seats = steps[READ].available;
-      const change = seats === undefined ? { isUsed: true } : { available: seats - QUANTITY, version: Number(stored.version) + 1 };
+      const change =
+        seats === undefined
+          ? { isUsed: true }
+          : { available: seats - QUANTITY, version: Number(stored.version) + 1 };
       stored = { ...change, token: checkedToken, owners: [...stored.owners, column] };
       rows.push({ column, kind: "write", stored, isLate, isHarmful: stored.owners.length > 1 });
     } else rows.push({ column, kind: "refused", isLate, check: checkOf(setup, steps, stored) });
@@ -101,15 +116,17 @@ function finishedRows({ setup, columns }) {
 function checkOf({ protection }, [lock, read, write], { token, version, available }) {
   if (protection === "serializable") return { by: "isolation" };
   const own = lock.token ?? undefined;
-  if (write.step === "refused_token") return { by: "token", own, stored: Number(token) > Number(own) ? token : undefined };
+  if (write.step === "refused_token")
+    return { by: "token", own, stored: Number(token) > Number(own) ? token : undefined };
   if (read.step === "read_key") return { by: "owner" };
-  if (lock.token) return { by: "version", own: read.version, stored: version === read.version ? undefined : version };
+  if (lock.token)
+    return { by: "version", own: read.version, stored: version === read.version ? undefined : version };
   return { by: "available", own: QUANTITY, stored: Number(available) < QUANTITY ? available : undefined };
 }
 
 /**
- * Marks the row during which a request is paused before its write. The scene does not say when a pause began. So this is the
- * row in which the other request takes over, or else the present.
+ * Marks the row during which a request is paused before its write. The scene does not say when a pause began.
+ * So this is the row in which the other request takes over, or else the present.
  * @type {(scene: Scene, rows: Row[], column: number) => void}
  */
 function markPause({ columns }, rows, column) {
@@ -126,7 +143,8 @@ function markPause({ columns }, rows, column) {
 }
 
 /**
- * Marks the rows between the read of a request and its write: it remembers a value, until the other write makes that stale.
+ * Marks the rows between the read of a request and its write: it remembers a value, until the other write
+ * makes that stale.
  * @type {(scene: Scene, rows: Row[], column: number) => void}
  */
 function markMemory({ columns }, rows, column) {

@@ -1,4 +1,5 @@
-// Draws the log of one lock node: a few entries in words. A committed entry is solid and has a tick. The others are dashed.
+// Draws the log of one lock node: a few entries in words. A committed entry is solid and has a tick. The
+// others are dashed.
 
 import { nameOf, t } from "../words.js";
 import { box, group, icon, moved, shape, text, widthOf } from "./draw.js";
@@ -31,7 +32,10 @@ const SENTENCES = {
   members: "The members change",
   routine: "A routine entry",
 };
-const COLOURS = new Map([["Ana", "ana"], ["Ben", "ben"]]);
+const COLOURS = new Map([
+  ["Ana", "ana"],
+  ["Ben", "ben"],
+]);
 
 /**
  * Draws the rows downward from (0, 0).
@@ -44,18 +48,28 @@ export function drawLog(rows, counted, hasNotes) {
     const words = text(LOG_WIDTH / 2, 27, "t20 soft middle", rows ? t("no new entries") : "?");
     return group("", box(0, 0, LOG_WIDTH, ROW_HEIGHT, "outline thin dashed edge", 9), words);
   }
-  return group("", ...rows.map((row, at) => {
-    const isCounted = row.state === "committed" && row.index === counted?.index;
-    return moved(0, heightOf(rows.slice(0, at)), drawRow(row, isCounted), hasNotes && drawNote(row, isCounted));
-  }));
+  return group(
+    "",
+    ...rows.map((row, at) => {
+      const isCounted = row.state === "committed" && row.index === counted?.index;
+      return moved(
+        0,
+        heightOf(rows.slice(0, at)),
+        drawRow(row, isCounted),
+        hasNotes && drawNote(row, isCounted),
+      );
+    }),
+  );
 }
 
 /** @type {(rows: Row[]) => number} */
-export const heightOf = (rows) => rows.reduce((sum, { folded }) => sum + (folded ? FOLDED_HEIGHT : ROW_HEIGHT) + GAP, 0);
+export const heightOf = (rows) =>
+  rows.reduce((sum, { folded }) => sum + (folded ? FOLDED_HEIGHT : ROW_HEIGHT) + GAP, 0);
 
 /** @type {(row: Row) => string} Returns a row for a screen reader. */
 export function describeRow(row) {
-  const state = row.state === "committed" ? detailOf(row) : t(row.state === "replaced" ? "replaced" : "not committed");
+  const state =
+    row.state === "committed" ? detailOf(row) : t(row.state === "replaced" ? "replaced" : "not committed");
   return sentenceOf(row).join("") + (state && ` (${state})`);
 }
 
@@ -65,17 +79,31 @@ function drawRow(row, isCounted) {
   const height = folded ? FOLDED_HEIGHT : ROW_HEIGHT;
   const isCommitted = state === "committed";
   const isReplaced = state === "replaced";
-  const mark = isCommitted || isReplaced
-    ? icon(isCommitted ? "yes" : "no", 23, height / 2, 0.85, isCounted ? "white" : "soft")
-    : text(23, 28, "t24 bold soft middle", "?");
-  return shape("g", { "data-entry": state, "data-copies": row.copies },
-    box(0, 0, LOG_WIDTH, height, isCounted ? "good" : isCommitted ? "well" : `outline thin dashed ${isReplaced ? "grey" : "soft"}`, 9),
+  const mark =
+    isCommitted || isReplaced
+      ? icon(isCommitted ? "yes" : "no", 23, height / 2, 0.85, isCounted ? "white" : "soft")
+      : text(23, 28, "t24 bold soft middle", "?");
+  return shape(
+    "g",
+    { "data-entry": state, "data-copies": row.copies },
+    box(
+      0,
+      0,
+      LOG_WIDTH,
+      height,
+      isCounted ? "good" : isCommitted ? "well" : `outline thin dashed ${isReplaced ? "grey" : "soft"}`,
+      9,
+    ),
     mark,
     drawSentence(row, isCounted ? "white bold" : isReplaced ? "soft struck" : ""),
-    folded && text(TEXT_X, 46, "t20 soft", detailOf(row)));
+    folded && text(TEXT_X, 46, "t20 soft", detailOf(row)),
+  );
 }
 
-/** @type {(row: Row, look: string) => SVGElement} A long sentence gets smaller letters, and then a shorter name. */
+/**
+ * A long sentence gets smaller letters, and then a shorter name.
+ * @type {(row: Row, look: string) => SVGElement}
+ */
 function drawSentence(row, look) {
   const [before, name, after] = sentenceOf(row);
   /** @type {(size: string) => number} */
@@ -94,13 +122,15 @@ function sentenceOf({ kind, service, buyer, folded }) {
 }
 
 /** @type {(row: Row) => string} */
-const detailOf = ({ folded }) => (folded ? t(folded.isFree ? "token {0} · free again" : "token {0}", folded.token) : "");
+const detailOf = ({ folded }) =>
+  folded ? t(folded.isFree ? "token {0} · free again" : "token {0}", folded.token) : "";
 
 /** @type {(row: Row, isCounted: boolean) => SVGElement | undefined} */
 function drawNote({ state, copies }, isCounted) {
   const count = copies === 1 ? t("only one copy") : t("{0} copies", copies);
   /** @type {(look: string, verdict: string, reason: string) => SVGElement} */
-  const note = (look, verdict, reason) => moved(LOG_WIDTH + 12, 0, text(0, 16, `t24 bold ${look}`, verdict), text(0, 41, "t20 soft", reason));
+  const note = (look, verdict, reason) =>
+    moved(LOG_WIDTH + 12, 0, text(0, 16, `t24 bold ${look}`, verdict), text(0, 41, "t20 soft", reason));
   if (state === "stuck") return note("", t("Not counted:"), count);
   if (state === "replaced") return note("", t("Replaced:"), t("it never counted"));
   return isCounted ? note("good", t("Counted:"), count) : undefined;

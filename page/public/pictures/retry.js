@@ -1,6 +1,8 @@
-// A payment whose first reply is lost: billing calls the bank twice, with two payment keys or with one. Time runs downward.
+// A payment whose first reply is lost: billing calls the bank twice, with two payment keys or with one. Time
+// runs downward.
 //
-// The charges are those of the card gateway's ledger. The letters stand for the keys, which are long random ids.
+// The charges are those of the card gateway's ledger. The letters stand for the keys, which are long random
+// ids.
 
 import { money } from "../price.js";
 import { t } from "../words.js";
@@ -18,31 +20,55 @@ export function drawRetry(kind, payment) {
   const charges = payment?.charges ?? [];
   const isTwice = charges.length > 1;
   const stroke = payment ? "ink" : "grey dashed";
-  /** @type {(y: number, words: string, key: string, charge: import("../price.js").Money | undefined, look: string) => SVGElement} */
-  const call = (y, words, key, charge, look) => moved(0, y,
-    text(MIDDLE, -14, "t24 middle", words),
-    arrow(BILLING + 8, BANK - 8, 0, stroke),
-    text(MIDDLE, 32, "t24 bold middle", t("payment key {0}", key)),
-    box(BANK, -34, 160, 68, payment ? look : "stroke thin dashed grey"),
-    payment
-      ? text(BANK + 80, 10, `t28 bold middle white ${charge ? "charge" : ""}`, charge ? money(charge) : t("no charge"))
-      : text(BANK + 80, 11, "t32 bold middle soft", "?"));
-  return drawHalf({
-    title: t(kind === "fresh" ? "A new key for each call" : "The same key again"),
-    eventId: payment?.eventId,
-    look: !payment ? "" : isTwice ? "bad" : "good",
-    finding: t(isTwice ? "Ana pays twice" : "Ana pays once"),
-    count: payment && charges.length,
-  }, () => [
-    line(`M${BILLING} 40V356`, "thin edge"),
-    icon("member", BILLING, 32, 0.85),
-    text(BILLING + 32, 41, "t24 bold", t("Billing, locks on")),
-    icon("card", BANK + 36, 32, 0.45, "soft"),
-    text(BANK + 70, 41, "t24 bold", t("Bank")),
-    call(120, t("“Charge Ana’s card”"), "A", charges[0], "soft"),
-    group("soft",
-      line(`M${BANK + 80} 164v24q0 20-20 20H${BANK - 30}`, "dotted"), disc(BANK - 50, 208, 19, ""), icon("no", BANK - 50, 208, 1, "white"),
-      text(BANK - 80, 216, "t24 end", t("reply lost"))),
-    call(300, t("tries again"), kind === "fresh" ? "B" : "A", charges[1], isTwice ? "bad" : "good"),
-  ]);
+  /**
+   * @type {(
+   *   y: number,
+   *   words: string,
+   *   key: string,
+   *   charge: import("../price.js").Money | undefined,
+   *   look: string,
+   * ) => SVGElement}
+   */
+  const call = (y, words, key, charge, look) =>
+    moved(
+      0,
+      y,
+      text(MIDDLE, -14, "t24 middle", words),
+      arrow(BILLING + 8, BANK - 8, 0, stroke),
+      text(MIDDLE, 32, "t24 bold middle", t("payment key {0}", key)),
+      box(BANK, -34, 160, 68, payment ? look : "stroke thin dashed grey"),
+      payment
+        ? text(
+            BANK + 80,
+            10,
+            `t28 bold middle white ${charge ? "charge" : ""}`,
+            charge ? money(charge) : t("no charge"),
+          )
+        : text(BANK + 80, 11, "t32 bold middle soft", "?"),
+    );
+  return drawHalf(
+    {
+      title: t(kind === "fresh" ? "A new key for each call" : "The same key again"),
+      eventId: payment?.eventId,
+      look: !payment ? "" : isTwice ? "bad" : "good",
+      finding: t(isTwice ? "Ana pays twice" : "Ana pays once"),
+      count: payment && charges.length,
+    },
+    () => [
+      line(`M${BILLING} 40V356`, "thin edge"),
+      icon("member", BILLING, 32, 0.85),
+      text(BILLING + 32, 41, "t24 bold", t("Billing, locks on")),
+      icon("card", BANK + 36, 32, 0.45, "soft"),
+      text(BANK + 70, 41, "t24 bold", t("Bank")),
+      call(120, t("“Charge Ana’s card”"), "A", charges[0], "soft"),
+      group(
+        "soft",
+        line(`M${BANK + 80} 164v24q0 20-20 20H${BANK - 30}`, "dotted"),
+        disc(BANK - 50, 208, 19, ""),
+        icon("no", BANK - 50, 208, 1, "white"),
+        text(BANK - 80, 216, "t24 end", t("reply lost")),
+      ),
+      call(300, t("tries again"), kind === "fresh" ? "B" : "A", charges[1], isTwice ? "bad" : "good"),
+    ],
+  );
 }

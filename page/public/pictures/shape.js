@@ -1,8 +1,11 @@
-// Creates SVG elements and icons. The phones need only these, and so they do not wait for the font, as `draw.js` does.
+// Creates SVG elements and icons. The phones need only these, and so they do not wait for the font, as
+// `draw.js` does.
 
 import { ICONS } from "./icons.js";
 
-/** @typedef {Node | string | false | null | undefined} Child a child that is `false` or missing is left out */
+/**
+ * @typedef {Node | string | false | null | undefined} Child a child that is `false` or missing is left out
+ */
 
 /**
  * @param {string} tag
@@ -12,7 +15,8 @@ import { ICONS } from "./icons.js";
  */
 export function shape(tag, attributes, ...children) {
   const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
-  for (const [name, value] of Object.entries(attributes)) if (value !== undefined) element.setAttribute(name, String(value));
+  for (const [name, value] of Object.entries(attributes))
+    if (value !== undefined) element.setAttribute(name, String(value));
   if (element.matches(".code, .level, .address")) element.setAttribute("translate", "no");
   for (const child of children) if (child) element.append(child);
   return element;
@@ -20,4 +24,8 @@ export function shape(tag, attributes, ...children) {
 
 /** @type {(name: keyof ICONS, x: number, y: number, scale?: number, look?: string) => SVGElement} */
 export const icon = (name, x, y, scale = 1, look = "") =>
-  shape("g", { transform: `translate(${x} ${y}) scale(${scale})`, class: look }, ...ICONS[name].map(([d, part]) => shape("path", { d, class: part })));
+  shape(
+    "g",
+    { transform: `translate(${x} ${y}) scale(${scale})`, class: look },
+    ...ICONS[name].map(([d, part]) => shape("path", { d, class: part })),
+  );

@@ -1,4 +1,5 @@
-// The stock of an event: a row of seats, or a bar if there are too many. A ticket without a seat is a person who stands.
+// The stock of an event: a row of seats, or a bar if there are too many. A ticket without a seat is a person
+// who stands.
 
 import { t } from "../words.js";
 import { box, group, icon, picture } from "./draw.js";
@@ -23,9 +24,28 @@ export function drawStock({ capacity, sold, held, available, oversold }) {
     if (all > SEATS_MAX) return box(left, 18, right - left, 48, COLOURS[state], 0);
     const places = Array.from({ length: counts[state] }, (_, at) => left + (at + 0.5) * each);
     const y = (HEIGHT / 2) * (1 + scale);
-    return group(COLOURS[state], ...places.flatMap((x) => (state === "oversold"
-      ? [icon("person", x, y, 1.8 * scale)]
-      : [icon("seat", x, y, scale), state === "sold" && icon("person", x, y - 28 * scale, 1.1 * scale, "white")])));
+    return group(
+      COLOURS[state],
+      ...places.flatMap((x) =>
+        state === "oversold"
+          ? [icon("person", x, y, 1.8 * scale)]
+          : [
+              icon("seat", x, y, scale),
+              state === "sold" && icon("person", x, y - 28 * scale, 1.1 * scale, "white"),
+            ],
+      ),
+    );
   });
-  return picture(t("{0} sold, {1} on hold, {2} available, {3} oversold, of {4} seats", sold, held, available, oversold, capacity), parts, [0, 0, WIDTH, HEIGHT]);
+  return picture(
+    t(
+      "{0} sold, {1} on hold, {2} available, {3} oversold, of {4} seats",
+      sold,
+      held,
+      available,
+      oversold,
+      capacity,
+    ),
+    parts,
+    [0, 0, WIDTH, HEIGHT],
+  );
 }

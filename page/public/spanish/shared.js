@@ -13,12 +13,16 @@ export default {
   "Without the lock": "Sin el bloqueo",
   "With the lock": "Con el bloqueo",
   "No answer. Is the shop still running?": "Sin respuesta. ¿Sigue abierta la tienda?",
-  "Write the price as a number of 0 or more, such as 49.90.": "Escribe el precio como un número de 0 o más, por ejemplo 49,90.",
-  "{0} can be read in two ways. If you mean {1}, write it like that.": "{0} se puede leer de dos maneras. Si quieres decir {1}, escríbelo así.",
+  "Write the price as a number of 0 or more, such as 49.90.":
+    "Escribe el precio como un número de 0 o más, por ejemplo 49,90.",
+  "{0} can be read in two ways. If you mean {1}, write it like that.":
+    "{0} se puede leer de dos maneras. Si quieres decir {1}, escríbelo así.",
   "{0} has {1} decimal places.": "{0} tiene {1} decimales.",
   "This price is too high.": "Este precio es demasiado alto.",
-  "Write a whole number without separators, such as 1000.": "Escribe un número entero sin separadores, por ejemplo 1000.",
-  "{0} sold, {1} on hold, {2} available, {3} oversold, of {4} seats": "{0} vendidos, {1} reservados, {2} libres, {3} vendidos de más, de {4} asientos",
+  "Write a whole number without separators, such as 1000.":
+    "Escribe un número entero sin separadores, por ejemplo 1000.",
+  "{0} sold, {1} on hold, {2} available, {3} oversold, of {4} seats":
+    "{0} vendidos, {1} reservados, {2} libres, {3} vendidos de más, de {4} asientos",
   "The server has answered with the error {0}.": "El servidor respondió con el error {0}.",
   "Fields: {0}.": "Campos: {0}.",
   "This link is used or too old.": "Este enlace ya se usó o caducó.",

@@ -1,7 +1,7 @@
 // What the shop reports by itself: its parts, the phones, and each sale.
 //
-// The talk does not share the stream of the other tabs (`live.js`). The front door ends a page's faults when its stream closes,
-// so those of the talk end with the talk's own tab.
+// The talk does not share the stream of the other tabs (`live.js`). The front door ends a page's faults when
+// its stream closes, so those of the talk end with the talk's own tab.
 
 import { freshKey } from "../api.js";
 import { tabStorage } from "../storage.js";
@@ -27,7 +27,9 @@ const SALES_MAX = 1000;
 /** @type {Map<string, Sale>} After a reconnection, the front door sends sales again. */
 const sales = new Map();
 
-/** The shop counts a phone for this long after its last request. A restart forgets those whose screen is off. */
+/**
+ * The shop counts a phone for this long after its last request. A restart forgets those whose screen is off.
+ */
 const PHONE_COUNTS_MS = 120_000;
 let beforeLoss = { phones: 0, until: 0 };
 

@@ -1,5 +1,5 @@
-// How many tickets two buyers got for one seat on PostgreSQL, each inside a transaction. Lab 13 makes this table, and its test
-// compares the result with these lines.
+// How many tickets two buyers got for one seat on PostgreSQL, each inside a transaction. Lab 13 makes this
+// table, and its test compares the result with these lines.
 
 export const LEVELS = ["read committed", "repeatable read", "serializable"];
 

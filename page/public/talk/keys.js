@@ -7,14 +7,21 @@
 
 /** @type {Record<string, Command | undefined>} */
 const COMMANDS = {
-  "arrowright": "next", "arrowdown": "next", "pagedown": "next", " ": "next",
-  "arrowleft": "back", "arrowup": "back", "pageup": "back",
+  "arrowright": "next",
+  "arrowdown": "next",
+  "pagedown": "next",
+  " ": "next",
+  "arrowleft": "back",
+  "arrowup": "back",
+  "pageup": "back",
   "s": "skip",
   "r": "repeat",
   "f5": "start",
-  ".": "black", "b": "black",
+  ".": "black",
+  "b": "black",
   // The places of these two keys. With a French or Russian layout, a clicker types other letters there.
-  "period": "black", "keyb": "black",
+  "period": "black",
+  "keyb": "black",
 };
 
 /** @param {(command: Command) => void} obey gets "other" for a key that is left to the browser */
@@ -30,7 +37,10 @@ export function onKey(obey) {
     if (!event.repeat) obey(command);
   });
   // A button must not keep the focus after a click of the mouse, or Space would press it again.
-  addEventListener("mousedown", (event) => event.target instanceof Element && event.target.closest("button") && event.preventDefault());
+  addEventListener(
+    "mousedown",
+    (event) => event.target instanceof Element && event.target.closest("button") && event.preventDefault(),
+  );
 }
 
 /** Some clickers also send Tab and Enter. Stray presses must not add up until they follow a link. */

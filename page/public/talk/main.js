@@ -1,4 +1,5 @@
-// Starts the talk, and connects its player with the keys, the address, the shop's stream and the window with the notes.
+// Starts the talk, and connects its player with the keys, the address, the shop's stream and the window with
+// the notes.
 
 import { followInvitation } from "../invitation.js";
 import { disconnect } from "../stream.js";

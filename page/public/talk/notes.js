@@ -36,7 +36,10 @@ function showTime() {
   const seconds = last.startedAt ? Math.floor((Date.now() - last.startedAt) / 1000) : 0;
   const [late, early] = [seconds / 60 - to, from - seconds / 60].map(Math.floor);
   say(find("#time"), `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, "0")}`);
-  say(find("#pace"), late > 0 ? t("{0} min late", late) : early > 0 ? t("{0} min early", early) : t("On time"));
+  say(
+    find("#pace"),
+    late > 0 ? t("{0} min late", late) : early > 0 ? t("{0} min early", early) : t("On time"),
+  );
   say(find("#planned"), t("of {0}:00", all));
 }
 

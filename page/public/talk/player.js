@@ -1,8 +1,8 @@
 // Moves through the talk.
 //
-// The talk is a list of beats. A beat asks one question, and has a few frames. A press of the key runs a move, which does
-// something in the shop and checks the result. Only then does the next frame appear, so its sentence is always true.
-// `beats/` has the moves and the pictures, and `script/` has the words.
+// The talk is a list of beats. A beat asks one question, and has a few frames. A press of the key runs a
+// move, which does something in the shop and checks the result. Only then does the next frame appear, so its
+// sentence is always true. `beats/` has the moves and the pictures, and `script/` has the words.
 
 import { ask, freshKey } from "../api.js";
 import { offeredStrategies } from "../strategies.js";
@@ -19,7 +19,8 @@ import { INTERRUPTED, Shop, Trouble } from "./shop.js";
  * @property {number} frame
  * @property {object} facts what the moves have learned from the shop
  * @property {Poll} [poll]
- * @property {boolean} [usesStage] whether this visit may have left a poll, a fault or a waiting request in the shop
+ * @property {boolean} [usesStage] whether this visit may have left a poll, a fault or a waiting request in
+ *   the shop
  * @property {boolean} [isMoving]
  * @property {string} [trouble] why the last move has failed
  * @property {number} [retried] the frame whose move has had a second try
@@ -35,7 +36,10 @@ export class Player {
   /** @type {string[] | undefined} What the shop offers, once it has answered. */
   #strategies;
   #shop;
-  /** All work runs in order. So a late request of one beat cannot arrive after the stage was cleared for the next. */
+  /**
+   * All work runs in order. So a late request of one beat cannot arrive after the stage was cleared for the
+   * next.
+   */
   #queue = Promise.resolve();
   #mustClear = false;
   #isStopped = false;
@@ -172,11 +176,13 @@ export class Player {
   }
 
   async #clear() {
-    if (this.#mustClear) this.#mustClear = !(await ask("DELETE", "/v1/stage", { mayPrompt: false, timeoutMs: CLEAR_MS })).ok;
+    if (this.#mustClear)
+      this.#mustClear = !(await ask("DELETE", "/v1/stage", { mayPrompt: false, timeoutMs: CLEAR_MS })).ok;
   }
 
   /**
-   * Takes the stage for a visit, and sends its poll. A fault of another tab would change the result, so the stage is cleared first.
+   * Takes the stage for a visit, and sends its poll. A fault of another tab would change the result, so the
+   * stage is cleared first.
    * @param {Visit} visit
    * @param {Shop} shop
    */

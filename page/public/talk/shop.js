@@ -1,4 +1,5 @@
-// The requests of one beat. When the presenter leaves the beat, its next request throws, and so its move ends.
+// The requests of one beat. When the presenter leaves the beat, its next request throws, and so its move
+// ends.
 
 import { ask, freshKey, slug } from "../api.js";
 import { sleep } from "../view.js";
@@ -7,7 +8,11 @@ import { PAGE } from "./feed.js";
 
 /**
  * @typedef {Record<"capacity" | "sold" | "oversold" | "charged" | "double_charged", number>} Counts
- * @typedef {Counts & { verdict: string, purchases: Record<string, number>, invariants: Record<string, { verdict: string }> }} Audit
+ * @typedef {Counts & {
+ *   verdict: string,
+ *   purchases: Record<string, number>,
+ *   invariants: Record<string, { verdict: string }>,
+ * }} Audit
  */
 
 const REQUEST_MS = 20_000;
@@ -28,7 +33,10 @@ export class Trouble extends Error {
  * @param {string} [otherwise] in English
  * @returns {asserts isTrue}
  */
-export function expect(isTrue, otherwise = "The shop did something else than this part of the talk describes.") {
+export function expect(
+  isTrue,
+  otherwise = "The shop did something else than this part of the talk describes.",
+) {
   if (!isTrue) throw new Trouble(t(otherwise));
 }
 
@@ -76,7 +84,12 @@ export class Shop {
    * @param {string} [id]
    */
   async createEvent(capacity, id = `talk-${freshKey()}`) {
-    await this.call("POST", "/v1/events", { id, name: "Last Ticket", capacity, price: { amount_minor: 4900, currency: "EUR" } });
+    await this.call("POST", "/v1/events", {
+      id,
+      name: "Last Ticket",
+      capacity,
+      price: { amount_minor: 4900, currency: "EUR" },
+    });
     return id;
   }
 
@@ -89,7 +102,10 @@ export class Shop {
    */
   async buy(buyer, eventId, headers, card = "card_ok") {
     const order = { buyer, items: [{ event_id: eventId, quantity: 1 }], card };
-    let purchase = await this.call("POST", "/v1/purchases", order, { "idempotency-key": freshKey(), ...headers });
+    let purchase = await this.call("POST", "/v1/purchases", order, {
+      "idempotency-key": freshKey(),
+      ...headers,
+    });
     await this.until(async () => {
       if (purchase.status === "pending") purchase = await this.call("GET", `/v1/purchases/${purchase.id}`);
       return purchase.status !== "pending";
@@ -106,7 +122,11 @@ export class Shop {
     return this.until(async () => {
       /** @type {Audit} */
       const audit = await this.call("GET", `/v1/audit/${eventId}?wait=1s`);
-      return !audit.purchases.pending && Object.values(audit.invariants).every(({ verdict }) => verdict !== "unknown") && audit;
+      return (
+        !audit.purchases.pending &&
+        Object.values(audit.invariants).every(({ verdict }) => verdict !== "unknown") &&
+        audit
+      );
     });
   }
 
@@ -123,6 +143,9 @@ export class Shop {
   async expectArmed(point) {
     /** @type {{ points: { point: string, armed: number }[] }} */
     const { points } = await this.call("GET", "/v1/faults");
-    expect(points.some((found) => found.point === point && found.armed), INTERRUPTED);
+    expect(
+      points.some((found) => found.point === point && found.armed),
+      INTERRUPTED,
+    );
   }
 }

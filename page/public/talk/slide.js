@@ -1,4 +1,5 @@
-// Shows where the player is: the question above, the picture in the middle, and one sentence and the key below.
+// Shows where the player is: the question above, the picture in the middle, and one sentence and the key
+// below.
 
 import { make, say } from "../dom.js";
 import { drawSmallMap } from "../pictures/map.js";
@@ -15,7 +16,10 @@ import { feed } from "./feed.js";
  */
 function lineOf({ visit, frame, isLive, mayPresent }) {
   if (!mayPresent && (isLive || !visit.at)) {
-    return ["locked", t("To run the talk, open the link “for the presenter” that the shop has printed at its start.")];
+    return [
+      "locked",
+      t("To run the talk, open the link “for the presenter” that the shop has printed at its start."),
+    ];
   }
   if (visit.isMoving) return ["moving", frame.meanwhile ?? frame.line];
   if (feed.isLost) return ["trouble", t("No answer. Is the shop still running?")];
@@ -38,10 +42,14 @@ function keyOf(player) {
 function cornerOf({ visit: { poll }, beat }) {
   const { phones, poll: answers } = feed.audience;
   /** @type {(count: number, all: number, words: string) => Element[]} */
-  const share = (count, all, words) => [make("p", {}, make("b", {}, t("{0} of {1}", count, all))), make("p", {}, words)];
+  const share = (count, all, words) => [
+    make("p", {}, make("b", {}, t("{0} of {1}", count, all))),
+    make("p", {}, words),
+  ];
   if (poll && answers?.id === poll.id) {
     const { answered, tally } = answers;
-    if (tally && answered && poll.right !== undefined) return share(tally[poll.right], answered, t("guessed right"));
+    if (tally && answered && poll.right !== undefined)
+      return share(tally[poll.right], answered, t("guessed right"));
     if (!poll.is_closed && phones) return share(answered, Math.max(phones, answered), t("have answered"));
   }
   return beat.place ? [drawSmallMap(beat.place)] : [];
@@ -80,14 +88,26 @@ export function drawSlide(player) {
   find("#key").hidden = !key;
   find("#sign-in").hidden = state !== "locked";
   say(find("#explanation"), notes);
-  fill(find("#beats"), BEATS.map(({ id, question }) => make("a", { "href": `#${id}`, "title": question, "aria-current": id === beat.id && "step" })));
+  fill(
+    find("#beats"),
+    BEATS.map(({ id, question }) =>
+      make("a", { "href": `#${id}`, "title": question, "aria-current": id === beat.id && "step" }),
+    ),
+  );
 
   const { phones, poll } = feed.audience;
-  const minutesUntil = (/** @type {number} */ end) => BEATS.slice(0, end).reduce((sum, { minutes }) => sum + minutes, 0);
+  const minutesUntil = (/** @type {number} */ end) =>
+    BEATS.slice(0, end).reduce((sum, { minutes }) => sum + minutes, 0);
   const then = BEATS[player.neighbour(1)];
   return {
     texts: {
-      "#position": t("Part {0} of {1} · picture {2} of {3}", visit.at + 1, BEATS.length, visit.frame - firstFrame + 1, beat.frames.length - firstFrame),
+      "#position": t(
+        "Part {0} of {1} · picture {2} of {3}",
+        visit.at + 1,
+        BEATS.length,
+        visit.frame - firstFrame + 1,
+        beat.frames.length - firstFrame,
+      ),
       "#question": frame.question ?? beat.question,
       "#say": notes,
       "#line": find("#black").hidden ? line : t("The screen is black. Press any key."),
@@ -96,6 +116,10 @@ export function drawSlide(player) {
       "#room": poll ? t("Phones: {0} · answers: {1}", phones, poll.answered) : t("Phones: {0}", phones),
     },
     picture: new XMLSerializer().serializeToString(find("#picture").children[0]),
-    minutes: { from: minutesUntil(visit.at), to: minutesUntil(visit.at + 1), all: minutesUntil(BEATS.length) },
+    minutes: {
+      from: minutesUntil(visit.at),
+      to: minutesUntil(visit.at + 1),
+      all: minutesUntil(BEATS.length),
+    },
   };
 }

@@ -1,4 +1,5 @@
-// The Spanish words of the talk's controls, and of the pictures that only the talk uses. `script/es.js` has the beats.
+// The Spanish words of the talk's controls, and of the pictures that only the talk uses. `script/es.js` has
+// the beats.
 
 /** @type {Record<string, string>} */
 export default {
@@ -24,15 +25,21 @@ export default {
   "To run the talk, open the link “for the presenter” that the shop has printed at its start.":
     "Para dar la charla, abre el enlace del presentador que la tienda mostró al arrancar.",
   "The page has failed.": "La página falló.",
-  "The shop did something else than this part of the talk describes.": "La tienda hizo algo distinto de lo que describe esta parte de la charla.",
-  "The shop took too long, so the result is unknown.": "La tienda tardó demasiado, así que no se conoce el resultado.",
+  "The shop did something else than this part of the talk describes.":
+    "La tienda hizo algo distinto de lo que describe esta parte de la charla.",
+  "The shop took too long, so the result is unknown.":
+    "La tienda tardó demasiado, así que no se conoce el resultado.",
   "The race did no harm this time. It depends on timing, and that is why tests miss it.":
     "Esta vez la carrera no hizo daño. Depende del momento, y por eso las pruebas no la ven.",
-  "Some buyers or records are without an answer, so the result is unknown.": "Faltan respuestas o registros, así que no se conoce el resultado.",
+  "Some buyers or records are without an answer, so the result is unknown.":
+    "Faltan respuestas o registros, así que no se conoce el resultado.",
   "No phone has bought the seat.": "Ningún teléfono compró el asiento.",
-  "Only one phone was fast enough. Count down, and tap together.": "Solo un teléfono llegó a tiempo. Cuenten hasta tres y pulsen a la vez.",
-  "This part was interrupted: by a restart, by another tab, or by a long wait.": "Esta parte se interrumpió: por un reinicio, otra pestaña o una espera larga.",
-  "This part needs a lock cluster of three members.": "Esta parte necesita un clúster de bloqueo de tres miembros.",
+  "Only one phone was fast enough. Count down, and tap together.":
+    "Solo un teléfono llegó a tiempo. Cuenten hasta tres y pulsen a la vez.",
+  "This part was interrupted: by a restart, by another tab, or by a long wait.":
+    "Esta parte se interrumpió: por un reinicio, otra pestaña o una espera larga.",
+  "This part needs a lock cluster of three members.":
+    "Esta parte necesita un clúster de bloqueo de tres miembros.",
 
   // the notes
   "Open the talk in another window.": "Abre la charla en otra ventana.",
@@ -89,7 +96,8 @@ export default {
   "Instances of inventory: {0}": "Instancias de inventario: {0}",
   "its own mutex": "su propio mutex",
   "one mutex each": "un mutex cada una",
-  "With one instance of inventory, a mutex is enough. Start a second instance, and try again.": "Con una instancia de inventario, basta un mutex. Arranca otra instancia y repite.",
+  "With one instance of inventory, a mutex is enough. Start a second instance, and try again.":
+    "Con una instancia de inventario, basta un mutex. Arranca otra instancia y repite.",
   "Several let a buyer in at the same time": "Varias dejan pasar a alguien a la vez",
   "Both let a buyer in at the same time": "Ambas dejan pasar a alguien a la vez",
 

@@ -7,7 +7,9 @@ import timers from "node:timers";
 import promisedTimers from "node:timers/promises";
 
 if (!process.env.SHOP_URL) {
-  console.error(`Run it with / Ejecútalo con: last-ticket exercise N -- node ${basename(process.argv[1] ?? "")}`);
+  console.error(
+    `Run it with / Ejecútalo con: last-ticket exercise N -- node ${basename(process.argv[1] ?? "")}`,
+  );
   process.exit(1);
 }
 
@@ -137,7 +139,10 @@ let unfinished;
 
 process.on("exit", () => {
   if (!unfinished || unfinished.isAwaited) return;
-  const caller = unfinished.origin.stack?.split("\n").slice(1).find((line) => !line.includes(import.meta.url));
+  const caller = unfinished.origin.stack
+    ?.split("\n")
+    .slice(1)
+    .find((line) => !line.includes(import.meta.url));
   console.error(`${caller?.match(/([^/]+:\d+):\d+\)?$/)?.[1] ?? "?"}: ${NOT_AWAITED}`);
   process.exitCode = 1;
 });
@@ -171,7 +176,9 @@ function call(method, path, parameters, resultOf) {
   let result;
   const start = () => {
     current.isAwaited = true;
-    return (result ??= send(method, path, body).finally(() => (unfinished = undefined)).then(resultOf));
+    return (result ??= send(method, path, body)
+      .finally(() => (unfinished = undefined))
+      .then(resultOf));
   };
   return {
     then: (onResult, onError) => start().then(onResult, onError),
@@ -249,13 +256,19 @@ function startTimer(action, ms = 0, ...given) {
   const length = Math.ceil(Math.min(Math.max(Number(ms) || 0, 1), 1e12));
   // en: While the program waits for other work, such as a file, the timer runs in real time.
   // es: Mientras el programa espera otro trabajo, como un archivo, el temporizador corre en tiempo real.
-  const handle = real.setTimeout(() => {
-    if (unfinished || isSkipping) return void restart();
-    nowMs = Math.max(nowMs, pending.get(handle)?.dueMs ?? 0);
-    fireDueTimer();
-  }, Math.min(length, 2 ** 31 - 1)).unref();
+  const handle = real
+    .setTimeout(
+      () => {
+        if (unfinished || isSkipping) return void restart();
+        nowMs = Math.max(nowMs, pending.get(handle)?.dueMs ?? 0);
+        fireDueTimer();
+      },
+      Math.min(length, 2 ** 31 - 1),
+    )
+    .unref();
   const restart = handle.refresh.bind(handle);
-  const schedule = () => pending.set(handle, { dueMs: nowMs + length, action: () => action.apply(handle, given) });
+  const schedule = () =>
+    pending.set(handle, { dueMs: nowMs + length, action: () => action.apply(handle, given) });
   let hasRef = true;
   schedule();
   return Object.assign(handle, {
@@ -269,11 +282,18 @@ function startTimer(action, ms = 0, ...given) {
 
 /** @param {NodeJS.Timeout} handle */
 function clearTimer(handle) {
-  for (const known of pending.keys()) if (known === handle || Number(known) === Number(handle)) pending.delete(known);
+  for (const known of pending.keys())
+    if (known === handle || Number(known) === Number(handle)) pending.delete(known);
   real.clearTimeout(handle);
 }
 
-/** @type {(ms?: number, value?: unknown, options?: { signal?: AbortSignal, ref?: boolean }) => Promise<unknown>} */
+/**
+ * @type {(
+ *   ms?: number,
+ *   value?: unknown,
+ *   options?: { signal?: AbortSignal, ref?: boolean },
+ * ) => Promise<unknown>}
+ */
 function sleep(ms, value, { signal, ref = true } = {}) {
   return new Promise((resolve, reject) => {
     const abort = () => {

@@ -62,15 +62,24 @@ def read(event: str | None = None, *, token: int | None = None) -> Stock:
 # es: Guarda el número de asientos libres y vende un boleto. Devuelve si la tienda aceptó la escritura.
 # es: Rechaza un token menor que otro que ya vio, y una versión que no es la actual.
 def write(
-    seats: int, *, event: str | None = None, token: int | None = None, version: int | None = None, tickets: int = 1
+    seats: int,
+    *,
+    event: str | None = None,
+    token: int | None = None,
+    version: int | None = None,
+    tickets: int = 1,
 ) -> bool:
-    return "ok" in call("POST", "stock", seats=seats, event=event, token=token, version=version, tickets=tickets)
+    return "ok" in call(
+        "POST", "stock", seats=seats, event=event, token=token, version=version, tickets=tickets
+    )
 
 
-# en: Waits for the lock, and returns its fencing token. Call `unlock` later, or write `with shop.lock("gala"):`.
-# en: With wait=0, a busy lock raises LockTimeout. Any other wait has no limit here.
-# es: Espera el bloqueo y devuelve su fencing token. Llama luego a `unlock`, o escribe `with shop.lock("gala"):`.
-# es: Con wait=0, un bloqueo ocupado lanza LockTimeout. Aquí, cualquier otra espera no tiene límite.
+# en: Waits for the lock, and returns its fencing token. Call `unlock` later, or write
+# en: `with shop.lock("gala"):`. With wait=0, a busy lock raises LockTimeout. Any other wait has no limit
+# en: here.
+# es: Espera el bloqueo y devuelve su fencing token. Llama luego a `unlock`, o escribe
+# es: `with shop.lock("gala"):`. Con wait=0, un bloqueo ocupado lanza LockTimeout. Aquí, cualquier otra espera
+# es: no tiene límite.
 def lock(*names: str, wait: float = 10) -> Grant:
     reply = call("POST", "lock", name=names, wait=wait > 0)
     if "token" not in reply:
@@ -143,7 +152,8 @@ def call(method: str, path: str, **parameters: object) -> dict[str, int]:
 
 
 # en: The rest of this file gives your program the judge's clock. Replies and sleeps move it forward at once.
-# es: El resto de este archivo da a tu programa el reloj del juez. Las respuestas y los sleep lo adelantan al instante.
+# es: El resto de este archivo da a tu programa el reloj del juez. Las respuestas y los sleep lo adelantan al
+# es: instante.
 class _Clock:
     now_ms = int(os.environ.get("SHOP_CLOCK_MS", 0))
     seed = os.environ.get("SHOP_SEED")
@@ -194,20 +204,29 @@ def _replace_time() -> None:
 
     new: dict[str, Any] = {"sleep": sleep, "time": _Clock.read, "perf_counter": _Clock.read}
     new["monotonic"] = lambda: real.monotonic() if caller_waits() else _Clock.read()
-    new.update({f"{name}_ns": lambda: round(_Clock.read() * 1000) * 10**6 for name in ("time", "perf_counter", "monotonic")})
+    new.update(
+        {
+            f"{name}_ns": lambda: round(_Clock.read() * 1000) * 10**6
+            for name in ("time", "perf_counter", "monotonic")
+        }
+    )
     new.update({name: or_now(getattr(real, name)) for name in ("gmtime", "localtime", "ctime")})
     new["strftime"] = lambda pattern, moment=None: real.strftime(pattern, moment or time.localtime())
     new["asctime"] = lambda moment=None: real.asctime(moment or time.localtime())
-    # en: In a class, as in `clock = time.monotonic`, a function would become a method. Its `__call__` does not.
+    # en: In a class, as in `clock = time.monotonic`, a function would become a method. Its `__call__` does
+    # en: not.
     # es: En una clase, como en `clock = time.monotonic`, una función se volvería un método. Su `__call__` no.
     replacements = {id(getattr(real, name)): function.__call__ for name, function in new.items()}
     # en: A module may have imported them already, as in `from time import sleep`.
     # es: Puede que un módulo ya los haya importado, como en `from time import sleep`.
     for names in [vars(module) for module in list(sys.modules.values()) if type(module) is type(time)]:
-        names.update({name: replacements[id(it)] for name, it in list(names.items()) if id(it) in replacements})
+        names.update(
+            {name: replacements[id(it)] for name, it in list(names.items()) if id(it) in replacements}
+        )
 
 
-# en: Changes the classes in place, because a subclass would break `isinstance`. Only `gc` can reach their attributes.
+# en: Changes the classes in place, because a subclass would break `isinstance`. Only `gc` can reach their
+# en: attributes.
 # es: Cambia las clases mismas, porque una subclase rompería `isinstance`. Solo `gc` llega a sus atributos.
 def _replace_dates() -> None:
     dates: Any = sys.modules.get("datetime") or __import__("_datetime")

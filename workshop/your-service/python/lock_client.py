@@ -1,16 +1,17 @@
-"""A client of Last Ticket's lock cluster. Copy this file: it needs only the standard library of Python 3.9 or newer.
+"""A client of Last Ticket's lock cluster. Copy this file: it needs only the standard library of Python 3.9 or
+newer.
 
     locks = LockClient(["http://127.0.0.1:8501", "http://127.0.0.1:8502", "http://127.0.0.1:8503"])
     with locks.lock("report", wait=10) as grant:  # in an `async def`, write `async with`
         write_report(grant.fencing_token)  # the database must check the token
 
-Threads, tasks and forked children can share a client, and it needs no closing. Each block has its own session, and closing
-the session cleans up after any error. If the close does not arrive, or the process dies, the session expires.
-A lock is not reentrant: a second block with the same name waits for the first.
-Python can raise Ctrl-C just before the end of a block begins. Then the lock is held until that exception is dropped.
+Threads, tasks and forked children can share a client, and it needs no closing. Each block has its own
+session, and closing the session cleans up after any error. If the close does not arrive, or the process dies,
+the session expires. A lock is not reentrant: a second block with the same name waits for the first. Python
+can raise Ctrl-C just before the end of a block begins. Then the lock is held until that exception is dropped.
 
-The file has four parts: what you call, the protocol, HTTP, and one background thread that sends all requests. Your thread
-or task only waits for that thread, so a cancellation cannot interrupt the protocol.
+The file has four parts: what you call, the protocol, HTTP, and one background thread that sends all requests.
+Your thread or task only waits for that thread, so a cancellation cannot interrupt the protocol.
 """
 
 from __future__ import annotations
@@ -70,7 +71,9 @@ _Function = TypeVar("_Function", bound=Callable[..., Any])
 
 
 class LockError(Exception):
-    """The lock was not granted. The two subclasses are worth a retry. Any other is a rejected request, such as a wrong token."""
+    """The lock was not granted. The two subclasses are worth a retry. Any other is a rejected request, such
+    as a wrong token.
+    """
 
 
 class LockTimeout(LockError):
@@ -84,28 +87,32 @@ class LockUnavailable(LockError):
 class LockClient:
     """Takes locks at the cluster's members in `urls`: a list, or one text with commas.
 
-    The client finds the leader. If a request gets no answer, the client repeats it with the same ids, so it counts once.
-    It also repeats a waiting request every 2 seconds over a new connection, in case a firewall has dropped the old one.
-    The URL of one TCP load balancer is enough. Give it a health check, so that it stops choosing a member that hangs.
+    The client finds the leader. If a request gets no answer, the client repeats it with the same ids, so it
+    counts once. It also repeats a waiting request every 2 seconds over a new connection, in case a firewall
+    has dropped the old one. The URL of one TCP load balancer is enough. Give it a health check, so that it
+    stops choosing a member that hangs.
 
-    The client needs one connection for each block that waits or holds, and about 80 more. The waiters take turns with those
-    80, and a holder never waits behind them. With hundreds of waiters for different locks, repeats are therefore rarer, and
-    their keep-alives can be late. A waiter whose session expires starts again at the end of the queue, so choose a longer
-    `ttl`: 15 seconds for 1,000 waiters, and more with far members or a load balancer.
+    The client needs one connection for each block that waits or holds, and about 80 more. The waiters take
+    turns with those 80, and a holder never waits behind them. With hundreds of waiters for different locks,
+    repeats are therefore rarer, and their keep-alives can be late. A waiter whose session expires starts
+    again at the end of the queue, so choose a longer `ttl`: 15 seconds for 1,000 waiters, and more with far
+    members or a load balancer.
 
-    `ttl` is how long a lock outlives a process that has died or is paused: 0.5 to 300 seconds. `token` is the cluster's
-    client token, if it has one. `label` names this client in `lockctl list`.
+    `ttl` is how long a lock outlives a process that has died or is paused: 0.5 to 300 seconds. `token` is the
+    cluster's client token, if it has one. `label` names this client in `lockctl list`.
 
-    Far members need no setting, only time. Make `ttl` and `wait` at least 5 seconds and 30 round trips: 10 seconds for 300 ms.
-    With less, a change of leader can cost you the lock.
+    Far members need no setting, only time. Make `ttl` and `wait` at least 5 seconds and 30 round trips: 10
+    seconds for 300 ms. With less, a change of leader can cost you the lock.
 
-    Create one client when your module is imported. It also works in each forked worker, as with `gunicorn --preload`.
-    A lock that the parent holds during the fork stays with the parent: the child neither releases it nor keeps it alive.
+    Create one client when your module is imported. It also works in each forked worker, as with
+    `gunicorn --preload`. A lock that the parent holds during the fork stays with the parent: the child
+    neither releases it nor keeps it alive.
 
-    The members speak plain HTTP. For TLS, put a proxy in front of each member, and list the https URLs of all proxies: a member
-    knows only the leader's plain address, which a client with TLS never uses. Let the proxies wait for an answer for longer
-    than your `wait`. The client checks each certificate and its host name. To trust other certificates than the system's,
-    pass `ssl_context=ssl.create_default_context(cafile="our-ca.pem")`.
+    The members speak plain HTTP. For TLS, put a proxy in front of each member, and list the https URLs of all
+    proxies: a member knows only the leader's plain address, which a client with TLS never uses. Let the
+    proxies wait for an answer for longer than your `wait`. The client checks each certificate and its host
+    name. To trust other certificates than the system's, pass
+    `ssl_context=ssl.create_default_context(cafile="our-ca.pem")`.
     """
 
     def __init__(
@@ -126,22 +133,26 @@ class LockClient:
         self._token_floor = 0
 
     def lock(self, *names: str, wait: float = 10.0) -> "Lock":
-        """Holds all of `names` during a `with` block, an `async with` block, or each call of a decorated function.
+        """Holds all of `names` during a `with` block, an `async with` block, or each call of a decorated
+        function.
 
-        Waits up to `wait` seconds for them, at most 60, or raises a LockError. Choose 5 seconds or more to outlast the
-        election of a new leader. If the members do not answer, the error can come about half a second later, and a wait below
-        one second counts as one second. Members that were slow before get more time: four times that of their last answer.
+        Waits up to `wait` seconds for them, at most 60, or raises a LockError. Choose 5 seconds or more to
+        outlast the election of a new leader. If the members do not answer, the error can come about half a
+        second later, and a wait below one second counts as one second. Members that were slow before get more
+        time: four times that of their last answer.
 
-        In an event loop, as with FastAPI, write `async with` or decorate an `async def`. Other tasks then run during the
-        wait, and a cancelled task leaves the queue or releases the locks. The blocking forms raise a RuntimeError there,
-        because they would also stop the task that holds the lock.
+        In an event loop, as with FastAPI, write `async with` or decorate an `async def`. Other tasks then run
+        during the wait, and a cancelled task leaves the queue or releases the locks. The blocking forms raise
+        a RuntimeError there, because they would also stop the task that holds the lock.
 
-        The decorator refuses a function with `yield`, whose body runs after the call. Take the lock inside such a function.
+        The decorator refuses a function with `yield`, whose body runs after the call. Take the lock inside
+        such a function.
         """
         return Lock(self, names, wait)
 
     def raise_token_floor(self, token: int) -> None:
-        """Makes later tokens higher than the one that your database has stored, also if the cluster has lost its data.
+        """Makes later tokens higher than the one that your database has stored, also if the cluster has lost
+        its data.
 
         Sends no request, so async code can call it, too.
         """
@@ -184,14 +195,18 @@ class Lock:
             raise
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        # The release begins before the first `await`, so a further cancellation only ends the wait for its confirmation.
+        # The release begins before the first `await`, so a further cancellation only ends the wait for its
+        # confirmation.
         closed = self._request.release()
         if closed and kind is not GeneratorExit:  # a coroutine that is being destroyed cannot wait
-            await _wait_for_future(closed, LAST_ANSWER_TIME if kind is asyncio.CancelledError else ELECTION_TIME)
+            await _wait_for_future(
+                closed, LAST_ANSWER_TIME if kind is asyncio.CancelledError else ELECTION_TIME
+            )
 
     def __call__(self, function: _Function) -> _Function:
         too_late = (
-            "this function does its work after the call has returned, so the decorator would protect nothing; "
+            "this function does its work after the call has returned, so the decorator would protect "
+            "nothing; "
             "write `with locks.lock(...)` or `async with locks.lock(...)` inside it"
         )
         if _has_yield(function):
@@ -205,13 +220,19 @@ class Lock:
             _refuse_in_event_loop("`@locks.lock(...)` on a plain `def`", "it directly above an `async def`")
             with Lock(self._client, self._names, self._wait):
                 result = function(*args, **kwargs)
-            if inspect.iscoroutine(result) or inspect.isasyncgen(result):  # another decorator has hidden an `async def`
+            # Another decorator has hidden an `async def`.
+            if inspect.iscoroutine(result) or inspect.isasyncgen(result):
                 raise TypeError(too_late)
-            if _has_yield(inspect.unwrap(function)) and isinstance(result, (AbstractContextManager, AbstractAsyncContextManager)):
+            if _has_yield(inspect.unwrap(function)) and isinstance(
+                result, (AbstractContextManager, AbstractAsyncContextManager)
+            ):
                 raise TypeError(too_late)
             return result
 
-        return cast(_Function, functools.wraps(function)(locked_async if inspect.iscoroutinefunction(function) else locked))
+        return cast(
+            _Function,
+            functools.wraps(function)(locked_async if inspect.iscoroutinefunction(function) else locked),
+        )
 
     def _new_request(self) -> "_Request":
         if not 0 <= self._wait <= WAIT_MAX:
@@ -219,15 +240,18 @@ class Lock:
         if not all(isinstance(name, str) for name in self._names):
             raise TypeError('give each name as its own argument, as in lock("a", "b")')
         if not self._used.acquire(blocking=False):
-            raise RuntimeError("this result of `locks.lock(...)` was used before; call it again for each block")
+            raise RuntimeError(
+                "this result of `locks.lock(...)` was used before; call it again for each block"
+            )
         return _Request(self._client, self._names, self._wait, owner=self)
 
 
 class Grant:
-    """Locks that are held. The process can be paused after any check, so only the fencing token protects your data.
+    """Locks that are held. The process can be paused after any check, so only the fencing token protects your
+    data.
 
-    A background thread keeps the locks alive. Their loss raises no exception: ask `is_lost`, which sends no request, or
-    call `wait_until_lost`. In an event loop, await `wait_until_lost_async` instead.
+    A background thread keeps the locks alive. Their loss raises no exception: ask `is_lost`, which sends no
+    request, or call `wait_until_lost`. In an event loop, await `wait_until_lost_async` instead.
     """
 
     def __init__(self, fencing_token: int, session: "_Session") -> None:
@@ -235,9 +259,11 @@ class Grant:
         self._session = session
 
     def is_lost(self) -> bool:
-        """Is true before another client can get the locks, with two exceptions that only the next keep-alive shows.
+        """Is true before another client can get the locks, with two exceptions that only the next keep-alive
+        shows.
 
-        These are an administrator's break, and a cluster that has lost its data. In a forked child, the parent's grants are lost.
+        These are an administrator's break, and a cluster that has lost its data. In a forked child, the
+        parent's grants are lost.
         """
         return self._session.has_ended()
 
@@ -280,7 +306,9 @@ def _callers_loop() -> asyncio.AbstractEventLoop | None:
 
 
 class _Request:
-    """The work for one block: waits for its turn in this client, and then for the grant. Ends when its session is closed."""
+    """The work for one block: waits for its turn in this client, and then for the grant. Ends when its
+    session is closed.
+    """
 
     def __init__(self, client: LockClient, names: tuple[str, ...], wait: float, owner: Lock) -> None:
         self.client = client
@@ -300,16 +328,21 @@ class _Request:
         self._closed = asyncio.run_coroutine_threadsafe(self._run(), self._background.loop())
 
     def release(self) -> Future[None] | None:
-        """Ends the wait or releases the locks, and returns at once. The result, if any, completes when the session is closed."""
+        """Ends the wait or releases the locks, and returns at once. The result, if any, completes when the
+        session is closed.
+        """
         self._released_at = _now()
-        if self._closed is None or self._background is not _background():  # a forked child leaves the locks to its parent
+        # A forked child leaves the locks to its parent.
+        if self._closed is None or self._background is not _background():
             return None
         self._background.finish_before_exit(self._closed)
         self._background.loop().call_soon_threadsafe(self._wake)
         return self._closed
 
     def is_abandoned(self) -> bool:
-        """Is true after the block, and if the end of the block will never run or belongs to the parent process."""
+        """Is true after the block, and if the end of the block will never run or belongs to the parent
+        process.
+        """
         if self._owners_loop and self._owners_loop.is_closed():
             return True
         return self._released_at < math.inf or self._owner() is None or self._background is not _background()
@@ -346,7 +379,9 @@ class _Request:
 
     @asynccontextmanager
     async def _turn(self) -> AsyncIterator[None]:
-        """Most requests of a rush wait here. The keep-alives of hundreds of sessions would leave no time for the holder."""
+        """Most requests of a rush wait here. The keep-alives of hundreds of sessions would leave no time for
+        the holder.
+        """
         key = (self.client, frozenset(self.names))
         queue = self._background.queues.setdefault(key, [])
         # Created here, because in Python 3.9 an event belongs to the loop of the thread that creates it.
@@ -355,7 +390,9 @@ class _Request:
             self._has_turn.set()
         queue.append(self._has_turn)
         try:
-            if len(queue) > SESSIONS_PER_LOCK and not await _wait_for_event(self._has_turn, self.wait_until - _now()):
+            if len(queue) > SESSIONS_PER_LOCK and not await _wait_for_event(
+                self._has_turn, self.wait_until - _now()
+            ):
                 if failure := self.client._cluster.failure:
                     raise _no_leader(failure)
                 raise LockTimeout(f"other threads or tasks hold {', '.join(self.names)}, or wait for it")
@@ -386,14 +423,19 @@ class _Session:
         request = self._request
         client = self._request.client
         body = {"ttl_ms": round(self._ttl * 1000), "label": client._label, "token_floor": client._token_floor}
-        # A cancellation does not stop this call at once: the close could overtake it, and the session would stay open.
-        answer = await self._cluster.call(_Call("PUT", self._path, body, request.is_overdue, request.retry_until))
+        # A cancellation does not stop this call at once: the close could overtake it, and the session would
+        # stay open.
+        answer = await self._cluster.call(
+            _Call("PUT", self._path, body, request.is_overdue, request.retry_until)
+        )
         if answer.status not in (200, 201):
             raise answer.error()
         self._renewed_at = answer.sent_at
 
     async def acquire(self) -> int | None:
-        """Returns the fencing token, or None if the session has ended or the cluster has dropped the request."""
+        """Returns the fencing token, or None if the session has ended or the cluster has dropped
+        the request.
+        """
         request = self._request
         asked_at = _now()
         wait = max(0.0, request.wait_until - asked_at)
@@ -402,12 +444,20 @@ class _Session:
         held = f"another client holds {', '.join(request.names)}"
         try:
             answer = await self._cluster.call(
-                _Call("POST", path, body, lambda: self.has_ended() or request.is_overdue(), request.retry_until, wait)
+                _Call(
+                    "POST",
+                    path,
+                    body,
+                    lambda: self.has_ended() or request.is_overdue(),
+                    request.retry_until,
+                    wait,
+                )
             )
         except LockUnavailable:
             if _now() < request.retry_until:
                 return None
-            # A new leader counts the wait from the beginning, so it answers too late. The keep-alives show that it works.
+            # A new leader counts the wait from the beginning, so it answers too late. The keep-alives show
+            # that it works.
             if self._renewed_at > asked_at and not self._cluster.failure:
                 raise LockTimeout(held) from None
             raise
@@ -426,9 +476,17 @@ class _Session:
             while not self.has_ended():
                 if (seconds := self._time_to_keep_alive()) > 0:
                     self._wake.clear()
-                    await _background().wait(self._wake, seconds, lambda: self.has_ended() or self._time_to_keep_alive() <= 0)
+                    await _background().wait(
+                        self._wake, seconds, lambda: self.has_ended() or self._time_to_keep_alive() <= 0
+                    )
                     continue
-                keep_alive = _Call("POST", f"{self._path}/keep-alive", {}, self.has_ended, is_urgent=lambda: self._was_granted)
+                keep_alive = _Call(
+                    "POST",
+                    f"{self._path}/keep-alive",
+                    {},
+                    self.has_ended,
+                    is_urgent=lambda: self._was_granted,
+                )
                 answer = await self._cluster.call(keep_alive)
                 if answer.status != 200 or answer.body.get("broken", True):
                     break
@@ -436,7 +494,9 @@ class _Session:
         # First tell the caller, then the cluster, which grants the locks to the next client at once.
         self.end()
         expired_at = _now() + self._ttl + ELECTION_TIME
-        close = _Call("DELETE", self._path, None, lambda: _now() > expired_at, is_urgent=lambda: self._was_granted)
+        close = _Call(
+            "DELETE", self._path, None, lambda: _now() > expired_at, is_urgent=lambda: self._was_granted
+        )
         with suppress(LockError):
             await self._cluster.call(close)
 
@@ -458,7 +518,8 @@ class _Session:
         return self._renewed_at + min(self._ttl / 3, KEEP_ALIVE_MAX) - _now()
 
     def _time_left(self) -> float:
-        # Counts from the sending, and the cluster from the arrival. The margin is for clocks with different speeds.
+        # Counts from the sending, and the cluster from the arrival. The margin is for clocks with different
+        # speeds.
         return self._renewed_at + self._ttl * 0.99 - _now()
 
 
@@ -478,7 +539,9 @@ class _Node(NamedTuple):
                 port = parts.port or (443 if parts.scheme == "https" else 80)
                 return _Node(parts.scheme, parts.hostname.encode("idna").decode(), port)
         without_password = url.rpartition("@")[2]
-        raise ValueError(f"the URL of a member is http://HOST:PORT or https://HOST:PORT, not {without_password!r}")
+        raise ValueError(
+            f"the URL of a member is http://HOST:PORT or https://HOST:PORT, not {without_password!r}"
+        )
 
     def __str__(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
@@ -490,14 +553,17 @@ class _Call:
     path: str
     body: object
     give_up: Callable[[], bool]  # also stops the wait for an answer
-    retry_until: float = math.inf  # a round through the members that ends after this time is the last, unless a try is open
+    # A round through the members that ends after this time is the last, unless a try is open.
+    retry_until: float = math.inf
     wait: float = 0  # how long the leader may keep the call in its queue
     is_urgent: Callable[[], bool] = lambda: False  # true for the calls of a holder
-    tries: dict[asyncio.Task[_Answer], _Try] = field(default_factory=dict)  # those that are open, the oldest first
+    # Those that are open, the oldest first.
+    tries: dict[asyncio.Task[_Answer], _Try] = field(default_factory=dict)
     begun: float = field(default_factory=time.monotonic)
     repeat_at: float = math.inf  # when the leader gets the call again, by `time.monotonic`
     may_be_balanced: bool = False  # a follower has named no leader that this client can reach
-    changed: asyncio.Event = field(default_factory=asyncio.Event)  # a try has made progress, or the call has got a slot
+    # A try has made progress, or the call has got a slot.
+    changed: asyncio.Event = field(default_factory=asyncio.Event)
 
     async def close(self, tries: list[asyncio.Task[_Answer]]) -> None:
         """Returns when the connections of `tries` are closed, so that their slots can be used again."""
@@ -509,7 +575,9 @@ class _Call:
 
 @dataclass
 class _Try:
-    """One request to one member. A slow leader looks like a paused one, so the try stays open while other members are asked."""
+    """One request to one member. A slow leader looks like a paused one, so the try stays open while other
+    members are asked.
+    """
 
     node: _Node
     due_at: float  # when the next member is asked, by `time.monotonic`
@@ -530,7 +598,9 @@ class _Answer:
 
     @property
     def is_final(self) -> bool:
-        """Is false if another member may answer better. An error without a reason comes from another kind of server."""
+        """Is false if another member may answer better. An error without a reason comes from another kind of
+        server.
+        """
         if self.status < 300 or self.reason == "lock-wait-timeout":
             return True
         return self.status < 500 and self.status != 421 and self.reason != ""
@@ -568,11 +638,13 @@ class _Slots:
 
 
 class _Connections:
-    """Limits the connections of one client, so that waiters use up neither the process's files nor the background thread's time.
+    """Limits the connections of one client, so that waiters use up neither the process's files nor the
+    background thread's time.
 
-    A call needs a request slot, unless it comes from a holder, or is an acquire that already waits at a member. It also needs a
-    spare slot for each connection beyond its first. Acquires with a wait have their own slots of both kinds: their repeats
-    would take all spare slots, and a new leader keeps their places for only 5 seconds.
+    A call needs a request slot, unless it comes from a holder, or is an acquire that already waits at a
+    member. It also needs a spare slot for each connection beyond its first. Acquires with a wait have their
+    own slots of both kinds: their repeats would take all spare slots, and a new leader keeps their places for
+    only 5 seconds.
     """
 
     def __init__(self) -> None:
@@ -589,7 +661,8 @@ class _Connections:
     def claim(self, call: _Call, connections: int) -> bool:
         """Sets how many connections `call` needs now. Returns whether it may have them."""
         first = min(connections, 1)
-        # New sessions join the queue a few at a time. Behind a thousand of them, the keep-alives of waiters would be too late.
+        # New sessions join the queue a few at a time. Behind a thousand of them, the keep-alives of waiters
+        # would be too late.
         if call.method == "PUT" and not self._opens.claim(call, first):
             return False
         if call.wait:
@@ -602,13 +675,17 @@ class _Connections:
 
 
 class _Cluster:
-    def __init__(self, nodes: list[_Node], token: str, tls: ssl.SSLContext | None, answer_time: float) -> None:
+    def __init__(
+        self, nodes: list[_Node], token: str, tls: ssl.SSLContext | None, answer_time: float
+    ) -> None:
         if not nodes:
             raise ValueError("a lock client needs the URL of at least one member")
         if tls is None and any(node.scheme == "https" for node in nodes):
             tls = ssl.create_default_context()
         if tls and any(node.scheme == "http" for node in nodes):
-            raise ValueError("with TLS, every URL must begin with https://, or some requests would not be encrypted")
+            raise ValueError(
+                "with TLS, every URL must begin with https://, or some requests would not be encrypted"
+            )
         if not token.isprintable():
             raise ValueError("the token must be one line of text")
         self.failure = ""  # the last one since a leader has answered
@@ -648,7 +725,8 @@ class _Cluster:
                 if (sending := await self._send_while_useful(node, call)) is None:
                     return None
                 node = call.tries.pop(sending).node  # another one, if its answer is late
-                # Behind a load balancer, the other tries at this address may be at a member that hangs. Do not wait for them.
+                # Behind a load balancer, the other tries at this address may be at a member that hangs. Do
+                # not wait for them.
                 for sent in call.tries.values():
                     if sent.node == node:
                         sent.due_at = -math.inf
@@ -676,11 +754,15 @@ class _Cluster:
             if self._tls and answer.reason == "not-leader":
                 self.failure += "; with https, the client needs the URL of every member"
         if untrusted == len(nodes):
-            raise LockError(f"no member has a trusted certificate; check the URLs, or pass `ssl_context` ({self.failure})")
+            raise LockError(
+                f"no member has a trusted certificate; check the URLs, or pass `ssl_context` ({self.failure})"
+            )
         return None
 
     def _reachable_leader(self, answer: _Answer) -> _Node | None:
-        """Returns the leader that a follower names, if it is in our list. A new address is first tried in the background."""
+        """Returns the leader that a follower names, if it is in our list. A new address is first tried in the
+        background.
+        """
         named = self._named_leader(answer)
         if named is None or named in self._nodes:
             return named
@@ -690,7 +772,9 @@ class _Cluster:
         return None
 
     async def _probe(self, node: _Node) -> None:
-        """Adds `node` to our list if it accepts a connection. No call waits for that, because a firewall may drop the packets."""
+        """Adds `node` to our list if it accepts a connection. No call waits for that, because a firewall may
+        drop the packets.
+        """
         try:
             _, writer = await self._connect(node)
             writer.transport.abort()
@@ -701,7 +785,8 @@ class _Cluster:
             del self._connections().probes[node]
 
     def _named_leader(self, answer: _Answer) -> _Node | None:
-        # A member names the address behind the TLS proxy. A request to it would show the token and the session's id.
+        # A member names the address behind the TLS proxy. A request to it would show the token and the
+        # session's id.
         leader = answer.body.get("leader")
         url = leader.get("client_url") if isinstance(leader, dict) else None
         if not self._tls and isinstance(url, str) and url.startswith("http://"):
@@ -710,14 +795,20 @@ class _Cluster:
         return None
 
     async def _send_while_useful(self, node: _Node, call: _Call) -> asyncio.Task[_Answer] | None:
-        """Asks `node`, unless an open try there still has time. Returns the first try of the call that ends, at any member."""
+        """Asks `node`, unless an open try there still has time. Returns the first try of the call that ends,
+        at any member.
+        """
         leader = self._leader
-        current = next((sent for sent in call.tries.values() if sent.node == node and sent.due_at > time.monotonic()), None)
+        current = next(
+            (sent for sent in call.tries.values() if sent.node == node and sent.due_at > time.monotonic()),
+            None,
+        )
         was_urgent = call.is_urgent()
 
         def is_useful() -> bool:
-            # A paused leader does not close its connections. So stop waiting when a keep-alive has found a new leader.
-            # Also start again when a waiter has become the holder, because its call then needs no request slot.
+            # A paused leader does not close its connections. So stop waiting when a keep-alive has found a
+            # new leader. Also start again when a waiter has become the holder, because its call then needs no
+            # request slot.
             return not call.give_up() and self._leader in (leader, node) and call.is_urgent() == was_urgent
 
         def is_late() -> bool:
@@ -728,7 +819,8 @@ class _Cluster:
 
         while is_useful():
             await call.close(self._tries_to_close(call))
-            # A firewall can forget a connection, and then drops its packets without an error. A new connection still works.
+            # A firewall can forget a connection, and then drops its packets without an error. A new
+            # connection still works.
             time_to_repeat = call.repeat_at - time.monotonic()
             if current and time_to_repeat > 0:
                 self._connections().claim(call, len(call.tries))
@@ -748,7 +840,9 @@ class _Cluster:
         return None
 
     def _tries_to_close(self, call: _Call) -> list[asyncio.Task[_Answer]]:
-        """Chooses the tries that make room for new ones. While spare slots are free, most stay open for a late answer."""
+        """Chooses the tries that make room for new ones. While spare slots are free, most stay open for a
+        late answer.
+        """
         tries = list(call.tries)
         if not tries or any(sending.done() for sending in tries):
             return []
@@ -756,10 +850,12 @@ class _Cluster:
         has_had_time = time.monotonic() - newest.active_at >= max(self._answer_time, 2 * self.measured_time)
         without_slot = self._connections().spares(call).queue
         if not call.wait:
-            # The next try replaces this one. So a keep-alive gets a new connection, even if no slot becomes free.
+            # The next try replaces this one. So a keep-alive gets a new connection, even if no slot becomes
+            # free.
             return tries[-1:] if call in without_slot and has_had_time else []
 
-        # An acquire leaves the queue when all its connections are closed. So one that has reached the leader must stay open.
+        # An acquire leaves the queue when all its connections are closed. So one that has reached the leader
+        # must stay open.
         if newest.node in self._unreachable:
             if call in without_slot and newest.node != self._leader:
                 return tries[-1:]
@@ -770,7 +866,9 @@ class _Cluster:
         return at_same_node[1:-2]
 
     def _start_try(self, node: _Node, call: _Call) -> _Try:
-        """Sends the call over a new connection. If `node` is the leader, also sets the time of the next repeat."""
+        """Sends the call over a new connection. If `node` is the leader, also sets the time of the next
+        repeat.
+        """
         now = time.monotonic()
         if node == self._leader:
             call.repeat_at = now + self._time_between_repeats(call)
@@ -782,11 +880,13 @@ class _Cluster:
 
     def _time_between_repeats(self, call: _Call) -> float:
         if call.wait:
-            # A waiting acquire is repeated half as often, because each repeat costs the cluster a write to its log.
+            # A waiting acquire is repeated half as often, because each repeat costs the cluster a write to
+            # its log.
             wait_left = call.begun + call.wait - time.monotonic()
             return max(self._answer_time, min(wait_left, 2 * self._answer_time))
         if call.may_be_balanced:
-            # A load balancer can choose a member that hangs several times in a row, so a keep-alive needs more tries.
+            # A load balancer can choose a member that hangs several times in a row, so a keep-alive needs
+            # more tries.
             return max(self._answer_time / 4, min(2 * self.measured_time, self._answer_time))
         return self._answer_time
 
@@ -800,7 +900,8 @@ class _Cluster:
             lines.append(f"Authorization: Bearer {self._token}")
         reader, writer = await self._connect(node)
         try:
-            if asyncio.current_task() not in call.tries:  # before Python 3.12, `asyncio.wait_for` can lose a cancellation
+            # Before Python 3.12, `asyncio.wait_for` can lose a cancellation.
+            if asyncio.current_task() not in call.tries:
                 raise asyncio.CancelledError
             sent_at = _now()
             current.due_at = time.monotonic() + call.wait + self._answer_time
@@ -809,12 +910,16 @@ class _Cluster:
             current.is_sent = True
             if call.wait:
                 call.changed.set()  # it can release its request slot now
-            # Only the first byte may take as long as the wait. The rest has one limit, however slowly it arrives.
+            # Only the first byte may take as long as the wait. The rest has one limit, however slowly it
+            # arrives.
             first = await asyncio.wait_for(reader.read(1), call.wait + self._answer_time + LATE_ANSWER_TIME)
             answer = await asyncio.wait_for(_read_answer(reader, first, sent_at), self._answer_time)
-            # A follower answers sooner than the leader, which needs a majority. So its answer never lowers the time.
+            # A follower answers sooner than the leader, which needs a majority. So its answer never lowers
+            # the time.
             if not call.wait:
-                self.measured_time = max(time.monotonic() - begun, 0 if answer.is_final else self.measured_time)
+                self.measured_time = max(
+                    time.monotonic() - begun, 0 if answer.is_final else self.measured_time
+                )
             return answer
         finally:
             writer.transport.abort()
@@ -824,7 +929,9 @@ class _Cluster:
         addresses = await _background().addresses(node.host, LATE_ANSWER_TIME)
         for address in addresses:
             extra_time = LATE_ANSWER_TIME if address == addresses[-1] else 0
-            opening = asyncio.open_connection(address, node.port, ssl=self._tls, server_hostname=node.host if self._tls else None)
+            opening = asyncio.open_connection(
+                address, node.port, ssl=self._tls, server_hostname=node.host if self._tls else None
+            )
             try:
                 return await asyncio.wait_for(opening, self._answer_time + extra_time)
             except ssl.SSLError:
@@ -880,7 +987,9 @@ class _Received:
 
 
 class _Background:
-    """All that a forked child must not take over from its parent: the thread with its event loop, the queues and the mutex."""
+    """All that a forked child must not take over from its parent: the thread with its event loop, the queues
+    and the mutex.
+    """
 
     def __init__(self) -> None:
         self.mutex = threading.RLock()
@@ -917,7 +1026,8 @@ class _Background:
             del self._conditions[wake]
 
     async def _check_conditions(self) -> None:
-        # One task checks for all. If a thousand waiters woke up to check for themselves, no time would be left for requests.
+        # One task checks for all. If a thousand waiters woke up to check for themselves, no time would be
+        # left for requests.
         while self._conditions:
             await asyncio.sleep(CHECK_EVERY)
             for wake, condition in self._conditions.items():
@@ -925,7 +1035,9 @@ class _Background:
                     wake.set()
 
     async def addresses(self, host: str, timeout: float) -> list[str]:
-        """Uses one short-lived thread for each name. The threads of asyncio refuse work once the main thread has ended."""
+        """Uses one short-lived thread for each name. The threads of asyncio refuse work once the main thread
+        has ended.
+        """
         with suppress(ValueError):
             return [str(ipaddress.ip_address(host))]
         if host not in self._lookups:
@@ -953,14 +1065,16 @@ else:
         """Uses poll, because a forked child would share an epoll object with its parent."""
 
         def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
-            # Under gevent, your code runs on this thread meanwhile. If it saw our loop, Django would refuse its queries.
+            # Under gevent, your code runs on this thread meanwhile. If it saw our loop, Django would refuse
+            # its queries.
             loop = asyncio.get_running_loop()
             process = os.getpid()
             asyncio._set_running_loop(None)
             try:
                 return super().select(timeout)
             finally:
-                while os.getpid() != process:  # gevent's threads survive a fork; the child's copy must send nothing
+                # gevent's threads survive a fork; the child's copy must send nothing.
+                while os.getpid() != process:
                     time.sleep(WAIT_MAX)
                 asyncio._set_running_loop(loop)
 
@@ -974,7 +1088,8 @@ def _background() -> _Background:
 
 
 if sys.platform != "win32":
-    os.register_at_fork(after_in_child=_backgrounds.clear)  # a later child can get the id of a parent that has ended
+    # A later child can get the id of a parent that has ended.
+    os.register_at_fork(after_in_child=_backgrounds.clear)
 
 
 @atexit.register
@@ -983,7 +1098,9 @@ def _finish_releases() -> None:
 
 
 async def _wait_for_future(future: Future[Any], timeout: float | None) -> None:
-    """Waits for another thread. Unlike `asyncio.wrap_future`, it does not pass a cancellation on to that thread."""
+    """Waits for another thread. Unlike `asyncio.wrap_future`, it does not pass a cancellation on to that
+    thread.
+    """
     loop = asyncio.get_running_loop()
     done = asyncio.Event()
 
@@ -1008,6 +1125,7 @@ async def _wait_for_event(event: asyncio.Event, timeout: float) -> bool:
 
 
 def _now() -> float:
-    # On Linux and macOS, `time.monotonic` stops while the machine sleeps. These clocks continue, like the session's time in the cluster.
+    # On Linux and macOS, `time.monotonic` stops while the machine sleeps. These clocks continue, like the
+    # session's time in the cluster.
     clock = getattr(time, "CLOCK_MONOTONIC" if sys.platform == "darwin" else "CLOCK_BOOTTIME", None)
     return time.monotonic() if clock is None else time.clock_gettime(clock)

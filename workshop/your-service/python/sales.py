@@ -1,7 +1,7 @@
 """Purchases and cancellations, by the recipes of docs/strategies.md, and a purchase with a race to compare.
 
-The database keeps the seats right. The lock is an addition: it makes purchases take turns for their slow work, and its
-fencing token refuses a holder that was paused until it lost the lock.
+The database keeps the seats right. The lock is an addition: it makes purchases take turns for their slow
+work, and its fencing token refuses a holder that was paused until it lost the lock.
 """
 
 from __future__ import annotations
@@ -26,7 +26,8 @@ TABLES = """
 
 LOCK_WAIT = 30  # seconds; longer than a session lives (5), so that a buyer can outwait a holder that has died
 ATTEMPTS = 6
-WORK = 0.005  # seconds; stands for slow work between the read and the write, such as asking another service for a price
+# Seconds; stands for slow work between the read and the write, such as asking another service for a price.
+WORK = 0.005
 
 
 class SoldOut(Exception):
@@ -54,7 +55,9 @@ class Shop:
         self.db.executescript(TABLES)
 
     def buy(self, buyer: str, key: str) -> int:
-        """Returns the ticket's id. After an error other than SoldOut and Cancelled, the buyer retries with the same key."""
+        """Returns the ticket's id. After an error other than SoldOut and Cancelled, the buyer retries with
+        the same key.
+        """
         if not self.safe:
             return self.sell_with_race(buyer, key)
         for _ in range(ATTEMPTS):
@@ -69,7 +72,8 @@ class Shop:
                 with self.locks.lock("stock", wait=LOCK_WAIT) as grant:
                     self.sell(buyer, key, grant)
             except LockLost:
-                # A cluster that has lost its data counts from 1 again. This makes it continue above the stored token.
+                # A cluster that has lost its data counts from 1 again. This makes it continue above the
+                # stored token.
                 with self.transaction() as db:
                     self.locks.raise_token_floor(db.execute("select token from stock").fetchone()[0])
         raise LockLost("the lock was lost in each attempt")
@@ -78,7 +82,10 @@ class Shop:
         """Saves the purchase unless it exists. Returns its ticket, or None if it is still open."""
         with self.transaction() as db:
             db.execute("insert into purchase values (?, ?, 'new') on conflict do nothing", (buyer, key))
-            read = "select status, id from purchase left join ticket using (buyer, key) where buyer = ? and key = ?"
+            read = (
+                "select status, id from purchase left join ticket using (buyer, key) where buyer = ? and "
+                "key = ?"
+            )
             status, ticket = db.execute(read, (buyer, key)).fetchone()
         if status == "refused":
             raise SoldOut
@@ -92,8 +99,12 @@ class Shop:
         with self.transaction() as db:
             if not change_status(db, buyer, key, "new", "sold"):
                 return True  # another copy of the request has decided
-            # Relative to the stored value, and with its condition on the same row. So it is right beside any other writer.
-            take = "update stock set seats = seats - 1 where id = 1 and seats >= 1 and (token = :token or :token is null)"
+            # Relative to the stored value, and with its condition on the same row. So it is right beside any
+            # other writer.
+            take = (
+                "update stock set seats = seats - 1 where id = 1 and seats >= 1 and (token = :token or "
+                ":token is null)"
+            )
             if db.execute(take, {"token": token}).rowcount == 0:
                 db.rollback()
                 return False
@@ -109,32 +120,44 @@ class Shop:
         """The critical section."""
         token = grant.fencing_token
 
-        # 1. Store the token BEFORE the read. From now on, step 4 of each earlier holder fails. If only step 4 stored it,
+        # 1. Store the token BEFORE the read. From now on, step 4 of each earlier holder fails. If only step 4
+        #    stored it,
         #    an earlier holder could still write between our read and our write.
         with self.transaction() as db:
-            if db.execute("update stock set token = :token where id = 1 and token < :token", {"token": token}).rowcount == 0:
+            if (
+                db.execute(
+                    "update stock set token = :token where id = 1 and token < :token", {"token": token}
+                ).rowcount
+                == 0
+            ):
                 raise LockLost
 
         # 2. Read. Another copy of the request may have decided while this one waited.
         with self.transaction() as db:
-            read = "select seats from stock, purchase where id = 1 and buyer = ? and key = ? and status = 'new'"
+            read = (
+                "select seats from stock, purchase where id = 1 and buyer = ? and key = ? and status = 'new'"
+            )
             stock = db.execute(read, (buyer, key)).fetchone()
         if stock is None or stock[0] == 0:
             self.refuse(buyer, key)
             return
 
-        # 3. Work. The check after it only saves a write. It protects nothing, because a pause can begin right after it.
+        # 3. Work. The check after it only saves a write. It protects nothing, because a pause can begin right
+        #    after it.
         time.sleep(WORK)
         if grant.is_lost():
             raise LockLost
 
-        # 4. Write, if the token is still ours. The ticket is in the same transaction, so the check covers it, too.
+        # 4. Write, if the token is still ours. The ticket is in the same transaction, so the check covers it,
+        #    too.
         if not self.take_seat(buyer, key, token):
             print(f"refused the late write of {buyer!r} with token {token}", flush=True)
             raise LockLost
 
     def cancel(self, buyer: str, key: str) -> bool:
-        """Returns whether the purchase is cancelled now. Only the request that changes the status returns the seat."""
+        """Returns whether the purchase is cancelled now. Only the request that changes the status returns the
+        seat.
+        """
         with self.transaction() as db:
             if change_status(db, buyer, key, "sold", "cancelled"):
                 db.execute("update stock set seats = seats + 1 where id = 1")
@@ -173,12 +196,16 @@ class Shop:
 
     @contextmanager
     def transaction(self) -> Iterator[sqlite3.Connection]:
-        """Commits at the end of the block, or rolls back after an error. One thread at a time uses the connection."""
+        """Commits at the end of the block, or rolls back after an error. One thread at a time uses the
+        connection.
+        """
         with self.db_mutex, self.db:
             yield self.db
 
     def pause_if_asked(self, buyer: str, token: int | None) -> None:
-        """Stops all threads, as a long garbage collection or a frozen machine does. Leave this out of your own service."""
+        """Stops all threads, as a long garbage collection or a frozen machine does. Leave this out of your
+        own service.
+        """
         if buyer == self.pause:
             self.pause = None
             print(f"paused before the write of {buyer!r} with token {token}", flush=True)

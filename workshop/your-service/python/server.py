@@ -1,6 +1,7 @@
 """One instance of a small ticket shop that uses the lock cluster.
 
-This file has the flags and the routes, and sales.py the purchase. docs/your-service.md of Last Ticket shows how to run it.
+This file has the flags and the routes, and sales.py the purchase. docs/your-service.md of Last Ticket shows
+how to run it.
 """
 
 import argparse
@@ -23,7 +24,8 @@ Answer = tuple[int, object]
 
 
 class Server(ThreadingHTTPServer):
-    # With the default of 5, most buyers of a rush would have to connect again a second later. That would hide the race.
+    # With the default of 5, most buyers of a rush would have to connect again a second later. That would hide
+    # the race.
     request_queue_size = 4096
     shop: Shop
 
@@ -115,11 +117,14 @@ def main() -> None:
     flags = argparse.ArgumentParser(description="One instance of a small ticket shop.")
     flags.add_argument("--port", type=int, required=True, help="the port on 127.0.0.1")
     flags.add_argument("--database", required=True, help="the SQLite file that all instances share")
-    flags.add_argument("--safe", action="store_true", help="let the database prevent the race; --lock includes this")
+    flags.add_argument(
+        "--safe", action="store_true", help="let the database prevent the race; --lock includes this"
+    )
     flags.add_argument(
         "--lock",
         metavar="URLS",
-        help="the members of the lock cluster, with commas; their token is read from LOCK_CLIENT_TOKEN (default: no lock)",
+        help="the members of the lock cluster, with commas; their token is read from LOCK_CLIENT_TOKEN "
+        "(default: no lock)",
     )
     flags.add_argument(
         "--pause",
@@ -132,7 +137,9 @@ def main() -> None:
     try:
         locks = None
         if args.lock is not None:
-            locks = LockClient(args.lock, token=os.environ.get("LOCK_CLIENT_TOKEN"), label=f"shop-{args.port}")
+            locks = LockClient(
+                args.lock, token=os.environ.get("LOCK_CLIENT_TOKEN"), label=f"shop-{args.port}"
+            )
         shop = Shop(args.database, locks, args.pause, args.safe)
         server = Server(("127.0.0.1", args.port), Routes)
     except (ValueError, OverflowError, OSError, sqlite3.Error) as error:

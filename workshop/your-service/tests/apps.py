@@ -43,7 +43,9 @@ def refusal(error):
 def wsgi(request, start_response):
     body = json.loads(request["wsgi.input"].read() or "{}")
     try:
-        status, answer = (201, {"id": shop.buy(body["buyer"], "key")}) if "buyer" in body else other_route(body)
+        status, answer = (
+            (201, {"id": shop.buy(body["buyer"], "key")}) if "buyer" in body else other_route(body)
+        )
     except (SoldOut, LockError, LockLost) as error:
         status, answer = refusal(error)
     start_response(f"{status} {HTTPStatus(status).phrase}", [])

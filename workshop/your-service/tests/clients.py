@@ -38,7 +38,9 @@ class WithClients(WithServers):
         self.assertEqual(self.locks(), [])
 
     def proxy(self, loses_reply):
-        """Returns the URL of a proxy to the leader, and the requests that it has passed on. `cut_off` stops it."""
+        """Returns the URL of a proxy to the leader, and the requests that it has passed on. `cut_off` stops
+        it.
+        """
         leader, seen = self.ports[self.leader()], []
         self.cut_off = cut_off = threading.Event()
 

@@ -1,4 +1,6 @@
-"""Forks inside a block while threads wait for the same lock. Each SIGUSR1 lets the parent take its next step."""
+"""Forks inside a block while threads wait for the same lock. Each SIGUSR1 lets the parent take its
+next step.
+"""
 
 import gc
 import os

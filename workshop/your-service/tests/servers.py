@@ -1,6 +1,7 @@
 """Real lock nodes and shops for the tests.
 
-`lock-node`, `loadtest`, the Rust shop `my-shop`, `openssl` and the programs of requirements.txt must be on the PATH.
+`lock-node`, `loadtest`, the Rust shop `my-shop`, `openssl` and the programs of requirements.txt must be on
+the PATH.
 """
 
 import atexit
@@ -25,7 +26,9 @@ PATIENCE = 60
 
 
 def reserve_ports():
-    """Yields ports in blocks of 100. As in libs/kit, the process that listens on the first port of a block owns the others."""
+    """Yields ports in blocks of 100. As in libs/kit, the process that listens on the first port of a block
+    owns the others.
+    """
     # Below the ports that the system gives to connections, so that a killed server finds its port free again.
     for first in range(22000, 32000, 100):
         with suppress(OSError):
@@ -71,10 +74,15 @@ class Process:
 
     def start(self):
         with open(self.log_file, "w") as log:
-            self.process = subprocess.Popen(self.command, stdout=log, stderr=log, env={**os.environ, **self.env})
+            self.process = subprocess.Popen(
+                self.command, stdout=log, stderr=log, env={**os.environ, **self.env}
+            )
 
     def wait_until_ready(self):
-        until(lambda: "ready http" in self.log() or self.process.poll() is not None, f"the start of {self.command}")
+        until(
+            lambda: "ready http" in self.log() or self.process.poll() is not None,
+            f"the start of {self.command}",
+        )
         assert self.process.poll() is None, self.log()
 
     def log(self):
@@ -89,7 +97,9 @@ class Process:
         self.wait_until_paused()
 
     def wait_until_paused(self):
-        until(lambda: os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WNOHANG), "the pause of a process")
+        until(
+            lambda: os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WNOHANG), "the pause of a process"
+        )
 
     def resume(self):
         self.process.send_signal(signal.SIGCONT)
@@ -110,7 +120,9 @@ class WithServers(unittest.TestCase):
         self.ports = {id: free_port() for id in self.MEMBERS}
         self.urls = [f"http://127.0.0.1:{port}" for port in self.ports.values()]
         self.env = {
-            "LOCK_NODE_MEMBERS": " ".join(f"{id}=127.0.0.1:{free_port()},127.0.0.1:{p}" for id, p in self.ports.items()),
+            "LOCK_NODE_MEMBERS": " ".join(
+                f"{id}=127.0.0.1:{free_port()},127.0.0.1:{p}" for id, p in self.ports.items()
+            ),
             "LOCK_NODE_CLIENT_TOKEN": self.TOKEN,
             "LOCK_CLIENT_TOKEN": self.TOKEN,
             "LOCK_NODE_ADMIN_TOKEN": "admin",
@@ -139,7 +151,9 @@ class WithServers(unittest.TestCase):
         return until(lambda: self.ask(id := next(ids), "/v1/locks")[0] == 200 and id, "a leader")
 
     def locks(self):
-        return until(lambda: (answer := self.ask(self.leader(), "/v1/locks"))[0] == 200 and answer[1], "the locks")["locks"]
+        return until(
+            lambda: (answer := self.ask(self.leader(), "/v1/locks"))[0] == 200 and answer[1], "the locks"
+        )["locks"]
 
     def restart(self, id):
         self.members[id].start()
@@ -147,7 +161,9 @@ class WithServers(unittest.TestCase):
         until(lambda: self.ask(id, "/v1/cluster")[1]["leader"], "the member's return")
 
     def elect(self, wanted):
-        """Makes this member the leader. Raft elects no member that lacks a committed entry, so the third one misses one."""
+        """Makes this member the leader. Raft elects no member that lacks a committed entry, so the third one
+        misses one.
+        """
         deadline = time.monotonic() + 3 * PATIENCE
         while (leader := self.leader()) != wanted:
             self.assertLess(time.monotonic(), deadline, f"member {wanted} does not become the leader")
@@ -160,7 +176,10 @@ class WithServers(unittest.TestCase):
             self.restart(leader)
 
     def open_session(self):
-        return self.ask(self.leader(), f"/v1/sessions/{uuid.uuid4()}", "PUT", {"ttl_ms": 5000})[0] in (200, 201)
+        return self.ask(self.leader(), f"/v1/sessions/{uuid.uuid4()}", "PUT", {"ttl_ms": 5000})[0] in (
+            200,
+            201,
+        )
 
 
 sys.path.insert(0, str(EXAMPLES / "python"))

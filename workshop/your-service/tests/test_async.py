@@ -1,4 +1,6 @@
-"""The Python lock client in an event loop. Sessions live for 300 seconds, so one that is not closed fails its test."""
+"""The Python lock client in an event loop. Sessions live for 300 seconds, so one that is not closed fails its
+test.
+"""
 
 import asyncio
 import functools
@@ -39,7 +41,9 @@ class AsyncTests(WithClients):
         self.kept = []
 
     def client(self, urls=None, **settings):
-        """Keeps each result of `lock`. Otherwise the garbage collector would make up for a forgotten release."""
+        """Keeps each result of `lock`. Otherwise the garbage collector would make up for a
+        forgotten release.
+        """
         client = super().client(urls, **settings)
         lock = client.lock
         client.lock = lambda *names, **wait: self.kept.append(result := lock(*names, **wait)) or result

@@ -23,7 +23,9 @@ class BalancerTests(WithClients):
         self.drops_packets = True  # of direct connections to a member; otherwise they are refused
         connect = asyncio.open_connection
 
-        async def firewall(host: str, port: int, **options: Any) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        async def firewall(
+            host: str, port: int, **options: Any
+        ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
             if port not in self.ports.values():
                 return await connect(host, port, **options)
             if self.drops_packets:
@@ -35,7 +37,9 @@ class BalancerTests(WithClients):
         self.addCleanup(patcher.stop)
 
     def balancer(self, members: list[int]) -> str:
-        """Returns the URL of a relay that passes each connection to the next of `members`. It has no health check."""
+        """Returns the URL of a relay that passes each connection to the next of `members`. It has no health
+        check.
+        """
         ports = itertools.cycle([self.ports[id] for id in members])
         stopped = threading.Event()
 
@@ -56,7 +60,9 @@ class BalancerTests(WithClients):
         return f"http://127.0.0.1:{port}"
 
     def leader_after(self, misses: int) -> list[int]:
-        """Returns an order with so many followers before the leader, as if other clients took the leader's turns."""
+        """Returns an order with so many followers before the leader, as if other clients took the leader's
+        turns.
+        """
         leader = self.leader()
         followers = [id for id in self.MEMBERS if id != leader]
         return [*followers * (misses // 2), leader]
@@ -81,7 +87,10 @@ class BalancerTests(WithClients):
         # Each client has its own relay, so that the order of its members does not depend on timing.
         waiting, *holders = [self.client([self.balancer(self.leader_after(16))], ttl=8) for _ in range(3)]
         with ExitStack() as held:
-            grants = [held.enter_context(client.lock(name, wait=PATIENCE)) for client, name in zip(holders, ("door", "gate"))]
+            grants = [
+                held.enter_context(client.lock(name, wait=PATIENCE))
+                for client, name in zip(holders, ("door", "gate"))
+            ]
             waiter = self.threads.submit(self.take, waiting)
             self.wait_for_a_waiter()
             for id, member in self.members.items():

@@ -24,7 +24,9 @@ class DistanceTests(WithClients):
     def test_a_slow_connection_is_used_when_it_is_open(self) -> None:
         connect = asyncio.open_connection
 
-        async def connect_slowly(*args: Any, **kwargs: Any) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        async def connect_slowly(
+            *args: Any, **kwargs: Any
+        ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
             await asyncio.sleep(DELAY)
             return await connect(*args, **kwargs)
 

@@ -25,7 +25,9 @@ class ForkTests(WithClients):
         self.assertEqual(self.locks()[0]["holder"]["fencing_token"], self.token)
         parent.process.send_signal(signal.SIGUSR1)
         self.assertEqual(parent.process.wait(PATIENCE), 0, parent.log())
-        self.assertEqual(parent.log().splitlines()[1:], ["the child has left the block", "the child has had the lock"])
+        self.assertEqual(
+            parent.log().splitlines()[1:], ["the child has left the block", "the child has had the lock"]
+        )
         self.assert_nothing_is_left()
 
     def test_a_child_does_not_keep_the_lock_of_a_killed_parent_alive(self):

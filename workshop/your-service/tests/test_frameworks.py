@@ -1,4 +1,6 @@
-"""The Python lock client under gunicorn, with threads in a forked worker, and under uvicorn, with `async with`."""
+"""The Python lock client under gunicorn, with threads in a forked worker, and under uvicorn, with
+`async with`.
+"""
 
 import json
 import os
@@ -56,7 +58,9 @@ class FrameworkTests(WithShop):
 
 
 class Gunicorn(FrameworkTests, WithServers):
-    COMMAND = "gunicorn apps:wsgi --config python:apps --preload --threads 16 --timeout 0 --bind 127.0.0.1:{port}"
+    COMMAND = (
+        "gunicorn apps:wsgi --config python:apps --preload --threads 16 --timeout 0 --bind 127.0.0.1:{port}"
+    )
 
 
 class Uvicorn(FrameworkTests, WithServers):

@@ -26,7 +26,11 @@ class LockClientTests(WithClients):
     def test_a_lock_is_lost_after_the_machine_has_slept(self):
         read = time.clock_gettime
         for system, counts_sleep in (("linux", time.CLOCK_BOOTTIME), ("darwin", time.CLOCK_MONOTONIC)):
-            with self.subTest(system), patch("sys.platform", system), self.client(ttl=300).lock(system, wait=PATIENCE) as grant:
+            with (
+                self.subTest(system),
+                patch("sys.platform", system),
+                self.client(ttl=300).lock(system, wait=PATIENCE) as grant,
+            ):
                 self.assertFalse(grant.is_lost())
                 with patch("time.clock_gettime", lambda clock: read(clock) + 3600 * (clock == counts_sleep)):
                     self.assertTrue(grant.is_lost())
@@ -66,7 +70,15 @@ class LockClientTests(WithClients):
 
     def test_a_server_that_is_no_lock_node_is_passed_over(self):
         port = free_port()
-        self.start("shop", sys.executable, EXAMPLES / "python/server.py", "--port", port, "--database", self.folder / "db")
+        self.start(
+            "shop",
+            sys.executable,
+            EXAMPLES / "python/server.py",
+            "--port",
+            port,
+            "--database",
+            self.folder / "db",
+        )
         self.assertEqual(self.take(self.client([f"http://127.0.0.1:{port}", *self.urls])), 1)
 
     def test_holder_and_waiter_continue_after_the_leader_is_killed(self):

@@ -60,12 +60,18 @@ class ManyWaitersTests(WithClients):
         until(lambda: self.ask(self.leader(), session, "PUT", {"ttl_ms": 300_000})[0] < 300, "a session")
         for first in range(0, len(NAMES), 16):
             body = {"acquire_id": first + 1, "names": NAMES[first : first + 16], "wait_ms": 0}
-            until(lambda: self.ask(self.leader(), f"{session}/acquisitions", "POST", body)[0] == 201, "the locks")
+            until(
+                lambda: self.ask(self.leader(), f"{session}/acquisitions", "POST", body)[0] == 201,
+                "the locks",
+            )
         return session
 
     def wait_for_an_acquire_of_each_waiter(self) -> None:
         before = dict(self.acquires)
-        until(lambda: all(self.acquires[path] > count for path, count in before.items()), "a repeat of each acquire")
+        until(
+            lambda: all(self.acquires[path] > count for path, count in before.items()),
+            "a repeat of each acquire",
+        )
 
     def test_waiters_need_one_connection_each_and_keep_their_places_in_a_failover(self) -> None:
         session = self.hold_all_names()
@@ -106,6 +112,9 @@ class ManyWaitersTests(WithClients):
             seen.clear()
             waiters = self.threads.submit(asyncio.run, take_each(client, NAMES[:3]))
             until(lambda: any(method == "PUT" for method, _, _ in seen), "a request that keeps the only slot")
-            until(lambda: sum(path.endswith("/keep-alive") for _, path, _ in seen) >= 3, "two repeats of the keep-alive")
+            until(
+                lambda: sum(path.endswith("/keep-alive") for _, path, _ in seen) >= 3,
+                "two repeats of the keep-alive",
+            )
             self.assertEqual(len({path for method, path, _ in seen if method == "PUT"}), 1)
         waiters.result(PATIENCE)

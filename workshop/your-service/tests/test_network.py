@@ -59,7 +59,10 @@ class BadNodeTests(WithClients):
         url, seen = self.proxy(loses_reply=lambda _: False)
         client, ahead = self.client([url], ttl=300), 0
         client._cluster._answer_time = 3600
-        with patch("lock_client._now", lambda: time.monotonic() + ahead), patch("lock_client.KEEP_ALIVE_MAX", 0.1):
+        with (
+            patch("lock_client._now", lambda: time.monotonic() + ahead),
+            patch("lock_client.KEEP_ALIVE_MAX", 0.1),
+        ):
             with self.client(ttl=300).lock("door"):
                 waiter = self.threads.submit(self.take, client)
                 self.wait_for_a_waiter()
@@ -70,7 +73,12 @@ class BadNodeTests(WithClients):
 
     def test_a_node_that_trickles_or_sends_nonsense_is_passed_over(self):
         ok = b"HTTP/1.1 200 OK\r\n"
-        answers = [(ok, b"a"), (ok + b"\r\n", b" " * 70000), (ok + b"Content-Length: 2\r\n\r\n[]",), (b"hello\r\n\r\n",)]
+        answers = [
+            (ok, b"a"),
+            (ok + b"\r\n", b" " * 70000),
+            (ok + b"Content-Length: 2\r\n\r\n[]",),
+            (b"hello\r\n\r\n",),
+        ]
         answers.append((b'HTTP/1.1 421 No\r\nContent-Length: 15\r\n\r\n{"leader":null}',))
         clients = [self.client([self.bad_node(*answer), *self.urls]) for answer in answers]
         self.assertEqual(len(set(self.threads.map(self.take, clients))), len(answers))
@@ -89,7 +97,9 @@ class TlsTests(WithClients):
         self.seen = []
 
     def tls_proxy(self, port):
-        """Returns the URL of a proxy that answers in chunks, and leaves the closing of the connection to the client."""
+        """Returns the URL of a proxy that answers in chunks, and leaves the closing of the connection to the
+        client.
+        """
         seen = self.seen
 
         class Proxy(BaseHTTPRequestHandler):

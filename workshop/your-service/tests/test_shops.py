@@ -16,7 +16,13 @@ class WithShop:
         self.shop_ports = {1: free_port(), 2: free_port()}
         self.shops = {}
         for (id, port), buyer in zip(self.shop_ports.items(), pause):
-            flags = ["--port", port, "--database", self.folder / "shop.db", *(["--pause", buyer] if buyer else [])]
+            flags = [
+                "--port",
+                port,
+                "--database",
+                self.folder / "shop.db",
+                *(["--pause", buyer] if buyer else []),
+            ]
             if safe:
                 flags += ["--safe"]
             if lock:
@@ -29,32 +35,49 @@ class WithShop:
             self.reset(seats)
 
     def reset(self, seats):
-        self.assertEqual(request(self.shop_ports[1], "POST", "/reset", {"seats": seats}), (200, {"sold": 0, "free": seats}))
+        self.assertEqual(
+            request(self.shop_ports[1], "POST", "/reset", {"seats": seats}), (200, {"sold": 0, "free": seats})
+        )
 
     def count(self, instance=2):
         return request(self.shop_ports[instance], "GET", "/tickets")[1]
 
     def buy(self, instance, buyer, key="key"):
-        return request(self.shop_ports[instance], "POST", "/tickets", {"buyer": buyer}, {"Idempotency-Key": key})
+        return request(
+            self.shop_ports[instance], "POST", "/tickets", {"buyer": buyer}, {"Idempotency-Key": key}
+        )
 
     def cancel(self, instance, buyer, key="key"):
-        return request(self.shop_ports[instance], "POST", "/cancel", {"buyer": buyer}, {"Idempotency-Key": key})
+        return request(
+            self.shop_ports[instance], "POST", "/cancel", {"buyer": buyer}, {"Idempotency-Key": key}
+        )
 
     def buy_until_known(self, number):
         """Repeats a purchase at both instances, as a buyer must after a 503 or without an answer."""
         instances = iter([1 + number % 2, 2 - number % 2] * 10_000)
-        return until(lambda: (answer := self.buy(next(instances), f"buyer {number}"))[0] != 503 and answer, "an outcome")
+        return until(
+            lambda: (answer := self.buy(next(instances), f"buyer {number}"))[0] != 503 and answer,
+            "an outcome",
+        )
 
     def race(self):
         urls = ",".join(f"http://127.0.0.1:{port}/tickets" for port in self.shop_ports.values())
         command = ["loadtest", "race", urls, "--seats", "10", "--buyers", "100"]
-        return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=3 * PATIENCE)
+        return subprocess.run(
+            command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=3 * PATIENCE
+        )
 
     def pause_holder(self, instance, buyer):
-        """Returns the pending answer and the token of a purchase that has read the stock, and has not written it."""
+        """Returns the pending answer and the token of a purchase that has read the stock, and has not written
+        it.
+        """
         answer = self.threads.submit(self.buy, instance, buyer)
         self.shops[instance].wait_until_paused()
-        return answer, int(re.search(rf"paused before the write of .{buyer}. with token (\d+)", self.shops[instance].log())[1])
+        return answer, int(
+            re.search(rf"paused before the write of .{buyer}. with token (\d+)", self.shops[instance].log())[
+                1
+            ]
+        )
 
     def resume_and_see_the_refusal(self, answer, token):
         self.shops[1].resume()
@@ -70,11 +93,15 @@ class WithShop:
 
     def sell_while_killing(self, leader):
         self.reset(20)
-        # The leader dies after the first ticket, while other buyers wait for the lock. Some seats are surely sold later.
+        # The leader dies after the first ticket, while other buyers wait for the lock. Some seats are surely
+        # sold later.
         early = [self.threads.submit(self.buy_until_known, number) for number in range(15)]
         next(as_completed(early))
         self.members[leader].kill()
-        answers = [*self.threads.map(self.buy_until_known, range(15, 30)), *(answer.result() for answer in early)]
+        answers = [
+            *self.threads.map(self.buy_until_known, range(15, 30)),
+            *(answer.result() for answer in early),
+        ]
         self.assertEqual(sorted(status for status, _ in answers), [201] * 20 + [409] * 10)
         self.assertEqual(len({body["id"] for status, body in answers if status == 201}), 20)
         survivor = 2 if self.members[leader] is self.shops[1] else 1
@@ -105,7 +132,9 @@ class ShopTests(WithShop):
 
     def test_a_cancellation_returns_one_seat_and_no_late_request_takes_it(self):
         self.open_shop(1, lock=False, safe=True)
-        self.assertEqual([self.buy(1, "ana")[0], self.buy(1, "bo")[0], self.cancel(1, "bo")[0]], [201, 409, 404])
+        self.assertEqual(
+            [self.buy(1, "ana")[0], self.buy(1, "bo")[0], self.cancel(1, "bo")[0]], [201, 409, 404]
+        )
         answers = list(self.threads.map(self.cancel, [1, 2] * 5, ["ana"] * 10))
         self.assertEqual(answers, [(200, {"status": "cancelled"})] * 10)
         self.assertEqual([self.buy(2, "ana")[0], self.buy(2, "bo")[0]], [410, 409])
@@ -173,7 +202,8 @@ class ShopTests(WithShop):
         self.kill_and_restart_the_leader()
         new, new_token = self.pause_holder(2, "new")
         self.assertGreater(new_token, token)
-        # Without this member and instance 2 there is no majority, so the old holder's retry cannot overtake the new holder.
+        # Without this member and instance 2 there is no majority, so the old holder's retry cannot overtake
+        # the new holder.
         for id, member in self.members.items():
             if member not in self.shops.values():
                 member.pause()
@@ -226,7 +256,14 @@ class ShopTests(WithShop):
     def test_bad_input_changes_nothing(self):
         self.open_shop(3, lock=False)
         port, key = self.shop_ports[1], {"Idempotency-Key": "key"}
-        for body in [b"", b"{", b"[]", b"[" * 4000, {}, *({"buyer": name} for name in ["", 7, "x" * 201, "\ud800"])]:
+        for body in [
+            b"",
+            b"{",
+            b"[]",
+            b"[" * 4000,
+            {},
+            *({"buyer": name} for name in ["", 7, "x" * 201, "\ud800"]),
+        ]:
             self.assertEqual(request(port, "POST", "/tickets", body, key)[0], 400, body)
         for headers in [{}, *({"Idempotency-Key": key} for key in ["", "x" * 201, "é"])]:
             self.assertEqual(request(port, "POST", "/tickets", {"buyer": "ana"}, headers)[0], 400, headers)
@@ -245,5 +282,7 @@ class RustShop(ShopTests, WithServers):
     def start_instance(self, id, flags, lock):
         if not lock:
             return self.start(f"shop-{id}", "my-shop", *flags)
-        self.members[id] = self.start(f"shop-{id}", "my-shop", *flags, "--embed-lock-node", id, *self.member_flags(id))
+        self.members[id] = self.start(
+            f"shop-{id}", "my-shop", *flags, "--embed-lock-node", id, *self.member_flags(id)
+        )
         return self.members[id]

@@ -23,7 +23,9 @@ class Connection:
 
 
 class Firewall:
-    """Relays TCP connections to a member. A silent connection passes nothing in either direction, not even its end."""
+    """Relays TCP connections to a member. A silent connection passes nothing in either direction, not even
+    its end.
+    """
 
     def __init__(self, member_port: int, loses_first: tuple[bytes, ...]) -> None:
         self.member_port = member_port
@@ -40,7 +42,9 @@ class Firewall:
 
     def relay(self, client: socket.socket) -> None:
         request = client.recv(65536, socket.MSG_PEEK)
-        connection = Connection(request, any(kind in request and not self.seen(kind) for kind in self.loses_first))
+        connection = Connection(
+            request, any(kind in request and not self.seen(kind) for kind in self.loses_first)
+        )
         self.connections.append(connection)
         with suppress(OSError), socket.create_connection(("127.0.0.1", self.member_port)) as member:
             ends = [client, member]
@@ -94,7 +98,9 @@ class SilenceTests(WithClients):
         def wait_for_repeats() -> None:
             until(lambda: len(self.firewall.seen(ACQUIRE)) >= 6, "five repeats")
             first, *closed, _, _ = self.firewall.seen(ACQUIRE)
-            until(lambda: not any(connection.is_open for connection in closed), "the end of the older repeats")
+            until(
+                lambda: not any(connection.is_open for connection in closed), "the end of the older repeats"
+            )
             self.assertTrue(first.is_open)
 
         self.assert_waiter_keeps_its_turn(self.start_firewall(ACQUIRE), wait_for_repeats)
@@ -103,7 +109,10 @@ class SilenceTests(WithClients):
         # One round through these members takes longer than the time to live.
         urls = [self.start_firewall(OPEN, KEEP_ALIVE, CLOSE), *(self.silent_member() for _ in range(6))]
         with self.client(urls, ttl=4).lock("door", wait=PATIENCE) as grant:
-            until(lambda: len(self.firewall.seen(KEEP_ALIVE)) > 2 or grant.is_lost(), "a keep-alive after the repeated one")
+            until(
+                lambda: len(self.firewall.seen(KEEP_ALIVE)) > 2 or grant.is_lost(),
+                "a keep-alive after the repeated one",
+            )
             self.assertFalse(grant.is_lost())
         self.assertGreater(len(self.firewall.seen(CLOSE)), 1)
         self.assertEqual(self.locks(), [])

@@ -1,6 +1,7 @@
-// Gives an imported name the value that a CommonJS file exports. The engine evaluates this file to get the function.
+// Gives an imported name the value that a CommonJS file exports. The engine evaluates this file to get the
+// function.
 
-(/** @type {(all: Record<string, unknown>, name: string, assign: (value: unknown) => void) => void} */ (
+/** @type {(all: Record<string, unknown>, name: string, assign: (value: unknown) => void) => void} */ (
   (all, name, assign) => {
     if (name === 'default' && !(name in all)) return assign(all);
     let value = all[name];
@@ -17,7 +18,12 @@
       set(next) {
         // An assignment to an object that inherits from the exports changes only that object.
         if (this !== all) {
-          Object.defineProperty(this, name, { value: next, writable: true, enumerable: true, configurable: true });
+          Object.defineProperty(this, name, {
+            value: next,
+            writable: true,
+            enumerable: true,
+            configurable: true,
+          });
           return;
         }
         if (!own) Reflect.defineProperty(all, name, { enumerable: true });
@@ -25,4 +31,4 @@
       },
     });
   }
-));
+);

@@ -1,4 +1,5 @@
-// `TextEncoder` and `TextDecoder` of https://encoding.spec.whatwg.org. The engine evaluates this file to get the function.
+// `TextEncoder` and `TextDecoder` of https://encoding.spec.whatwg.org. The engine evaluates this file to get
+// the function.
 
 /**
  * The functions of `encoding.rs`.
@@ -8,7 +9,7 @@
  * @typedef {{ text: string, isWrong: boolean, unfinished: number }} Decoded
  */
 
-(/** @type {(native: Native) => object} */ (
+/** @type {(native: Native) => object} */ (
   (native) => {
     const LABELS = {
       'utf-8': 'utf-8 utf8 unicode-1-1-utf-8 unicode11utf8 unicode20utf8 x-unicode20utf8',
@@ -17,7 +18,8 @@
     };
 
     // A half of a surrogate pair becomes U+FFFD.
-    const encode = (/** @type {unknown} */ text) => new Uint8Array(native.encode(`${text}`.replace(/\p{Cs}/gu, '\uFFFD')));
+    const encode = (/** @type {unknown} */ text) =>
+      new Uint8Array(native.encode(`${text}`.replace(/\p{Cs}/gu, '\uFFFD')));
 
     class TextEncoder {
       get encoding() {
@@ -51,7 +53,8 @@
       constructor(label = 'utf-8', options = {}) {
         const wanted = `${label}`.trim().toLowerCase();
         const found = Object.entries(LABELS).find(([, labels]) => labels.split(' ').includes(wanted));
-        if (!found) throw new RangeError(`the encoding '${label}' is not supported: use utf-8, utf-16le or utf-16be`);
+        if (!found)
+          throw new RangeError(`the encoding '${label}' is not supported: use utf-8, utf-16le or utf-16be`);
         this.encoding = found[0];
         this.fatal = Boolean(options?.fatal);
         this.ignoreBOM = Boolean(options?.ignoreBOM);
@@ -60,8 +63,11 @@
       /** @type {(input?: ArrayBuffer | ArrayBufferView, options?: { stream?: boolean } | null) => string} */
       decode(input = new ArrayBuffer(0), options = {}) {
         const isView = ArrayBuffer.isView(input);
-        if (!isView && !(input instanceof ArrayBuffer)) throw new TypeError('decode() needs an ArrayBuffer or a typed array');
-        const added = isView ? new Uint8Array(input.buffer, input.byteOffset, input.byteLength) : new Uint8Array(input);
+        if (!isView && !(input instanceof ArrayBuffer))
+          throw new TypeError('decode() needs an ArrayBuffer or a typed array');
+        const added = isView
+          ? new Uint8Array(input.buffer, input.byteOffset, input.byteLength)
+          : new Uint8Array(input);
         const bytes = new Uint8Array(this.#rest.length + added.length);
         bytes.set(this.#rest);
         bytes.set(added, this.#rest.length);
@@ -78,4 +84,4 @@
 
     return { TextEncoder, TextDecoder };
   }
-));
+);

@@ -1,7 +1,13 @@
-// Converts the options and the result of `setup` to JSON. k6 does this in Go, so the result is not that of `JSON.stringify`.
-// The engine evaluates this file to get the function.
+// Converts the options and the result of `setup` to JSON. k6 does this in Go, so the result is not that of
+// `JSON.stringify`. The engine evaluates this file to get the function.
 
-(/** @type {(root: unknown, isProxy: (value: object) => boolean, keepsNaN: boolean) => { json?: string, refused?: string }} */ (
+/**
+ * @type {(
+ *   root: unknown,
+ *   isProxy: (value: object) => boolean,
+ *   keepsNaN: boolean,
+ * ) => { json?: string, refused?: string }}
+ */ (
   (root, isProxy, keepsNaN) => {
     /** @type {string[]} */
     const path = [];
@@ -23,14 +29,18 @@
 
     /** @type {(value: number) => number} Returns the shortest number that has the same 32 bits. */
     const shorten = (value) =>
-      [1, 2, 3, 4, 5, 6, 7, 8, 9].map((digits) => Number(value.toPrecision(digits))).find((short) => Math.fround(short) === value) ?? value;
+      [1, 2, 3, 4, 5, 6, 7, 8, 9]
+        .map((digits) => Number(value.toPrecision(digits)))
+        .find((short) => Math.fround(short) === value) ?? value;
 
     /** @type {(value: Date) => string} Local time, without zeros at the end of the fraction. */
     const date = (value) => {
       if (Number.isNaN(value.getTime())) return 'null';
-      if (value.getFullYear() < 0 || value.getFullYear() > 9999) return refuse('a date outside of the years 0 to 9999');
+      if (value.getFullYear() < 0 || value.getFullYear() > 9999)
+        return refuse('a date outside of the years 0 to 9999');
       const ahead = -value.getTimezoneOffset() * 60_000;
-      const zone = ahead === 0 ? 'Z' : (ahead > 0 ? '+' : '-') + new Date(Math.abs(ahead)).toISOString().slice(11, 16);
+      const zone =
+        ahead === 0 ? 'Z' : (ahead > 0 ? '+' : '-') + new Date(Math.abs(ahead)).toISOString().slice(11, 16);
       return `"${new Date(value.getTime() + ahead).toISOString().replace(/\.?0*Z$/, zone)}"`;
     };
 
@@ -47,18 +57,24 @@
 
     /** @type {(value: any) => string} */
     const object = (value) => {
-      // k6 does not look into a proxy, a SharedArray or a cookie jar. Our responses are proxies, and those of k6 are not.
-      if (isProxy(value) ? typeof value.json !== 'function' : typeof value.cookiesForURL === 'function') return '{}';
+      // k6 does not look into a proxy, a SharedArray or a cookie jar. Our responses are proxies, and those of
+      // k6 are not.
+      if (isProxy(value) ? typeof value.json !== 'function' : typeof value.cookiesForURL === 'function')
+        return '{}';
       if (Array.isArray(value) || value instanceof Set || value instanceof Map) return list(value);
       if (value instanceof Date) return date(value);
       if (value instanceof Uint8Array || value instanceof Uint8ClampedArray) {
         return value.length > 0 ? `"${/** @type {any} */ (new Uint8Array(value)).toBase64()}"` : 'null';
       }
       if (value instanceof Float32Array) return list(Array.from(value, shorten));
-      if (ArrayBuffer.isView(value) && !(value instanceof DataView)) return list(/** @type {Int8Array} */ (value));
+      if (ArrayBuffer.isView(value) && !(value instanceof DataView))
+        return list(/** @type {Int8Array} */ (value));
       if (value instanceof String) return '{}';
-      if ([Number, Boolean, BigInt, Symbol].some((type) => value instanceof type)) return convert(value.valueOf());
-      return `{${Object.keys(value).map((key) => `${quote(key)}:${member(key, value[key])}`).join()}}`;
+      if ([Number, Boolean, BigInt, Symbol].some((type) => value instanceof type))
+        return convert(value.valueOf());
+      return `{${Object.keys(value)
+        .map((key) => `${quote(key)}:${member(key, value[key])}`)
+        .join()}}`;
     };
 
     /** @type {(value: unknown) => string} */
@@ -79,4 +95,4 @@
     const json = root === undefined ? undefined : convert(root);
     return refused ? { refused } : { json };
   }
-));
+);

@@ -1,4 +1,5 @@
-// The functions that scripts import from https://jslib.k6.io/k6-utils. They are our own, so nothing is downloaded.
+// The functions that scripts import from https://jslib.k6.io/k6-utils. They are our own, so nothing is
+// downloaded.
 
 /** @returns {string} */
 export function uuidv4() {

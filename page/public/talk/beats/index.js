@@ -21,32 +21,54 @@ import { closing, opening } from "./titles.js";
  * @property {string} [poll] the question on the phones, if it differs from the line
  * @property {string[][]} [list] the rows of a picture that is a list: each has a heading and its sentences
  *
- * @typedef {{ entry: string, question: string, minutes: number, frames: Frame[] }} Words `entry` labels the key that leads here
+ * @typedef {{ entry: string, question: string, minutes: number, frames: Frame[] }} Words `entry` labels the
+ *   key that leads here
  * @typedef {Record<keyof typeof PLAYS, Words>} Script
  */
 
 /**
  * @template Facts
- * @typedef {(shop: import("../shop.js").Shop, facts: Facts, reveal: (right: number) => Promise<void>) => Promise<void>} Move
+ * @typedef {(
+ *   shop: import("../shop.js").Shop,
+ *   facts: Facts,
+ *   reveal: (right: number) => Promise<void>,
+ * ) => Promise<void>} Move
  */
 
 /**
  * @template Facts
  * @typedef {object} Play what a beat does and shows
- * @property {Move<Facts>[]} moves one between each two frames. It notes what the shop has done in `facts`, which begin empty.
+ * @property {Move<Facts>[]} moves one between each two frames. It notes what the shop has done in `facts`,
+ *   which begin empty.
  * @property {(facts: Facts, frame: Frame) => SVGElement} draw
- * @property {(frame: number) => number} [retryFrom] where another try of a failed move begins; without it, the beat begins again
- * @property {(shop: import("../shop.js").Shop, facts: Facts) => Promise<unknown>} [check] throws if a fault or a waiting request is gone
+ * @property {(frame: number) => number} [retryFrom] where another try of a failed move begins; without it,
+ *   the beat begins again
+ * @property {(shop: import("../shop.js").Shop, facts: Facts) => Promise<unknown>} [check] throws if a fault
+ *   or a waiting request is gone
  * @property {import("../../pictures/map.js").Place} [place] on the small map
  * @property {boolean} [isDark]
  * @property {number} [phonesMin] with fewer phones, the talk leaves this beat out
- * @property {string} [strategy] a shop without it shows only the last frame, which must be true without the moves
+ * @property {string} [strategy] a shop without it shows only the last frame, which must be true without the
+ *   moves
  */
 
 /** The names are the beats' links, such as /#mutex. */
 const PLAYS = {
-  opening, purchase, guess, oversold, race, room, mutex, transaction, statement, "double-click": doubleClick,
-  paused, token, leader, "lost-reply": lostReply, closing,
+  opening,
+  purchase,
+  guess,
+  oversold,
+  race,
+  room,
+  mutex,
+  transaction,
+  statement,
+  "double-click": doubleClick,
+  paused,
+  token,
+  leader,
+  "lost-reply": lostReply,
+  closing,
 };
 
 /** @type {Record<string, Words>} */

@@ -13,7 +13,10 @@ export const purchase = {
   moves: [
     async (shop, facts) => {
       const eventId = await shop.createEvent(1);
-      const { timings } = await shop.buy("Ana", eventId, { "lock-strategy": "none", "charge-strategy": "none" });
+      const { timings } = await shop.buy("Ana", eventId, {
+        "lock-strategy": "none",
+        "charge-strategy": "none",
+      });
       const { verdict, sold, charged } = await shop.audit(eventId);
       expect(verdict === "pass" && sold === 1);
       facts.bought = { eventId, sold, charged, ms: timings.total_ms };
@@ -30,9 +33,16 @@ export const purchase = {
  */
 async function payWith(shop, key) {
   const eventId = await shop.createEvent(1);
-  await shop.buy("Ana", eventId, { "lock-strategy": "raft", "charge-strategy": "raft", "payment-key": key }, "card_lost_reply");
+  await shop.buy(
+    "Ana",
+    eventId,
+    { "lock-strategy": "raft", "charge-strategy": "raft", "payment-key": key },
+    "card_lost_reply",
+  );
   const { verdict, double_charged: extra } = await shop.audit(eventId);
-  const { statements: [{ charges }] } = await shop.call("GET", `/v1/audit/${eventId}/statements`);
+  const {
+    statements: [{ charges }],
+  } = await shop.call("GET", `/v1/audit/${eventId}/statements`);
   // The picture has two calls to the card gateway.
   expect(charges.length === extra + 1 && (extra === 1 || verdict === "pass"));
   return { eventId, charges };

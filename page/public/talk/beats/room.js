@@ -15,7 +15,10 @@ import { expect } from "../shop.js";
 const DELAYED = "inventory.critical-section";
 const ALONE = "Only one phone was fast enough. Count down, and tap together.";
 
-/** @type {(shop: Shop, strategy: string) => Promise<Side>} The front door takes the strategy from the event's id. */
+/**
+ * The front door takes the strategy from the event's id.
+ * @type {(shop: Shop, strategy: string) => Promise<Side>}
+ */
 async function open(shop, strategy) {
   const eventId = `room-${strategy}-${freshKey()}`;
   // Fingers are slower than programs. Both sales get the same pause between the read and the write.
@@ -27,9 +30,16 @@ async function open(shop, strategy) {
 /** @type {(shop: Shop, side?: Side) => Promise<import("../shop.js").Audit>} */
 async function count(shop, side) {
   expect(side?.eventId);
-  await shop.until(async () => (await shop.call("GET", `/v1/events/${side.eventId}`)).sold, "No phone has bought the seat.");
+  await shop.until(
+    async () => (await shop.call("GET", `/v1/events/${side.eventId}`)).sold,
+    "No phone has bought the seat.",
+  );
   const audit = await shop.audit(side.eventId);
-  Object.assign(side, { sold: audit.sold, soldOut: audit.purchases.sold_out, look: audit.verdict === "pass" ? "good" : "bad" });
+  Object.assign(side, {
+    sold: audit.sold,
+    soldOut: audit.purchases.sold_out,
+    look: audit.verdict === "pass" ? "good" : "bad",
+  });
   return audit;
 }
 
@@ -41,9 +51,13 @@ export const room = {
   place: "inventory",
   phonesMin: 2,
   moves: [
-    async (shop, facts) => { facts.weak = await open(shop, "none"); },
+    async (shop, facts) => {
+      facts.weak = await open(shop, "none");
+    },
     async (shop, { weak }) => expect((await count(shop, weak)).oversold, ALONE),
-    async (shop, facts) => { facts.safe = await open(shop, "raft-unfenced"); },
+    async (shop, facts) => {
+      facts.safe = await open(shop, "raft-unfenced");
+    },
     async (shop, { safe }) => {
       const { verdict, purchases } = await count(shop, safe);
       expect(verdict === "pass");

@@ -1,4 +1,5 @@
-// The beats in which many buyers come at the same moment. No delay helps these races, so one may fail to happen.
+// The beats in which many buyers come at the same moment. No delay helps these races, so one may fail to
+// happen.
 
 import { drawCards } from "../../pictures/cards.js";
 import { drawGuess, drawMutexes } from "../../pictures/crowd.js";
@@ -12,17 +13,25 @@ import { expect } from "../shop.js";
 /**
  * @typedef {import("../shop.js").Shop} Shop
  * @typedef {import("../../verdicts.js").Result & { sold_out: number }} Result
- * @typedef {{ eventId?: string, result?: Result, statements?: import("../../pictures/cards.js").Statement[] }} Side one half of a picture
+ * @typedef {{
+ *   eventId?: string,
+ *   result?: Result,
+ *   statements?: import("../../pictures/cards.js").Statement[],
+ * }} Side one half of a picture
  * @typedef {{ weak?: Side, safe?: Side }} Facts
  */
 
-/** Only the lock differs between two halves. The strategy `raft` would also change the write, which comes later in the talk. */
+/**
+ * Only the lock differs between two halves. The strategy `raft` would also change the write, which comes
+ * later in the talk.
+ */
 const LOCK_ALONE = "raft-unfenced";
 const SALE = { capacity: 10, buyers: 100, charge_strategy: "none" };
 /** There is a seat for every click, so that "sold out" prevents no charge. */
 const CLICKS = { strategy: "raft", buyers: 16, clicks: 2, capacity: 32 };
 const NO_RACE = "The race did no harm this time. It depends on timing, and that is why tests miss it.";
-const ONE_MUTEX = "With one instance of inventory, a mutex is enough. Start a second instance, and try again.";
+const ONE_MUTEX =
+  "With one instance of inventory, a mutex is enough. Start a second instance, and try again.";
 
 /** Counts the instances of inventory that run. */
 function countInventories() {
@@ -40,7 +49,9 @@ function countInventories() {
 async function play(shop, side, request) {
   // The round of a beat that the presenter has left may still run.
   const start = () => shop.call("POST", "/v1/rounds", { ...request, retry_storm: false, probe: false });
-  const { id, event_id: eventId } = await shop.until(() => start().catch((error) => error.slug !== "round-running" && Promise.reject(error)));
+  const { id, event_id: eventId } = await shop.until(() =>
+    start().catch((error) => error.slug !== "round-running" && Promise.reject(error)),
+  );
   side.eventId = eventId;
   const { result } = await shop.until(async () => {
     const round = await shop.call("GET", `/v1/rounds/${id}`);
@@ -49,7 +60,10 @@ async function play(shop, side, request) {
   expect(result, "The round could not finish.");
   const { verdict, capacity, sold, sold_out, oversold, double_charged, unserved } = result;
   side.result = { verdict, capacity, sold, sold_out, oversold, double_charged, unserved };
-  expect(lookOf(result) !== "unsure", "Some buyers or records are without an answer, so the result is unknown.");
+  expect(
+    lookOf(result) !== "unsure",
+    "Some buyers or records are without an answer, so the result is unknown.",
+  );
   return result;
 }
 
@@ -61,16 +75,34 @@ async function clickTwice(shop, side, strategy) {
 }
 
 /** @type {(title: string, side?: Side) => SVGElement} */
-const hall = (title, { eventId, result } = {}) => drawHall({
-  title, eventId, capacity: SALE.capacity, sales: feed.salesOf(eventId), sold: result?.sold, soldOut: result?.sold_out, look: lookOf(result),
-});
+const hall = (title, { eventId, result } = {}) =>
+  drawHall({
+    title,
+    eventId,
+    capacity: SALE.capacity,
+    sales: feed.salesOf(eventId),
+    sold: result?.sold,
+    soldOut: result?.sold_out,
+    look: lookOf(result),
+  });
 
 /** @type {(title: string, side?: Side) => SVGElement} */
 const cards = (title, { eventId, result, statements } = {}) =>
-  drawCards({ title, eventId, statements, buyers: CLICKS.buyers, doubleCharged: result?.double_charged, look: lookOf(result) });
+  drawCards({
+    title,
+    eventId,
+    statements,
+    buyers: CLICKS.buyers,
+    doubleCharged: result?.double_charged,
+    look: lookOf(result),
+  });
 
 /** @type {import("./index.js").Play<{}>} */
-export const guess = { place: "inventory", moves: [], draw: (_, { options = [] }) => drawGuess(SALE, options) };
+export const guess = {
+  place: "inventory",
+  moves: [],
+  draw: (_, { options = [] }) => drawGuess(SALE, options),
+};
 
 /** @type {import("./index.js").Play<Facts>} */
 export const oversold = {
@@ -81,7 +113,8 @@ export const oversold = {
       await reveal([10, 20, Infinity].findIndex((most) => sold <= most));
       expect(sold > SALE.capacity, NO_RACE);
     },
-    async (shop, facts) => expect(lookOf(await play(shop, (facts.safe = {}), { ...SALE, strategy: LOCK_ALONE })) === "good"),
+    async (shop, facts) =>
+      expect(lookOf(await play(shop, (facts.safe = {}), { ...SALE, strategy: LOCK_ALONE })) === "good"),
   ],
   retryFrom: (frame) => frame,
   draw: ({ weak, safe }) => drawPair(hall(t("Without the lock"), weak), hall(t("With the lock"), safe)),
@@ -98,7 +131,8 @@ export const mutex = {
     },
   ],
   retryFrom: (frame) => frame,
-  draw: ({ weak }) => drawPair(drawMutexes(countInventories(), Boolean(weak?.result?.oversold)), hall(t("With a mutex"), weak)),
+  draw: ({ weak }) =>
+    drawPair(drawMutexes(countInventories(), Boolean(weak?.result?.oversold)), hall(t("With a mutex"), weak)),
 };
 
 /** @type {import("./index.js").Play<Facts>} */

@@ -1,4 +1,5 @@
-// The beats in which Ana and Ben want the last seat. Their requests are real, and wait inside inventory after each step.
+// The beats in which Ana and Ben want the last seat. Their requests are real, and wait inside inventory after
+// each step.
 
 import { drawIsolation } from "../../pictures/isolation.js";
 import { drawRace } from "../../pictures/race.js";
@@ -38,7 +39,9 @@ class Director {
 
   /** Begins a new scene. */
   async letAnaRead(protection = this.protection) {
-    this.facts.scene = (await this.shop.call("PUT", `/v1/scene?page=${PAGE}&vote=false`, setupOf(protection))).scene;
+    this.facts.scene = (
+      await this.shop.call("PUT", `/v1/scene?page=${PAGE}&vote=false`, setupOf(protection))
+    ).scene;
     this.facts.next = undefined;
     await this.advance(ANA, READ);
   }
@@ -59,7 +62,9 @@ class Director {
 
   /** @param {0 | 1} buyer */
   step(buyer) {
-    return this.shop.call("POST", "/v1/scene/actions", { action: buyer === ANA ? "step-first" : "step-second" });
+    return this.shop.call("POST", "/v1/scene/actions", {
+      action: buyer === ANA ? "step-first" : "step-second",
+    });
   }
 
   /**
@@ -69,15 +74,19 @@ class Director {
    */
   async advance(buyer, last) {
     for (;;) {
-      const { columns } = await this.until(({ columns }) => columns[buyer].answer || columns[buyer].steps.length >= columns[buyer].started);
-      if (columns[buyer].answer || columns[buyer].started >= last) return expect(last === CHARGE || !columns[buyer].answer);
+      const { columns } = await this.until(
+        ({ columns }) => columns[buyer].answer || columns[buyer].steps.length >= columns[buyer].started,
+      );
+      if (columns[buyer].answer || columns[buyer].started >= last)
+        return expect(last === CHARGE || !columns[buyer].answer);
       await this.step(buyer);
     }
   }
 
   async pauseAnaUntilHerLockExpires() {
     const hasExpired = (/** @type {Scene} */ { columns }) => columns[ANA].keep_alive === "expired";
-    if (!hasExpired(await this.until(() => true))) await this.shop.call("POST", "/v1/scene/actions", { action: "expire-lock" });
+    if (!hasExpired(await this.until(() => true)))
+      await this.shop.call("POST", "/v1/scene/actions", { action: "expire-lock" });
     await this.until(hasExpired);
   }
 
@@ -101,21 +110,28 @@ class Director {
     this.facts.next = undefined;
     const { result, columns } = await this.until(({ result }) => result);
     await this.reveal(result?.oversold ? 1 : 0);
-    expect(columns[buyer].steps[WRITE - 1]?.step === outcome && result?.sold === (outcome === "written" ? 2 : 1));
+    expect(
+      columns[buyer].steps[WRITE - 1]?.step === outcome && result?.sold === (outcome === "written" ? 2 : 1),
+    );
   }
 }
 
 /**
  * @param {string} protection
  * @param {((scene: Director) => Promise<void>)[]} moves
- * @param {number} movesPerScene for a beat with two scenes. Another try repeats only the scene that has failed.
+ * @param {number} movesPerScene for a beat with two scenes. Another try repeats only the scene that has
+ *   failed.
  * @returns {import("./index.js").Play<Facts>}
  */
 const play = (protection, moves, movesPerScene = moves.length) => ({
   place: "inventory",
   moves: moves.map((move) => (shop, facts, reveal) => move(new Director(shop, facts, reveal, protection))),
   retryFrom: (frame) => frame - (frame % movesPerScene),
-  check: async (shop, { scene }) => expect(!scene || scene.result || (await shop.call("GET", "/v1/scene")).scene?.event_id === scene.event_id, INTERRUPTED),
+  check: async (shop, { scene }) =>
+    expect(
+      !scene || scene.result || (await shop.call("GET", "/v1/scene")).scene?.event_id === scene.event_id,
+      INTERRUPTED,
+    ),
   draw: ({ scene, next }) => drawRace(scene ?? emptyScene(setupOf(protection)), { next }),
 });
 
@@ -126,19 +142,23 @@ export const race = play("none", [
   (scene) => scene.writeLate("written"),
 ]);
 
-const inTransactions = play("transaction", [
-  async (scene) => {
-    await scene.letAnaRead();
-    await scene.sellTo(BEN);
-  },
-  (scene) => scene.writeLate("written"),
-  async (scene) => {
-    await scene.letAnaRead("serializable");
-    await scene.sellTo(BEN);
-    await scene.writeLate("refused_change");
-    expect(scene.facts.scene?.columns[ANA].answer === "sold-out");
-  },
-], 2);
+const inTransactions = play(
+  "transaction",
+  [
+    async (scene) => {
+      await scene.letAnaRead();
+      await scene.sellTo(BEN);
+    },
+    (scene) => scene.writeLate("written"),
+    async (scene) => {
+      await scene.letAnaRead("serializable");
+      await scene.sellTo(BEN);
+      await scene.writeLate("refused_change");
+      expect(scene.facts.scene?.columns[ANA].answer === "sold-out");
+    },
+  ],
+  2,
+);
 
 /** @type {import("./index.js").Play<Facts>} Its last frame is the table of lab 13. */
 export const transaction = {
@@ -168,18 +188,22 @@ export const paused = play("raft-unfenced", [
   (scene) => scene.writeLate("written"),
 ]);
 
-export const token = play("raft", [
-  async (scene) => {
-    await scene.letAnaRead();
-    await scene.pauseAnaUntilHerLockExpires();
-    await scene.sellTo(BEN);
-  },
-  (scene) => scene.writeLate("refused_token"),
-  async (scene) => {
-    await scene.letAnaRead();
-    await scene.pauseAnaUntilHerLockExpires();
-    await scene.advance(BEN, READ);
-    await scene.sellTo(ANA);
-  },
-  (scene) => scene.writeLate("refused_change"),
-], 2);
+export const token = play(
+  "raft",
+  [
+    async (scene) => {
+      await scene.letAnaRead();
+      await scene.pauseAnaUntilHerLockExpires();
+      await scene.sellTo(BEN);
+    },
+    (scene) => scene.writeLate("refused_token"),
+    async (scene) => {
+      await scene.letAnaRead();
+      await scene.pauseAnaUntilHerLockExpires();
+      await scene.advance(BEN, READ);
+      await scene.sellTo(ANA);
+    },
+    (scene) => scene.writeLate("refused_change"),
+  ],
+  2,
+);

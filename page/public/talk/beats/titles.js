@@ -8,4 +8,8 @@ import { feed } from "../feed.js";
 export const opening = { isDark: true, moves: [], draw: () => drawLobby(invitation, feed.audience.phones) };
 
 /** @type {import("./index.js").Play<{}>} */
-export const closing = { isDark: true, moves: [], draw: (_, { list = [], key }) => (key ? drawAdvice(list) : drawList(list)) };
+export const closing = {
+  isDark: true,
+  moves: [],
+  draw: (_, { list = [], key }) => (key ? drawAdvice(list) : drawList(list)),
+};

@@ -1,8 +1,9 @@
-"""generate.py EXERCISE SEED COUNT SOLUTION: writes mutants into this folder, and prints the model's verdict for each.
+"""generate.py EXERCISE SEED COUNT SOLUTION: writes mutants into this folder, and prints the model's verdict
+for each.
 
-A mutant is a right program with a line dropped, two lines swapped or a value replaced. Of each kind of verdict, at
-most COUNT are chosen, and three times as many `subtle` ones: these are wrong, but right in the world of the task.
-The programs of loops.py are chosen separately, so that each run has some of them.
+A mutant is a right program with a line dropped, two lines swapped or a value replaced. Of each kind of
+verdict, at most COUNT are chosen, and three times as many `subtle` ones: these are wrong, but right in the
+world of the task. The programs of loops.py are chosen separately, so that each run has some of them.
 """
 
 import random
@@ -44,7 +45,9 @@ def mutants(source):
     changeable = [i for i, line in enumerate(lines) if not re.match(r"import|def|buy\(|pay\(", line)]
 
     def with_lines(changes):
-        return "\n".join(re.match(" *", line)[0] + changes.get(i, line).lstrip() for i, line in enumerate(lines))
+        return "\n".join(
+            re.match(" *", line)[0] + changes.get(i, line).lstrip() for i, line in enumerate(lines)
+        )
 
     source = with_lines({})
     yield source

@@ -1,7 +1,8 @@
 """Says whether a program solves an exercise, by trying all orders of its calls in all worlds.
 
-It is written from the tasks and from calls/en.md, and shares no code with the judge. It has none of the judge's
-shortcuts: the end of a copy is always a step, and each turn of a loop is reordered. Only equal states are merged.
+It is written from the tasks and from calls/en.md, and shares no code with the judge. It has none of the
+judge's shortcuts: the end of a copy is always a step, and each turn of a loop is reordered. Only equal states
+are merged.
 """
 
 from functools import lru_cache
@@ -9,10 +10,12 @@ from typing import NamedTuple
 
 import shop
 
-# A copy that still calls when it is alone never ends. While the other copy runs, it may only be waiting for it.
+# A copy that still calls when it is alone never ends. While the other copy runs, it may only be waiting for
+# it.
 CALLS_MAX_ALONE, CALLS_MAX_TOGETHER = 70, 40
 ANA, BEN, ANA_AGAIN = ("ana", "purchase-1"), ("ben", "purchase-2"), ("ana", "purchase-2")
-# Longer than each loop of the generated programs. The model tries each shorter outage too, with each mix of losses.
+# Longer than each loop of the generated programs. The model tries each shorter outage too, with each mix of
+# losses.
 OUTAGE_MAX = 12
 END = ("end", {})
 
@@ -43,7 +46,9 @@ class World(NamedTuple):
 
 def worlds(exercise):
     if exercise <= 4:
-        return [World((ANA, BEN), {"gala": n}) for n in (1, 2, 0, 3)] + [World((ANA, BEN), {"gala": 500}, 11, 60)]
+        return [World((ANA, BEN), {"gala": n}) for n in (1, 2, 0, 3)] + [
+            World((ANA, BEN), {"gala": 500}, 11, 60)
+        ]
     if exercise == 7:
         stocks = [(1, 1), (2, 2), (1, 2), (2, 1), (0, 1), (1, 0), (0, 3), (3, 0)]
         small = [World((ANA, BEN), {"rock": rock, "jazz": jazz}) for rock, jazz in stocks]
@@ -117,7 +122,9 @@ class State:
         name, key, token, version = (given.get(it) for it in ("name", "key", "token", "version"))
         event = given.get("event") or "gala"
         numbers = [it for it in (token, version) if it is not None]
-        if "stock" in route and (event not in self.seats or any(type(n) is not int or n < 0 for n in numbers)):
+        if "stock" in route and (
+            event not in self.seats or any(type(n) is not int or n < 0 for n in numbers)
+        ):
             raise Broken("it makes an invalid call")
         if route == "GET /stock":
             self.fence[event] = max(self.fence[event], token or 0)

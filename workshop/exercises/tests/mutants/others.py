@@ -1,4 +1,6 @@
-"""Right programs that differ from the solutions. Their mutants make the mistakes that those of a solution cannot."""
+"""Right programs that differ from the solutions. Their mutants make the mistakes that those of a solution
+cannot.
+"""
 
 READS_AGAIN = """
 shop.lock("gala")

@@ -1,8 +1,12 @@
-"""The functions of the learners' shop.py. This one loads in a third of the time, and the model can replace `call`."""
+"""The functions of the learners' shop.py. This one loads in a third of the time, and the model can replace
+`call`.
+"""
 
 import posix
 
-BUYER, PURCHASE, EVENTS = (posix.environ.get(name, b"").decode() for name in (b"BUYER", b"PURCHASE", b"EVENTS"))
+BUYER, PURCHASE, EVENTS = (
+    posix.environ.get(name, b"").decode() for name in (b"BUYER", b"PURCHASE", b"EVENTS")
+)
 EVENTS = EVENTS.split()
 
 
@@ -16,7 +20,9 @@ def read(event=None, *, token=None):
 
 
 def write(seats, *, event=None, token=None, version=None, tickets=1):
-    return "ok" in call("POST /stock", seats=seats, event=event, token=token, version=version, tickets=tickets)
+    return "ok" in call(
+        "POST /stock", seats=seats, event=event, token=token, version=version, tickets=tickets
+    )
 
 
 def lock(*names):

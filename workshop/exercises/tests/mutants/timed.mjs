@@ -8,8 +8,11 @@ async function retry(attempt, pause, limit, amount) {
   const clock = { monotonic: () => performance.now(), wall: Date.now }[limit];
   const start = clock?.();
   for (let tries = 1, delay = 100; !(await attempt()); tries++, delay *= 2) {
-    if ((limit === "tries" && tries === Number(amount)) || (clock && clock() - start > amount * 1000)) return false;
-    const ms = { fixed: 2000, growing: delay, capped: Math.min(delay, 30000), jitter: delay * Math.random() }[pause];
+    if ((limit === "tries" && tries === Number(amount)) || (clock && clock() - start > amount * 1000))
+      return false;
+    const ms = { fixed: 2000, growing: delay, capped: Math.min(delay, 30000), jitter: delay * Math.random() }[
+      pause
+    ];
     await (tries % 2 ? sleep(ms) : new Promise((resolve) => setTimeout(resolve, ms)));
   }
   return true;
@@ -38,7 +41,12 @@ async function stamps(form, seconds) {
   const key = () => {
     const period = Math.floor(Date.now() / 1000 / seconds);
     const local = form === "local" && new Intl.DateTimeFormat("en").format();
-    const stamp = { number: period, hash: ((period * 48271) % 2147483647) + 1e12, date: new Date().toDateString(), local }[form];
+    const stamp = {
+      number: period,
+      hash: ((period * 48271) % 2147483647) + 1e12,
+      date: new Date().toDateString(),
+      local,
+    }[form];
     return `${shop.PURCHASE}-${stamp}`;
   };
   while (!(await shop.charge({ key: key() })));
@@ -48,7 +56,8 @@ async function stamps(form, seconds) {
 async function renews() {
   const start = Date.now();
   for (let tries = 0; tries < 6; tries++) {
-    if (await shop.charge(Date.now() - start < 30000 ? { key: shop.PURCHASE } : {})) return shop.recordPayment();
+    if (await shop.charge(Date.now() - start < 30000 ? { key: shop.PURCHASE } : {}))
+      return shop.recordPayment();
     await sleep(10000);
   }
 }

@@ -1,4 +1,6 @@
-"""Programs that sleep or read the clock. `tests/it/clocks.rs` chooses the arguments, and knows which are right."""
+"""Programs that sleep or read the clock. `tests/it/clocks.rs` chooses the arguments, and knows which are
+right.
+"""
 
 import sys
 import time
@@ -21,7 +23,11 @@ def retry(attempt, pause, limit, amount):
         tries += 1
         if (limit == "tries" and tries == int(amount)) or (clock and clock() - start > int(amount)):
             return False
-        sleep({"fixed": 2, "growing": delay, "capped": min(delay, 30), "jitter": delay * urandom(1)[0] / 255}[pause])
+        sleep(
+            {"fixed": 2, "growing": delay, "capped": min(delay, 30), "jitter": delay * urandom(1)[0] / 255}[
+                pause
+            ]
+        )
         delay *= 2
     return True
 
@@ -47,7 +53,11 @@ def waits(then, *backoff):
 def stamps(form, seconds):
     def key():
         period = int(time.time()) // int(seconds)
-        stamp = {"number": period, "hash": period * 48271 % 2147483647 + 10**12, "date": datetime.now().date()}[form]
+        stamp = {
+            "number": period,
+            "hash": period * 48271 % 2147483647 + 10**12,
+            "date": datetime.now().date(),
+        }[form]
         return f"{shop.PURCHASE}-{stamp}"
 
     while not shop.charge(key()):

@@ -3,13 +3,20 @@ import { show } from './lib/show.js';
 
 export const options = {
   iterations: 2,
-  thresholds: { 'checks{group:::outer::inner}': ['rate==0.5'], 'checks{kind:a}': ['rate==1'], 'checks{check:one}': [] },
+  thresholds: {
+    'checks{group:::outer::inner}': ['rate==0.5'],
+    'checks{kind:a}': ['rate==1'],
+    'checks{check:one}': [],
+  },
 };
 
 export default function () {
   show({
     globals: () => [__VU, __ITER, __ENV.WORD, __ENV.MISSING],
-    check: () => [check(1, { one: (n) => n === 1, text: 'yes' }, { kind: 'a' }), check(1, { no: () => undefined })],
+    check: () => [
+      check(1, { one: (n) => n === 1, text: 'yes' }, { kind: 'a' }),
+      check(1, { no: () => undefined }),
+    ],
     checkThatThrows: () => check(null, { first: (value) => value.member, second: true }),
     wrongName: () => check(1, { 'a::b': true }),
     asyncCheck: () => check(1, { later: async () => true }),

@@ -12,7 +12,10 @@ const PACKED = {
 const GZIP_THEN_BR = '8b0d801f8b08000000000002032bcecf4951c82f2d01000f701ecf0800000003';
 
 function get(encoding, hex, { status = 200, method = 'GET', ...params } = {}) {
-  const res = http.request(method, `${BASE}/bytes/${status}/${hex}`, null, { headers: { Encoding: encoding }, ...params });
+  const res = http.request(method, `${BASE}/bytes/${status}/${hex}`, null, {
+    headers: { Encoding: encoding },
+    ...params,
+  });
   return [res.status, res.error === '' ? res.body : 'an error', Object.keys(res.cookies)];
 }
 
@@ -21,7 +24,8 @@ export default function () {
     show({
       [name]: () => get(name, hex),
       [`${name}, corrupt`]: () => get(name, 'ffffffffffffffffffffffff'),
-      [`${name}, code`]: () => http.get(`${BASE}/bytes/200/ffffffffffffffffffffffff`, { headers: { Encoding: name } }).error_code,
+      [`${name}, code`]: () =>
+        http.get(`${BASE}/bytes/200/ffffffffffffffffffffffff`, { headers: { Encoding: name } }).error_code,
       [`${name}, wrong end`]: () => get(name, `${hex.slice(0, -2)}55`),
       [`${name}, cut off`]: () => get(name, hex.slice(0, -10)),
       [`${name}, twice`]: () => get(name, hex + hex),

@@ -1,4 +1,5 @@
-// An iteration of a timed scenario is longer than the scenario, so the counts do not depend on the machine's speed.
+// An iteration of a timed scenario is longer than the scenario, so the counts do not depend on the machine's
+// speed.
 import http from 'k6/http';
 import { sleep } from 'k6';
 import { Counter } from 'k6/metrics';
@@ -13,15 +14,33 @@ const scenarios = {
   sharedCut: { executor: 'shared-iterations', vus: 2, iterations: 10, ...cut },
   eachCut: { executor: 'per-vu-iterations', vus: 2, iterations: 3, ...cut },
   constant: { executor: 'constant-vus', vus: 2, duration: '2s' },
-  ramp: { executor: 'ramping-vus', startVUs: 0, stages: [{ duration: '1s', target: 3 }, { duration: '2s', target: 3 }] },
-  rampCut: { executor: 'ramping-vus', startVUs: 2, gracefulRampDown: '100ms', stages: [{ duration: '3s', target: 0 }] },
+  ramp: {
+    executor: 'ramping-vus',
+    startVUs: 0,
+    stages: [
+      { duration: '1s', target: 3 },
+      { duration: '2s', target: 3 },
+    ],
+  },
+  rampCut: {
+    executor: 'ramping-vus',
+    startVUs: 2,
+    gracefulRampDown: '100ms',
+    stages: [{ duration: '3s', target: 0 }],
+  },
   open: { ...rate, preAllocatedVus: 4 },
   full: { ...rate, preAllocatedVUs: 1 },
   growing: { ...rate, preAllocatedVUs: 1, maxVUs: 9 },
-  rising: { executor: 'ramping-arrival-rate', timeUnit: '2s', preAllocatedVUs: 2, stages: [{ duration: '3.9s', target: 5 }] },
+  rising: {
+    executor: 'ramping-arrival-rate',
+    timeUnit: '2s',
+    preAllocatedVUs: 2,
+    stages: [{ duration: '3.9s', target: 5 }],
+  },
 };
 const series = Object.keys(scenarios).flatMap((name) =>
-  ['started', 'iterations', 'dropped_iterations'].map((metric) => [`${metric}{scenario:${name}}`, []]));
+  ['started', 'iterations', 'dropped_iterations'].map((metric) => [`${metric}{scenario:${name}}`, []]),
+);
 
 export const options = {
   scenarios,

@@ -8,10 +8,18 @@ import { version as passedOn, beside } from './vendor/last.js';
 import http from 'k6/http';
 import { show } from './lib/show.js';
 
-const required = { plain: require('./vendor/plain.js'), bundle: require('./vendor/bundle.js'), show: require('./lib/show.js') };
+const required = {
+  plain: require('./vendor/plain.js'),
+  bundle: require('./vendor/bundle.js'),
+  show: require('./lib/show.js'),
+};
 const nested = require('./vendor/nested/index.js');
 
-export const options = { vus: 2, iterations: 2, thresholds: { checks: ['rate==1'], 'checks{own:yes}': ['rate>0'] } };
+export const options = {
+  vus: 2,
+  iterations: 2,
+  thresholds: { checks: ['rate==1'], 'checks{own:yes}': ['rate>0'] },
+};
 
 export default function () {
   show({

@@ -17,7 +17,10 @@ export async function setup() {
 
 export default async function (data) {
   const order = [];
-  const both = Promise.all([http.asyncRequest('GET', BASE), http.asyncRequest('POST', `${BASE}/?status=201`, 'x')]);
+  const both = Promise.all([
+    http.asyncRequest('GET', BASE),
+    http.asyncRequest('POST', `${BASE}/?status=201`, 'x'),
+  ]);
   order.push(http.get(BASE).status, ...(await both).map((res) => res.status));
   clearTimeout(setTimeout(() => order.push('never'), 0));
   await new Promise((resolve) => setTimeout(resolve, 5, 'timer')).then((word) => order.push(word));
@@ -36,7 +39,10 @@ export function teardown(data) {
 export function handleSummary({ metrics, root_group, setup_data, options, state }) {
   const shape = ({ values, ...rest }) => [rest, Object.keys(values).sort()];
   show({
-    metrics: () => ['checks', 'data_sent', 'http_req_duration', 'http_reqs{group:::setup}'].map((name) => shape(metrics[name])),
+    metrics: () =>
+      ['checks', 'data_sent', 'http_req_duration', 'http_reqs{group:::setup}'].map((name) =>
+        shape(metrics[name]),
+      ),
     rest: () => [root_group, setup_data, options.summaryTrendStats, state.testRunDurationMs > 0],
   });
   return { stdout: `>> requests: ${metrics.http_reqs.values.count}\n` };

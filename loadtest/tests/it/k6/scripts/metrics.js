@@ -1,7 +1,12 @@
 import { Counter, Gauge, Rate, Trend } from 'k6/metrics';
 import { show } from './lib/show.js';
 
-const [sold, left, served, wait] = [new Counter('sold'), new Gauge('left'), new Rate('served'), new Trend('wait', true)];
+const [sold, left, served, wait] = [
+  new Counter('sold'),
+  new Gauge('left'),
+  new Rate('served'),
+  new Trend('wait', true),
+];
 for (const [name, Metric] of Object.entries({ Counter, Gauge, Rate, Trend })) new Metric(`empty${name}`);
 new Counter('unused');
 show({ name: () => new Counter('sold-out'), type: () => new Rate('sold'), inInit: () => sold.add(1) });
@@ -28,5 +33,8 @@ export default function () {
   [3, -1].forEach((value) => left.add(value));
   [2, false].forEach((value) => served.add(value));
   [10, 1, 2].forEach((value) => wait.add(value));
-  show({ add: () => ['2.5', true, undefined, null, 'x', {}].map((value) => sold.add(value)), late: () => new Rate('late') });
+  show({
+    add: () => ['2.5', true, undefined, null, 'x', {}].map((value) => sold.add(value)),
+    late: () => new Rate('late'),
+  });
 }

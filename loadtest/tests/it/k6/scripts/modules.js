@@ -15,9 +15,25 @@ export const options = {
 
 export function later() {
   show({
-    vu: () => [__ITER, __ENV.WORD, vu.idInTest, vu.iterationInInstance, vu.iterationInScenario, { ...vu.tags }],
-    scenario: () => [scenario.name, scenario.executor, scenario.iterationInTest, scenario.startTime <= Date.now()],
-    test: () => [exec.instance.vusInitialized, exec.instance.iterationsCompleted, exec.test.options.scenarios.first.iterations],
+    vu: () => [
+      __ITER,
+      __ENV.WORD,
+      vu.idInTest,
+      vu.iterationInInstance,
+      vu.iterationInScenario,
+      { ...vu.tags },
+    ],
+    scenario: () => [
+      scenario.name,
+      scenario.executor,
+      scenario.iterationInTest,
+      scenario.startTime <= Date.now(),
+    ],
+    test: () => [
+      exec.instance.vusInitialized,
+      exec.instance.iterationsCompleted,
+      exec.test.options.scenarios.first.iterations,
+    ],
   });
   exec.vu.metrics.tags.own = 1;
 }
@@ -25,10 +41,26 @@ export function later() {
 export default function () {
   later();
   show({
-    shared: () => [shared, shared.length, shared[5], shared.map((buyer) => buyer.name), [...shared], Object.keys(shared)],
+    shared: () => [
+      shared,
+      shared.length,
+      shared[5],
+      shared.map((buyer) => buyer.name),
+      [...shared],
+      Object.keys(shared),
+    ],
     changeArray: () => (shared[0] = 1),
     changeElement: () => shared[0].seats.push(3),
-    base64: () => [b64encode('é?>'), b64encode('é?>', 'rawurl'), b64decode('w6k=', 'std', 's'), b64decode('w6k=').byteLength],
-    hashes: () => [crypto.md5('a', 'hex'), crypto.sha1('a', 'base64'), crypto.hmac('sha256', 'key', 'a', 'base64rawurl')],
+    base64: () => [
+      b64encode('é?>'),
+      b64encode('é?>', 'rawurl'),
+      b64decode('w6k=', 'std', 's'),
+      b64decode('w6k=').byteLength,
+    ],
+    hashes: () => [
+      crypto.md5('a', 'hex'),
+      crypto.sha1('a', 'base64'),
+      crypto.hmac('sha256', 'key', 'a', 'base64rawurl'),
+    ],
   });
 }

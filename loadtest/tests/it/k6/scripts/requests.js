@@ -24,7 +24,11 @@ export default function () {
     noBody: () => [get(BASE).json(), http.post(BASE).json(), http.request('delete', BASE, null).json()],
     form: () => http.post(BASE, { b: 'x y&*~é', a: [1, 2], n: null, o: { a: [1.5] }, t: true }).json(),
     formAsJson: () => http.post(BASE, { a: 1 }, json).json(),
-    file: () => http.post(BASE, { f: http.file('x', 'a.txt', 'text/plain') }).json('body').replace(/--\w+/g, ''),
+    file: () =>
+      http
+        .post(BASE, { f: http.file('x', 'a.txt', 'text/plain') })
+        .json('body')
+        .replace(/--\w+/g, ''),
     binary: () => http.post(BASE, new Uint8Array([65, 66]).buffer).json('body'),
     headers: () => get(BASE, { headers: { n: 1, u: undefined, Host: 'shop', 'User-Agent': 'own' } }).json(),
     login: () => get(BASE.replace('//', '//me:p%40ss@')).json(),
@@ -32,16 +36,31 @@ export default function () {
     tags: () => get(BASE, { tags: { name: 'buy', kind: 7 } }).status,
     template: () => [1, 2].map((seat) => get(http.url([`${BASE}/seat/`, ''], seat)).url),
     expected: () => [409, 404, 500].map((status) => get(`${BASE}/?status=${status}`).error_code),
-    ownExpected: () => [http.expectedStatuses(500), null].map((responseCallback) => get(BASE, { responseCallback }).status),
+    ownExpected: () =>
+      [http.expectedStatuses(500), null].map((responseCallback) => get(BASE, { responseCallback }).status),
     redirects: () => [301, 302, 303, 307, 308].map((status) => moved(status, json).json()),
-    redirected: () => [moved(302).url, moved(302).request.method, moved(302, { redirects: 0 }).headers.Location],
+    redirected: () => [
+      moved(302).url,
+      moved(302).request.method,
+      moved(302, { redirects: 0 }).headers.Location,
+    ],
     endless: () => get(`${BASE}/again`).status,
-    batch: () => http.batch([BASE, ['POST', BASE, 'a', json], { method: 'put', url: BASE, body: { a: 1 } }]).map((r) => r.json()),
+    batch: () =>
+      http
+        .batch([BASE, ['POST', BASE, 'a', json], { method: 'put', url: BASE, body: { a: 1 } }])
+        .map((r) => r.json()),
     namedBatch: () => http.batch({ one: `${BASE}/1`, two: { url: `${BASE}/2` } }).two.json('uri'),
-    largeBatch: () => http.batch(Array.from({ length: 30 }, (_, n) => `${BASE}/${n}`)).map((r) => r.json('uri')),
+    largeBatch: () =>
+      http.batch(Array.from({ length: 30 }, (_, n) => `${BASE}/${n}`)).map((r) => r.json('uri')),
     mistakes: () =>
-      [get(undefined), get('nope'), get('http://a b/'), http.post(BASE, [1]), get(BASE, { tags: { a: {} } }),
-        get(BASE, { headers: { a: 'x\ny' } })].map((r) => r.status),
+      [
+        get(undefined),
+        get('nope'),
+        get('http://a b/'),
+        http.post(BASE, [1]),
+        get(BASE, { tags: { a: {} } }),
+        get(BASE, { headers: { a: 'x\ny' } }),
+      ].map((r) => r.status),
     throws: () => get('nope', { throw: true }),
   });
 }

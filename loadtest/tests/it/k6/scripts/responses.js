@@ -6,9 +6,27 @@ export const options = { iterations: 2, userAgent: 'test' };
 export default function () {
   const mirror = (body, params) => http.post(`${BASE}/mirror`, body, params);
   const basics = (r) => [r.status, r.status_text, r.proto, r.url, r.body, r.error, r.error_code];
-  const cookies = (params, path = '') => http.get(BASE + path, params).json('headers.cookie')?.split('; ').sort();
+  const cookies = (params, path = '') =>
+    http
+      .get(BASE + path, params)
+      .json('headers.cookie')
+      ?.split('; ')
+      .sort();
   const data = mirror('{"a":[{"b":1},{"b":2,"c":"x"}],"n":null,"d.e":3}');
-  const paths = ['a.0.b', 'a.#', 'a.#.b', 'n', 'zz', 'd\\.e', 'a.#(b==2).c', 'a.#(b>0)#.b', '', 'a[0]', '@this', 'a|0'];
+  const paths = [
+    'a.0.b',
+    'a.#',
+    'a.#.b',
+    'n',
+    'zz',
+    'd\\.e',
+    'a.#(b==2).c',
+    'a.#(b>0)#.b',
+    '',
+    'a[0]',
+    '@this',
+    'a|0',
+  ];
   const jar = new http.CookieJar();
   show({
     basics: () => [200, 204, 404].map((status) => basics(http.get(`${BASE}/mirror?status=${status}`))),
@@ -16,7 +34,8 @@ export default function () {
     head: () => http.head(BASE).body,
     timeout: () => basics(http.get(`${BASE}/?ms=60000`, { timeout: '100ms' })),
     refused: () => basics(http.get(__ENV.CLOSED_URL)),
-    headers: () => http.get(`${BASE}/?idempotent-replayed=1&idempotent-replayed=2`).headers['Idempotent-Replayed'],
+    headers: () =>
+      http.get(`${BASE}/?idempotent-replayed=1&idempotent-replayed=2`).headers['Idempotent-Replayed'],
     timings: () => [Object.keys(data.timings).sort(), http.get(`${BASE}/?ms=50`).timings.duration >= 50],
     request: () => [data.request.url, data.request.body, data.request.headers['User-Agent'], data.remote_ip],
     paths: () => paths.map((path) => [typeof data.json(path), data.json(path)]),
@@ -26,11 +45,15 @@ export default function () {
     binary: () => [...new Uint8Array(mirror('é', { responseType: 'binary' }).body)],
     gzip: () => http.post(`${BASE}/mirror?content-encoding=gzip`, 'packed').body,
     jarIsEmptyInEachIteration: () => cookies(),
-    setCookie: () => ({ ...http.get(`${BASE}/?set-cookie=a%3Db;Path=/;Max-Age=100;HttpOnly`).cookies.a[0], expires: 0 }),
+    setCookie: () => ({
+      ...http.get(`${BASE}/?set-cookie=a%3Db;Path=/;Max-Age=100;HttpOnly`).cookies.a[0],
+      expires: 0,
+    }),
     added: () => cookies({ cookies: { a: 'z' }, headers: { Cookie: 'h=1' } }),
     replaced: () => cookies({ cookies: { a: { value: 'z', replace: true } } }),
     afterRedirect: () => cookies({}, '/?status=302&location=/&set-cookie=session%3D1'),
-    ownJar: () => [jar.set(BASE, 'own', '1', { path: '/cart' }), cookies({ jar }), cookies({ jar }, '/cart/1')].slice(1),
+    ownJar: () =>
+      [jar.set(BASE, 'own', '1', { path: '/cart' }), cookies({ jar }), cookies({ jar }, '/cart/1')].slice(1),
     deleted: () => (http.cookieJar().delete(BASE, 'a'), http.cookieJar().cookiesForURL(BASE)),
   });
 }

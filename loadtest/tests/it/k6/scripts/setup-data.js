@@ -20,7 +20,10 @@ export function setup() {
   const response = http.post(`${BASE}/mirror`, '{"token":"t"}');
   return {
     set: new Set([1, new Set(['a'])]),
-    map: new Map([['a', 1], [{ key: 1 }, new Set([2])]]),
+    map: new Map([
+      ['a', 1],
+      [{ key: 1 }, new Set([2])],
+    ]),
     dates: [0, 1200, 1234, 10_000, -1, NaN].map((time) => new Date(time)),
     bytes: [new Uint8Array([1, 2, 255]).subarray(1), new Uint8ClampedArray([1]), new Uint8Array(0)],
     numbers: [new Int8Array([-1]), new Float32Array([0.1]), new Float64Array([0.1]), new BigInt64Array([1n])],
@@ -36,7 +39,10 @@ export function setup() {
 }
 
 function report(phase, { response, ...data }) {
-  const members = Object.entries({ ...data, response: [response.status, response.body, response.request.method] });
+  const members = Object.entries({
+    ...data,
+    response: [response.status, response.body, response.request.method],
+  });
   show(Object.fromEntries(members.map(([name, value]) => [`${phase} ${name}`, () => value])));
 }
 

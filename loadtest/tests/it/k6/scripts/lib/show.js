@@ -3,7 +3,11 @@ export const buyers = open('./buyers.json');
 
 const sorted = (_, value) =>
   value && typeof value === 'object' && !Array.isArray(value)
-    ? Object.fromEntries(Object.keys(value).sort().map((key) => [key, value[key]]))
+    ? Object.fromEntries(
+        Object.keys(value)
+          .sort()
+          .map((key) => [key, value[key]]),
+      )
     : value;
 
 // Logs what each function returns. The test compares these lines between the two programs.
