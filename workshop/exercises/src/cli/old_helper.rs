@@ -13,6 +13,7 @@ use crate::lang::{Lang, tr, translate};
 const EARLIER: &[[u64; 2]] = &[
     [0xeb3e_9843_2b85_f160, 0xff93_5449_2bf3_4acd], // shop.py
     [0x8338_361f_0a66_3c1a, 0x4319_228b_800f_cbef], // shop.py
+    [0x64b4_8638_6862_003f, 0x463a_8249_7606_366d], // shop.py
     [0xc410_e14f_c2ca_c764, 0x8f6a_d7b1_2c6b_4c0f], // shop.rs
     [0x02f0_a399_5cd5_3290, 0xf62c_99fd_71c8_4dac], // shop.rs
     [0x57ee_49d3_2b50_a656, 0xe9aa_048a_4b0b_7bfe], // shop.rs
@@ -20,6 +21,7 @@ const EARLIER: &[[u64; 2]] = &[
     [0xb090_a683_2757_6e97, 0x3eaf_d745_e768_ebff], // shop.mjs
     [0x3baf_7702_7a42_dc10, 0x4194_2778_af8a_3b24], // shop.mjs
     [0x1c31_a81c_c0d7_0032, 0x4440_45f7_0025_5ce4], // shop.mjs
+    [0x124d_c066_dc87_483b, 0xc811_7c90_3feb_becb], // shop.mjs
 ];
 
 /// Returns a line for the learner if it has replaced the file in the current folder.
