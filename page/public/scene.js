@@ -96,7 +96,7 @@ export function resultOf({ setup, result }) {
   const { sold, oversold, double_charged: extra } = result;
   const look = oversold || extra ? "bad" : sold ? "good" : "unsure";
   if (!sold) return [t("No: nothing was sold."), look];
-  if (!isAboutSeats(setup))
+  if (!isAboutSeats(setup)) {
     return [
       t(
         extra > 1 ? "Yes: Ana paid {0} times." : extra ? "Yes: Ana paid twice." : "No: Ana paid once.",
@@ -104,6 +104,7 @@ export function resultOf({ setup, result }) {
       ),
       look,
     ];
+  }
   const seat = t(oversold ? "Yes: the seat was sold twice." : "No: the seat was sold once.");
   return [extra ? `${seat} ${t("A card was charged twice.")}` : seat, look];
 }
@@ -117,10 +118,12 @@ export function resultOf({ setup, result }) {
  */
 export function describeStep(setup, column, at) {
   const { started, steps, answer } = column;
-  if (steps[at])
+  if (steps[at]) {
     return [finished(setup, column, steps[at]), steps[at].step.startsWith("refused") ? "refused" : "done"];
-  if (at < started && !answer)
+  }
+  if (at < started && !answer) {
     return [at === 0 && hasLock(setup) ? t("waits for the lock…") : "…", "running"];
+  }
   if (at === STEPS.length - 1 && at < started && answer === "ticket") {
     const retry =
       setup.payment_key === "fresh"
@@ -129,8 +132,9 @@ export function describeStep(setup, column, at) {
     return [t(column.loses_reply ? retry : "the card is charged"), "done"];
   }
   // A request that ends inside the critical section also leaves it.
-  if (answer && steps.length && STEPS[at] === "unlock")
+  if (answer && steps.length && STEPS[at] === "unlock") {
     return [finished(setup, column, { step: "unlocked" }), "done"];
+  }
   if (answer) return ["", "skipped"];
   return [
     at === STEPS.length - 1 && column.loses_reply ? t("the reply will be lost") : "",

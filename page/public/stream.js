@@ -67,8 +67,9 @@ class Connection {
       if (!messages.length) return this.#fail();
       this.#endless.close();
       this.#readShortStream();
-      for (const message of messages)
+      for (const message of messages) {
         if (this.#delivered.get(message.name) !== message.data) this.#receive(message);
+      }
     };
     this.#short?.close();
     this.#short = this.#listen("&end_after=500ms", onEnd, (message) => messages.push(message));

@@ -52,8 +52,9 @@ export function judgeCluster({ leader, connected_ids: connected, voters, nodes }
  */
 export function lookOf(result) {
   if (!result) return "";
-  if (["fail", "race reproduced"].includes(result.verdict) || result.oversold || result.double_charged)
+  if (["fail", "race reproduced"].includes(result.verdict) || result.oversold || result.double_charged) {
     return "bad";
+  }
   return ["pass", "race not reproduced"].includes(result.verdict) && !result.unserved ? "good" : "unsure";
 }
 
@@ -118,8 +119,9 @@ export function judgeSeat({ event, read_at: readAt, is_protected: isProtected, c
   const times = repeated.find((seat) => seat.number === number)?.times ?? 1;
   const isCurrent = !timings.written_at || Date.parse(readAt) > Date.parse(timings.written_at);
   // Here two purchases read the same number only if a seat became free again between them.
-  if (isProtected && addsUp)
+  if (isProtected && addsUp) {
     return { look: isCurrent ? "good" : "", number: times > 1 ? undefined : number, times: 1 };
+  }
   if (times > 1) return { look: "bad", number, times };
   const isAlone = isCurrent && counted >= sold && (addsUp || (number && !held));
   return { look: isAlone ? "good" : addsUp ? "" : "unsure", number, times };

@@ -68,8 +68,9 @@ export const sleep = (ms) => new Promise((wake) => setTimeout(wake, ms));
 export async function whileShown(element, pauseMs, work) {
   for (;;) {
     // `reportError` needs iOS 15.4.
-    if (!document.hidden && !element.closest("[hidden]"))
+    if (!document.hidden && !element.closest("[hidden]")) {
       await work().catch(window.reportError ?? console.error);
+    }
     await sleep(pauseMs);
   }
 }

@@ -22,8 +22,9 @@ function removeNewFunctions() {
     [String.prototype, "at"],
     [Crypto.prototype, "randomUUID"],
     [HTMLFormElement.prototype, "requestSubmit"],
-  ])
+  ]) {
     for (const name of names.split(" ")) delete owner[name];
+  }
   const { supports } = CSS;
   CSS.supports = (...words) => !words.join().includes("light-dark") && supports(...words);
 }
@@ -46,12 +47,13 @@ const PHONES = {
     Promise.all([page.addInitScript(removeNewFunctions), page.route("**/*.css", removeNewStyles)]),
   "blocked storage": (page) =>
     page.addInitScript(() => {
-      for (const name of ["localStorage", "sessionStorage"])
+      for (const name of ["localStorage", "sessionStorage"]) {
         Object.defineProperty(window, name, {
           get() {
             throw new DOMException("", "SecurityError");
           },
         });
+      }
     }),
   "full storage": (page) =>
     page.addInitScript(() => {

@@ -19,12 +19,15 @@ const NAMES =
 export async function checkSpanish(page) {
   const texts = await page.evaluate(() => {
     const [all, nodes] = [[document.title], document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT)];
-    while (nodes.nextNode())
-      if (!nodes.currentNode.parentElement.closest("code, .code, noscript, #lab, #locks .name, q[lang=en]"))
+    while (nodes.nextNode()) {
+      if (!nodes.currentNode.parentElement.closest("code, .code, noscript, #lab, #locks .name, q[lang=en]")) {
         all.push(nodes.currentNode.data);
+      }
+    }
     for (const name of ["aria-label", "placeholder", "title"]) {
-      for (const element of document.querySelectorAll(`[${name}]:not(code, .status)`))
+      for (const element of document.querySelectorAll(`[${name}]:not(code, .status)`)) {
         all.push(element.getAttribute(name));
+      }
     }
     return all;
   });

@@ -93,8 +93,9 @@ const CASES = [
 /** Replaces the content of the page. */
 export async function checkHalves(page, language) {
   const drawn = await page.evaluate(drawAll, JSON.stringify(CASES.map(([data]) => data)));
-  if (process.env.SCREENSHOTS)
+  if (process.env.SCREENSHOTS) {
     await page.screenshot({ path: `${process.env.SCREENSHOTS}/halves-${language}.png`, fullPage: true });
+  }
   drawn.forEach(({ words, faults, isGreen }, at) => {
     const [{ look }, expected] = CASES[at];
     if (language === "en") assert.match(words, expected);

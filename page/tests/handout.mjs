@@ -118,8 +118,9 @@ async function recordBeat(shop, page, beat, words, tries = TRIES_MAX) {
       ...words.frames[`${beat} ${frame}`],
     };
     const heading = [words.title, words.part(at + 1, beats.length)];
-    if (!LEFT_OUT.includes(`${beat} ${frame}`))
+    if (!LEFT_OUT.includes(`${beat} ${frame}`)) {
       slides.push(await page.evaluate(copySlide, { heading, texts, isFirst: !slides.length }));
+    }
     if (beat === "room" && frame % 2) await buyAsGuests(shop);
   }
   return slides;
@@ -149,9 +150,9 @@ export async function recordHandout(world, language) {
   const [words, slides, page] = [WORDS[language], [], await openTalk(world, language)];
   for (const beat of Object.keys(words.script)) {
     const record = async (shop, page) => slides.push(...(await recordBeat(shop, page, beat, words)));
-    if (beat === "transaction")
+    if (beat === "transaction") {
       await withShopOnPostgres(async (second) => record(second.shop, await openTalk(second, language)));
-    else await record(world.shop, page);
+    } else await record(world.shop, page);
   }
 
   await page.route("**/talk/main.js", (route) => route.fulfill({ contentType: "text/javascript", body: "" }));

@@ -11,10 +11,12 @@ export async function checkLayout(page, name, sizes = SIZES) {
   const faults = [];
   for (const size of sizes) {
     await page.setViewportSize(size);
-    for (const find of [findFaults, findFaultsOfPictures])
+    for (const find of [findFaults, findFaultsOfPictures]) {
       faults.push(...(await page.evaluate(find)).map((fault) => `${size.width}: ${fault}`));
-    if (process.env.SCREENSHOTS)
+    }
+    if (process.env.SCREENSHOTS) {
       await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-${size.width}.png`, fullPage: true });
+    }
   }
   assert.deepEqual([...new Set(faults)], [], `${name}: ${[...new Set(faults)].join("\n")}`);
 }
@@ -59,8 +61,9 @@ export function findFaultsOfPictures() {
       };
       const frames = [picture.getBoundingClientRect(), boxes.findLast((box) => overlap(line, box))];
       if (frames.some((frame) => frame && !isInside(line, frame))) faults.push(`"${line.words}" is cut off`);
-      for (const other of lines.filter((other) => overlap(line, other)))
+      for (const other of lines.filter((other) => overlap(line, other))) {
         faults.push(`"${line.words}" touches "${other.words}"`);
+      }
       lines.push(line);
     }
   }
@@ -70,8 +73,9 @@ export function findFaultsOfPictures() {
 /** Runs in the page. */
 function findFaults() {
   const [faults, lines, root] = [[], [], document.documentElement];
-  if (root.scrollWidth > innerWidth || (innerWidth >= 1024 && root.scrollHeight > innerHeight))
+  if (root.scrollWidth > innerWidth || (innerWidth >= 1024 && root.scrollHeight > innerHeight)) {
     faults.push("the page must be scrolled");
+  }
 
   const part = (c) => (c <= 10 ? c / 3294 : ((c / 255 + 0.055) / 1.055) ** 2.4);
   const light = (color) =>
@@ -91,8 +95,9 @@ function findFaults() {
       !data.trim() ||
       !element.checkVisibility() ||
       element.closest(".sr, svg, option, #answers li + li, #score-rows tr:nth-child(n + 4)")
-    )
+    ) {
       continue;
+    }
     const [style, box, range] = [getComputedStyle(element), boxOf(element), new Range()];
     const [ink, paper, size] = [
       light(style.color),
@@ -120,8 +125,9 @@ function findFaults() {
           right > frame.right + 1 ||
           line.top < frame.top ||
           line.bottom > frame.bottom
-        )
+        ) {
           faults.push(`"${data}" is cut off`);
+        }
       }
       // On a phone, the footer lies above the page.
       if (innerWidth >= 1024 || !element.closest("footer")) lines.push(line);
@@ -137,8 +143,9 @@ function findFaults() {
         b.left < a.right + gap &&
         a.top < b.bottom &&
         b.top < a.bottom
-      )
+      ) {
         faults.push(`"${a.data}" touches "${b.data}"`);
+      }
     }
   });
   return faults;

@@ -37,8 +37,9 @@ await withShop(async ({ shop, visit }) => {
   const pairs = [];
   for (let at = 0; at < PAIRS; at++) {
     const pair = {};
-    for (const name of at % 2 ? ["open", "closed"] : ["closed", "open"])
+    for (const name of at % 2 ? ["open", "closed"] : ["closed", "open"]) {
       pair[name] = await salesPerSecond(name === "open");
+    }
     console.log(
       `sales per second: ${pair.closed.toFixed(0)} without a page, ${pair.open.toFixed(0)} with the log view`,
     );

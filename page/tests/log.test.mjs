@@ -50,8 +50,9 @@ test("the log", (t) =>
         ["inventory", token],
         ["billing", "\\d+"],
       ].map(([name, n]) => `${name} locks for Anatoken ${n} · free again`);
-      for (const node of [1, 2, 3])
+      for (const node of [1, 2, 3]) {
         await shows(page, `${rowsOf(node)}[data-copies="3"]`, new RegExp(`^${rows.join("\\|")}$`));
+      }
       assert.equal((await shop.audit(eventId)).sold, 1);
       await checkScreens("one-buyer", /ya está libre/);
     });
@@ -192,8 +193,9 @@ async function report(page, { logs, first, locks = [] }) {
     "cluster/log": { nodes: logs.map((entries, at) => ({ id: at + 1, entries })) },
     "locks": { locks },
   };
-  for (const [path, json] of Object.entries(answers))
+  for (const [path, json] of Object.entries(answers)) {
     await page.route(`**/v1/${path}*`, (route) => route.fulfill({ json }));
+  }
   return page.evaluate(async () => {
     const [{ LogWatch }, { drawRaft }] = await Promise.all([
       import("/assets/log/watch.js"),

@@ -309,7 +309,8 @@ test("the phones", (t) =>
       await shop.call("PUT", "/v1/scene", SCENE);
       await shows(phone, "h1", /seat be sold/);
       await shop.call("DELETE", "/v1/stage");
-      for (const page of [phone, await visit("/buy", { viewport: PHONE })])
+      for (const page of [phone, await visit("/buy", { viewport: PHONE })]) {
         await shows(page, "h1", "You have joined");
+      }
     });
   }));

@@ -89,8 +89,9 @@ function lock(moment, at) {
 }
 
 function read({ scene: { setup, columns, row } }, at) {
-  if (setup.challenge === "sell-twice")
+  if (setup.challenge === "sell-twice") {
     return { step: "read_stock", available: row.available, version: row.version };
+  }
   if (setup.protection === "raft") row.token = Math.max(row.token, columns[at].steps[0].token);
   return { step: "read_key", is_used: setup.protection !== "database" && row.owner !== null };
 }
@@ -105,8 +106,9 @@ function write(moment, at) {
   if (seen.is_used || seen.available === 0) return end(moment, at);
   columns[at].sql = columns[at].next_sql;
   if (protection === "raft" && row.token > token) return { step: "refused_token" };
-  if (["raft", "serializable"].includes(protection) && row.version !== seen.version)
+  if (["raft", "serializable"].includes(protection) && row.version !== seen.version) {
     return { step: "refused_change" };
+  }
   if (protection === "database" && (row.owner || row.available === 0)) return { step: "refused_change" };
   Object.assign(
     row,

@@ -102,8 +102,9 @@ test("a request waits, is paused, or writes next only if that is true", () => {
       );
       if (holder !== null) assert.equal(has("wait"), started > steps.length && !answer);
       const isPaused = rows.some((row) => row.column !== column && row.meanwhile === "paused");
-      if (keepAlive === "normal" || (steps.length < 3 && !answer))
+      if (keepAlive === "normal" || (steps.length < 3 && !answer)) {
         assert.equal(isPaused, keepAlive !== "normal");
+      }
     });
   }
 });

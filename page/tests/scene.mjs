@@ -11,8 +11,9 @@ const SETTLED = "#steps:not([aria-busy=true]), #steps:has(#holder.held):has(li:f
 export async function play(page, clicks, choices = {}) {
   const settle = () =>
     page.waitForFunction((selector) => document.querySelector(selector), SETTLED, { polling: 30 });
-  for (const [name, value] of Object.entries(choices))
+  for (const [name, value] of Object.entries(choices)) {
     await page.selectOption(`#steps [name=${name}]`, value).then(settle);
+  }
   for (const click of clicks) await page.click(`[value=${ACTIONS[click]}]`).then(settle);
 }
 

@@ -83,8 +83,9 @@ test("the reader's settings", (t) =>
         await page.emulateMedia({ forcedColors: "active", colorScheme });
         await play(page, beat);
         const words = page.locator("#picture text").getByText(/^(Ana|no lock|One seat.*)$/);
-        for (const word of await words.all())
+        for (const word of await words.all()) {
           assert((await contrastOf(word)) > 120, await word.textContent());
+        }
       }
       await page.emulateMedia({ forcedColors: "none", colorScheme: "light" });
     });

@@ -91,8 +91,9 @@ export class Shop {
     this.ended = once(this.program, "close");
     this.output = "";
     const ready = new Promise((resolve) => {
-      for (const stream of [this.program.stdout, this.program.stderr])
+      for (const stream of [this.program.stdout, this.program.stderr]) {
         stream.on("data", (data) => /ready http/.test((this.output += data)) && resolve(true));
+      }
     });
     if ((await Promise.race([ready, this.ended, sleep(WITHIN_MS, false, { ref: false })])) === true) return;
     this.program.kill("SIGKILL");

@@ -37,11 +37,13 @@ async function findCollisions(scenes) {
         a.left < 0 ||
         a.right > innerWidth ||
         a.bottom > innerHeight
-      )
+      ) {
         faults.add(words);
+      }
       for (const [other, b] of texts.slice(at + 1)) {
-        if (a.left < b.right && b.left < a.right && a.top + 3 < b.bottom && b.top + 3 < a.bottom)
+        if (a.left < b.right && b.left < a.right && a.top + 3 < b.bottom && b.top + 3 < a.bottom) {
           faults.add(`${words} touches ${other}`);
+        }
       }
     });
   }
@@ -75,8 +77,9 @@ test("two requests, step by step", (t) =>
           ["one", false],
           ["two", false],
           ["one", true],
-        ])
+        ]) {
           await shop.call("POST", "/v1/scene/votes", { voter, guess });
+        }
         await play(page, "BBBBB");
         const statement = ["update event", "set available = 1 - 1, …", "where event_id = …"];
         await shows(page, ".stale text, .act:has(.dashed) text, #tally", [

@@ -43,10 +43,11 @@ export const hasMissedRace = ({ beat, state, line }) =>
 /** Goes to the beginning of a beat, and presses the key this often. */
 export async function play(page, beat, presses = 0) {
   if (await page.evaluate((beat) => location.hash === `#${beat}`, beat)) await page.keyboard.press("r");
-  else
+  else {
     await page.evaluate((beat) => {
       location.hash = beat;
     }, beat);
+  }
   await page.locator(`#slide[data-beat=${beat}]`).waitFor();
   for (let press = 0; press < presses; press++) {
     const { state, line } = await pressKey(page);

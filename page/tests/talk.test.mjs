@@ -98,8 +98,9 @@ async function answer(shop, page, phones, { line, poll = line }) {
 
 async function checkVerdicts(page, phones, right) {
   await shows(page, "#corner b", new RegExp(`^${Number(right < 2)} (of|de) 2`));
-  for (const [option, phone] of phones.entries())
+  for (const [option, phone] of phones.entries()) {
     await shows(phone, "#verdict", option === right ? /right|^Acertaste/ : /wrong|No acertaste/);
+  }
 }
 
 async function buyTogether(shop, phones) {
@@ -169,8 +170,9 @@ async function giveTalk(t, { shop, visit }, language, script) {
       isAsked = Boolean(frame.options) && (!process.env.SHOP_URL || slide.beat === "guess");
       if (isAsked) await answer(shop, page, phones, frame);
       if (name === "room 1" || name === "room 3") await buyTogether(shop, phones);
-      if (name === "purchase 1")
+      if (name === "purchase 1") {
         await shows(page, ".cluster", process.env.SHOP_URL ? /inside|dentro/ : /one process|un solo proceso/);
+      }
       if (language === "es") await checkSpanish(page);
       assert.equal(
         await page.evaluate(() => document.getAnimations().length),
@@ -193,8 +195,9 @@ async function giveTalk(t, { shop, visit }, language, script) {
   assert.deepEqual([...seen], framesOf(script, hasPostgres));
   await checkNothingIsLeft(shop);
   t.diagnostic(`${presses} presses`);
-  if (hasPostgres && language === "en")
+  if (hasPostgres && language === "en") {
     await t.test("a transaction in “Step by step”", () => stepThroughTransaction(shop, page, phones[0]));
+  }
 }
 
 test("both languages have the same beats, frames and options", () => {

@@ -18,8 +18,9 @@ const range = (length) => Array.from({ length }, (_, at) => at + 1);
 /** Runs the cases. Each returns its kind, and each of these kinds must be frequent. */
 function generate(kinds, check) {
   const seen = range(CASES).map(check);
-  for (const kind of kinds)
+  for (const kind of kinds) {
     assert(seen.filter((it) => it === kind).length > CASES / 50, `too few cases are "${kind}"`);
+  }
 }
 
 test("a majority is green only if a running leader reaches it", () =>
@@ -54,12 +55,13 @@ test("a majority is green only if a running leader reaches it", () =>
       leads && fate[leader] !== "isolated" ? ids.filter((id) => id === leader || fate[id] === "well") : [];
     const why = JSON.stringify({ fate, cluster, verdict });
     assert.equal(verdict.state === "majority", reached.length > ids.length / 2, why);
-    if (reached.length)
+    if (reached.length) {
       assert.deepEqual(
         [verdict.count, ids.filter((id) => !verdict.out.includes(id))],
         [reached.length, reached],
         why,
       );
+    }
     const canVote = ids.filter((id) => ["well", "unheard"].includes(fate[id]));
     assert.equal(verdict.state === "electing", !reached.length && canVote.length > ids.length / 2, why);
     return verdict.state;
@@ -155,7 +157,8 @@ test("a phone is green only if no other purchase has its seat", () =>
     assert.equal(verdict.number, mine.seat, why);
     if (verdict.look === "good") assert(owners === 1 && !isOld, why);
     if (verdict.look === "bad") assert(verdict.times > 1 && verdict.times <= owners, why);
-    if (counted.length === purchases.length && !isOld)
+    if (counted.length === purchases.length && !isOld) {
       assert.deepEqual([verdict.look, verdict.times], [owners > 1 ? "bad" : "good", owners], why);
+    }
     return verdict.look;
   }));

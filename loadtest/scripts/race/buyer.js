@@ -94,8 +94,9 @@ export function prepare(shop, buyer) {
   for (const [name, value] of Object.entries(HEADERS)) purchase.headers[name] = fill(value, buyer);
   const refusal = shop.prepare?.(buyer, purchase);
   if (refusal) {
-    if (refusal.status === undefined)
+    if (refusal.status === undefined) {
       throw new Error('prepare() returns nothing, or the response that refuses the buyer');
+    }
     if (isLost(answerOf(refusal, buyer, 'first'))) throw new Error(`an earlier step got ${show(refusal)}`);
     return { read: (_, step) => answerOf(refusal, buyer, step, false) };
   }
@@ -121,8 +122,9 @@ export function prepare(shop, buyer) {
       };
     },
     read(res, step) {
-      if (res.error_code === TIMEOUT_CODE)
+      if (res.error_code === TIMEOUT_CODE) {
         doubt('A purchase has timed out, and the shop may still sell its ticket.');
+      }
       const isSale = shop.isSale && !isLost(res) ? Boolean(shop.isSale(res)) : undefined;
       return { ...answerOf(res, buyer, step, isSale), retry: calls - 1 };
     },

@@ -22,10 +22,11 @@ export function readCount(shop) {
   const headers = Object.fromEntries(sent.map(([name, value]) => [name, fill(value, newBuyer(1, 1))]));
   const res = http.get(url, { headers, redirects: 0, tags: { name: 'count' } });
   const body = String(res.body ?? '').trim();
-  if (res.status !== 200)
+  if (res.status !== 200) {
     throw new Error(
       IS_COMMAND ? body : `the URL of the count got ${res.status || 'no answer'} instead of 200`,
     );
+  }
   if (!field) return numberIn(body, IS_COMMAND ? 'the output of --count-command' : 'the answer of the count');
   const value = field.split('.').reduce((json, name) => json?.[name], parseJson(body));
   return numberIn(String(value), 'the field behind the # of the count');

@@ -82,8 +82,9 @@ function table({ readings }) {
       // The shop may have saved a ticket before its error.
       const needsCount = isLost(group[0]) && shape !== lastOf(readings)?.shape;
       if (kind !== 'unknown' || !mark || needsCount) continue;
-      if (group[0].status < 300)
+      if (group[0].status < 300) {
         lines.push(row('', '', `if a sale:    ${setting('SOLD_TEXT', `'${mark}'`)}`));
+      }
       lines.push(row('', '', `if a refusal: ${setting('REFUSED_TEXT', `'${mark}'`)}`));
     }
     const more = answers.filter(({ shape }) => !shapes.includes(shape)).length;
@@ -150,8 +151,9 @@ function aboutRun({ meetings, count, readings, competitors }) {
 
 /** @param {Verdict} verdict */
 function aboutSeats({ least, most, isOversold, isExact, sharedSeat, freeSeats, secondTickets, doubt }) {
-  if (doubt && secondTickets && freeSeats <= 0)
+  if (doubt && secondTickets && freeSeats <= 0) {
     return 'An oversell was not tested: a repeat took the last seat.';
+  }
   if (doubt) return 'Unknown: could not tell whether your shop oversells.';
   const result = `${amount(isOversold ? least : most, 'ticket')} for ${amount(SEATS, 'seat')}.`;
   if (!isOversold) return `No oversell: your shop sold ${isExact ? '' : 'at most '}${result}`;
@@ -171,10 +173,12 @@ function aboutSharedSeat(shared) {
 
 /** @param {Verdict} verdict */
 function aboutRepeats({ secondTickets, countsOnce }) {
-  if (TWICE === 0)
+  if (TWICE === 0) {
     return `A repeated purchase was not tested${SEATS === 1 ? ': that needs 2 seats or more' : ''}.`;
-  if (secondTickets)
+  }
+  if (secondTickets) {
     return `A repeated purchase gets a second ticket. To skip this test, add ${setting('TWICE', '0')}.`;
+  }
   return countsOnce
     ? 'A repeated purchase counts once.'
     : 'Unknown: could not tell whether a repeated purchase counts twice.';

@@ -37,8 +37,9 @@ const HIGHEST_BUYER = TWICE + BUYERS + SEATS + 1;
 
 /** Returns what a k6 script exports. @param {import('./buyer.js').Shop} steps */
 export function race(steps) {
-  if (__ENV.NEEDS_RESET && !steps.reset)
+  if (__ENV.NEEDS_RESET && !steps.reset) {
     throw new Error('--rounds needs --reset, --reset-command, or reset() in a script');
+  }
   const hasCount = Boolean(COUNT_URL || steps.countTickets);
   const shop = { ...steps, hasCount, hasNamedSeats: steps.hasNamedSeats || TEMPLATE.includes('{seat}') };
   return {
@@ -120,8 +121,9 @@ function repeatPurchases(shop, start) {
     // Also after a double click: the shop may have refused one copy only because the other one was in
     // progress.
     const successes = answers.filter(isSuccess);
-    if (successes[0]?.form !== successes[1]?.form)
+    if (successes[0]?.form !== successes[1]?.form) {
       answers.push(...withRetries(send([purchase], 'repeat'), purchase));
+    }
     if (successes.length > 0) start.repeater ??= { number: buyer.number, seat: buyer.seat, key: buyer.key };
     start.answers.push(...answers);
     if (!start.answers.some(isSuccess)) return;
@@ -213,11 +215,12 @@ function finish(shop, start) {
   if (!start.hasFailed) attempt(() => answers.push(...buyTheRest(shop, start)));
   if (ROUND === 0 && !shop.hasCount) note({ remembersBuyers: remembersBuyers(shop, start, answers) });
   if (shop.hasCount) attempt(() => countAgain(shop, start));
-  else
+  else {
     measure([
       ...answers,
       ...(readTickets(answers).isSoldOut ? replay(shop, start.repeater, ['replay', 'replay']) : []),
     ]);
+  }
   note({ hasEnded: true });
 }
 

@@ -27,8 +27,9 @@ export const TEMPLATE = [...URLS, BODY, JSON.stringify(HEADERS)].join(' ');
 if (!URLS.length || !URLS.every((url) => /^https?:\/\//.test(url))) {
   throw new Error('set a URL without spaces, such as http://127.0.0.1:3000/buy');
 }
-if (URLS.some((url) => /^[^?]*,[\w.-]+:\d+\//.test(url)))
+if (URLS.some((url) => /^[^?]*,[\w.-]+:\d+\//.test(url))) {
   throw new Error('begin each URL of a list with http:// or https://');
+}
 if (!/^[A-Z]+$/.test(METHOD)) throw new Error(`${setting('METHOD')} must be a method, such as POST`);
 if (2 * TWICE > SEATS) throw new Error(`${setting('TWICE')} can be at most half of ${setting('SEATS')}`);
 
@@ -43,8 +44,9 @@ export function setting(name, value = '') {
 /** @param {string} name @param {number} usual @param {number} least */
 function wholeNumber(name, usual, least) {
   const value = Number(__ENV[name] || usual);
-  if (!Number.isInteger(value) || value < least)
+  if (!Number.isInteger(value) || value < least) {
     throw new Error(`${setting(name)} must be a whole number, ${least} or more`);
+  }
   return value;
 }
 

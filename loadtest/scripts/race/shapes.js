@@ -110,8 +110,9 @@ function withShapes(answers) {
   for (const answer of answers) {
     for (const word of wordsOf(answer)) {
       if (!firstReceiver.has(word)) firstReceiver.set(word, answer.buyer.number);
-      else if (firstReceiver.get(word) !== answer.buyer.number && !fixed.has(word) && !/\d|^\w$/.test(word))
+      else if (firstReceiver.get(word) !== answer.buyer.number && !fixed.has(word) && !/\d|^\w$/.test(word)) {
         fixed.add(word);
+      }
     }
   }
   return answers.map((answer) => {

@@ -42,8 +42,9 @@ export function readTickets(answers) {
     if (repeatsId(answer)) return differs && answer.step !== 'replay' ? 'unclear repeat' : 'same ticket';
     if (answer.kind === 'unknown') return 'unknown';
     // No seat was left for a replay, unless each has got a new id.
-    if (answer.step === 'replay')
+    if (answer.step === 'replay') {
       return ids.some((place) => varies(replays, place)) ? 'unclear repeat' : 'same ticket';
+    }
     return differs ? 'second ticket' : 'unclear repeat';
   }
 

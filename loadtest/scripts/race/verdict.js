@@ -86,8 +86,9 @@ export function judge(data, shop) {
   );
 
   let doubt = notes.find((note) => note.doubt)?.doubt;
-  if (data.metrics.iterations?.values.count !== BUYERS || !notes.at(-1)?.hasEnded)
+  if (data.metrics.iterations?.values.count !== BUYERS || !notes.at(-1)?.hasEnded) {
     doubt = 'The test did not run to its end.';
+  }
   const last = readings.at(-1);
   // Some shops refuse with a 500.
   if (last && isLost(last) && last.status !== 500 && readings.some((answer) => !isLost(answer))) {
@@ -97,14 +98,16 @@ export function judge(data, shop) {
   const isExact = !doubt && tickets.least === tickets.most;
   doubt ??= hasSucceeded ? tickets.doubt : whyNoSuccess(readings);
   if (ROUND > 0) {
-    if (TWICE > 0 && !wasRepeated)
+    if (TWICE > 0 && !wasRepeated) {
       doubt ??= 'The shop refused the first buyers, so no purchase could be repeated.';
+    }
     if (freeSeats < 1 || (freeSeats > 1 && competitors && ROUND !== 2)) {
       doubt ??= `The rush found ${freeSeats} free seats instead of one. ${count || tickets.secondTickets ? '' : TELL_APART}`;
     }
     if (!competitors && stopped) doubt ??= whyNoCompetition(stopped);
-    if (!competitors || !haveMet)
+    if (!competitors || !haveMet) {
       doubt ??= 'The buyers did not meet. If an earlier step takes the seat, give it the tag `together`.';
+    }
     if (__ENV.ROUND && taken[0]?.step === 'rest') {
       doubt ??= 'The first sale came after the rush. Is the reset late? If not, use more seats.';
     }
@@ -214,9 +217,9 @@ function byCount({ before, after, secondTickets, isLate }, readings, early, shop
         ? ` For a slow queue, add ${setting('COUNT_WAIT', '10')}.`
         : '');
   } else if (!agrees) {
-    if (isLate)
+    if (isLate) {
       doubt = `Tickets came after the answers. If your shop queues its orders, add ${setting('QUEUED')}.`;
-    else if (unclear.length) doubt = aboutUnknown(unclear);
+    } else if (unclear.length) doubt = aboutUnknown(unclear);
     else doubt = 'See docs/your-service.md#count-the-tickets.';
   }
   const sharedSeat = agrees ? (provenSharedSeat(sales) ?? sharedSeatOf(sales, shop)) : undefined;
@@ -250,8 +253,9 @@ function doubtOf(readings, most, mayOversell, isSoldOut) {
   if (!isSoldOut) return `The shop never seemed to sell out. ${TELL_APART}`;
   // The last sale may have the text of a refusal, too.
   const advice = REFUSED_TEXT && !SOLD_TEXT ? TELL_APART : CHECK_SEATS;
-  if (most < SEATS)
+  if (most < SEATS) {
     return `The answers show only ${amount(most, 'ticket')} for ${amount(SEATS, 'seat')}. ${advice}`;
+  }
   if (!mayOversell) return undefined;
   if (unknown.length) return aboutUnknown(unknown);
   return `No id shows whether a repeated purchase took a seat. Reset the stock, and add ${setting('TWICE', '0')}.`;
@@ -260,8 +264,9 @@ function doubtOf(readings, most, mayOversell, isSoldOut) {
 /** @param {Reading[]} readings */
 function whyNoSuccess(readings) {
   const first = readings.find(isLost) ?? readings[0];
-  if (readings.every(({ status }) => !status))
+  if (readings.every(({ status }) => !status)) {
     return 'The shop did not answer. Check the URL, and that each instance runs.';
+  }
   const login =
     first.reason === 'login'
       ? `It asks for a login. If that page is a sale, add ${setting('SOLD_TEXT', 'TEXT')}.\n`

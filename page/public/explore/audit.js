@@ -90,8 +90,9 @@ async function checkAge() {
     !ok ||
     report !== newest.report ||
     ["available", "held", "sold"].every((name) => report[name] === body[name])
-  )
+  ) {
     return;
+  }
   for (const kept of document.querySelectorAll("#report [data-look=good]")) kept.removeAttribute("data-look");
   say(find("#audit-age"), t("The sale has changed since this audit. Run it again."));
 }

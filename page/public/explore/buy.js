@@ -39,8 +39,9 @@ export function start() {
   renewKey();
   find("#new-key").addEventListener("click", renewKey);
   // A key belongs to one request, so a changed request needs a new key. The strategy is only a header.
-  for (const field of document.querySelectorAll("#events, #buy [name]:not(.strategies)"))
+  for (const field of document.querySelectorAll("#events, #buy [name]:not(.strategies)")) {
     field.addEventListener("change", renewKey);
+  }
   menu.addEventListener("change", () => {
     find("#stock").hidden = true;
   });
@@ -63,8 +64,9 @@ function send({ buyer, quantity, card, strategy, repeat, copies = "1" }) {
   const headers = { "idempotency-key": key, "lock-strategy": strategy };
   const body = { buyer, card, items: [{ event_id: menu.value, quantity: Number(quantity) }] };
   const label = `${t("purchase key {0}", key.slice(0, 6))}… · ${strategy}`;
-  for (let sent = 0; sent < Number(copies); sent++)
+  for (let sent = 0; sent < Number(copies); sent++) {
     ask("POST", "/v1/purchases", { headers, body }).then((answer) => addAnswer(answer, label));
+  }
 }
 
 /** @type {(answer: Answer, label: string) => void} */
@@ -92,10 +94,11 @@ function addAnswer(answer, label) {
 function describe({ ok, status, words, body, servedBy }) {
   // The list keeps its answers, so this one must stay true when the shop is back.
   if (status === 0) return t("The result is not known. Send the same request again.");
-  if (status === 202)
+  if (status === 202) {
     return t(
       "Not finished yet. The shop continues. Send it again with the same purchase key to see the result.",
     );
+  }
   if (!ok) return words;
   const waited = body.timings && t("{0} ms waiting for locks", body.timings.lock_wait_ms.toFixed(1));
   return [

@@ -47,10 +47,11 @@ export function explainRefusals() {
  * @returns {string}
  */
 function refusal({ type, min, max, validity }) {
-  if (type === "number")
+  if (type === "number") {
     return max
       ? t("Write a whole number from {0} to {1}.", min, max)
       : t("Write a whole number of {0} or more.", min);
+  }
   if (validity.valueMissing) return t("Fill in this field.");
   return t(
     validity.tooLong ? "This text is too long." : "An id has 1 to 64 characters: a to z, digits and dashes.",

@@ -90,10 +90,12 @@ function addButton(id) {
 }
 
 function lesson() {
-  if (shown?.fate === "stuck")
+  if (shown?.fate === "stuck") {
     return t("Member {0} cannot commit its entry without a majority.", shown.members[0].id);
-  if (shown?.fate === "replaced")
+  }
+  if (shown?.fate === "replaced") {
     return t("Member {0} has replaced its entry with that of the new leader.", shown.members[0].id);
+  }
   return t("An entry counts when a majority of the members has it.");
 }
 

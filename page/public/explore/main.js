@@ -48,8 +48,9 @@ function reflowWhenZoomed() {
   });
 }
 
-if (location.pathname === "/workbench")
+if (location.pathname === "/workbench") {
   history.replaceState(null, "", `/explore${location.search}${location.hash || "#sale"}`);
+}
 translate();
 switchTheme();
 reflowWhenZoomed();

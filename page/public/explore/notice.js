@@ -25,8 +25,9 @@ const asking = new Map();
 export function succeeded(answer) {
   const { ok, status, words } = answer;
   if (ok) dismiss();
-  else
+  else {
     show(words, status === 0 ? "connection" : status >= 500 ? "outage" : (CAUSES[slug(answer)] ?? "other"));
+  }
   return ok;
 }
 

@@ -71,13 +71,15 @@ export const lookOfRound = (round) =>
  */
 export function describe({ status, progress, result, detail }, kept, broken) {
   if (status === "running") return t(PHASES[progress.phase], progress.answered, progress.expected);
-  if (!result)
+  if (!result) {
     return (
       ifEnglish(detail) ??
       t(status === "skipped" ? "This strategy is not available." : "The round could not finish.")
     );
-  if (lookOf(result) === "good")
+  }
+  if (lookOf(result) === "good") {
     return result.verdict === "pass" ? kept : `${kept} ${t("This strategy does not promise it.")}`;
+  }
   if (lookOf(result) === "bad") return broken || t("The audit has found a broken promise.");
   return result.unserved
     ? t("Buyers without a ticket or a refusal: {0}.", result.unserved)

@@ -79,8 +79,9 @@ const reset = () => send("PUT", `/v1/scene?page=${PAGE}`, chosen());
  */
 function choose(changed) {
   const [challenge, protection] = selects;
-  if (levelOf(chosen()) && !isAboutSeats(chosen()))
+  if (levelOf(chosen()) && !isAboutSeats(chosen())) {
     (changed === challenge ? protection : challenge).selectedIndex = 0;
+  }
   enqueue(reset);
 }
 
@@ -203,8 +204,9 @@ export function clear() {
 export function start() {
   for (const select of selects) select.addEventListener("change", () => choose(select));
   onPress(find("#reset"), () => enqueue(reset));
-  for (const action of ["step-first", "step-second", "expire-lock", "lose-reply"])
+  for (const action of ["step-first", "step-second", "expire-lock", "lose-reply"]) {
     onPress(button(action), () => enqueue(() => act(action)));
+  }
   // A front door that has restarted has no scene, and no revision yet.
   on("open", () => {
     revision = 0;

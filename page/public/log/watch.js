@@ -232,8 +232,9 @@ function withSnapshot(log, logs, cluster) {
   const last = cluster.nodes.find(({ status }) => status?.id === log.id)?.status?.snapshot_index ?? -1;
   const entries = [...log.entries];
   for (const entry of logs.flatMap((other) => other.entries)) {
-    if (entry.committed && entry.index <= last && !entries.some((own) => isSame(own, entry)))
+    if (entry.committed && entry.index <= last && !entries.some((own) => isSame(own, entry))) {
       entries.push(entry);
+    }
   }
   return { ...log, entries: entries.sort((a, b) => a.index - b.index) };
 }

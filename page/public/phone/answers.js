@@ -130,11 +130,12 @@ export async function sendAnswer(question, onChange) {
   const { wanted } = answerTo(question);
   if (needsRetry(reply) || wanted === undefined) return;
   if (reply.ok) save(question, { given: sent, wanted: wanted === sent ? undefined : wanted });
-  else
+  else {
     save(question, {
       given: earlier,
       refusal: slug(reply) === "vote-closed" ? t("Your last choice came too late.") : reply.words,
     });
+  }
   onChange();
 }
 
@@ -148,8 +149,9 @@ export function scoreWith(question) {
   const { given } = answerTo(question);
   /** @type {{ id: string, since: number, isRight: boolean }[]} */
   let marks = recall("score") ?? [];
-  if (given !== undefined)
+  if (given !== undefined) {
     marks = [...marks.filter((mark) => mark.id !== id), { id, since, isRight: given === right }];
+  }
   marks = marks.filter((mark) => since - mark.since < SCORED_FOR_MS).slice(-SCORED_MAX);
   remember("score", marks);
   return marks.map(({ isRight }) => isRight);

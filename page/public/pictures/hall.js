@@ -122,8 +122,9 @@ export function seatBuyers(capacity, sales, isSafe) {
 
 /** @type {(look: string, sold: number, capacity: number, shared: number) => string} */
 function findingOf(look, sold, capacity, shared) {
-  if (sold > capacity)
+  if (sold > capacity) {
     return t(sold === capacity + 1 ? "1 ticket too many" : "{0} tickets too many", sold - capacity);
+  }
   if (shared) return t(shared === 1 ? "1 seat has several buyers" : "{0} seats have several buyers", shared);
   if (look === "good") return t(sold ? "One ticket per seat" : "No ticket was sold");
   return t(look === "bad" ? "A promise is broken" : "Tickets sold so far");

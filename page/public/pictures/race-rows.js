@@ -89,8 +89,9 @@ function finishedRows({ setup, columns }) {
     const isLate = rows.some((row) => row.column !== column && row.handover);
     if (at === LOCK) {
       const handover = columns[1 - column].keep_alive === "normal" ? "released" : "expired";
-      if (token)
+      if (token) {
         rows.push({ column, kind: "lock", getsLock: true, handover: rows.length ? handover : undefined });
+      }
     } else if (step === "read_key" && setup.protection === "database") {
       rows.push({ column, kind: "no-read" });
     } else if (at === READ) {
@@ -116,11 +117,13 @@ function finishedRows({ setup, columns }) {
 function checkOf({ protection }, [lock, read, write], { token, version, available }) {
   if (protection === "serializable") return { by: "isolation" };
   const own = lock.token ?? undefined;
-  if (write.step === "refused_token")
+  if (write.step === "refused_token") {
     return { by: "token", own, stored: Number(token) > Number(own) ? token : undefined };
+  }
   if (read.step === "read_key") return { by: "owner" };
-  if (lock.token)
+  if (lock.token) {
     return { by: "version", own: read.version, stored: version === read.version ? undefined : version };
+  }
   return { by: "available", own: QUANTITY, stored: Number(available) < QUANTITY ? available : undefined };
 }
 

@@ -282,10 +282,11 @@ function drawStatement({ columns }, { column, check, height, isHarmful }) {
     next_sql: coming,
   } = columns[column];
   const sql = ran ?? coming;
-  if (!sql)
+  if (!sql) {
     return height === LARGE
       ? text(16, 92, `t20 ${isHarmful ? "white" : "ink"}`, t("The statement is not known."))
       : undefined;
+  }
   const values = {
     available_read: read.available,
     version_read: read.version,
@@ -339,8 +340,9 @@ function drawMeanwhile(scene, { column, meanwhile, handover }) {
     );
   }
   const value = valueOf({ available: steps[1].available });
-  if (meanwhile === "remembers")
+  if (meanwhile === "remembers") {
     return group(person, disc(34, 28, 7, ""), fitted(68, 37, LANE - 68, 28, "", t("remembers “{0}”", value)));
+  }
   return group(
     "stale",
     disc(34, 28, 22, ""),

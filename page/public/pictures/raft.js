@@ -51,8 +51,9 @@ const ENVELOPE_Y = 326;
  */
 export function drawRaft(view, { isNarrow } = {}) {
   const members = view?.members ?? UNKNOWN;
-  if (isNarrow || members.length !== 3)
+  if (isNarrow || members.length !== 3) {
     return drawList(members, view, isNarrow ? 1 : Math.min(members.length, 3));
+  }
   return picture(describe(view), [
     box(64, 126, 1152, 496, "outline thin edge", 20),
     view?.isolated.includes(members[0].id) && view.fate !== "replaced" && drawCut(),

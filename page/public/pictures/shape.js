@@ -15,8 +15,9 @@ import { ICONS } from "./icons.js";
  */
 export function shape(tag, attributes, ...children) {
   const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
-  for (const [name, value] of Object.entries(attributes))
+  for (const [name, value] of Object.entries(attributes)) {
     if (value !== undefined) element.setAttribute(name, String(value));
+  }
   if (element.matches(".code, .level, .address")) element.setAttribute("translate", "no");
   for (const child of children) if (child) element.append(child);
   return element;

@@ -176,8 +176,9 @@ export class Player {
   }
 
   async #clear() {
-    if (this.#mustClear)
+    if (this.#mustClear) {
       this.#mustClear = !(await ask("DELETE", "/v1/stage", { mayPrompt: false, timeoutMs: CLEAR_MS })).ok;
+    }
   }
 
   /**

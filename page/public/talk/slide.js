@@ -48,8 +48,9 @@ function cornerOf({ visit: { poll }, beat }) {
   ];
   if (poll && answers?.id === poll.id) {
     const { answered, tally } = answers;
-    if (tally && answered && poll.right !== undefined)
+    if (tally && answered && poll.right !== undefined) {
       return share(tally[poll.right], answered, t("guessed right"));
+    }
     if (!poll.is_closed && phones) return share(answered, Math.max(phones, answered), t("have answered"));
   }
   return beat.place ? [drawSmallMap(beat.place)] : [];

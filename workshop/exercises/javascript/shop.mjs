@@ -282,8 +282,9 @@ function startTimer(action, ms = 0, ...given) {
 
 /** @param {NodeJS.Timeout} handle */
 function clearTimer(handle) {
-  for (const known of pending.keys())
+  for (const known of pending.keys()) {
     if (known === handle || Number(known) === Number(handle)) pending.delete(known);
+  }
   real.clearTimeout(handle);
 }
 

@@ -53,8 +53,9 @@
       constructor(label = 'utf-8', options = {}) {
         const wanted = `${label}`.trim().toLowerCase();
         const found = Object.entries(LABELS).find(([, labels]) => labels.split(' ').includes(wanted));
-        if (!found)
+        if (!found) {
           throw new RangeError(`the encoding '${label}' is not supported: use utf-8, utf-16le or utf-16be`);
+        }
         this.encoding = found[0];
         this.fatal = Boolean(options?.fatal);
         this.ignoreBOM = Boolean(options?.ignoreBOM);
@@ -63,8 +64,9 @@
       /** @type {(input?: ArrayBuffer | ArrayBufferView, options?: { stream?: boolean } | null) => string} */
       decode(input = new ArrayBuffer(0), options = {}) {
         const isView = ArrayBuffer.isView(input);
-        if (!isView && !(input instanceof ArrayBuffer))
+        if (!isView && !(input instanceof ArrayBuffer)) {
           throw new TypeError('decode() needs an ArrayBuffer or a typed array');
+        }
         const added = isView
           ? new Uint8Array(input.buffer, input.byteOffset, input.byteLength)
           : new Uint8Array(input);

@@ -36,8 +36,9 @@
     /** @type {(value: Date) => string} Local time, without zeros at the end of the fraction. */
     const date = (value) => {
       if (Number.isNaN(value.getTime())) return 'null';
-      if (value.getFullYear() < 0 || value.getFullYear() > 9999)
+      if (value.getFullYear() < 0 || value.getFullYear() > 9999) {
         return refuse('a date outside of the years 0 to 9999');
+      }
       const ahead = -value.getTimezoneOffset() * 60_000;
       const zone =
         ahead === 0 ? 'Z' : (ahead > 0 ? '+' : '-') + new Date(Math.abs(ahead)).toISOString().slice(11, 16);
@@ -59,19 +60,22 @@
     const object = (value) => {
       // k6 does not look into a proxy, a SharedArray or a cookie jar. Our responses are proxies, and those of
       // k6 are not.
-      if (isProxy(value) ? typeof value.json !== 'function' : typeof value.cookiesForURL === 'function')
+      if (isProxy(value) ? typeof value.json !== 'function' : typeof value.cookiesForURL === 'function') {
         return '{}';
+      }
       if (Array.isArray(value) || value instanceof Set || value instanceof Map) return list(value);
       if (value instanceof Date) return date(value);
       if (value instanceof Uint8Array || value instanceof Uint8ClampedArray) {
         return value.length > 0 ? `"${/** @type {any} */ (new Uint8Array(value)).toBase64()}"` : 'null';
       }
       if (value instanceof Float32Array) return list(Array.from(value, shorten));
-      if (ArrayBuffer.isView(value) && !(value instanceof DataView))
+      if (ArrayBuffer.isView(value) && !(value instanceof DataView)) {
         return list(/** @type {Int8Array} */ (value));
+      }
       if (value instanceof String) return '{}';
-      if ([Number, Boolean, BigInt, Symbol].some((type) => value instanceof type))
+      if ([Number, Boolean, BigInt, Symbol].some((type) => value instanceof type)) {
         return convert(value.valueOf());
+      }
       return `{${Object.keys(value)
         .map((key) => `${quote(key)}:${member(key, value[key])}`)
         .join()}}`;

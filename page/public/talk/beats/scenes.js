@@ -77,16 +77,18 @@ class Director {
       const { columns } = await this.until(
         ({ columns }) => columns[buyer].answer || columns[buyer].steps.length >= columns[buyer].started,
       );
-      if (columns[buyer].answer || columns[buyer].started >= last)
+      if (columns[buyer].answer || columns[buyer].started >= last) {
         return expect(last === CHARGE || !columns[buyer].answer);
+      }
       await this.step(buyer);
     }
   }
 
   async pauseAnaUntilHerLockExpires() {
     const hasExpired = (/** @type {Scene} */ { columns }) => columns[ANA].keep_alive === "expired";
-    if (!hasExpired(await this.until(() => true)))
+    if (!hasExpired(await this.until(() => true))) {
       await this.shop.call("POST", "/v1/scene/actions", { action: "expire-lock" });
+    }
     await this.until(hasExpired);
   }
 

@@ -8,8 +8,9 @@ async function retry(attempt, pause, limit, amount) {
   const clock = { monotonic: () => performance.now(), wall: Date.now }[limit];
   const start = clock?.();
   for (let tries = 1, delay = 100; !(await attempt()); tries++, delay *= 2) {
-    if ((limit === "tries" && tries === Number(amount)) || (clock && clock() - start > amount * 1000))
+    if ((limit === "tries" && tries === Number(amount)) || (clock && clock() - start > amount * 1000)) {
       return false;
+    }
     const ms = { fixed: 2000, growing: delay, capped: Math.min(delay, 30000), jitter: delay * Math.random() }[
       pause
     ];
@@ -56,8 +57,9 @@ async function stamps(form, seconds) {
 async function renews() {
   const start = Date.now();
   for (let tries = 0; tries < 6; tries++) {
-    if (await shop.charge(Date.now() - start < 30000 ? { key: shop.PURCHASE } : {}))
+    if (await shop.charge(Date.now() - start < 30000 ? { key: shop.PURCHASE } : {})) {
       return shop.recordPayment();
+    }
     await sleep(10000);
   }
 }

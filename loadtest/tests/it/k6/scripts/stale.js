@@ -21,8 +21,9 @@ export default function () {
   });
   for (const path of ['/close', '/reset', '/always-close', '/close-in-body']) {
     for (const method of ['GET', 'HEAD', 'OPTIONS', 'POST', 'PUT', 'DELETE']) {
-      if (method !== 'HEAD' || path !== '/close-in-body')
+      if (method !== 'HEAD' || path !== '/close-in-body') {
         show({ [`${method} ${path}`]: () => afterAnother(path, method) });
+      }
     }
     for (const name of ['Idempotency-Key', 'x-idempotency-key']) {
       show({ [`${name} ${path}`]: () => afterAnother(path, 'POST', { headers: { [name]: 'k' } }) });
