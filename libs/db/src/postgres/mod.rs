@@ -69,6 +69,8 @@ impl PostgresDb {
         let schema = use_schema(&mut migrating).await?;
         // Instances that start together wait for the one that migrates, however long that takes.
         migrating.run("set lock_timeout = 0").await?;
+        // The usual 2 seconds are for the holder of a lock. Here, a short stall would fail the whole start.
+        migrating.run("set idle_in_transaction_session_timeout = '10s'").await?;
         explain_long_name(migrate::run(&mut migrating, migrator).await, &hosts)?;
         check_rights(&mut migrating).await?;
         migrating.close().await?;

@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use service_db::{Db, problem, with_reader, with_writer};
+use service_db::{Db, Migrations, problem, with_reader, with_writer};
+use sqlx::SqlSafeStr as _;
+use sqlx::migrate::{Migration, MigrationType, Migrator};
 use testkit::{DEADLINE, eventually};
 use tokio::sync::Barrier;
 
 use crate::relay::{Cut, Relay};
-use crate::support::{New, address_of, ask, connect, owners, refusal, run};
+use crate::support::{MIGRATIONS, New, address_of, ask, connect, owners, refusal, run};
 
 /// A statement that commits by itself.
 async fn write(db: &Db) -> sqlx::Result<()> {
@@ -230,4 +232,18 @@ async fn a_server_whose_commits_wait_for_a_standby_is_not_ready() {
     writes.abort();
     standby("").await;
     eventually(DEADLINE, "readiness", async || db.ping().await.ok()).await;
+}
+
+#[tokio::test]
+async fn a_migration_may_stall_for_longer_than_a_write() {
+    const SAVE: &str = "create table seen as select current_setting('idle_in_transaction_session_timeout')";
+    let Some(database) = testkit::postgres().await else { return };
+    let migration = Migration::new(1, "seen".into(), MigrationType::Simple, SAVE.into_sql_str(), false);
+    let postgres = Box::leak(Box::new(Migrator::with_migrations(vec![migration])));
+    let db = Db::connect(database.url(), Migrations { postgres, ..MIGRATIONS }).await.unwrap();
+    assert_eq!(ask(database.url(), "select * from seen").await, "10s");
+
+    const SHOW: &str = "show idle_in_transaction_session_timeout";
+    let of_a_write: String = with_writer!(db, c => sqlx::query_scalar(SHOW).fetch_one(c).await).unwrap();
+    assert_eq!(of_a_write, "2s");
 }

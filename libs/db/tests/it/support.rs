@@ -16,20 +16,8 @@ pub(crate) const ONE_GUARDED_NUMBER: UniqueIndex =
     UniqueIndex { name: "account_owner_number_guarded", columns: "account.owner, account.number" };
 pub(crate) const ONE_ID: UniqueIndex = UniqueIndex { name: "account_pkey", columns: "account.account_id" };
 
-/// Opens a database. PostgreSQL ends a session whose transaction is idle for 2 seconds, so a stall of the
-/// machine can interrupt a migration. Then this tries once more, as the error advises.
 pub(crate) async fn try_connect(url: &str) -> anyhow::Result<Db> {
-    match Db::connect(url, MIGRATIONS).await {
-        Err(error) if is_interrupted_migration(&error) => Db::connect(url, MIGRATIONS).await,
-        opened => opened,
-    }
-}
-
-fn is_interrupted_migration(error: &anyhow::Error) -> bool {
-    let text = format!("{error:#}");
-    // The client can notice the closed connection before it reads the server's reason.
-    let has_lost_session = text.contains("idle-in-transaction") || text.contains("error communicating");
-    text.contains("cannot migrate") && has_lost_session
+    Db::connect(url, MIGRATIONS).await
 }
 
 pub(crate) async fn connect(url: &str) -> Db {
