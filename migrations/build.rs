@@ -1,4 +1,5 @@
-//! Makes cargo compile this crate again when a migration is added. It only notices changes of the files that it knows.
+//! Makes cargo compile this crate again when a migration is added. It only notices changes of the files that
+//! it knows.
 
 #![allow(clippy::print_stdout, reason = "cargo reads the output of a build script")]
 

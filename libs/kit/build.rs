@@ -1,7 +1,8 @@
 //! Finds the name of the cargo profile, for `src/profile.rs`.
 //!
-//! Cargo does not tell a build script that name: its variable `PROFILE` is `debug` or `release`, also for a profile that inherits
-//! from one of these. Our profile `demo` differs from `release` in that it optimises for size.
+//! Cargo does not tell a build script that name: its variable `PROFILE` is `debug` or `release`, also for a
+//! profile that inherits from one of these. Our profile `demo` differs from `release` in that it optimises
+//! for size.
 
 #![allow(clippy::print_stdout, reason = "cargo reads the output of a build script")]
 

@@ -1,6 +1,7 @@
 //! The experiments of `loadtest compare`.
 //!
-//! This module names them and says what each one tests. `round_plans` turns an experiment and the flags into its sides.
+//! This module names them and says what each one tests. `round_plans` turns an experiment and the flags into
+//! its sides.
 
 use buyers::judge::Race;
 use clap::ValueEnum as _;
@@ -72,7 +73,8 @@ impl Experiment {
         self.service() == "inventory"
     }
 
-    /// Whether the experiment stops a part of the shop at a chosen step. It then needs no luck, and its buyers wait on purpose.
+    /// Whether the experiment stops a part of the shop at a chosen step. It then needs no luck, and its
+    /// buyers wait on purpose.
     pub(crate) fn is_staged(self) -> bool {
         matches!(self, Self::PausedHolder | Self::LeaderFails)
     }

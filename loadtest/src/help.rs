@@ -39,7 +39,8 @@ pub(crate) const HELP: Help = Help {
             flags: &[
                 (
                     "--seats N",
-                    "The exact number of free seats. The test buys all of them, so use a test copy of your shop",
+                    "The exact number of free seats. The test buys all of them, so use a test copy of your \
+                     shop",
                 ),
                 ("--data BODY", "The body; {buyer} becomes the number of the buyer"),
                 ("--header HEADER", "Add a header, as in curl"),
@@ -102,17 +103,21 @@ pub(crate) const HELP: Help = Help {
         ("The verdict", "--count --count-command --count-wait --queued --sold-text --refused-text"),
         (
             "The load",
-            "--seats --buyers --rates --twice --clients --events --capacity --vus --duration --iterations --stage --rounds --reset --reset-command --seconds --seed --retry-ms --no-storm --double-clicks --rps --min-iteration-duration",
+            "--seats --buyers --rates --twice --clients --events --capacity --vus --duration --iterations \
+             --stage --rounds --reset --reset-command --seconds --seed --retry-ms --no-storm --double-clicks \
+             --rps --min-iteration-duration",
         ),
         ("Protections", "--strategy --strategies --charge-strategy --payment-key --widen-ms"),
         ("The script", "--init --script --env --config --include-system-env-vars --no-setup --no-teardown"),
         (
             "The requests",
-            "--user-agent --max-redirects --batch --batch-per-host --throw --discard-response-bodies --no-connection-reuse --no-vu-connection-reuse",
+            "--user-agent --max-redirects --batch --batch-per-host --throw --discard-response-bodies \
+             --no-connection-reuse --no-vu-connection-reuse",
         ),
         (
             "Results",
-            "--details --out --max-p99-ms --report-file --dashboard --dashboard-port --tag --system-tags --quiet --no-thresholds",
+            "--details --out --max-p99-ms --report-file --dashboard --dashboard-port --tag --system-tags \
+             --quiet --no-thresholds",
         ),
         (
             "The summary",
@@ -120,7 +125,8 @@ pub(crate) const HELP: Help = Help {
         ),
         (
             "The shop",
-            "--target --presenter-token-file --database-url --redis-url --etcd-urls --consul-url --lock-pass-on-ms",
+            "--target --presenter-token-file --database-url --redis-url --etcd-urls --consul-url \
+             --lock-pass-on-ms",
         ),
         ("Limits", "--busy-limit --together-limit --memory-limit-mib"),
         ("Without effect", "--no-color --no-usage-report"),
@@ -140,7 +146,8 @@ const GOOSE_TEXTS: [(&str, &str); 12] = [
     ("report_file", "Write a report: .html, .md or .json; repeatable"),
     (
         "threshold",
-        "A rule that the sale must meet, such as 'oversold==0', 'p99<500' (milliseconds) or 'error-rate<1' (percent); repeatable",
+        "A rule that the sale must meet, such as 'oversold==0', 'p99<500' (milliseconds) or 'error-rate<1' \
+         (percent); repeatable",
     ),
     (
         "co_mitigation",

@@ -71,8 +71,8 @@ fn run(args: Args) -> anyhow::Result<u8> {
     }
 }
 
-/// Runs `sale --list` and similar options in another process, and passes its output on. goose prints these texts itself and
-/// then exits, so this process could not handle an output that fails.
+/// Runs `sale --list` and similar options in another process, and passes its output on. goose prints these
+/// texts itself and then exits, so this process could not handle an output that fails.
 fn describe_goose() -> anyhow::Result<u8> {
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut command = process::Command::new(env::current_exe()?);

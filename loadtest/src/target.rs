@@ -1,7 +1,8 @@
-//! The shop that is measured: a running one, or the program `last-ticket` beside this program, started for the measurement.
+//! The shop that is measured: a running one, or the program `last-ticket` beside this program, started for
+//! the measurement.
 //!
-//! A shop that is started here has free ports and its own data. It is killed when its [`Target`] is dropped, and
-//! when this program ends in any way. After `kill -9`, its temporary folder remains.
+//! A shop that is started here has free ports and its own data. It is killed when its [`Target`] is dropped,
+//! and when this program ends in any way. After `kill -9`, its temporary folder remains.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -104,7 +105,8 @@ impl Target {
         }
         let servers = servers(args)?;
         name_inherited_servers(&servers);
-        // Variables, because other users of this machine can read a command line, and a URL may contain a password.
+        // Variables, because other users of this machine can read a command line, and a URL may contain a
+        // password.
         command.envs(servers).env("RUST_LOG", "error").stdout(Stdio::piped());
         let tether = Tether::new().context("cannot start /bin/sh, which stops the shop afterwards")?;
         let mut process =

@@ -1,7 +1,7 @@
 //! The answer to a purchase, or why there is none.
 //!
-//! Reports count answers by label: `201`, `201 replayed`, `409 sold-out`, `503 lock-wait-timeout`, `timeout`. Without an
-//! answer, only the audit can say what happened.
+//! Reports count answers by label: `201`, `201 replayed`, `409 sold-out`, `503 lock-wait-timeout`, `timeout`.
+//! Without an answer, only the audit can say what happened.
 
 use std::time::Duration;
 
@@ -122,7 +122,8 @@ impl Answer {
         self.problem_kind() == Some(ProblemKind::SoldOut)
     }
 
-    /// Returns the pause before the same request is sent again, or `None` if a retry would get the same answer.
+    /// Returns the pause before the same request is sent again, or `None` if a retry would get the same
+    /// answer.
     pub fn retry_pause(&self) -> Option<Duration> {
         let is_open = !self.is_final() && matches!(self.status, None | Some(202 | 409 | 429 | 500..));
         if !is_open {

@@ -11,7 +11,8 @@ use tokio::task::JoinSet;
 
 use crate::{Answer, Order, Phase, Plan, Progress, Record, Shop};
 
-/// Buyers who connect in advance: enough to begin the race, and too few to displace each other at a small front door.
+/// Buyers who connect in advance: enough to begin the race, and too few to displace each other at a small
+/// front door.
 const LINED_UP_MAX: u32 = 128;
 /// How long a buyer waits for its connection. After this time the burst starts anyway.
 const LINE_UP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -32,8 +33,8 @@ impl Burst {
         Self { records, wall: Duration::from_secs_f64(last_ms / 1000.0) }
     }
 
-    /// Returns, by the number of the buyer, the milliseconds from the first request to a ticket or a refusal. `None` for
-    /// a buyer who got neither, and so was not served.
+    /// Returns, by the number of the buyer, the milliseconds from the first request to a ticket or a refusal.
+    /// `None` for a buyer who got neither, and so was not served.
     pub fn served_after_ms(&self) -> BTreeMap<u32, Option<f64>> {
         let mut by_buyer: BTreeMap<u32, Vec<&Record>> = BTreeMap::new();
         for record in &self.records {
@@ -48,10 +49,11 @@ impl Burst {
     }
 }
 
-/// Opens a connection for each of the first buyers of the plan. A proxy such as Docker's accepts new connections in groups, and
-/// purchases that arrive far apart rarely overlap (decision 0029).
+/// Opens a connection for each of the first buyers of the plan. A proxy such as Docker's accepts new
+/// connections in groups, and purchases that arrive far apart rarely overlap (decision 0029).
 pub async fn line_up(shop: &Shop, plan: &Plan) {
-    // The front door answers this itself. For a request that it passes on, it would keep a further connection open.
+    // The front door answers this itself. For a request that it passes on, it would keep a further connection
+    // open.
     let url = format!("{}/healthz", shop.base());
     let requests = (0..(plan.buyers * plan.clicks).min(LINED_UP_MAX)).map(async |_| {
         // A connection is used again only after its body was read.

@@ -40,8 +40,8 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    /// Returns how the money was really protected. A shop names this in each sale. An older one does not, and ignores the
-    /// charge strategy of the plan.
+    /// Returns how the money was really protected. A shop names this in each sale. An older one does not, and
+    /// ignores the charge strategy of the plan.
     pub fn charge_strategy(&self) -> ChargeStrategy {
         let sale = self.burst.records.iter().find(|record| record.answer.is_completed());
         match sale.map(|sale| sale.answer.charge_strategy) {

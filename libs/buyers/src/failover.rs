@@ -5,8 +5,9 @@
 //! cluster          the cut ─┘       the election ─┘
 //! ```
 //!
-//! Buyer 41 does not arrive before the cut, and buyer 81 not before the election. Usually neither has to wait. But even on a
-//! slow machine, 20 seats are left for the new leader. The old leader stays cut off until all buyers have their answers.
+//! Buyer 41 does not arrive before the cut, and buyer 81 not before the election. Usually neither has to
+//! wait. But even on a slow machine, 20 seats are left for the new leader. The old leader stays cut off until
+//! all buyers have their answers.
 
 pub(crate) mod course;
 
@@ -49,7 +50,8 @@ impl Arrivals {
         Self { allowed: Semaphore::new(BUYERS_PER_STEP), pace: Mutex::new(pace), first: Default::default() }
     }
 
-    /// Waits until the next buyer may send. Returns the first arrival, from which the times of all records must count.
+    /// Waits until the next buyer may send. Returns the first arrival, from which the times of all records
+    /// must count.
     pub async fn wait(&self) -> Instant {
         self.allowed.acquire().await.expect("the semaphore is never closed").forget();
         self.pace.lock().await.tick().await;
@@ -61,7 +63,8 @@ impl Arrivals {
     }
 }
 
-/// Runs and judges the round. `send` sends each buyer after [`Arrivals::wait`], and counts the answers in `progress`.
+/// Runs and judges the round. `send` sends each buyer after [`Arrivals::wait`], and counts the answers in
+/// `progress`.
 ///
 /// If the future is dropped, the shop reconnects the old leader by itself.
 pub async fn run<E: From<ShopError>>(
@@ -79,7 +82,8 @@ pub async fn run<E: From<ShopError>>(
             while progress.now().answered < ANSWERS_BEFORE_CUT {
                 sleep(LOOK_EVERY).await;
             }
-            // If a step does not succeed, the sale still ends and is audited. The judge names what is missing.
+            // If a step does not succeed, the sale still ends and is audited. The judge names what is
+            // missing.
             replace_leader(shop, plan, &owner, &arrivals, &mut seen).await;
             arrivals.allowed.add_permits(plan.buyers as usize);
             Ok(())

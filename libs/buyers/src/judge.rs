@@ -1,7 +1,7 @@
 //! Judges a round. Pure: records and audits in, verdicts and sentences out.
 //!
-//! `checks` says which promises were kept, and `promises` which of them the settings of the round make. For a round of an
-//! experiment, `race` or `election` also checks that the round has tested its protection.
+//! `checks` says which promises were kept, and `promises` which of them the settings of the round make. For a
+//! round of an experiment, `race` or `election` also checks that the round has tested its protection.
 
 mod checks;
 mod election;
@@ -45,16 +45,16 @@ pub fn round(evidence: &Evidence) -> RoundReport {
     report(evidence, Promises::of(evidence, true), checks)
 }
 
-/// Judges one round of an experiment. It passes only if its race has taken place. Unless the experiment pauses a holder,
-/// the lock alone (`raft-unfenced`) must be enough.
+/// Judges one round of an experiment. It passes only if its race has taken place. Unless the experiment
+/// pauses a holder, the lock alone (`raft-unfenced`) must be enough.
 pub fn experiment(evidence: &Evidence, race: Race) -> RoundReport {
     let mut checks = checks::all(evidence);
     checks.insert(RACE.into(), race.check(evidence));
     report(evidence, Promises::of(evidence, matches!(race, Race::PausedHolder { .. })), checks)
 }
 
-/// Judges a round in which the lock's leader is cut off. It passes only if another member has become the leader while seats
-/// were left, and the sale has continued.
+/// Judges a round in which the lock's leader is cut off. It passes only if another member has become the
+/// leader while seats were left, and the sale has continued.
 pub fn failover(evidence: &Evidence, seen: &Failover) -> RoundReport {
     let mut checks = checks::all(evidence);
     let election = election::check(&evidence.burst.records, seen);
@@ -126,8 +126,8 @@ pub fn strategy(name: Strategy, rounds: Vec<RoundReport>) -> StrategyReport {
     StrategyReport { name, verdict, reason, rounds, medians }
 }
 
-/// Returns the exit status of a load test: 0 all promises kept, 1 a promise broken, 2 unknown, 3 no strategy could run, 4 a
-/// threshold missed. A broken promise outweighs a slow answer.
+/// Returns the exit status of a load test: 0 all promises kept, 1 a promise broken, 2 unknown, 3 no strategy
+/// could run, 4 a threshold missed. A broken promise outweighs a slow answer.
 pub fn exit_status(strategies: &[StrategyReport], threshold_missed: bool) -> u8 {
     let any = |verdict| strategies.iter().any(|s| s.verdict == verdict);
     if any(StrategyVerdict::Fail) {

@@ -1,6 +1,7 @@
 //! Buyers for a ticket shop: a burst, a retry storm, and the judgement of what happened.
 //!
-//! The load test and the front door (`POST /v1/rounds`) share this code. A round has these steps ([`round::play`]):
+//! The load test and the front door (`POST /v1/rounds`) share this code. A round has these steps
+//! ([`round::play`]):
 //!
 //! ```text
 //! prepare   create the events, and one more for the storm                    Shop::prepare
@@ -12,14 +13,15 @@
 //! judge     compare the result with what the strategy promises               judge::round
 //! ```
 //!
-//! The storm has its own event with enough seats. After the burst the first event is sold out, and a purchase that is
-//! refused before it pays cannot be charged twice.
+//! The storm has its own event with enough seats. After the burst the first event is sold out, and a purchase
+//! that is refused before it pays cannot be charged twice.
 //!
 //! The same seed creates the same buyers. Which of them wins the race depends on the machine.
 //!
-//! `loadtest` lets goose send the buyers of the burst: it gives [`round::play`] a function for that step. [`paused`] is a
-//! round of two buyers in a fixed order, and [`failover`] one in which the leader of the lock cluster is cut off.
-//! A [`Stepper`] stops a purchase between two of its steps, for [`paused`] and for the labs.
+//! `loadtest` lets goose send the buyers of the burst: it gives [`round::play`] a function for that step.
+//! [`paused`] is a round of two buyers in a fixed order, and [`failover`] one in which the leader of the lock
+//! cluster is cut off. A [`Stepper`] stops a purchase between two of its steps, for [`paused`] and for the
+//! labs.
 //!
 //! This crate is internal: it is not offered to other programs.
 

@@ -1,7 +1,8 @@
-//! The price of a lock: how long a critical section waits for it, holds it and releases it, and how many grants it needs.
+//! The price of a lock: how long a critical section waits for it, holds it and releases it, and how many
+//! grants it needs.
 //!
-//! Each instance counts this for each strategy (`GET /metrics`). Two readings, before and after a measurement, give the
-//! figures of the sections between them.
+//! Each instance counts this for each strategy (`GET /metrics`). Two readings, before and after a
+//! measurement, give the figures of the sections between them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,9 +43,11 @@ pub struct LockUse {
     pub grants: BTreeMap<&'static str, f64>,
     /// Writes that the database has refused, for each service that has counted them.
     pub refused_writes: BTreeMap<&'static str, u64>,
-    /// The services with an instance that has used `unique` in place of the lock, as one without a lock cluster does.
+    /// The services with an instance that has used `unique` in place of the lock, as one without a lock
+    /// cluster does.
     pub without_lock: BTreeSet<&'static str>,
-    /// Whether an instance of billing has stopped or started. One that stops loses replies of the card gateway.
+    /// Whether an instance of billing has stopped or started. One that stops loses replies of the card
+    /// gateway.
     pub billing_restarted: bool,
 }
 
@@ -136,8 +139,8 @@ impl LockCounters {
         })
     }
 
-    /// Returns the earlier and the current metrics of each instance of a service. An instance that was found by DNS can be in only
-    /// one of the readings.
+    /// Returns the earlier and the current metrics of each instance of a service. An instance that was found
+    /// by DNS can be in only one of the readings.
     fn pairs<'a>(
         &'a self,
         earlier: &'a Self,

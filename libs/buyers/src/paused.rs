@@ -5,8 +5,9 @@
 //! second buyer                  waits for the lock until the session expires, buys the seat
 //! ```
 //!
-//! The first purchase waits at a breakpoint of inventory, and continues when the second one has ended. No step depends on a
-//! timer of this module, so the order is the same on a slow machine and with any time to live.
+//! The first purchase waits at a breakpoint of inventory, and continues when the second one has ended. No
+//! step depends on a timer of this module, so the order is the same on a slow machine and with any time to
+//! live.
 
 use std::time::{Duration, Instant};
 
@@ -22,15 +23,16 @@ use crate::{
     Answer, Burst, Evidence, Order, Plan, Progress, Record, RoundReport, Shop, ShopError, Stepper, Stop,
 };
 
-/// Runs and judges a round for each plan, which has one seat. The rounds run at the same time, so that all wait for the same
-/// expiry. The shop must allow faults.
+/// Runs and judges a round for each plan, which has one seat. The rounds run at the same time, so that all
+/// wait for the same expiry. The shop must allow faults.
 pub async fn run(shop: &Shop, plans: &[Plan], progress: &Progress) -> Result<Vec<RoundReport>, ShopError> {
     for plan in plans {
         shop.probe(plan).await?;
         shop.prepare(plan).await?;
     }
     let begun = Instant::now();
-    // All are paused first: a pause ends the session of its instance, in which a second buyer might be waiting.
+    // All are paused first: a pause ends the session of its instance, in which a second buyer might be
+    // waiting.
     let holders = try_join_all(plans.iter().map(|plan| Holder::pause(shop, plan, begun))).await?;
     join_all(holders.into_iter().map(|holder| holder.overtake(begun, progress))).await.into_iter().collect()
 }
@@ -73,7 +75,8 @@ impl<'a> Holder<'a> {
         records.extend(self.purchase.finish().await?);
 
         let mut evidence = Evidence::gather(shop, plan, Burst::of(records), None, Vec::new(), progress).await;
-        // From the event's audit, because the counters of an instance also have the writes of the other rounds.
+        // From the event's audit, because the counters of an instance also have the writes of the other
+        // rounds.
         let refused =
             evidence.audits.iter().flatten().map(|audit| audit.stale_tokens_rejected.unsigned_abs());
         evidence.lock_use.refused_writes.extend(refused.map(|count| ("inventory", count)));

@@ -57,8 +57,8 @@ pub struct Plan {
     pub run: RunId,
     /// Repeats the same buyers.
     pub seed: u64,
-    /// Part of every idempotency key. Run and seed are public; a stranger who could guess a key would get the stored answer,
-    /// and with it the id that cancels the purchase.
+    /// Part of every idempotency key. Run and seed are public; a stranger who could guess a key would get the
+    /// stored answer, and with it the id that cancels the purchase.
     pub secret: uuid::Uuid,
     /// How inventory protects the seats.
     pub strategy: Strategy,
@@ -78,7 +78,8 @@ pub struct Plan {
     pub card: Card,
     /// The retry storm after the burst.
     pub storm: Option<StormPlan>,
-    /// A fault for every purchase, such as `inventory.critical-section=delay=5ms` to make the race easier to hit.
+    /// A fault for every purchase, such as `inventory.critical-section=delay=5ms` to make the race easier to
+    /// hit.
     pub fault: Option<FaultSpec>,
     /// Timeout of a purchase. Longer than those of the services, so that they can report what happened.
     pub request_timeout: Duration,
@@ -133,8 +134,8 @@ impl Plan {
         self.named_event("storm")
     }
 
-    /// Seats of the storm's event: enough for every attempt to become another purchase, which happens if nothing guards
-    /// the key.
+    /// Seats of the storm's event: enough for every attempt to become another purchase, which happens if
+    /// nothing guards the key.
     pub fn storm_capacity(&self) -> u32 {
         self.storm
             .map_or(1, |storm| storm.triples * 3 + storm.lost_replies * crate::storm::ATTEMPTS_MAX)

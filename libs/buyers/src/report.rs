@@ -10,7 +10,8 @@ use utoipa::ToSchema;
 use crate::LockPrice;
 use crate::stats::{Percentiles, ServedWithin};
 
-/// The verdict on a round or on a strategy. A strategy gets the greatest verdict of its rounds, in this order.
+/// The verdict on a round or on a strategy. A strategy gets the greatest verdict of its rounds, in this
+/// order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 pub enum StrategyVerdict {
     /// The strategy is not available.
@@ -112,11 +113,12 @@ pub struct RoundReport {
     /// The price of inventory's lock, if the strategy has one and the counters could be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock_price: Option<LockPrice>,
-    /// Grants of a lock service per ticket sold, for `inventory`, `checkout` and `billing` if they have counted them.
+    /// Grants of a lock service per ticket sold, for `inventory`, `checkout` and `billing` if they have
+    /// counted them.
     #[serde(default)]
     pub grants_per_sale: BTreeMap<String, f64>,
-    /// Writes of the burst that a fencing token, a version or a condition has refused, for `inventory`, `checkout` and
-    /// `billing`. A service is missing if its count could not be read.
+    /// Writes of the burst that a fencing token, a version or a condition has refused, for `inventory`,
+    /// `checkout` and `billing`. A service is missing if its count could not be read.
     #[serde(default)]
     pub refused_writes: BTreeMap<String, u64>,
     /// The retry storm.

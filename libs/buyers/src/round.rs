@@ -10,7 +10,8 @@ pub async fn run(shop: &Shop, plan: &Plan, progress: &Progress) -> Result<RoundR
     Ok(judge::round(&play(shop, plan, progress, burst).await?))
 }
 
-/// [`run`] without the purchase that first tests the strategy. That purchase would wait for an election in place of the buyers.
+/// [`run`] without the purchase that first tests the strategy. That purchase would wait for an election in
+/// place of the buyers.
 pub async fn run_without_probe(
     shop: &Shop,
     plan: &Plan,

@@ -45,7 +45,8 @@ pub enum ShopError {
     /// The response was an error, or could not be read.
     #[error("{what}: {status} {detail}")]
     Refused { what: &'static str, status: u16, detail: String },
-    /// The strategy exists, but this shop has no server or database for it, or does not allow the fault of the round.
+    /// The strategy exists, but this shop has no server or database for it, or does not allow the fault of
+    /// the round.
     #[error("{detail}")]
     StrategyUnavailable { detail: String },
     /// The server does not answer as this shop does.
@@ -66,8 +67,8 @@ pub struct Shop {
 }
 
 impl Shop {
-    /// The shop at this address (`http://127.0.0.1:8080`). Its HTTP client opens a connection for every buyer, and makes no
-    /// retries that the records would not show.
+    /// The shop at this address (`http://127.0.0.1:8080`). Its HTTP client opens a connection for every
+    /// buyer, and makes no retries that the records would not show.
     pub fn new(base: &str) -> Result<Self, ShopError> {
         Self::with_queue(base.trim_end_matches('/'), AcceptQueue::len_at(base)).map_err(|error| {
             ShopError::Unreachable {
@@ -220,8 +221,9 @@ impl Shop {
         self.get("reading a purchase", &format!("/v1/purchases/{id}")).await
     }
 
-    /// Audits these events until no purchase is pending, no seat is on hold and all records can be read, at most until the
-    /// timeout. Returns the last audits, or `None` if one is missing, and whether all purchases and holds have ended.
+    /// Audits these events until no purchase is pending, no seat is on hold and all records can be read, at
+    /// most until the timeout. Returns the last audits, or `None` if one is missing, and whether all
+    /// purchases and holds have ended.
     pub async fn audit_at_rest(
         &self,
         events: &[EventId],
@@ -284,7 +286,8 @@ impl Shop {
         self.send(what, self.request(Method::GET, path)).await
     }
 
-    /// Sends a request until there is an answer other than a 5xx. If it must not be repeated, use [`Shop::without_retries`].
+    /// Sends a request until there is an answer other than a 5xx. If it must not be repeated, use
+    /// [`Shop::without_retries`].
     pub async fn send<T: DeserializeOwned>(
         &self,
         what: &'static str,

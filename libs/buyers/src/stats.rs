@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// Durations in milliseconds: half of the values are below `p50`, 95 of 100 below `p95`, 99 of 100 below `p99`.
+/// Durations in milliseconds: half of the values are below `p50`, 95 of 100 below `p95`, 99 of 100 below
+/// `p99`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[expect(missing_docs, reason = "explained above")]
 pub struct Percentiles {
@@ -26,8 +27,8 @@ impl Percentiles {
     }
 }
 
-/// The milliseconds within which half, 95 of 100 and 99 of 100 of all buyers were served. A time is missing if fewer
-/// buyers than that were served.
+/// The milliseconds within which half, 95 of 100 and 99 of 100 of all buyers were served. A time is missing
+/// if fewer buyers than that were served.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[expect(missing_docs, reason = "explained above")]
 pub struct ServedWithin {

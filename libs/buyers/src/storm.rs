@@ -1,8 +1,9 @@
 //! The retry storm: what real clients do to a shop on a bad network.
 //!
-//! *Triples* send one purchase three times at the same moment (a double click, a proxy that retries), under one key. *Lost
-//! replies* pay with a card whose card gateway charges and then drops the connection. They time out, and retry under the same
-//! key until they know the outcome, and then once more to see that the answer stays the same.
+//! *Triples* send one purchase three times at the same moment (a double click, a proxy that retries), under
+//! one key. *Lost replies* pay with a card whose card gateway charges and then drops the connection. They
+//! time out, and retry under the same key until they know the outcome, and then once more to see that the
+//! answer stays the same.
 //!
 //! Correct is one purchase and one charge per key. Every further answer is the stored one, marked
 //! `Idempotent-Replayed: true`, or says that the purchase is in progress.
@@ -70,8 +71,8 @@ async fn retry_until_known(
     requests
 }
 
-/// Counts the wrong answers to repeated requests: per key, each original answer after the first one, and each replay that
-/// differs from the original answer.
+/// Counts the wrong answers to repeated requests: per key, each original answer after the first one, and each
+/// replay that differs from the original answer.
 pub fn wrong_duplicates(records: &[Record]) -> u64 {
     let mut by_key: BTreeMap<&str, Vec<&Answer>> = BTreeMap::new();
     for record in records {

@@ -1,15 +1,16 @@
 //! [`Tether`]: ends the programs that a load test or a lab has started, however it ends itself.
 //!
-//! A process that gets `kill -9` cannot stop its children. But the kernel closes its pipes. So a small shell waits for
-//! the end of a pipe, and then kills its own process group, which the programs have joined. They need not cooperate, so this
-//! also works for an older `last-ticket`.
+//! A process that gets `kill -9` cannot stop its children. But the kernel closes its pipes. So a small shell
+//! waits for the end of a pipe, and then kills its own process group, which the programs have joined. They
+//! need not cooperate, so this also works for an older `last-ticket`.
 
 use std::io;
 use std::process::Stdio;
 
 use tokio::process::{Child, Command};
 
-/// A process group that is killed when this is dropped, or when this process ends. Ctrl-C in a terminal does not reach it.
+/// A process group that is killed when this is dropped, or when this process ends. Ctrl-C in a terminal does
+/// not reach it.
 #[derive(Debug)]
 pub struct Tether {
     watcher: Child,

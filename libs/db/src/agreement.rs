@@ -1,7 +1,9 @@
-//! [`Agreement`]: makes all processes that use a database at the same time agree on a value, such as their lock cluster.
+//! [`Agreement`]: makes all processes that use a database at the same time agree on a value, such as their
+//! lock cluster.
 //!
-//! The first process sets the value, and each other one must bring the same. The value is kept by a shared lock, and not in a
-//! table. So it ends with the last process, also after `kill -9`, and no backup contains it (decision 0031).
+//! The first process sets the value, and each other one must bring the same. The value is kept by a shared
+//! lock, and not in a table. So it ends with the last process, also after `kill -9`, and no backup contains
+//! it (decision 0031).
 
 use futures::future::BoxFuture;
 
@@ -31,7 +33,8 @@ impl Agreement {
         })
     }
 
-    /// Replaces this instance's value for `topic`. Call it regularly, because a server that restarts forgets its locks.
+    /// Replaces this instance's value for `topic`. Call it regularly, because a server that restarts forgets
+    /// its locks.
     pub fn propose(&mut self, topic: &'static str, value: i32) -> BoxFuture<'_, sqlx::Result<Proposal>> {
         Box::pin(async move {
             match &mut self.0 {

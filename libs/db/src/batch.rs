@@ -1,9 +1,11 @@
 //! [`Batch`]: writes together what several callers want to write at the same moment.
 //!
-//! A write costs a round trip to the database and a commit, which waits for the disk: as much for one row as for many. So a task
-//! collects the rows that arrive while it writes those before. Their callers continue when they are committed.
+//! A write costs a round trip to the database and a commit, which waits for the disk: as much for one row as
+//! for many. So a task collects the rows that arrive while it writes those before. Their callers continue
+//! when they are committed.
 //!
-//! If a batch fails, each of its rows is written again alone. So a row that is refused changes nothing for the others.
+//! If a batch fails, each of its rows is written again alone. So a row that is refused changes nothing for
+//! the others.
 
 use std::{slice, sync::Arc};
 
@@ -26,7 +28,8 @@ use crate::{
 const QUEUE_MAX: usize = 256;
 /// Rows of one batch. Bounds how long the first one waits for its commit.
 const BATCH_MAX: usize = 32;
-/// How often other tasks may run before a batch is written. A caller that was just answered often writes again.
+/// How often other tasks may run before a batch is written. A caller that was just answered often writes
+/// again.
 const OTHERS_TURNS: usize = 3;
 
 /// Collects rows of type `T`, each with a result of type `R`. Its task ends when this is dropped.

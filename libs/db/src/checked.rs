@@ -1,12 +1,14 @@
 //! [`Checked`]: reads rows of which some may be damaged.
 //!
-//! A query normally fails as a whole if one value cannot be decoded. The audit must name such a row, and still read the others.
+//! A query normally fails as a whole if one value cannot be decoded. The audit must name such a row, and
+//! still read the others.
 
 use std::fmt;
 
 use sqlx::{ColumnIndex, Decode, FromRow, Row, Type};
 
-/// A row, or why it cannot be read. The first column of the query must be the id by which people find the row.
+/// A row, or why it cannot be read. The first column of the query must be the id by which people find the
+/// row.
 #[derive(Debug)]
 pub struct Checked<T>(pub Result<T, Unreadable>);
 

@@ -1,7 +1,8 @@
 //! What the error codes of the two engines mean.
 //!
-//! Sources: [PostgreSQL Error Codes](https://www.postgresql.org/docs/current/errcodes-appendix.html), where the first two
-//! characters of a code are its class, and [SQLite's result codes](https://www.sqlite.org/rescode.html), where the low byte is.
+//! Sources: [PostgreSQL Error Codes](https://www.postgresql.org/docs/current/errcodes-appendix.html), where
+//! the first two characters of a code are its class, and
+//! [SQLite's result codes](https://www.sqlite.org/rescode.html), where the low byte is.
 
 use sqlx::error::DatabaseError;
 use sqlx_postgres::{PgDatabaseError, PgSeverity};
@@ -36,7 +37,8 @@ impl Meaning {
 }
 
 fn postgres(code: &str, severity: PgSeverity) -> (Cause, bool) {
-    // An error aborts its transaction. The end of a session or of the server can also come just after a commit.
+    // An error aborts its transaction. The end of a session or of the server can also come just after a
+    // commit.
     let is_aborted = !matches!(severity, PgSeverity::Fatal | PgSeverity::Panic);
     match (code.get(..2).unwrap_or_default(), code) {
         // The session was idle when it ended, in a transaction or outside of one.

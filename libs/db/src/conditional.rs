@@ -27,7 +27,8 @@ use crate::{Db, Engine, Tx, tx, with_tx};
 ///
 /// ```
 /// use service_db::{ConditionalWrite, NewRow};
-/// let sale = ConditionalWrite::new("update event set available = available - 1 where event_id = $id and available > 0")
+/// let sql = "update event set available = available - 1 where event_id = $id and available > 0";
+/// let sale = ConditionalWrite::new(sql)
 ///     .bind("id", "gala")
 ///     .then_insert([NewRow::of("ticket").set("event_id", "gala")]);
 /// ```

@@ -1,6 +1,7 @@
 //! [`Db`]: an open database of one service, and how it is opened.
 //!
-//! Connecting also migrates, under a lock. If two instances start at the same moment, one migrates and the other waits.
+//! Connecting also migrates, under a lock. If two instances start at the same moment, one migrates and the
+//! other waits.
 
 use std::{sync::Arc, time::Duration};
 
@@ -58,8 +59,8 @@ impl Db {
         Ok(Self { inner: opened.with_context(|| cannot_open(url))?, interception: Interception::of(url) })
     }
 
-    /// Checks that this version can migrate the database at `url`, if it exists. Changes nothing, so a program with several
-    /// stores can check all of them before it opens the first.
+    /// Checks that this version can migrate the database at `url`, if it exists. Changes nothing, so a
+    /// program with several stores can check all of them before it opens the first.
     pub async fn check(url: &str, migrations: Migrations) -> anyhow::Result<()> {
         let url = &with_scheme_if_server(url.trim());
         let checked = match engine_of(url)? {
@@ -95,8 +96,8 @@ impl Db {
     pub fn __begin_snapshot(&self) -> &'static str {
         match self.engine() {
             Engine::Sqlite => "begin",
-            // The usual limit is short because writers hold row locks. A reader holds none, and needs time to decode many rows.
-            // The best plan of an audit depends on the size of its event.
+            // The usual limit is short because writers hold row locks. A reader holds none, and needs time to
+            // decode many rows. The best plan of an audit depends on the size of its event.
             Engine::Postgres => {
                 "begin isolation level repeatable read read only; set local idle_in_transaction_session_timeout = '10s';
                  set local plan_cache_mode = auto"
@@ -106,9 +107,10 @@ impl Db {
 
     /// Runs `work` in a transaction, and again while the database is busy.
     ///
-    /// `work` ends its transaction with [`Tx::commit`] or [`Tx::rollback`] and the value that this returns. An error
-    /// rolls back. `work` may run several times, so it must not change anything but its transaction; and on SQLite
-    /// all other writes of the process wait for it, so it must not wait for anything but its statements.
+    /// `work` ends its transaction with [`Tx::commit`] or [`Tx::rollback`] and the value that this returns.
+    /// An error rolls back. `work` may run several times, so it must not change anything but its transaction;
+    /// and on SQLite all other writes of the process wait for it, so it must not wait for anything but its
+    /// statements.
     ///
     /// A caller that is dropped leaves all of its writes or none. So does a lost commit: an error that
     /// [`crate::is_outcome_unknown`] recognises is returned at once, without another try.
@@ -119,8 +121,9 @@ impl Db {
         self.__write(false, work).await
     }
 
-    /// Begins a transaction with these statements (`begin; …`), in one round trip. For a caller that locks, reads, decides and
-    /// writes; everything else uses [`Db::write`], which also retries. Returns `None` on SQLite, where all writes would wait.
+    /// Begins a transaction with these statements (`begin; …`), in one round trip. For a caller that locks,
+    /// reads, decides and writes; everything else uses [`Db::write`], which also retries. Returns `None` on
+    /// SQLite, where all writes would wait.
     pub async fn begin_with(&self, statements: &str) -> sqlx::Result<Option<Tx>> {
         match &self.inner {
             Inner::Sqlite(_) => Ok(None),
@@ -206,7 +209,8 @@ impl Db {
         }
     }
 
-    /// Opens all connections for writes now, so that a burst does not wait for them. They stay open for a minute.
+    /// Opens all connections for writes now, so that a burst does not wait for them. They stay open for a
+    /// minute.
     pub async fn open_writers(&self) -> sqlx::Result<()> {
         match &self.inner {
             Inner::Sqlite(_) => Ok(()),
@@ -268,8 +272,8 @@ fn engine_of(url: &str) -> anyhow::Result<Engine> {
     }
 }
 
-/// `localhost:5432/shop` and `me@localhost/shop` can only mean PostgreSQL. Other texts without a scheme may be paths, or
-/// keywords such as `host=db`.
+/// `localhost:5432/shop` and `me@localhost/shop` can only mean PostgreSQL. Other texts without a scheme may
+/// be paths, or keywords such as `host=db`.
 fn with_scheme_if_server(url: &str) -> String {
     let server = url.split('/').next().unwrap_or_default();
     let has_port = server.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());

@@ -2,8 +2,8 @@
 //!
 //! * A unique index has refused the row ([`UniqueIndex`]): another request was first.
 //! * The transaction may have been committed ([`is_outcome_unknown`]): the answer to the commit was lost.
-//! * Nothing was written, and a retry may succeed ([`is_retryable`]): contention, a lost connection, a database that is
-//!   read-only or full.
+//! * Nothing was written, and a retry may succeed ([`is_retryable`]): contention, a lost connection, a
+//!   database that is read-only or full.
 //! * Everything else is a defect.
 //!
 //! `codes.rs` has the codes of the two engines.
@@ -90,8 +90,8 @@ impl From<Condition> for sqlx::Error {
     }
 }
 
-/// Whether the transaction may have been committed: the connection broke after the commit was sent. The same request with the
-/// same ids will tell. A connection that breaks before the commit loses the writes.
+/// Whether the transaction may have been committed: the connection broke after the commit was sent. The same
+/// request with the same ids will tell. A connection that breaks before the commit loses the writes.
 pub fn is_outcome_unknown(error: &sqlx::Error) -> bool {
     matches!(Condition::of(error), Some(Condition::CommitUnknown(_)))
 }
@@ -100,7 +100,8 @@ pub(crate) fn timed_out(what: &'static str) -> sqlx::Error {
     Condition::TimedOut(what).into()
 }
 
-/// The error of an answer that cannot be trusted, because another server has newer data. A retry gets a current one.
+/// The error of an answer that cannot be trusted, because another server has newer data. A retry gets a
+/// current one.
 pub fn out_of_date() -> sqlx::Error {
     Condition::Passing("the answer came from a server that is no longer the primary".to_owned()).into()
 }
@@ -117,8 +118,8 @@ pub(crate) fn commit_error(error: sqlx::Error) -> sqlx::Error {
     Condition::CommitUnknown(error).into()
 }
 
-/// Whether nothing was written and a retry may succeed: contention, a lost connection, a database that is starting, read-only
-/// or full.
+/// Whether nothing was written and a retry may succeed: contention, a lost connection, a database that is
+/// starting, read-only or full.
 pub fn is_retryable(error: &sqlx::Error) -> bool {
     !is_outcome_unknown(error) && cause_of(error) != Cause::Statement
 }
@@ -166,8 +167,8 @@ fn outcome_unknown() -> Problem {
         .detail("the request may have been executed; send the same request again")
 }
 
-/// The answer to a request that met this error. A busy database is 503, and so is a commit without an answer. They have
-/// different slugs, because only the first one means that nothing was written.
+/// The answer to a request that met this error. A busy database is 503, and so is a commit without an answer.
+/// They have different slugs, because only the first one means that nothing was written.
 pub fn problem(error: &sqlx::Error) -> Problem {
     let retry_after = Duration::from_secs(1);
     if is_outcome_unknown(error) {

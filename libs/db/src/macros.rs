@@ -1,7 +1,8 @@
 //! Macros, so that a query is written once for both engines.
 //!
-//! A function that is generic over the engine would need a page of trait bounds. A macro writes the same expression for each
-//! engine. Both must have the same type, so of an `execute` take `rows_affected()`. Use a macro once for each query.
+//! A function that is generic over the engine would need a page of trait bounds. A macro writes the same
+//! expression for each engine. Both must have the same type, so of an `execute` take `rows_affected()`. Use a
+//! macro once for each query.
 
 /// Runs `body` inside a transaction ([`crate::Tx`], or `&mut Tx`), once for each engine at compile time.
 ///
@@ -26,7 +27,8 @@ macro_rules! with_tx {
 
 /// Runs `body`, one query that reads, once for each engine at compile time.
 ///
-/// `c` is a `&mut SqliteConnection` or a `&mut PgConnection`. The result is that of `body`, a [`sqlx::Result`].
+/// `c` is a `&mut SqliteConnection` or a `&mut PgConnection`. The result is that of `body`, a
+/// [`sqlx::Result`].
 #[macro_export]
 macro_rules! with_reader {
     ($db:expr, $c:ident => $body:expr) => {
@@ -40,15 +42,18 @@ macro_rules! with_reader {
     };
 }
 
-/// Like [`with_reader!`], for several queries that all see the database as it was at one moment. Writers do not wait for them.
+/// Like [`with_reader!`], for several queries that all see the database as it was at one moment. Writers do
+/// not wait for them.
 ///
-/// Give `&mut *c` to each query. A snapshot may take 30 seconds instead of 10, so use it also for a query that reads a whole table.
+/// Give `&mut *c` to each query. A snapshot may take 30 seconds instead of 10, so use it also for a query
+/// that reads a whole table.
 #[macro_export]
 macro_rules! with_snapshot {
     ($db:expr, $c:ident => $body:expr) => {
         $crate::with_reader!($db, __snapshot_in_time, connection => {
-            // With a `sqlx::Transaction`, each service would compile sqlx's pool and its code that opens connections. None is
-            // needed: if the read fails or is dropped, `with_reader!` ends the transaction.
+            // With a `sqlx::Transaction`, each service would compile sqlx's pool and its code that opens
+            // connections. None is needed: if the read fails or is dropped, `with_reader!` ends the
+            // transaction.
             $crate::__Runs::run(connection, $db.__begin_snapshot()).await?;
             let $c = &mut *connection;
             // Its own block, so that a `return` in `body` also ends the transaction.
@@ -78,8 +83,8 @@ macro_rules! __read {
     };
 }
 
-/// Runs `body`, one statement that writes, once for each engine at compile time: [`crate::Db::write`] for a transaction
-/// that is a single statement, which needs no `begin` and no `commit`.
+/// Runs `body`, one statement that writes, once for each engine at compile time: [`crate::Db::write`] for a
+/// transaction that is a single statement, which needs no `begin` and no `commit`.
 ///
 /// `c` is an [`sqlx::Executor`] of the engine. `body` may run several times.
 #[macro_export]

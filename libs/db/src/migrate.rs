@@ -1,11 +1,12 @@
-//! Brings a database of any earlier release to today's schema, and refuses a newer one before anything is changed.
+//! Brings a database of any earlier release to today's schema, and refuses a newer one before anything is
+//! changed.
 //!
-//! sqlx records each migration with its checksum, in the transaction that applies it. So an upgrade that is killed
-//! continues at the next start.
+//! sqlx records each migration with its checksum, in the transaction that applies it. So an upgrade that is
+//! killed continues at the next start.
 //!
 //! Version 0.1 had other migrations with the same numbers. One transaction converts its database: it sets the
-//! rows aside, runs today's first migration, and copies the rows back. The schema is then exactly that of a new
-//! database, and later migrations need no special case.
+//! rows aside, runs today's first migration, and copies the rows back. The schema is then exactly that of a
+//! new database, and later migrations need no special case.
 
 use anyhow::{Context as _, ensure};
 use sqlx::migrate::{AppliedMigration, Migrate, Migration, Migrator};
@@ -15,7 +16,8 @@ use ticketing_migrations::first_release::{CONVERSIONS, Conversion};
 /// The table in which sqlx records the migrations.
 pub(crate) const HISTORY: &str = "_sqlx_migrations";
 
-/// Applies the migrations that are missing. On PostgreSQL, other instances wait until the connection is closed.
+/// Applies the migrations that are missing. On PostgreSQL, other instances wait until the connection is
+/// closed.
 pub(crate) async fn run(connection: &mut (impl Migrate + Send), migrator: &Migrator) -> anyhow::Result<()> {
     connection.lock().await?;
     connection.ensure_migrations_table(HISTORY).await?;
@@ -43,19 +45,22 @@ pub(crate) async fn missing(
     }
     for AppliedMigration { version, checksum } in applied {
         let at = known.iter().position(|migration| migration.version == version).with_context(|| {
-            format!("a newer version has written this database (migration {version}); it was not changed: start that version")
+            format!(
+                "a newer version has written this database (migration {version}); it was not changed: start \
+                 that version"
+            )
         })?;
         ensure!(
             was_applied_as(&known.remove(at), &checksum),
-            "this database belongs to another service, or to a version that was never released (its migration {version} \
-             differs); it was not changed: check the database URL"
+            "this database belongs to another service, or to a version that was never released (its \
+             migration {version} differs); it was not changed: check the database URL"
         );
     }
     Ok(known)
 }
 
-/// Whether this stored checksum belongs to `migration`. Before 0.3.0, a clone with `core.autocrlf` compiled the migrations with
-/// CRLF as line ends, and its databases have the checksums of those texts.
+/// Whether this stored checksum belongs to `migration`. Before 0.3.0, a clone with `core.autocrlf` compiled
+/// the migrations with CRLF as line ends, and its databases have the checksums of those texts.
 fn was_applied_as(migration: &Migration, checksum: &[u8]) -> bool {
     let Migration { version, description, migration_type, sql, no_tx, .. } = migration.clone();
     let with_crlf = AssertSqlSafe(sql.as_str().replace('\n', "\r\n")).into_sql_str();
@@ -63,7 +68,8 @@ fn was_applied_as(migration: &Migration, checksum: &[u8]) -> bool {
         || *Migration::new(version, description, migration_type, with_crlf, no_tx).checksum == *checksum
 }
 
-/// Returns the statements that replace today's `first` migration, if `then` is the first migration of version 0.1.
+/// Returns the statements that replace today's `first` migration, if `then` is the first migration of version
+/// 0.1.
 fn conversion(then: &AppliedMigration, first: &Migration) -> Option<String> {
     let Conversion { tables, engines, .. } = CONVERSIONS.iter().find(|old| old.name == first.description)?;
     let is_then = |checksum: &u64| then.checksum.starts_with(&checksum.to_be_bytes());

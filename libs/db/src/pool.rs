@@ -1,11 +1,13 @@
 //! [`Pool`]: connections that are lent to one caller after the other.
 //!
-//! The pool of sqlx sends a ping for each connection that is returned, which costs a round trip for each query. This pool
-//! keeps a connection whose last work succeeded, and closes all others. Decision 0026 compares the two.
+//! The pool of sqlx sends a ping for each connection that is returned, which costs a round trip for each
+//! query. This pool keeps a connection whose last work succeeded, and closes all others. Decision 0026
+//! compares the two.
 //!
-//! A server or a proxy can close a connection that is idle. So one that was idle gets a ping before it is lent: after a
-//! statement that commits, the same error would be an unknown outcome. A connection in steady use gets none. That would
-//! double its round trips, and a server that stops under load interrupts statements in any case.
+//! A server or a proxy can close a connection that is idle. So one that was idle gets a ping before it is
+//! lent: after a statement that commits, the same error would be an unknown outcome. A connection in steady
+//! use gets none. That would double its round trips, and a server that stops under load interrupts statements
+//! in any case.
 //!
 //! Only connections to the current primary are lent: see `primary.rs`.
 
@@ -30,19 +32,24 @@ use crate::{
     sqlite::files::Files,
 };
 
-/// How long a caller waits for a connection, and then for its server: longer than `lock_timeout`, whose error tells more.
+/// How long a caller waits for a connection, and then for its server: longer than `lock_timeout`, whose error
+/// tells more.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(10);
-/// A connection that was not used for so long is closed: a server allows a hundred of them, for all instances.
+/// A connection that was not used for so long is closed: a server allows a hundred of them, for all
+/// instances.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 /// A connection that was used within this time gets no ping.
 const TRUSTED_FOR: Duration = Duration::from_millis(5);
-/// A connection is in steady use after so many uses in a row, each within [`STEADY_PAUSE_MAX`] of the one before.
+/// A connection is in steady use after so many uses in a row, each within [`STEADY_PAUSE_MAX`] of the one
+/// before.
 const STEADY_AFTER: u32 = 16;
-/// Shorter than the idle timeouts of servers and proxies, and than the pauses of the workers in a shop without buyers.
+/// Shorter than the idle timeouts of servers and proxies, and than the pauses of the workers in a shop
+/// without buyers.
 const STEADY_PAUSE_MAX: Duration = Duration::from_millis(200);
 /// How long the answer to a ping may take. A firewall that has forgotten a connection sends none.
 const PING_MAX: Duration = Duration::from_millis(500);
-/// No firewall forgets a connection sooner. Until then, a late answer means a busy server, which needs no further connections.
+/// No firewall forgets a connection sooner. Until then, a late answer means a busy server, which needs no
+/// further connections.
 const REMEMBERED_FOR: Duration = Duration::from_secs(1);
 /// How long a server may take to say that it accepts writes. After that, a new connection finds out.
 const CHECK_MAX: Duration = Duration::from_secs(1);
@@ -75,7 +82,8 @@ pub(crate) enum Check<C> {
 /// A new connection.
 pub(crate) struct Opened<C> {
     pub(crate) connection: C,
-    /// Whether it must be replaced soon. A read-only session can remain one after its database accepts writes again.
+    /// Whether it must be replaced soon. A read-only session can remain one after its database accepts writes
+    /// again.
     pub(crate) is_makeshift: bool,
     /// The primary when it was opened. It is lent only while that remains the same.
     pub(crate) primary: Option<ServerId>,
@@ -174,7 +182,8 @@ impl<C: Connection> Pool<C> {
         Ok(Lent { connection, primary, expires, uses, pool: self.clone(), slot })
     }
 
-    /// Returns the connection that was used last, if it is still usable. If it is not, the older ones are not either.
+    /// Returns the connection that was used last, if it is still usable. If it is not, the older ones are not
+    /// either.
     async fn take_idle(&self) -> Option<Idle<C>> {
         let mut idle = self.idle().pop()?;
         let is_usable = idle.primary == self.primary.get()
@@ -202,11 +211,13 @@ impl<C: Connection> Pool<C> {
         }
     }
 
-    /// Uses each connection that is not lent: opens it if it is missing, and otherwise keeps it from being closed as idle.
+    /// Uses each connection that is not lent: opens it if it is missing, and otherwise keeps it from being
+    /// closed as idle.
     pub(crate) async fn fill(self: &Arc<Self>) -> sqlx::Result<()> {
         let uses = (0..self.free.available_permits()).map(async |_| {
             let lent = self.lend().await?;
-            // Otherwise the next use could get the same connection. To keep all until the last is open could block other callers.
+            // Otherwise the next use could get the same connection. To keep all until the last is open could
+            // block other callers.
             yield_now().await;
             lent.end(true);
             Ok(())
@@ -260,13 +271,14 @@ impl<C: Connection> Lent<C> {
         &mut self.connection
     }
 
-    /// Fails if another server has become the primary since this connection was opened. That server lacks what it writes.
+    /// Fails if another server has become the primary since this connection was opened. That server lacks
+    /// what it writes.
     pub(crate) fn ensure_on_primary(&self) -> sqlx::Result<()> {
         if self.pool.primary.has_replaced(self.primary) { Err(out_of_date()) } else { Ok(()) }
     }
 
-    /// Returns the connection to the pool if its work succeeded. If not, the pool closes all that are not in use: a
-    /// server that restarts has closed them, too.
+    /// Returns the connection to the pool if its work succeeded. If not, the pool closes all that are not in
+    /// use: a server that restarts has closed them, too.
     pub fn end(self, succeeded: bool) {
         let mut idle = self.pool.idle();
         idle.retain(|idle| succeeded && idle.since.elapsed() < IDLE_MAX);
@@ -279,7 +291,8 @@ impl<C: Connection> Lent<C> {
     }
 }
 
-/// Limits how long `work` waits for its server. If the server's machine has disappeared, no answer and no error ever comes.
+/// Limits how long `work` waits for its server. If the server's machine has disappeared, no answer and no
+/// error ever comes.
 pub async fn __in_time<T>(work: impl Future<Output = sqlx::Result<T>>) -> sqlx::Result<T> {
     timeout(WAIT_MAX, work).await.map_err(|_| timed_out("the database did not answer in time"))?
 }

@@ -1,11 +1,12 @@
 //! Keeps all connections of an instance on the *primary*, the server that accepts writes.
 //!
-//! In a switchover, the old primary becomes read-only and a standby takes its place. The old one may stay up, and answer reads
-//! with data that is out of date. An instance learns of that in two ways (decision 0030):
+//! In a switchover, the old primary becomes read-only and a standby takes its place. The old one may stay up,
+//! and answer reads with data that is out of date. An instance learns of that in two ways (decision 0030):
 //!
-//! * A new connection arrives at another server. [`Primary`] notes that, and the older connections are not lent again.
-//! * With several hosts, the pool asks the server before each use whether it accepts writes. An instance that only reads would
-//!   not notice a switchover otherwise.
+//! * A new connection arrives at another server. [`Primary`] notes that, and the older connections are not
+//!   lent again.
+//! * With several hosts, the pool asks the server before each use whether it accepts writes. An instance that
+//!   only reads would not notice a switchover otherwise.
 
 use chrono::{DateTime, Utc};
 use parking_lot::Mutex;
@@ -39,8 +40,8 @@ impl Primary {
         self.0.lock().is_in_doubt = true;
     }
 
-    /// Whether another server has become the primary since [`Primary::get`] returned `earlier`. A refused write does not
-    /// undo that.
+    /// Whether another server has become the primary since [`Primary::get`] returned `earlier`. A refused
+    /// write does not undo that.
     pub(crate) fn has_replaced(&self, earlier: Option<ServerId>) -> bool {
         match earlier {
             Some(_) => self.0.lock().newest != earlier,

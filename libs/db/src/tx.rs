@@ -13,8 +13,8 @@ use crate::{errors::commit_error, work::Work, writer::Writer};
 
 /// A transaction of [`crate::Db::write`]. Queries go through [`crate::with_tx!`].
 ///
-/// Dropped, it is rolled back: that is what `?` does after a failed statement. A transaction cannot continue after
-/// an error of the database.
+/// Dropped, it is rolled back: that is what `?` does after a failed statement. A transaction cannot continue
+/// after an error of the database.
 #[derive(Debug)]
 pub struct Tx {
     inner: Inner,
@@ -33,8 +33,8 @@ pub enum Inner {
 pub enum SqliteTx {
     Own {
         work: Work<SqliteConnection>,
-        /// After an error SQLite may have rolled back, for example because the disk is full. It would commit each statement that
-        /// follows by itself.
+        /// After an error SQLite may have rolled back, for example because the disk is full. It would commit
+        /// each statement that follows by itself.
         has_failed: bool,
     },
     /// Each statement is committed together with those of others.

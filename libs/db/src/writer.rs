@@ -1,6 +1,7 @@
 //! The task that writes single statements to a SQLite file, for all instances of a service in this process.
 //!
-//! It runs the statements that wait as one transaction, because each commit waits for the disk. See [`Batch`].
+//! It runs the statements that wait as one transaction, because each commit waits for the disk. See
+//! [`Batch`].
 
 use std::sync::Arc;
 
@@ -10,7 +11,8 @@ use sqlx_sqlite::{SqliteArguments, SqliteConnection, SqliteQueryResult, SqliteRo
 
 use crate::{batch::Batch, errors::commit_error, pool::Pool, work::Work};
 
-/// How often other tasks may run before a transaction begins. Its commit is worth a longer wait than a statement.
+/// How often other tasks may run before a transaction begins. Its commit is worth a longer wait than a
+/// statement.
 const OTHERS_TURNS: usize = 8;
 
 /// What a statement returns.
@@ -53,7 +55,8 @@ async fn commit(
     let mut all = Vec::with_capacity(statements.len());
     let mut transaction = Work::new(connection.lend().await?);
     for Statement { sql, arguments } in statements {
-        // Each call waits for the connection's thread. So the first one also begins the transaction, and the last one commits it.
+        // Each call waits for the connection's thread. So the first one also begins the transaction, and the
+        // last one commits it.
         let begin = if all.is_empty() { "begin immediate; " } else { "" };
         let commit = if all.len() + 1 == statements.len() { "; commit" } else { "" };
         let sql = AssertSqlSafe(format!("{begin}{}{commit}", sql.as_str()));

@@ -1,8 +1,10 @@
-//! [`Admission`]: lets an instance use its lock cluster only if all other instances on its database use the same one.
+//! [`Admission`]: lets an instance use its lock cluster only if all other instances on its database use the
+//! same one.
 //!
-//! Two clusters would both grant the lock of an event, and the lock would protect nothing. So a task asks the cluster for its
-//! id, and proposes that to the database's [`Agreement`]. It repeats this, because the cluster may start later than the instance,
-//! and gets a new id if it loses its data. Decision 0031 has the reasons.
+//! Two clusters would both grant the lock of an event, and the lock would protect nothing. So a task asks the
+//! cluster for its id, and proposes that to the database's [`Agreement`]. It repeats this, because the
+//! cluster may start later than the instance, and gets a new id if it loses its data. Decision 0031 has the
+//! reasons.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,15 +28,19 @@ const PAUSE_MIN: Duration = Duration::from_millis(50);
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 /// When the next member is asked, too.
 const NEXT_NODE_AFTER: Duration = Duration::from_secs(1);
-/// Long enough for the other instances to notice a new cluster, and for the database to notice that a process has ended.
+/// Long enough for the other instances to notice a new cluster, and for the database to notice that a process
+/// has ended.
 pub(crate) const ADMITTED_WITHIN: Duration = Duration::from_secs(4);
 
-const OTHER_SHOP: &str = "another shop is running on this database, with its own lock cluster. Both could sell the same \
-    seat. Stop the other shop, or give this one its own databases: end the database URL with another name, such as /second";
-const OTHER_CLUSTER: &str = "another instance is running on this database, with another lock cluster. Both could hold the \
-    same lock. Stop that instance, give all instances the same --lock-urls, or use another database";
+const OTHER_SHOP: &str = "another shop is running on this database, with its own lock cluster. Both could \
+    sell the same seat. Stop the other shop, or give this one its own databases: end the database URL with \
+    another name, such as /second";
+const OTHER_CLUSTER: &str = "another instance is running on this database, with another lock cluster. Both \
+    could hold the same lock. Stop that instance, give all instances the same --lock-urls, or use another \
+    database";
 
-/// One run of a whole shop. It has its own lock cluster, also if its data folder is a copy with the id of another cluster.
+/// One run of a whole shop. It has its own lock cluster, also if its data folder is a copy with the id of
+/// another cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct ShopRun(i32);
 
@@ -61,7 +67,8 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    /// Begins the checks, and fails if the instance is refused. A single service also starts if its cluster does not answer.
+    /// Begins the checks, and fails if the instance is refused. A single service also starts if its cluster
+    /// does not answer.
     pub(crate) async fn start(
         cluster: &ClientConfig,
         db: &Db,

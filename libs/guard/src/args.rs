@@ -10,7 +10,8 @@ use ticketing_types::{ChargeStrategy, Strategy, default};
 
 use crate::Guards;
 
-/// The servers of the strategies `redis`, `etcd` and `consul`. A strategy without its server is not available.
+/// The servers of the strategies `redis`, `etcd` and `consul`. A strategy without its server is not
+/// available.
 #[derive(Debug, Clone, Default, clap::Args)]
 #[allow(rustdoc::broken_intra_doc_links, reason = "the brackets mark an optional part in --help")]
 pub struct RivalArgs {
@@ -44,11 +45,21 @@ pub struct GuardArgs {
     pub rivals: RivalArgs,
 
     /// How long a request waits for a lock, in milliseconds
-    #[arg(long = "lock-wait-ms", env = "LOCK_WAIT_MS", default_value = default::LOCK_WAIT_MS, value_parser = ms(0..=60_000))]
+    #[arg(
+        long = "lock-wait-ms",
+        env = "LOCK_WAIT_MS",
+        default_value = default::LOCK_WAIT_MS,
+        value_parser = ms(0..=60_000)
+    )]
     pub lock_wait: Duration,
 
     /// How long a lock service keeps the locks of an instance that stopped responding, in milliseconds
-    #[arg(long = "session-ttl-ms", env = "SESSION_TTL_MS", default_value = default::SESSION_TTL_MS, value_parser = ms(500..=300_000))]
+    #[arg(
+        long = "session-ttl-ms",
+        env = "SESSION_TTL_MS",
+        default_value = default::SESSION_TTL_MS,
+        value_parser = ms(500..=300_000)
+    )]
     pub session_ttl: Duration,
 
     /// Whether a lock is passed on inside an instance.
@@ -56,19 +67,26 @@ pub struct GuardArgs {
     pub passing: PassingArgs,
 }
 
-/// Whether a lock is passed on inside an instance. It applies to the lock cluster, Redis, etcd and Consul alike.
+/// Whether a lock is passed on inside an instance. It applies to the lock cluster, Redis, etcd and Consul
+/// alike.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub struct PassingArgs {
-    /// How long an inventory instance may pass a lock from one of its requests to the next before it releases the lock,
-    /// in milliseconds. 0: each request gets its own grant
-    #[arg(long = "lock-pass-on-ms", env = "LOCK_PASS_ON_MS", default_value = "25", value_parser = ms(0..=1_000))]
+    /// How long an inventory instance may pass a lock from one of its requests to the next before it releases
+    /// the lock, in milliseconds. 0: each request gets its own grant
+    #[arg(
+        long = "lock-pass-on-ms",
+        env = "LOCK_PASS_ON_MS",
+        default_value = "25",
+        value_parser = ms(0..=1_000)
+    )]
     pub pass_on: Duration,
 }
 
 /// How checkout and billing reach the lock cluster. They also work without one.
 #[derive(Debug, Clone, clap::Args)]
 #[command(mut_arg("lock_urls", |arg| arg.default_value(None::<&str>).help(
-    "Client URLs of the lock cluster's members, comma-separated [default: none; the charge strategy is then `unique`]"
+    "Client URLs of the lock cluster's members, comma-separated [default: none; the charge strategy is then \
+     `unique`]"
 )))]
 pub struct ChargeArgs {
     /// How to reach the lock cluster.
@@ -76,13 +94,18 @@ pub struct ChargeArgs {
     pub cluster: LockArgs,
 
     /// How long the lock cluster keeps the locks of an instance that stopped responding, in milliseconds
-    #[arg(long = "session-ttl-ms", env = "SESSION_TTL_MS", default_value = default::SESSION_TTL_MS, value_parser = ms(500..=300_000))]
+    #[arg(
+        long = "session-ttl-ms",
+        env = "SESSION_TTL_MS",
+        default_value = default::SESSION_TTL_MS,
+        value_parser = ms(500..=300_000)
+    )]
     pub session_ttl: Duration,
 }
 
 impl GuardArgs {
-    /// Builds the strategies of an instance. Fencing tokens will be higher than `token_floor`, the highest one in the
-    /// instance's database, even if the lock cluster lost its data.
+    /// Builds the strategies of an instance. Fencing tokens will be higher than `token_floor`, the highest
+    /// one in the instance's database, even if the lock cluster lost its data.
     ///
     /// # Errors
     /// A URL is not valid.

@@ -1,11 +1,11 @@
-//! [`Costs`]: the price of a lock. Counts for each strategy how long its critical sections waited for their lock, held it, and
-//! released it.
+//! [`Costs`]: the price of a lock. Counts for each strategy how long its critical sections waited for their
+//! lock, held it, and released it.
 //!
 //! ```text
 //! critical_sections_total{strategy="raft"}
 //! lock_grants_total{strategy="raft"}                                 without locks that were passed on
 //! critical_section_seconds_total{strategy="raft",phase="waiting"}    also "holding" and "releasing"
-//! refused_writes_total{strategy="raft"}                              by a fencing token, a version or a condition
+//! refused_writes_total{strategy="raft"}                              by a token, a version or a condition
 //! ```
 
 use std::sync::atomic::AtomicU64;
@@ -66,7 +66,8 @@ impl Costs {
         self.grants.get_or_create(&OfStrategy { strategy }).inc();
     }
 
-    /// Counts a write if it was refused. An accepted one creates the series, so that a reader can tell 0 from "not counted".
+    /// Counts a write if it was refused. An accepted one creates the series, so that a reader can tell 0 from
+    /// "not counted".
     pub(crate) fn write(&self, strategy: &'static str, was_refused: bool) {
         self.refused.get_or_create(&OfStrategy { strategy }).inc_by(was_refused.into());
     }

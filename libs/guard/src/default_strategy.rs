@@ -1,4 +1,5 @@
-//! Checks that an instance can serve its default strategy. Otherwise it would start, and refuse each ordinary purchase.
+//! Checks that an instance can serve its default strategy. Otherwise it would start, and refuse each ordinary
+//! purchase.
 
 use std::time::Duration;
 
@@ -12,7 +13,8 @@ use crate::{GuardArgs, Guards};
 /// How long a probe waits for its lock. Only other probes of the same instance hold that lock.
 const PROBE_WAIT: Duration = Duration::from_secs(1);
 
-/// Finds out whether Redis, etcd or Consul grants locks. It has its own session, so the metrics do not count its locks.
+/// Finds out whether Redis, etcd or Consul grants locks. It has its own session, so the metrics do not count
+/// its locks.
 #[derive(Debug, Clone)]
 pub struct ServerProbe {
     guards: Guards,
@@ -53,7 +55,8 @@ impl GuardArgs {
             None | Some(Server::LockCluster | Server::Postgres) => return Ok(None),
             Some(server) => server,
         };
-        // The prefix of the real locks, because a server may allow no other. The number separates instances of one name.
+        // The prefix of the real locks, because a server may allow no other. The number separates instances
+        // of one name.
         let name = format!("event/probe:{instance}:{}", std::process::id());
         let guards = self.without_database()?.passing_on(Duration::ZERO);
         Ok(Some(ServerProbe { guards, strategy: self.strategy, server, name }))

@@ -33,7 +33,8 @@ impl GuardError {
         ProblemKind::StrategyUnavailable.slug(),
     ];
 
-    /// The member of a problem which says that no retry succeeds until the settings of the service are changed.
+    /// The member of a problem which says that no retry succeeds until the settings of the service are
+    /// changed.
     pub const PERMANENT: &'static str = "permanent";
 
     /// The slug and the detail for the client, and when a retry makes sense. The status is always 503.
@@ -68,7 +69,8 @@ impl GuardError {
         }
     }
 
-    /// Logs the error: a long wait is normal, an unavailable server is not, and a rejected token must be corrected.
+    /// Logs the error: a long wait is normal, an unavailable server is not, and a rejected token must be
+    /// corrected.
     pub fn log(&self) {
         match self {
             Self::WaitTimeout | Self::NotConfigured(_) => {

@@ -1,19 +1,22 @@
 //! The strategies that protect a critical section.
 //!
-//! A service writes its section once (read, decide, write). It calls [`Guards::enter`] before and gets an [`Entry`], which
-//! contains the [`WriteRule`]: what the write at the end of the section has to check.
+//! A service writes its section once (read, decide, write). It calls [`Guards::enter`] before and gets an
+//! [`Entry`], which contains the [`WriteRule`]: what the write at the end of the section has to check.
 //!
 //! The table in [`Strategy::properties`](ticketing_types::Strategy::properties) says which lock each
 //! strategy takes, what its write checks, and when it can oversell. This crate does what it says.
 //!
-//! Requests with different strategies may write to the same row. Those that never oversell are also right together: every
-//! write changes the row's version, and a write that was computed from an old version is refused.
+//! Requests with different strategies may write to the same row. Those that never oversell are also right
+//! together: every write changes the row's version, and a write that was computed from an old version is
+//! refused.
 //!
 //! The folder `strategy` has one file for each lock, which says how it works and what breaks it.
 //!
-//! That table is about seats. Checkout and billing protect the money with [`Guards::enter_charge`] and a [`fence`].
+//! That table is about seats. Checkout and billing protect the money with [`Guards::enter_charge`] and a
+//! [`fence`].
 //!
-//! Enter before you take a database connection. Otherwise the requests that wait for a lock occupy all connections.
+//! Enter before you take a database connection. Otherwise the requests that wait for a lock occupy all
+//! connections.
 //!
 //! This crate is internal: it is not offered to other programs.
 

@@ -1,11 +1,13 @@
-//! [`Turns`]: how the requests of one instance share a lock service. The same for the lock cluster, Redis, etcd and Consul.
+//! [`Turns`]: how the requests of one instance share a lock service. The same for the lock cluster, Redis,
+//! etcd and Consul.
 //!
-//! Requests that want the same locks queue here, in the order of their arrival, and only the first one waits at the lock
-//! service. When its section ends, it may *pass the lock on* to the next request, which costs no message and no disk write.
-//! Other instances wait meanwhile, so a grant is passed on only while it is young (`--lock-pass-on-ms`).
+//! Requests that want the same locks queue here, in the order of their arrival, and only the first one waits
+//! at the lock service. When its section ends, it may *pass the lock on* to the next request, which costs no
+//! message and no disk write. Other instances wait meanwhile, so a grant is passed on only while it is young
+//! (`--lock-pass-on-ms`).
 //!
-//! Requests that share a grant share its fencing token, which then cannot distinguish them. Inventory also compares the
-//! version of the row. Checkout and billing have only the token, and never pass a lock on.
+//! Requests that share a grant share its fencing token, which then cannot distinguish them. Inventory also
+//! compares the version of the row. Checkout and billing have only the token, and never pass a lock on.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,8 +19,8 @@ use crate::GuardError;
 use crate::queue::{Front, Queues};
 use crate::strategy::{HeldLock, LockService, Releasing};
 
-/// Without a queue at the lock service, an instance that has held a lock for so long pauses for a tenth of that time.
-/// Otherwise it would get the lock again before another instance notices the release.
+/// Without a queue at the lock service, an instance that has held a lock for so long pauses for a tenth of
+/// that time. Otherwise it would get the lock again before another instance notices the release.
 const LONG_HOLD: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(15);
 
@@ -64,7 +66,8 @@ impl Turns {
         let front = timeout(wait, self.queues.front(&names.join("\n"))).await;
         let mut front = front.map_err(|_| GuardError::WaitTimeout)?;
 
-        // If each waiter found out by itself that the service is down, the last one would wait for all their timeouts.
+        // If each waiter found out by itself that the service is down, the last one would wait for all their
+        // timeouts.
         if let Some((error, failed_at)) = &front.value.failure
             && *failed_at > arrived_at
         {
@@ -96,7 +99,8 @@ impl Turns {
 }
 
 impl Turn {
-    /// Passes the lock on if a request waits and the grant is younger than `pass_on`. If not, returns what releases it.
+    /// Passes the lock on if a request waits and the grant is younger than `pass_on`. If not, returns what
+    /// releases it.
     pub(crate) fn end(self, pass_on: Duration) -> Option<Releasing> {
         let mut front = self.take_front();
         let held = self.granted_at.elapsed();
@@ -123,8 +127,8 @@ impl Turn {
         }))
     }
 
-    /// Stops the keep-alive until the result is dropped. The request stands for a paused process, so the other requests of
-    /// this instance wait at the lock service, as those of another process would.
+    /// Stops the keep-alive until the result is dropped. The request stands for a paused process, so the
+    /// other requests of this instance wait at the lock service, as those of another process would.
     pub(crate) fn pause(&self) -> Box<dyn Send> {
         drop(self.take_front());
         self.lock.pause_keep_alive()

@@ -15,7 +15,8 @@ impl std::panic::UnwindSafe for Mutexes {}
 impl std::panic::RefUnwindSafe for Mutexes {}
 
 impl Mutexes {
-    /// Locks all of `names`, always in the same order: two requests with the same names cannot wait for each other.
+    /// Locks all of `names`, always in the same order: two requests with the same names cannot wait for each
+    /// other.
     pub async fn lock(&self, names: &[String]) -> Vec<Front<()>> {
         let mut locked = Vec::new();
         for name in names.iter().collect::<BTreeSet<_>>() {
@@ -75,7 +76,8 @@ impl<T: Default> Place<T> {
 impl<T: Default> Drop for Place<T> {
     fn drop(&mut self) {
         let mut queues = self.queues.lock();
-        // Dropped under the map's lock: of two requests that leave at the same moment, each would still count the other.
+        // Dropped under the map's lock: of two requests that leave at the same moment, each would still count
+        // the other.
         drop(std::mem::take(&mut self.mutex));
         if queues.get(&self.name).is_some_and(|mutex| Arc::strong_count(mutex) == 1) {
             queues.remove(&self.name);

@@ -1,7 +1,7 @@
 //! [`WaitTimes`]: the histogram `lock_wait_seconds`, which shows how long requests waited for a lock.
 //!
-//! A wait counts however it ends: with the lock, with an error, or because the request has left the queue. If only successful
-//! waits counted, the histogram would hide the longest ones.
+//! A wait counts however it ends: with the lock, with an error, or because the request has left the queue. If
+//! only successful waits counted, the histogram would hide the longest ones.
 
 use std::time::Instant;
 
@@ -31,7 +31,8 @@ impl Default for WaitTimes {
 }
 
 impl WaitTimes {
-    /// Creates the histograms before their first wait: Prometheus's `rate` does not see the first value of a series.
+    /// Creates the histograms before their first wait: Prometheus's `rate` does not see the first value of a
+    /// series.
     pub(crate) fn register(&self, metrics: &Metrics, is_offered: impl Fn(Strategy) -> bool) {
         for &strategy in Strategy::ALL {
             if strategy.takes_lock() && is_offered(strategy) {

@@ -1,7 +1,7 @@
 //! Flags that several programs share. Each flag has an environment variable, a default and a unit.
 //!
-//! A service has one struct for its flags and its settings. Programs fill it from the command line; tests, and the
-//! program that starts all services, begin with [`defaults`] and set the fields.
+//! A service has one struct for its flags and its settings. Programs fill it from the command line; tests,
+//! and the program that starts all services, begin with [`defaults`] and set the fields.
 
 use std::ffi::{OsStr, OsString};
 use std::net::SocketAddr;
@@ -61,8 +61,15 @@ pub struct ServiceArgs {
     #[command(flatten)]
     pub hosts: Hosts,
 
-    /// Database (sqlite://PATH or postgres://…), created if it does not exist. All instances of a service share it
-    #[arg(long, env = "DATABASE_URL", hide_env_values = true, default_value = "", value_parser = OrDefault(StringValueParser::new()))]
+    /// Database (sqlite://PATH or postgres://…), created if it does not exist. All instances of a service
+    /// share it
+    #[arg(
+        long,
+        env = "DATABASE_URL",
+        hide_env_values = true,
+        default_value = "",
+        value_parser = OrDefault(StringValueParser::new())
+    )]
     pub database_url: String,
 
     /// Allow requests to inject faults (the `Fault` header and /v1/faults). Not for production
@@ -89,7 +96,8 @@ pub struct LockArgs {
     )]
     pub lock_urls: Vec<String>,
 
-    /// File with the token that the lock cluster requires from its clients, or env:NAME for an environment variable
+    /// File with the token that the lock cluster requires from its clients, or env:NAME for an environment
+    /// variable
     #[arg(
         long = "lock-client-token-file",
         env = "LOCK_CLIENT_TOKEN_FILE",
@@ -113,8 +121,8 @@ impl LockArgs {
 /// The presenter's token: the front door requires it, and programs that work for the presenter send it.
 #[derive(Debug, Clone, clap::Args)]
 pub struct PresenterArgs {
-    /// File with the presenter's token, or env:NAME for an environment variable. The front door requires the token
-    /// for creating events, running rounds and injecting faults
+    /// File with the presenter's token, or env:NAME for an environment variable. The front door requires the
+    /// token for creating events, running rounds and injecting faults
     #[arg(
         long = "presenter-token-file",
         env = "PRESENTER_TOKEN_FILE",
@@ -135,7 +143,8 @@ impl PresenterArgs {
     }
 }
 
-/// Returns the settings that a program has without any flag. Ignores the environment, so that tests can rely on them.
+/// Returns the settings that a program has without any flag. Ignores the environment, so that tests can rely
+/// on them.
 pub fn defaults<A: clap::Args>() -> A {
     #[expect(clippy::disallowed_methods, reason = "the command reads no variables")]
     let matches = without_variables(A::augment_args(Command::new("defaults"))).get_matches_from(["defaults"]);
@@ -176,8 +185,8 @@ fn is_service_link(variable: &OsStr) -> bool {
         && matches!(value.split_once("://"), Some(("tcp" | "udp" | "sctp", _)))
 }
 
-/// A parser for which an empty variable counts as not set. Compose and shell scripts pass on a variable that is not set as an
-/// empty one.
+/// A parser for which an empty variable counts as not set. Compose and shell scripts pass on a variable that
+/// is not set as an empty one.
 #[derive(Debug, Clone)]
 pub struct OrDefault<P>(pub P);
 

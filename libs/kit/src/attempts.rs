@@ -1,8 +1,8 @@
 //! [`Attempts`]: how often, and after which pauses, something is tried again.
 //!
-//! If a thousand requests read the same version, one of them can write, and 999 have to read again. If all did so at once,
-//! the next round would be the same. So each waits for a random time below a bound that doubles with every failure ("full
-//! jitter"), until a deadline or for a number of tries.
+//! If a thousand requests read the same version, one of them can write, and 999 have to read again. If all
+//! did so at once, the next round would be the same. So each waits for a random time below a bound that
+//! doubles with every failure ("full jitter"), until a deadline or for a number of tries.
 
 use std::time::{Duration, Instant};
 

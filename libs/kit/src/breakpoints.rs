@@ -1,12 +1,13 @@
 //! Breakpoints: places at which one chosen request waits until it is released, as in a debugger.
 //!
-//! A controller sends its [`Orders`] under a name to every instance (`PUT /v1/breakpoints/{name}`), and then a request with
-//! the header `Breakpoints: <name>`. The request waits at a breakpoint for as long as the orders list it. The response to
-//! the orders says what the waiting request has seen, and since when it waits. Each [fault point](crate::faults) is a
-//! breakpoint, too. The tests use those.
+//! A controller sends its [`Orders`] under a name to every instance (`PUT /v1/breakpoints/{name}`), and then
+//! a request with the header `Breakpoints: <name>`. The request waits at a breakpoint for as long as the
+//! orders list it. The response to the orders says what the waiting request has seen, and since when it
+//! waits. Each [fault point](crate::faults) is a breakpoint, too. The tests use those.
 //!
-//! Orders describe a state, so they can be sent twice. They are valid for [`LEASE`]: a controller that crashes leaves no
-//! request waiting. Like all [faults](crate::faults), breakpoints exist only in a process with `--enable-faults`.
+//! Orders describe a state, so they can be sent twice. They are valid for [`LEASE`]: a controller that
+//! crashes leaves no request waiting. Like all [faults](crate::faults), breakpoints exist only in a process
+//! with `--enable-faults`.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -63,9 +64,10 @@ impl State {
 pub(crate) struct Breakpoints(Arc<Mutex<HashMap<String, watch::Sender<State>>>>);
 
 impl Breakpoints {
-    /// Replaces the orders of a name. Returns what its request has seen, if the request still waits. An object also gets
-    /// the member `waited_us`, with which a controller can put the steps of several processes in order without their clocks,
-    /// and the member `waiting`, which counts the requests that wait under this name.
+    /// Replaces the orders of a name. Returns what its request has seen, if the request still waits. An
+    /// object also gets the member `waited_us`, with which a controller can put the steps of several
+    /// processes in order without their clocks, and the member `waiting`, which counts the requests that wait
+    /// under this name.
     pub(crate) fn order(&self, name: String, orders: Orders) -> Result<Option<Value>, Problem> {
         let mut names = self.names();
         let valid_until = Instant::now() + LEASE;
@@ -119,7 +121,8 @@ pub struct Controlled {
 }
 
 impl Controlled {
-    /// Waits while the orders list this breakpoint. `pause` stops the keep-alive of the lock until its result is dropped.
+    /// Waits while the orders list this breakpoint. `pause` stops the keep-alive of the lock until its result
+    /// is dropped.
     pub async fn wait_at<P>(
         &self,
         breakpoint: &'static str,
@@ -150,7 +153,8 @@ impl Controlled {
         }
     }
 
-    /// Whether the reply is lost at this fault point. Only the first one is, so that the retry gets its answer.
+    /// Whether the reply is lost at this fault point. Only the first one is, so that the retry gets its
+    /// answer.
     pub(crate) fn drops_reply_at(&self, point: &str) -> bool {
         let Some(state) = &self.state else { return false };
         state.send_if_modified(|state| {

@@ -7,8 +7,8 @@ use rustls_platform_verifier::BuilderVerifierExt as _;
 
 use crate::lookups::SharedLookups;
 
-/// The TLS settings of all clients, because reading the system's CA certificates is slow. `None` on a machine without any:
-/// reqwest would build no client there, although plain HTTP needs none.
+/// The TLS settings of all clients, because reading the system's CA certificates is slow. `None` on a machine
+/// without any: reqwest would build no client there, although plain HTTP needs none.
 static TLS: LazyLock<Option<rustls::ClientConfig>> = LazyLock::new(|| {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
@@ -28,7 +28,8 @@ pub fn http_client() -> reqwest::Client {
         .dns_resolver(SharedLookups::default())
         .connect_timeout(Duration::from_secs(1))
         .pool_max_idle_per_host(1024)
-        // Shorter than the server's: a call on a connection that the server just closed has an unknown outcome.
+        // Shorter than the server's: a call on a connection that the server just closed has an unknown
+        // outcome.
         .pool_idle_timeout(Duration::from_secs(20))
         .build()
         .expect("the TLS settings were checked before")
@@ -40,7 +41,8 @@ pub fn http_client_builder() -> reqwest::ClientBuilder {
     if TLS.is_some() { builder } else { builder.tls_certs_only([]) }
 }
 
-/// Returns the text of an error with its causes. The text of reqwest's errors ends before the interesting part.
+/// Returns the text of an error with its causes. The text of reqwest's errors ends before the interesting
+/// part.
 pub fn causes(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(Some(error), |error| error.source());
     causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")

@@ -7,7 +7,8 @@ use std::time::Duration;
 use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
-/// What happens at a fault point. Written `delay=500ms`, `pause=6s`, `error=503`, `drop-reply`, `duplicate`, `exit`.
+/// What happens at a fault point. Written `delay=500ms`, `pause=6s`, `error=503`, `drop-reply`, `duplicate`,
+/// `exit`.
 #[derive(Debug, Clone, Display, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Effect {
@@ -53,7 +54,9 @@ impl FromStr for Effect {
             _ => None,
         };
         known.ok_or_else(|| {
-            "an effect is delay=500ms, pause=6s (both up to 300s), error=503 (400 to 599), drop-reply, duplicate or exit".to_owned()
+            "an effect is delay=500ms, pause=6s (both up to 300s), error=503 (400 to 599), drop-reply, \
+             duplicate or exit"
+                .to_owned()
         })
     }
 }

@@ -1,9 +1,10 @@
 //! Parses bodies, paths and queries. An error names the field: `{pointer: "/items/0/quantity", reason: "…"}`.
 //!
-//! Parsing is the validation: the types of the fields cannot hold an invalid value, so a handler needs no further checks.
+//! Parsing is the validation: the types of the fields cannot hold an invalid value, so a handler needs no
+//! further checks.
 //!
-//! A body over the limit is read to its end (up to 8 MiB) before it is refused. Otherwise the client, which still sends,
-//! would see a reset connection instead of the 413.
+//! A body over the limit is read to its end (up to 8 MiB) before it is refused. Otherwise the client, which
+//! still sends, would see a reset connection instead of the 413.
 
 use std::{fmt::Display, str::FromStr, time::Duration};
 
@@ -61,7 +62,8 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for ApiJson<T> {
     }
 }
 
-/// Parses a JSON body, which must be an object. (serde would accept a list of the values without their names.)
+/// Parses a JSON body, which must be an object. (serde would accept a list of the values without their
+/// names.)
 pub fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
     // Some editors begin a file with a byte order mark.
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
@@ -196,7 +198,8 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for ApiPath
                 return Err(Problem::internal());
             }
         };
-        // Some errors have the position of the parameter and not its name. Without a position, it is the first one.
+        // Some errors have the position of the parameter and not its name. Without a position, it is the
+        // first one.
         let (at, reason) = match error.into_kind() {
             ErrorKind::InvalidUtf8InPathParam { key } => {
                 return Err(Problem::invalid(format!("/{key}"), "is not valid UTF-8"));

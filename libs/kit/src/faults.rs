@@ -1,8 +1,8 @@
 //! Fault injection: named points in a service where a test or a demonstration can cause a failure.
 //!
-//! A point is one line: `faults.at("billing.after-capture", &context).scope(id).hit().await?`. Nothing happens there unless
-//! the process was started with faults enabled *and* the point is armed: for all requests (`PUT /v1/faults/{point}`) or for
-//! one (the `Fault` header).
+//! A point is one line: `faults.at("billing.after-capture", &context).scope(id).hit().await?`. Nothing
+//! happens there unless the process was started with faults enabled *and* the point is armed: for all
+//! requests (`PUT /v1/faults/{point}`) or for one (the `Fault` header).
 //!
 //! | effect | what happens at the point |
 //! |---|---|
@@ -13,8 +13,8 @@
 //! | `duplicate` | continues; a point that sends a request sends it twice |
 //! | `exit` | ends the process, as `kill -9` does |
 //!
-//! Whether a fault fires depends on the seed of its rule and on the number of the hit, not on the clock. So the same seed
-//! fires at the same hits again.
+//! Whether a fault fires depends on the seed of its rule and on the number of the hit, not on the clock. So
+//! the same seed fires at the same hits again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -293,8 +293,8 @@ impl<'a, F: FnOnce()> Hit<'a, F> {
         Hit { faults, point, request, scope, on_pause: Some(on_pause) }
     }
 
-    /// Waits if the request has a breakpoint here. Then injects the fault, if there is one, and returns its effect. An error is
-    /// the response to send.
+    /// Waits if the request has a breakpoint here. Then injects the fault, if there is one, and returns its
+    /// effect. An error is the response to send.
     pub async fn hit(mut self) -> Result<Option<Effect>, Problem> {
         if let Some(breakpoints) = &self.request.controlled {
             let pause = || {

@@ -1,7 +1,7 @@
 //! `/readyz`: says whether a service can do its work.
 //!
-//! `/healthz` only says that the process runs. The difference decides what an operator does: a service whose database is
-//! down must not be restarted for it, but should receive no requests.
+//! `/healthz` only says that the process runs. The difference decides what an operator does: a service whose
+//! database is down must not be restarted for it, but should receive no requests.
 //!
 //! A service stays ready if it cannot reach one that it calls, because it can still answer reads and
 //! finish purchases later. But it adds a remark, so that the front door does not call the shop ready.
@@ -59,8 +59,8 @@ struct Check {
 impl Check {
     /// Runs the check. If no earlier run is in progress, this one continues when the result is dropped.
     ///
-    /// A new connection to a distant database can take longer than a request waits. If each run ended with its
-    /// request, that connection would never be complete. This way, the next run finds it open.
+    /// A new connection to a distant database can take longer than a request waits. If each run ended with
+    /// its request, that connection would never be complete. This way, the next run finds it open.
     fn start(&self) -> BoxFuture<'static, Result<(), String>> {
         let checking = (self.run)();
         let mut lasting = self.lasting.lock();

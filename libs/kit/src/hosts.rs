@@ -5,8 +5,8 @@
 //! | DNS rebinding: the host name of the page resolves to this service | `Host` must be `localhost`, an IP address or an allowed name |
 //! | cross-site writes: a browser sends forms to any site | `Sec-Fetch-Site` must be `same-origin` or `none`; unless it is `same-origin`, `Origin` must be this service or its public URL |
 //!
-//! An IP address is always accepted: a rebinding page needs a name that its owner controls. Programs other than
-//! browsers send neither `Origin` nor `Sec-Fetch-Site`, and are not affected.
+//! An IP address is always accepted: a rebinding page needs a name that its owner controls. Programs other
+//! than browsers send neither `Origin` nor `Sec-Fetch-Site`, and are not affected.
 
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, Method, StatusCode, header};
@@ -16,8 +16,9 @@ use std::net::IpAddr;
 use crate::problem::{self, Problem};
 
 /// It has no address to paste, because a proxy may hide the scheme and the port that the browser uses.
-const PUBLIC_URL_ADVICE: &str = "If you came through your own tunnel or proxy, restart the server with --public-url and the address \
-    that guests open, as in --public-url https://talk.example. Under Docker Compose, put it into the variable PUBLIC_URL.";
+const PUBLIC_URL_ADVICE: &str = "If you came through your own tunnel or proxy, restart the server with \
+    --public-url and the address that guests open, as in --public-url https://talk.example. Under Docker \
+    Compose, put it into the variable PUBLIC_URL.";
 
 /// The host names by which clients may call a service.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -37,7 +38,8 @@ pub struct Hosts {
 }
 
 impl Hosts {
-    /// For a service with the flag `--public-url`. Allows the host of that URL, and writes from pages at that URL.
+    /// For a service with the flag `--public-url`. Allows the host of that URL, and writes from pages at that
+    /// URL.
     #[must_use]
     pub fn with_public_url(mut self, url: Option<&str>) -> Self {
         let url = url.and_then(|url| reqwest::Url::parse(url).ok());
@@ -90,7 +92,8 @@ impl Hosts {
             format!("This server does not know the name {name}. {PUBLIC_URL_ADVICE}")
         } else {
             format!(
-                "this service is not known as {name:?}; to allow the name, start it with --allowed-hosts or ALLOWED_HOSTS"
+                "this service is not known as {name:?}; to allow the name, start it with --allowed-hosts or \
+                 ALLOWED_HOSTS"
             )
         }
     }
@@ -103,7 +106,8 @@ impl Hosts {
     }
 }
 
-/// Returns the response for a refused request. A person who has opened an unknown name in a browser gets a sentence, not JSON.
+/// Returns the response for a refused request. A person who has opened an unknown name in a browser gets a
+/// sentence, not JSON.
 pub(crate) fn refusal(why: Problem, headers: &HeaderMap, path: &str) -> Response {
     let is_page =
         headers.get(header::ACCEPT).is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"));
@@ -153,8 +157,8 @@ fn is_cross_site(headers: &HeaderMap, host: &Authority, public_origin: Option<&s
         .get_all("sec-fetch-site")
         .iter()
         .any(|site| site.as_bytes() != b"same-origin" && site.as_bytes() != b"none");
-    // Behind a proxy, `Host` may be the address of this service and `Origin` that of the proxy. The browser knows better, and
-    // no page can set this header.
+    // Behind a proxy, `Host` may be the address of this service and `Origin` that of the proxy. The browser
+    // knows better, and no page can set this header.
     let is_same_origin = headers.get("sec-fetch-site").is_some_and(|site| site == "same-origin");
     foreign_site || foreign_origin && !is_same_origin
 }

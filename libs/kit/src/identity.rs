@@ -1,10 +1,11 @@
 //! `GET /instance`: tells a caller which instance it has reached, and at which address.
 //!
-//! A caller that [finds instances by DNS](crate::instances) sends its requests to that address. Later, another program can get
-//! the same address. So each process has a random id, each of these requests names the id that it expects, and any other process
-//! refuses the request.
+//! A caller that [finds instances by DNS](crate::instances) sends its requests to that address. Later,
+//! another program can get the same address. So each process has a random id, each of these requests names
+//! the id that it expects, and any other process refuses the request.
 //!
-//! A URL in a fixed list can name the wrong service. So a request to such a URL names the service that it expects.
+//! A URL in a fixed list can name the wrong service. So a request to such a URL names the service that it
+//! expects.
 
 use std::net::SocketAddr;
 use std::sync::LazyLock;
@@ -39,7 +40,8 @@ pub(crate) struct Identity {
     pub(crate) instance: String,
     /// New with each start of the process.
     pub(crate) run_id: u64,
-    /// Where the instance accepted the connection. Behind a load balancer, the caller has connected to another address.
+    /// Where the instance accepted the connection. Behind a load balancer, the caller has connected to
+    /// another address.
     pub(crate) address: SocketAddr,
     /// Whether the process has received SIGTERM.
     pub(crate) stopping: bool,

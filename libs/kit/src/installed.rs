@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Where packages put a server that is not in the `PATH`: a folder, and how the name of each version in it begins.
+/// Where packages put a server that is not in the `PATH`: a folder, and how the name of each version in it
+/// begins.
 const PACKAGES: [(&str, &str); 6] = [
     ("/usr/lib/postgresql", ""),
     ("/usr", "pgsql-"),

@@ -1,5 +1,5 @@
-//! What the lock cluster and the services of the shop have in common: how they respond, call each other, start and stop.
-//! No SQL, no business rules.
+//! What the lock cluster and the services of the shop have in common: how they respond, call each other,
+//! start and stop. No SQL, no business rules.
 //!
 //! This crate is internal: it is not offered to other programs.
 //!

@@ -1,5 +1,5 @@
-//! The limit of open files. A thousand buyers need two thousand sockets if all services run in one process, and many
-//! shells start programs with a limit of 1,024.
+//! The limit of open files. A thousand buyers need two thousand sockets if all services run in one process,
+//! and many shells start programs with a limit of 1,024.
 
 /// The limit to request.
 const NOFILE_WANTED: u64 = 65_536;
@@ -11,15 +11,16 @@ const CONNECTIONS_MAX: u64 = 16_384;
 /// Fewest connections of one port.
 const CONNECTIONS_MIN: u64 = 64;
 
-/// Returns how many connections one port may have: a quarter of the open files, because there are other ports, outgoing
-/// connections and files.
+/// Returns how many connections one port may have: a quarter of the open files, because there are other
+/// ports, outgoing connections and files.
 pub fn connections_max() -> usize {
     let files = rlimit::Resource::NOFILE.get_soft().unwrap_or(NOFILE_WANTED);
     let connections = (files / 4).clamp(CONNECTIONS_MIN, CONNECTIONS_MAX);
     usize::try_from(connections).expect("a small number")
 }
 
-/// Raises the limit of open files as far as the system allows, makes room for them, and warns if that is not enough.
+/// Raises the limit of open files as far as the system allows, makes room for them, and warns if that is not
+/// enough.
 pub fn raise_nofile() {
     match rlimit::increase_nofile_limit(NOFILE_WANTED) {
         Ok(limit) if limit >= NOFILE_ENOUGH => tracing::debug!(limit, "open files"),
@@ -30,9 +31,9 @@ pub fn raise_nofile() {
     grow_file_table();
 }
 
-/// Linux doubles the table of a process's open files whenever it is full, and each time stops the thread for 10 ms or more.
-/// The buyers of the first burst would arrive far apart (decision 0029). The table never shrinks, so one high descriptor
-/// is enough.
+/// Linux doubles the table of a process's open files whenever it is full, and each time stops the thread for
+/// 10 ms or more. The buyers of the first burst would arrive far apart (decision 0029). The table never
+/// shrinks, so one high descriptor is enough.
 #[cfg(target_os = "linux")]
 fn grow_file_table() {
     let files = rlimit::Resource::NOFILE.get_soft().map_or(NOFILE_ENOUGH, |limit| limit.min(NOFILE_ENOUGH));

@@ -1,7 +1,7 @@
 //! [`SharedLookups`]: one DNS lookup for all connections that are opened at about the same time.
 //!
-//! A burst opens a connection for each buyer, and reqwest would look the same name up for each. Under Docker so many lookups
-//! are slow, so the buyers would arrive one by one (decision 0029).
+//! A burst opens a connection for each buyer, and reqwest would look the same name up for each. Under Docker
+//! so many lookups are slow, so the buyers would arrive one by one (decision 0029).
 
 use std::collections::HashMap;
 use std::io;
@@ -15,7 +15,8 @@ use parking_lot::Mutex;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use tokio::time::Instant;
 
-/// How long a lookup is shared, from its start. Short, because a container that restarts can get another address.
+/// How long a lookup is shared, from its start. Short, because a container that restarts can get another
+/// address.
 const SHARED_FOR: Duration = Duration::from_millis(250);
 
 type Lookup = Shared<BoxFuture<'static, Result<Vec<SocketAddr>, Arc<io::Error>>>>;

@@ -1,7 +1,7 @@
 //! Prometheus metrics: a registry per service instance, and the HTTP metrics of every service.
 //!
-//! All series have the labels `service` and `instance`, because several instances may run in one process. Requests are
-//! counted by route pattern, not by path: an id in a label would create one series per purchase.
+//! All series have the labels `service` and `instance`, because several instances may run in one process.
+//! Requests are counted by route pattern, not by path: an id in a label would create one series per purchase.
 
 mod format;
 mod samples;
@@ -85,7 +85,8 @@ impl Metrics {
         Self { labels, registry, read_samples: None, requests, duration, in_flight, refused }
     }
 
-    /// Adds a service's own series: `metrics.register(|registry| registry.register("…", "…", counter.clone()))`.
+    /// Adds a service's own series: `metrics.register(|registry| registry.register("…", "…",
+    /// counter.clone()))`.
     pub fn register(&self, add: impl FnOnce(&mut Registry)) {
         add(&mut self.registry.lock());
     }
@@ -109,7 +110,8 @@ impl Metrics {
         body
     }
 
-    /// Methods that HTTP does not define count as one: otherwise a client could fill the memory with new ones.
+    /// Methods that HTTP does not define count as one: otherwise a client could fill the memory with new
+    /// ones.
     pub(crate) fn observe(&self, method: &str, route: &str, status: u16, took: Duration) {
         let known = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"].contains(&method);
         let method = if known { method } else { "other" }.to_owned();

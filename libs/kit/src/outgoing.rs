@@ -1,8 +1,9 @@
 //! [`Outgoing`]: a request to another service, over the network or inside this process.
 //!
-//! If the other service runs in this process, the request goes to its routes without a socket. That saves a fifth of the
-//! processor time of a purchase. Everything else is the same as over the network: headers, faults, timeouts and the
-//! limit of requests in progress. A caller that gives up ends the request, and a service that stops finishes its requests.
+//! If the other service runs in this process, the request goes to its routes without a socket. That saves a
+//! fifth of the processor time of a purchase. Everything else is the same as over the network: headers,
+//! faults, timeouts and the limit of requests in progress. A caller that gives up ends the request, and a
+//! service that stops finishes its requests.
 
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 

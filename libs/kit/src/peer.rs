@@ -1,14 +1,14 @@
 //! [`Peer`]: calls from one service to another.
 //!
-//! A call over a network has three outcomes, and to confuse two of them loses money: it was **done**, it was **not done**,
-//! or the outcome is **unknown** (a timeout, a reset, a 5xx). After an unknown outcome the caller sends *the same request*
-//! again; the other service recognizes it by the id that the caller chose.
+//! A call over a network has three outcomes, and to confuse two of them loses money: it was **done**, it was
+//! **not done**, or the outcome is **unknown** (a timeout, a reset, a 5xx). After an unknown outcome the
+//! caller sends *the same request* again; the other service recognizes it by the id that the caller chose.
 //!
-//! A 503 with `Retry-After` promises that nothing was done, unless its slug ends in `-unknown`. A problem with
-//! `"outcome": "unknown"` promises nothing, whatever its status is.
+//! A 503 with `Retry-After` promises that nothing was done, unless its slug ends in `-unknown`. A problem
+//! with `"outcome": "unknown"` promises nothing, whatever its status is.
 //!
-//! A peer has several instances over one database. [`Instances`] knows which there are, and how healthy each is. The healthiest
-//! take turns, and one that refuses the connection is skipped.
+//! A peer has several instances over one database. [`Instances`] knows which there are, and how healthy each
+//! is. The healthiest take turns, and one that refuses the connection is skipped.
 
 use std::collections::HashMap;
 use std::panic::Location;
@@ -94,8 +94,8 @@ struct Inner {
     name: &'static str,
     instances: Instances,
     has_checks: bool,
-    /// Each kind of call has its own counter. With a shared one, two kinds that alternate would each reach only every second
-    /// instance.
+    /// Each kind of call has its own counter. With a shared one, two kinds that alternate would each reach
+    /// only every second instance.
     turns: Mutex<HashMap<Kind, usize>>,
     http: reqwest::Client,
     timeout: Duration,
@@ -130,8 +130,8 @@ pub struct Answer<T> {
 }
 
 impl Peer {
-    /// A peer with these instances, or with those behind one `dns+http://` URL. `timeout` limits each attempt of a call, unless
-    /// the call has its own.
+    /// A peer with these instances, or with those behind one `dns+http://` URL. `timeout` limits each attempt
+    /// of a call, unless the call has its own.
     ///
     /// The instances are checked in the background. A list of one is not, because there is nothing to choose.
     pub fn new(
@@ -168,8 +168,8 @@ impl Peer {
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// Sends work only to instances of the [`HttpService`](crate::HttpService) with this name. A URL that leads to
-    /// another of our services is skipped, and reported in the log and at `/readyz`.
+    /// Sends work only to instances of the [`HttpService`](crate::HttpService) with this name. A URL that
+    /// leads to another of our services is skipped, and reported in the log and at `/readyz`.
     #[must_use]
     pub fn only_to(self, service: &'static str) -> Self {
         self.inner.instances.expect(service);
@@ -186,7 +186,8 @@ impl Peer {
         &self.inner.instances
     }
 
-    /// Checks that an instance of this service answers, ready or not. The error begins with the name of the service.
+    /// Checks that an instance of this service answers, ready or not. The error begins with the name of the
+    /// service.
     pub(crate) async fn reach(&self) -> Result<(), String> {
         let Inner { name, instances, http, .. } = &*self.inner;
         instances.reach(name, http).await.map_err(|why| format!("{name} ({why})"))
@@ -275,10 +276,11 @@ impl Call<'_> {
         Err(CallError::Unreachable { peer, reason: instances.why_none().unwrap_or(refused) })
     }
 
-    /// Sends the request until there is an answer, for at most `limit`. Only for requests that may be repeated.
+    /// Sends the request until there is an answer, for at most `limit`. Only for requests that may be
+    /// repeated.
     ///
-    /// After a try with an unknown outcome, only a decision of the service about this request ends the doubt. A later
-    /// try that was not executed says nothing about the earlier one.
+    /// After a try with an unknown outcome, only a decision of the service about this request ends the doubt.
+    /// A later try that was not executed says nothing about the earlier one.
     pub async fn retry_for<T: DeserializeOwned>(&self, limit: Duration) -> Result<Answer<T>, CallError> {
         let mut attempts = Attempts::within(limit);
         let mut doubt = None;

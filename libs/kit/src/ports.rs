@@ -9,7 +9,8 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use socket2::{Domain, Socket, Type};
 
-/// The kernel uses ports from 32,768 for outgoing connections. A server that restarts could find such a port taken.
+/// The kernel uses ports from 32,768 for outgoing connections. A server that restarts could find such a port
+/// taken.
 const FIRST: u16 = 10_000;
 const BLOCKS: u16 = 220;
 const BLOCK_LEN: u16 = 100;
@@ -18,15 +19,16 @@ const RESERVED_MAX: usize = 20;
 /// This machine accepts or refuses a connection at once, unless a firewall drops it.
 const TRIAL_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// The ports of this process. Many tests and load tests run at the same time, and a port that is free now may be chosen by
-/// another one before its server starts. So each process listens on the first port of a block, and uses the others.
+/// The ports of this process. Many tests and load tests run at the same time, and a port that is free now may
+/// be chosen by another one before its server starts. So each process listens on the first port of a block,
+/// and uses the others.
 struct Blocks {
     reserved: VecDeque<TcpListener>,
     unused: Range<u16>,
 }
 
-/// Returns this many different ports of 127.0.0.1 that are free now. A port is not returned again for a long time, so a
-/// server that restarts finds it still free.
+/// Returns this many different ports of 127.0.0.1 that are free now. A port is not returned again for a long
+/// time, so a server that restarts finds it still free.
 ///
 /// # Errors
 /// There are too few, or `count` is above 99.
@@ -62,8 +64,8 @@ impl Blocks {
     }
 }
 
-/// Binds without listening. A process that another thread is starting has a copy of the socket for a moment, and a copy that
-/// listens would keep the server from its port.
+/// Binds without listening. A process that another thread is starting has a copy of the socket for a moment,
+/// and a copy that listens would keep the server from its port.
 fn is_free(port: u16) -> bool {
     !would_share(address(port))
         && Socket::new(Domain::IPV4, Type::STREAM, None).is_ok_and(|socket| {
@@ -71,8 +73,9 @@ fn is_free(port: u16) -> bool {
         })
 }
 
-/// Whether a bind could succeed although another program listens on this port. With `SO_REUSEADDR`, macOS lets one program
-/// listen on 127.0.0.1:8080 and another one on 0.0.0.0:8080. Clients then reach the wrong one. Linux refuses the second bind.
+/// Whether a bind could succeed although another program listens on this port. With `SO_REUSEADDR`, macOS
+/// lets one program listen on 127.0.0.1:8080 and another one on 0.0.0.0:8080. Clients then reach the wrong
+/// one. Linux refuses the second bind.
 pub(crate) fn would_share(addr: SocketAddr) -> bool {
     cfg!(not(target_os = "linux")) && has_listener(addr)
 }

@@ -1,9 +1,11 @@
 //! [`Problem`]: the body of every error response (RFC 9457).
 //!
-//! `{type: "/problems/<slug>", title, status, detail, instance}`, and more members for some slugs: `errors`, `lines`,
-//! `known`. Programs read the slug, people read the detail. The cause (an SQL error, for example) is logged and never sent.
+//! `{type: "/problems/<slug>", title, status, detail, instance}`, and more members for some slugs: `errors`,
+//! `lines`, `known`. Programs read the slug, people read the detail. The cause (an SQL error, for example) is
+//! logged and never sent.
 //!
-//! [`Problem::decode`] reads the error response of another service, also if it is not a problem but a proxy's HTML page.
+//! [`Problem::decode`] reads the error response of another service, also if it is not a problem but a proxy's
+//! HTML page.
 
 use std::{borrow::Cow, ops::Deref, time::Duration};
 

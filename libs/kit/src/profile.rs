@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-/// The profile of this program: `debug`, `demo`, `release`, or `unknown` for other settings. Cargo's profile `dev` is `debug`,
-/// as its folder is.
+/// The profile of this program: `debug`, `demo`, `release`, or `unknown` for other settings. Cargo's profile
+/// `dev` is `debug`, as its folder is.
 pub const NAME: &str = env!("BUILD_PROFILE");
 
 const UNKNOWN: &str = "unknown";

@@ -1,7 +1,7 @@
 //! [`ReservedPort`]: a port that belongs to this process before its server starts.
 //!
-//! A port that was only found free may be taken by another program a moment later. A reservation listens at once, and
-//! [`bind`](crate::bind) passes that socket to the server.
+//! A port that was only found free may be taken by another program a moment later. A reservation listens at
+//! once, and [`bind`](crate::bind) passes that socket to the server.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,14 +10,16 @@ use std::net::SocketAddr;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::net::{TcpListener, TcpSocket};
 
-/// Connections that wait to be accepted. The system may allow fewer, and delays or resets the others. macOS allows 128.
+/// Connections that wait to be accepted. The system may allow fewer, and delays or resets the others. macOS
+/// allows 128.
 const BACKLOG: u32 = 16_384;
 
 /// The socket is `None` when its server has taken it.
 type Sockets = BTreeMap<SocketAddr, Option<std::net::TcpListener>>;
 
-/// A reservation. Keep it until all parts that call this address have stopped: after its server has stopped, another
-/// program may get the port, and [`Outgoing`](crate::Outgoing) sends nothing to it while the reservation exists.
+/// A reservation. Keep it until all parts that call this address have stopped: after its server has stopped,
+/// another program may get the port, and [`Outgoing`](crate::Outgoing) sends nothing to it while the
+/// reservation exists.
 #[derive(Debug)]
 pub struct ReservedPort(SocketAddr);
 

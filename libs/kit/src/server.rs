@@ -1,11 +1,11 @@
 //! Listens on a port, serves requests, and stops.
 //!
-//! This replaces `axum::serve`, which waits forever for clients that do not stop reading. Here a shutdown accepts no new
-//! connections, closes idle ones, and gives requests in progress [`DRAIN`] to finish. Then the remaining connections are
-//! closed.
+//! This replaces `axum::serve`, which waits forever for clients that do not stop reading. Here a shutdown
+//! accepts no new connections, closes idle ones, and gives requests in progress [`DRAIN`] to finish. Then the
+//! remaining connections are closed.
 //!
-//! The number of connections is limited ([`Slots`]), and so is the time of each part: 75 s for the head of a request, 10 s
-//! for its body, and on Linux 30 s for a response that the client does not read.
+//! The number of connections is limited ([`Slots`]), and so is the time of each part: 75 s for the head of a
+//! request, 10 s for its body, and on Linux 30 s for a response that the client does not read.
 //!
 //! [`Hosts`] refuses requests that a foreign web page may have sent, before they reach the routes.
 //!
@@ -71,7 +71,8 @@ const REFUSE_MAX: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy)]
 pub struct Remote(pub SocketAddr);
 
-/// Listens on an address, or takes the socket of its [`ReservedPort`](crate::ReservedPort). An error names the address.
+/// Listens on an address, or takes the socket of its [`ReservedPort`](crate::ReservedPort). An error names
+/// the address.
 pub fn bind(addr: SocketAddr) -> anyhow::Result<TcpListener> {
     bind_for_flag(addr, "--listen")
 }
@@ -96,8 +97,8 @@ pub fn cannot_listen(addr: SocketAddr, flag: &str, error: io::Error) -> anyhow::
 
 /// What the `start` function of a service returns.
 ///
-/// It is boxed to save compile time: every crate that awaits an `async fn` compiles its body again, which would be the
-/// whole service.
+/// It is boxed to save compile time: every crate that awaits an `async fn` compiles its body again, which
+/// would be the whole service.
 pub type Starting = BoxFuture<'static, anyhow::Result<Running>>;
 
 /// A running service. It stops when its shutdown token is cancelled.
@@ -170,7 +171,9 @@ async fn run(
                     // While the port is full, further connections wait in the kernel.
                     let Some(slot) = shutdown.run_until_cancelled(slots.wait()).await else { break };
                     let (router, hosts) = (router.clone(), hosts.clone());
-                    connections.spawn(serve_connection(stream, Remote(remote), router, hosts, shutdown.clone(), slot));
+                    connections.spawn(
+                        serve_connection(stream, Remote(remote), router, hosts, shutdown.clone(), slot)
+                    );
                 }
                 Err(error) => {
                     // Mostly too many open files. An immediate retry would use a whole processor.
@@ -262,15 +265,16 @@ async fn serve_connection(
     }
 }
 
-/// Makes this the last response of its connection if the process is about to stop. Closing an idle connection later would lose a
-/// request that the client sends in the same moment.
+/// Makes this the last response of its connection if the process is about to stop. Closing an idle connection
+/// later would lose a request that the client sends in the same moment.
 fn close_if_stopping(response: &mut Response) {
     if crate::shutdown::is_announced() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
         response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
 }
 
-/// Answers 503 on a connection that has lost its slot. Its request may have begun in that moment, so the outcome is unknown.
+/// Answers 503 on a connection that has lost its slot. Its request may have begun in that moment, so the
+/// outcome is unknown.
 async fn refuse(mut stream: TcpStream) -> io::Result<()> {
     let problem = Problem::busy("outcome-unknown", Duration::from_secs(1));
     let body = problem

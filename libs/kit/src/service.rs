@@ -1,7 +1,8 @@
 //! [`HttpService`]: turns the routes of a service into a complete HTTP service.
 //!
-//! Adds what every service offers: `/healthz`, `/readyz`, `/instance`, `/metrics`, `/openapi.json`, `/v1/faults`, and problems for
-//! unknown paths and methods. Every request to the service's own routes passes the tower layers of `service/layers.rs`.
+//! Adds what every service offers: `/healthz`, `/readyz`, `/instance`, `/metrics`, `/openapi.json`,
+//! `/v1/faults`, and problems for unknown paths and methods. Every request to the service's own routes passes
+//! the tower layers of `service/layers.rs`.
 //!
 //! Health and metrics are outside of the limit: an overloaded service must still be able to report its state.
 
@@ -81,13 +82,15 @@ impl HttpService {
         self
     }
 
-    /// Names a service that this one calls. `/readyz` remarks if it cannot be reached, and still says "ready".
+    /// Names a service that this one calls. `/readyz` remarks if it cannot be reached, and still says
+    /// "ready".
     pub fn calls(mut self, peer: crate::Peer) -> Self {
         self.checks.peers.push(peer);
         self
     }
 
-    /// Calls `read` for each request to `/metrics`, and adds its samples. It must limit its own time and work.
+    /// Calls `read` for each request to `/metrics`, and adds its samples. It must limit its own time and
+    /// work.
     pub fn samples<F, Fut>(mut self, read: F) -> Self
     where
         F: Fn() -> Fut + Send + Sync + 'static,
@@ -103,7 +106,8 @@ impl HttpService {
         self
     }
 
-    /// Allows bodies of [`crate::extract::LIST_LEN_MAX`] bytes on these routes, which take lists of a thousand entries.
+    /// Allows bodies of [`crate::extract::LIST_LEN_MAX`] bytes on these routes, which take lists of a
+    /// thousand entries.
     pub fn with_long_bodies(mut self, routes: &'static [&'static str]) -> Self {
         self.long_bodies = routes;
         self

@@ -1,9 +1,11 @@
 //! Turns signals into a token that all parts of the process watch.
 //!
-//! The first Ctrl-C or SIGTERM cancels the token, and the process finishes its requests. A second one ends it at once.
+//! The first Ctrl-C or SIGTERM cancels the token, and the process finishes its requests. A second one ends it
+//! at once.
 //!
-//! With `--stop-delay-ms`, SIGTERM first only announces the stop. The process still serves, but it is not ready, and it closes each
-//! connection after the next response. So its callers move to other instances before the port closes.
+//! With `--stop-delay-ms`, SIGTERM first only announces the stop. The process still serves, but it is not
+//! ready, and it closes each connection after the next response. So its callers move to other instances
+//! before the port closes.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -22,8 +24,15 @@ static IS_ANNOUNCED: AtomicBool = AtomicBool::new(false);
 /// How a program stops.
 #[derive(Debug, Clone, clap::Args)]
 pub struct StopArgs {
-    /// How long a service still serves after SIGTERM, so that its callers can move to other instances, in milliseconds
-    #[arg(long = "stop-delay-ms", env = "STOP_DELAY_MS", default_value = "0", global = true, value_parser = OrDefault(ms(0..=60_000)))]
+    /// How long a service still serves after SIGTERM, so that its callers can move to other instances, in
+    /// milliseconds
+    #[arg(
+        long = "stop-delay-ms",
+        env = "STOP_DELAY_MS",
+        default_value = "0",
+        global = true,
+        value_parser = OrDefault(ms(0..=60_000))
+    )]
     pub stop_delay: Duration,
 }
 

@@ -1,9 +1,9 @@
 //! The connection slots of a port.
 //!
-//! Each connection costs a file descriptor and some memory, so a port has a limited number of slots. When all slots are
-//! taken, a new connection replaces **the one that has been idle for the longest time**. A connection with a request in
-//! progress is never replaced; if all have one, the new connection waits. So clients that connect and send nothing only
-//! displace each other.
+//! Each connection costs a file descriptor and some memory, so a port has a limited number of slots. When all
+//! slots are taken, a new connection replaces **the one that has been idle for the longest time**. A
+//! connection with a request in progress is never replaced; if all have one, the new connection waits. So
+//! clients that connect and send nothing only displace each other.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
 
-/// A younger connection is not replaced by one that can wait. In a burst, its request has only not been read yet.
-/// A longer time would let silent connections delay all others.
+/// A younger connection is not replaced by one that can wait. In a burst, its request has only not been read
+/// yet. A longer time would let silent connections delay all others.
 const IDLE_MIN: Duration = Duration::from_millis(250);
 /// How often a connection that waits looks for a slot.
 const LOOK_EVERY: Duration = Duration::from_millis(10);

@@ -1,8 +1,9 @@
 //! Work that must finish although the client has disconnected, and work without a client.
 //!
-//! hyper drops the future of a request when its client disconnects. A critical section must not end like that: it would
-//! release its lock while its commit may still be on the way to the database, and the next holder would read old data.
-//! So such work runs in its own task, and the process waits for these tasks before it closes its database.
+//! hyper drops the future of a request when its client disconnects. A critical section must not end like
+//! that: it would release its lock while its commit may still be on the way to the database, and the next
+//! holder would read old data. So such work runs in its own task, and the process waits for these tasks
+//! before it closes its database.
 
 use std::time::Duration;
 
@@ -27,9 +28,11 @@ impl Tasks {
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> impl Future<Output = T> {
-        // Boxed here: in an `async fn`, each caller that waits would keep room for a copy of the whole future.
+        // Boxed here: in an `async fn`, each caller that waits would keep room for a copy of the whole
+        // future.
         let work = Box::pin(work);
-        // These tasks are never aborted: an error is a panic, which the caller would have had without the task.
+        // These tasks are never aborted: an error is a panic, which the caller would have had without the
+        // task.
         async { self.spawn(work).await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic())) }
     }
 

@@ -1,5 +1,5 @@
-//! Writes logs to stderr: as text on a terminal, as JSON lines otherwise. stdout has only the program's own output, such as
-//! `ready http://…`. [`kit_output`] keeps a closed or stalled log from affecting the program.
+//! Writes logs to stderr: as text on a terminal, as JSON lines otherwise. stdout has only the program's own
+//! output, such as `ready http://…`. [`kit_output`] keeps a closed or stalled log from affecting the program.
 
 mod filter;
 
@@ -10,9 +10,9 @@ use tracing_subscriber::{
 
 use crate::{LogFormat, TelemetryArgs, input::with_scheme, traces};
 
-/// What a service logs without `RUST_LOG`. openraft warns thirty times per second that a member is down; the lock node
-/// logs that once, so openraft's own messages are left out. So are those about refused and abandoned requests, whose callers
-/// get an answer. At `info`, raft_log writes a line for each flush.
+/// What a service logs without `RUST_LOG`. openraft warns thirty times per second that a member is down; the
+/// lock node logs that once, so openraft's own messages are left out. So are those about refused and
+/// abandoned requests, whose callers get an answer. At `info`, raft_log writes a line for each flush.
 pub const DEFAULT_FILTER: &str = "info,openraft=warn,openraft::core=error,openraft::replication=error,\
     openraft::engine::handler::replication_handler=error,openraft::raft::api::management=off,\
     openraft::raft::responder=error,chunked_wal=warn,raft_log=warn,sqlx=warn,hyper=warn";
@@ -20,8 +20,8 @@ pub const DEFAULT_FILTER: &str = "info,openraft=warn,openraft::core=error,openra
 /// main module of each missed threshold. The result of the load test names both.
 pub const QUIET_FILTER: &str = "warn,openraft=off,goose=off,goose::=warn,goose::goose=error";
 
-/// The target of the spans that say which request or purchase a line is about. No filter hides them, because a
-/// warning needs them most. Create them at the level `error`, and with few fields.
+/// The target of the spans that say which request or purchase a line is about. No filter hides them, because
+/// a warning needs them most. Create them at the level `error`, and with few fields.
 pub const CONTEXT: &str = "last_ticket::context";
 
 /// Starts logging for a service, and the export of [`traces`]. Does nothing if logging was started before.

@@ -1,11 +1,12 @@
 //! Exports spans as OpenTelemetry traces, if a collector is configured. Otherwise nothing here does any work.
 //!
-//! Each request is a span, and its parent is the span of the caller: [`HttpService`](crate::HttpService) reads the header
-//! `traceparent`, and [`Peer`](crate::Peer) sends it. Work that is caused in another way joins its trace with [`join`].
+//! Each request is a span, and its parent is the span of the caller: [`HttpService`](crate::HttpService)
+//! reads the header `traceparent`, and [`Peer`](crate::Peer) sends it. Work that is caused in another way
+//! joins its trace with [`join`].
 //!
-//! OpenTelemetry expects one service per process, but ours may run several. So [`join`] puts the service's name into the span's
-//! context. The sampler, which sees each new span, copies the name into an attribute. The exporter groups the spans by that
-//! attribute, and sends each group under its service's name.
+//! OpenTelemetry expects one service per process, but ours may run several. So [`join`] puts the service's
+//! name into the span's context. The sampler, which sees each new span, copies the name into an attribute.
+//! The exporter groups the spans by that attribute, and sends each group under its service's name.
 //!
 //! A slow collector delays no request: spans wait in a queue of 2048, and further ones are dropped.
 
@@ -42,8 +43,8 @@ use crate::input::without_password;
 /// The header of W3C Trace Context.
 pub const TRACEPARENT: &str = "traceparent";
 
-/// The spans that are exported, with the log messages inside of them. The spans at `debug` are parts of a request, which
-/// the logs leave out.
+/// The spans that are exported, with the log messages inside of them. The spans at `debug` are parts of a
+/// request, which the logs leave out.
 const EXPORTED: &str = "info,openraft=off,guard=debug,inventory=debug,lock_node::service=debug";
 /// How long the collector may take to accept some spans.
 const EXPORT_MAX: Duration = Duration::from_secs(5);
@@ -74,7 +75,8 @@ where
         .with_filter(EXPORTED.parse::<Targets>().expect("the filter can be read"))
 }
 
-/// Exports the last spans, for at most two seconds. Call it when the services have stopped, outside of the runtime.
+/// Exports the last spans, for at most two seconds. Call it when the services have stopped, outside of the
+/// runtime.
 pub fn flush() {
     if let Some(provider) = PROVIDER.get()
         && let Err(error) = provider.shutdown_with_timeout(FLUSH_MAX)
@@ -83,7 +85,8 @@ pub fn flush() {
     }
 }
 
-/// Makes `span` a part of `service` and of the trace in `traceparent` (W3C Trace Context). Call it before the span is entered.
+/// Makes `span` a part of `service` and of the trace in `traceparent` (W3C Trace Context). Call it before the
+/// span is entered.
 pub fn join(span: &Span, service: &'static str, traceparent: Option<&str>) {
     if PROVIDER.get().is_none() {
         return;
@@ -110,8 +113,8 @@ pub fn new_traceparent() -> String {
     format!("00-{:032x}-{:016x}-01", rand::random::<u128>() | 1, rand::random::<u64>() | 1)
 }
 
-/// Returns the trace id in a `traceparent`, if that is valid: `00-<32 hex>-<16 hex>-<2 hex>` in lower case, with
-/// ids that are not all zero.
+/// Returns the trace id in a `traceparent`, if that is valid: `00-<32 hex>-<16 hex>-<2 hex>` in lower case,
+/// with ids that are not all zero.
 pub fn trace_id(traceparent: &str) -> Option<&str> {
     let mut parts = traceparent.split('-');
     let mut hex = |len: usize| {
@@ -134,8 +137,8 @@ pub(crate) fn is_exported() -> bool {
     PROVIDER.get().is_some()
 }
 
-/// Gives a request without a valid `traceparent` a new one, so that all services log the same trace id. If traces
-/// are exported, the span of the request begins the trace.
+/// Gives a request without a valid `traceparent` a new one, so that all services log the same trace id. If
+/// traces are exported, the span of the request begins the trace.
 pub(crate) fn begin_if_missing(headers: &mut HeaderMap) {
     if !is_exported() && trace_id_in(headers).is_none() {
         let value = HeaderValue::try_from(new_traceparent()).expect("hexadecimal digits and dashes");
@@ -183,7 +186,8 @@ impl ShouldSample for Sampler {
         let caller = context.map(|context| context.span().span_context().clone());
         let is_of_interest = match caller.filter(|caller| caller.is_valid()) {
             Some(_) => true,
-            // A trace begins with a request that writes. Health checks and open pages would hide the purchases.
+            // A trace begins with a request that writes. Health checks and open pages would hide the
+            // purchases.
             None => attributes.iter().any(|field| {
                 field.key.as_str() == "http.method" && !matches!(&*field.value.as_str(), "GET" | "HEAD")
             }),

@@ -4,7 +4,8 @@ use std::process::ExitCode;
 
 use crate::{stderr, stdout};
 
-/// Prints the help, the version, or why the command line is wrong. Returns `wrong` as the exit status in the last case.
+/// Prints the help, the version, or why the command line is wrong. Returns `wrong` as the exit status in the
+/// last case.
 pub fn usage(error: &clap::Error, wrong: u8) -> ExitCode {
     let (stream, status) = if error.use_stderr() { (stderr(), wrong) } else { (stdout(), 0) };
     // clap decides on the colours of a terminal.

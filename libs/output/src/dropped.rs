@@ -29,7 +29,8 @@ pub(crate) fn count(text: &[u8]) {
     UNREPORTED.fetch_add(lines, Relaxed);
 }
 
-/// Reports the lines that were dropped since the last report. It does not use the logger, whose filter could hide the report.
+/// Reports the lines that were dropped since the last report. It does not use the logger, whose filter could
+/// hide the report.
 pub(crate) fn report(is_last_chance: bool, write: impl FnOnce(&str) -> io::Result<()>) {
     if UNREPORTED.load(Relaxed) == 0 {
         return;

@@ -1,7 +1,7 @@
 //! [`Output`]: starts the queues, and decides how long the exit of the program waits for them.
 //!
-//! A result waits for its reader without a limit, as in other programs, because the reader may be a pager. All other text
-//! waits only while the reader accepts some of it. Ctrl-C or SIGTERM ends each wait.
+//! A result waits for its reader without a limit, as in other programs, because the reader may be a pager.
+//! All other text waits only while the reader accepts some of it. Ctrl-C or SIGTERM ends each wait.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::process::ExitCode;
@@ -57,7 +57,8 @@ impl Output {
         self
     }
 
-    /// Waits for the queues. Returns `status`, or `failed` in place of a success whose result was not written.
+    /// Waits for the queues. Returns `status`, or `failed` in place of a success whose result was not
+    /// written.
     pub fn finish(self, status: ExitCode, failed: u8) -> ExitCode {
         let has_result = || SINKS.stdout.state().pending(Kind::Result) > 0;
         wait_while(|| has_result() && !HAS_SIGNAL.load(Relaxed) && !(self.is_interrupted)());
@@ -80,8 +81,9 @@ impl Drop for Output {
     }
 }
 
-/// Lets Ctrl-C and SIGTERM end the wait of [`Output::finish`]. Call it wherever the program installs a handler for them:
-/// that handler remains until the exit, so these signals do not end the process by themselves.
+/// Lets Ctrl-C and SIGTERM end the wait of [`Output::finish`]. Call it wherever the program installs a
+/// handler for them: that handler remains until the exit, so these signals do not end the process by
+/// themselves.
 ///
 /// # Errors
 /// The system refuses the handler.
@@ -98,7 +100,8 @@ pub fn flush(limit: Duration) {
     wait_while(|| began.elapsed() < limit && !SINKS.both().iter().all(|sink| sink.state().is_idle()));
 }
 
-/// Waits while a reader accepts text. The signal that has stopped the program does not end this wait; a further one does.
+/// Waits while a reader accepts text. The signal that has stopped the program does not end this wait; a
+/// further one does.
 fn drain() {
     HAS_SIGNAL.store(false, Relaxed);
     let began = Instant::now();

@@ -1,7 +1,7 @@
 //! [`Help`]: `-h` fits on one screen, and `--help` lists all flags under headings.
 //!
-//! Many commands share their flags, but a newcomer needs different ones in each. So a program describes its help in one
-//! table. The table changes only what is printed, after clap has parsed the command line.
+//! Many commands share their flags, but a newcomer needs different ones in each. So a program describes its
+//! help in one table. The table changes only what is printed, after clap has parsed the command line.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -21,8 +21,8 @@ const DEFAULT_LEN_MAX: usize = 30;
 pub struct Help {
     /// What `-h` shows. A command that is not listed shows no flags there.
     pub summaries: &'static [Summary],
-    /// The headings of `--help`, each with its flags: `("Ports", "--port --gateway-port")`. Other flags come first, under
-    /// "Options". A flag that declares its own heading keeps it, and comes last.
+    /// The headings of `--help`, each with its flags: `("Ports", "--port --gateway-port")`. Other flags come
+    /// first, under "Options". A flag that declares its own heading keeps it, and comes last.
     pub headings: &'static [(&'static str, &'static str)],
 }
 
@@ -38,7 +38,8 @@ pub struct Summary {
 }
 
 impl Help {
-    /// Does the same as [`usage`], with this layout. `error` is what clap has returned for `program` and `arguments`.
+    /// Does the same as [`usage`], with this layout. `error` is what clap has returned for `program` and
+    /// `arguments`.
     pub fn usage(
         &self,
         error: &clap::Error,
@@ -71,7 +72,8 @@ impl Help {
                 let status = usage(error, wrong);
                 if let Some(variable) = refused_variable(error, &command) {
                     errln!(
-                        "The value comes from the environment variable {variable}. To ignore it, run: unset {variable}"
+                        "The value comes from the environment variable {variable}. To ignore it, run: unset \
+                         {variable}"
                     );
                 }
                 status
@@ -162,7 +164,8 @@ fn with_explained_values(arg: Arg) -> Arg {
     arg.help(help).hide_possible_values(true)
 }
 
-/// Returns the environment variable whose value clap has refused. clap names only the flag, which the user has not typed.
+/// Returns the environment variable whose value clap has refused. clap names only the flag, which the user
+/// has not typed.
 fn refused_variable<'a>(error: &clap::Error, command: &'a Command) -> Option<&'a str> {
     let flag = error.get(ContextKind::InvalidArg)?.to_string();
     let refused = error.get(ContextKind::InvalidValue)?.to_string();

@@ -2,8 +2,9 @@
 //!
 //! This crate is internal: it is not offered to other programs.
 //!
-//! `println!` panics if its pipe is closed, and blocks while the pipe is full. Here a separate thread writes, and the
-//! program only adds text to a queue. `main` begins with [`Output::start`] and ends with [`Output::finish`].
+//! `println!` panics if its pipe is closed, and blocks while the pipe is full. Here a separate thread writes,
+//! and the program only adds text to a queue. `main` begins with [`Output::start`] and ends with
+//! [`Output::finish`].
 //!
 //! | text | written with | if the reader has stalled | if the write fails |
 //! |---|---|---|---|
@@ -11,7 +12,8 @@
 //! | a line of a server, such as `ready …` | [`announce!`] | the exit waits for 3 s | nothing happens |
 //! | logs, errors and progress | [`errln!`], [`stderr()`] | the same; lines beyond 8 MiB are dropped and counted | the lines are counted |
 //!
-//! This is a separate crate so that the judge of the exercises and the k6 engine can use it without an HTTP server.
+//! This is a separate crate so that the judge of the exercises and the k6 engine can use it without an HTTP
+//! server.
 
 mod cli;
 mod dropped;

@@ -1,7 +1,7 @@
 //! Helpers for the tests of all crates, in layers.
 //!
-//! Cargo compiles a test again when any of its dependencies changes. So a crate depends only on the layer that its tests need,
-//! and its `Cargo.toml` gives that layer the name `testkit`:
+//! Cargo compiles a test again when any of its dependencies changes. So a crate depends only on the layer
+//! that its tests need, and its `Cargo.toml` gives that layer the name `testkit`:
 //!
 //! | package | has | depends on |
 //! |---|---|---|

@@ -1,4 +1,5 @@
-//! Durations and URLs as people type them. All programs use these parsers, so a form that works in one flag works in all.
+//! Durations and URLs as people type them. All programs use these parsers, so a form that works in one flag
+//! works in all.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ pub fn duration(text: &str) -> Result<Duration, String> {
         .map_err(|_| "a duration is a number with a unit, such as 500ms, 1.5s or 1m30s".to_owned())
 }
 
-/// Parses the base URL of an HTTP server. Adds `http://` if there is no scheme, and removes a slash at the end.
+/// Parses the base URL of an HTTP server. Adds `http://` if there is no scheme, and removes a slash at the
+/// end.
 ///
 /// # Errors
 /// Says which forms are accepted. The text contains no password.
@@ -31,7 +33,8 @@ pub fn with_scheme(scheme: &str, url: &str) -> String {
     if url.contains("://") { url.to_owned() } else { format!("{scheme}://{url}") }
 }
 
-/// Also hides what follows a host or a user: a list is split at commas, so `http://me:se,cret@host` arrives in two parts.
+/// Also hides what follows a host or a user: a list is split at commas, so `http://me:se,cret@host` arrives
+/// in two parts.
 fn without_cut_password(text: &str) -> String {
     let colon = text
         .match_indices(':')
@@ -42,8 +45,9 @@ fn without_cut_password(text: &str) -> String {
 
 /// Hides the passwords of a URL, for messages.
 ///
-/// It does not parse the URL, because errors also show invalid ones, and a password can contain any sign. So it hides all that
-/// could be one: from the first `:` to the last `@`, and from a parameter such as `password=` to the end.
+/// It does not parse the URL, because errors also show invalid ones, and a password can contain any sign. So
+/// it hides all that could be one: from the first `:` to the last `@`, and from a parameter such as
+/// `password=` to the end.
 pub fn without_password(url: &str) -> String {
     let is_scheme = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || "+-. ".contains(c));
     let scheme = url.split_once("://").map(|(name, _)| name).filter(|name| is_scheme(name));

@@ -1,9 +1,11 @@
 //! Reads a `postgres://` URL as psql does, into the keywords of libpq.
 //!
-//! Such a URL is not one of the web: it can have several hosts or none, `#` and `+` are ordinary characters, and a password
-//! can contain `?`. See [Connection URIs](https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-CONNSTRING-URIS).
+//! Such a URL is not one of the web: it can have several hosts or none, `#` and `+` are ordinary characters,
+//! and a password can contain `?`. See
+//! [Connection URIs](https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-CONNSTRING-URIS).
 //!
-//! An error never repeats a value: after a `/` or an `@` that is not encoded, each could be a part of the password.
+//! An error never repeats a value: after a `/` or an `@` that is not encoded, each could be a part of the
+//! password.
 
 use anyhow::{Context as _, bail, ensure};
 use percent_encoding::percent_decode_str;
@@ -19,7 +21,8 @@ struct Parts<'a> {
 }
 
 /// Returns the URL of a service's database. A database name in the server's URL becomes a prefix:
-/// `postgres://h/demo` + `inventory` → `postgres://h/demo_inventory`; `postgres://h` → `postgres://h/inventory`.
+/// `postgres://h/demo` + `inventory` → `postgres://h/demo_inventory`; `postgres://h` →
+/// `postgres://h/inventory`.
 pub fn per_service_url(server_url: &str, service: &str) -> String {
     let Parts { server, database, query, .. } = Parts::of(server_url);
     let name =
@@ -51,7 +54,8 @@ pub fn keywords(url: &str) -> anyhow::Result<Vec<(String, String)>> {
     let Parts { login, hosts, database, query, .. } = Parts::of(&url);
     ensure!(
         !database.contains('@'),
-        "the URL has an @ after a /; write a / in a password as %2F, and an @ in the name of a database as %40"
+        "the URL has an @ after a /; write a / in a password as %2F, and an @ in the name of a database as \
+         %40"
     );
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
     let (hosts, ports): (Vec<_>, Vec<_>) =

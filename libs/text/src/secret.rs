@@ -1,5 +1,5 @@
-//! Secrets come from a file or from the environment, never from an argument: every user of the machine can read the
-//! arguments of a program. They are never logged.
+//! Secrets come from a file or from the environment, never from an argument: every user of the machine can
+//! read the arguments of a program. They are never logged.
 
 use std::fmt;
 use std::path::Path;
@@ -35,8 +35,8 @@ impl Secret {
         }
     }
 
-    /// Parses a flag that names a secret: the path of a file, or `env:NAME` for an environment variable, which may be
-    /// missing.
+    /// Parses a flag that names a secret: the path of a file, or `env:NAME` for an environment variable,
+    /// which may be missing.
     ///
     /// # Errors
     /// The file cannot be read, or is empty.

@@ -1,11 +1,12 @@
-//! Chooses the size of a test run. `cargo test` is the quick run, and `THOROUGH=1 cargo test` is the thorough run.
+//! Chooses the size of a test run. `cargo test` is the quick run, and `THOROUGH=1 cargo test` is the thorough
+//! run.
 //!
 //! * [`macro@only`] marks a test that the quick run leaves out.
 //! * [`enabled!`] lets a test choose how many cases it tries.
 //!
-//! Rust's test runner counts each test that returns as passed. It reports a test as left out only if the test was compiled
-//! with `#[ignore]`. So these are macros, which read the variable while the tests are compiled. When the variable changes,
-//! cargo compiles the tests that use them again.
+//! Rust's test runner counts each test that returns as passed. It reports a test as left out only if the test
+//! was compiled with `#[ignore]`. So these are macros, which read the variable while the tests are compiled.
+//! When the variable changes, cargo compiles the tests that use them again.
 //!
 //! This crate is internal: it is not offered to other programs.
 
@@ -14,7 +15,8 @@ use proc_macro::TokenStream;
 /// Makes the compiler tell cargo that the calling crate depends on the variable.
 const TRACK_VARIABLE: &str = r#"const _: Option<&str> = option_env!("THOROUGH");"#;
 
-/// Leaves a test out of the quick run, which reports it as ignored. Write it above `#[test]` or `#[tokio::test]`.
+/// Leaves a test out of the quick run, which reports it as ignored. Write it above `#[test]` or
+/// `#[tokio::test]`.
 #[proc_macro_attribute]
 pub fn only(_arguments: TokenStream, test: TokenStream) -> TokenStream {
     let mut output = expand(|is_thorough| {

@@ -64,7 +64,8 @@ pub struct AuditReport {
     pub purchases: PurchaseCounts,
     /// Purchases with money taken at the gateway.
     pub charged: i64,
-    /// Charges too many: those beyond the first, per buyer and key. An authorization counts, also if it is never captured.
+    /// Charges too many: those beyond the first, per buyer and key. An authorization counts, also if it is
+    /// never captured.
     pub double_charged: i64,
     /// Purchases with money taken (and not refunded) and no ticket.
     pub charged_without_ticket: i64,
@@ -91,14 +92,16 @@ pub struct ShopReport {
     pub verdict: Verdict,
 }
 
-/// What the tables of one service refer to, for the audit of the whole shop. The ids are plain text, because one may be damaged.
+/// What the tables of one service refer to, for the audit of the whole shop. The ids are plain text, because
+/// one may be damaged.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct StoredIds {
     /// The events that must exist.
     pub event_ids: Vec<String>,
     /// The purchases that must exist, and belong to an event.
     pub purchase_ids: Vec<String>,
-    /// Each sentence names rows of this service that are wrong in a way that the audit of one event cannot see.
+    /// Each sentence names rows of this service that are wrong in a way that the audit of one event cannot
+    /// see.
     pub conflicts: Vec<String>,
 }
 

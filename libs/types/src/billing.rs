@@ -7,8 +7,8 @@ use utoipa::ToSchema;
 pub use crate::strategy::Card;
 use crate::{Buyer, Money, PaymentId, RefundId};
 
-/// The field of `payment-unknown` that is `true` if the card gateway has refused a call that it should accept.
-/// Billing repeats the call, but it may succeed only after a person has acted.
+/// The field of `payment-unknown` that is `true` if the card gateway has refused a call that it should
+/// accept. Billing repeats the call, but it may succeed only after a person has acted.
 pub const GATEWAY_REFUSED_FIELD: &str = "gateway_refused";
 
 /// How the `detail` of that problem begins. Keep it: checkout before 0.8 searches for this text.

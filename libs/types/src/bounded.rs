@@ -1,5 +1,5 @@
-//! Whole numbers with a range. JSON has one type of number, so `1.5`, `"1"`, `null`, `-1` and `10³⁰` can all arrive where a
-//! quantity is expected. Each is refused with a message that names the range.
+//! Whole numbers with a range. JSON has one type of number, so `1.5`, `"1"`, `null`, `-1` and `10³⁰` can all
+//! arrive where a quantity is expected. Each is refused with a message that names the range.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -9,7 +9,21 @@ use crate::Invalid;
 macro_rules! bounded {
     ($(#[$doc:meta])* $name:ident: $min:tt ..= $max:tt, $what:literal) => {
         $(#[$doc])*
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, utoipa::ToSchema)]
+        #[
+            derive(
+                Debug,
+                Clone,
+                Copy,
+                PartialEq,
+                Eq,
+                PartialOrd,
+                Ord,
+                Hash,
+                Serialize,
+                Deserialize,
+                utoipa::ToSchema
+            )
+        ]
         #[serde(try_from = "Value")]
         #[schema(value_type = u32, minimum = $min, maximum = $max)]
         pub struct $name(u32);
@@ -29,7 +43,9 @@ macro_rules! bounded {
             fn try_from(n: u64) -> Result<Self, Invalid> {
                 match u32::try_from(n) {
                     Ok(small) if ($min..=$max).contains(&small) => Ok(Self(small)),
-                    _ => Err(Invalid::expected(concat!($what, " is a whole number from ", $min, " to ", $max))),
+                    _ => Err(
+                        Invalid::expected(concat!($what, " is a whole number from ", $min, " to ", $max))
+                    ),
                 }
             }
         }

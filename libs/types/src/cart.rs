@@ -1,5 +1,5 @@
-//! A cart: 1 to 10 lines with at most 10 tickets in all, so that one request cannot hold a whole event. Two lines can have the
-//! same event. They are added up before anything is checked.
+//! A cart: 1 to 10 lines with at most 10 tickets in all, so that one request cannot hold a whole event. Two
+//! lines can have the same event. They are added up before anything is checked.
 
 use std::collections::BTreeMap;
 
@@ -28,8 +28,8 @@ impl Cart {
         &self.0
     }
 
-    /// Returns the number of tickets for each event. The order is the same for all carts, so row locks that are taken in this
-    /// order cannot deadlock.
+    /// Returns the number of tickets for each event. The order is the same for all carts, so row locks that
+    /// are taken in this order cannot deadlock.
     pub fn by_event(&self) -> BTreeMap<&EventId, u32> {
         let mut wanted = BTreeMap::new();
         for line in &self.0 {
@@ -38,8 +38,8 @@ impl Cart {
         wanted
     }
 
-    /// Refuses more than [`Cart::TICKETS_MAX`] tickets. Call it for the cart of a new request: reading JSON does not, because
-    /// version 0.1 has stored larger carts.
+    /// Refuses more than [`Cart::TICKETS_MAX`] tickets. Call it for the cart of a new request: reading JSON
+    /// does not, because version 0.1 has stored larger carts.
     pub fn check_size(&self) -> Result<(), Invalid> {
         if self.0.iter().map(|line| line.quantity.get()).sum::<u32>() > Self::TICKETS_MAX {
             return Err(Invalid::expected("a cart has at most 10 tickets, all lines together"));

@@ -27,7 +27,8 @@ pub enum PurchaseStatus {
     Completed,
     /// Ended without tickets and without a charge.
     Rejected,
-    /// Completed, then cancelled: by the buyer, with a refund, or because the money could not be captured. Its tickets are invalid.
+    /// Completed, then cancelled: by the buyer, with a refund, or because the money could not be captured.
+    /// Its tickets are invalid.
     Cancelled,
 }
 
@@ -56,7 +57,8 @@ pub struct PurchaseTimings {
     /// When inventory had written the stock for this purchase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub written_at: Option<DateTime<Utc>>,
-    /// The number of free seats from which that write was computed. Two purchases with the same number got the same seat.
+    /// The number of free seats from which that write was computed. Two purchases with the same number got
+    /// the same seat.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub available_read: Option<i64>,
 }

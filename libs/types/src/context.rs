@@ -1,8 +1,8 @@
 //! [`CallContext`]: what travels with a request through all services.
 //!
-//! Strategy, payment key, an injected fault and the trace belong to the request, not to a service. A handler takes a
-//! `CallContext` and sends it with every call that it makes. A request without a trace gets one here, so that one purchase
-//! has one trace in all logs.
+//! Strategy, payment key, an injected fault and the trace belong to the request, not to a service. A handler
+//! takes a `CallContext` and sends it with every call that it makes. A request without a trace gets one here,
+//! so that one purchase has one trace in all logs.
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
@@ -14,7 +14,8 @@ use service_kit::{Problem, RequestFault};
 
 use crate::{ChargeStrategy, PaymentKey, ProblemKind, Strategy, header};
 
-/// The points that a `Fault` header can name. The first service checks it, because a later one may never be called.
+/// The points that a `Fault` header can name. The first service checks it, because a later one may never be
+/// called.
 pub const FAULT_POINTS: &[&str] = &[
     "billing.after-authorize",
     "billing.after-capture",

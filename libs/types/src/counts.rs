@@ -1,4 +1,5 @@
-//! What the services count in their databases for the metrics of the front door: the answers under `/v1/counts`.
+//! What the services count in their databases for the metrics of the front door: the answers under
+//! `/v1/counts`.
 
 use std::collections::BTreeMap;
 

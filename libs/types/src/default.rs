@@ -1,6 +1,7 @@
 //! The defaults of the flags that several services have.
 //!
-//! The services cannot share one struct of these flags, because each flag is a public field of their `Config`.
+//! The services cannot share one struct of these flags, because each flag is a public field of their
+//! `Config`.
 #![expect(missing_docs, reason = "the help of each flag explains it")]
 
 pub const STRATEGY: &str = "raft";

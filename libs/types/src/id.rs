@@ -1,7 +1,7 @@
 //! Texts with a rule: ids, buyers and names of events.
 //!
-//! The services make UUIDs; a caller may choose its own ids. A purchase has the same id as its hold and its payment, so
-//! each request and each retry is recognised in every service.
+//! The services make UUIDs; a caller may choose its own ids. A purchase has the same id as its hold and its
+//! payment, so each request and each retry is recognised in every service.
 
 use derive_more::Display;
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,21 @@ use crate::Invalid;
 /// Defines a text type that contains only what `$fits` accepts.
 macro_rules! text {
     ($(#[$meta:meta])* $name:ident, $fits:expr, $expected:expr) => {
-        #[derive(Debug, Clone, Display, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, utoipa::ToSchema)]
+        #[
+            derive(
+                Debug,
+                Clone,
+                Display,
+                PartialEq,
+                Eq,
+                PartialOrd,
+                Ord,
+                Hash,
+                Serialize,
+                Deserialize,
+                utoipa::ToSchema
+            )
+        ]
         #[cfg_attr(feature = "sqlx", derive(sqlx::Type), sqlx(transparent))]
         $(#[$meta])*
         #[serde(try_from = "String")]
@@ -74,8 +88,8 @@ id!(
     RefundId
 );
 id!(
-    /// A purchase of one cart. A client that knows the id can read and cancel the purchase, so it is random, and messages
-    /// for the public show it through [`shorten_uuids`].
+    /// A purchase of one cart. A client that knows the id can read and cancel the purchase, so it is random,
+    /// and messages for the public show it through [`shorten_uuids`].
     PurchaseId
 );
 text!(
@@ -102,9 +116,11 @@ fn is_line(text: &str, len_max: usize) -> bool {
 }
 
 impl Buyer {
-    /// Returns the name without spaces around it and with composed accents (NFC), so that one buyer has one name.
+    /// Returns the name without spaces around it and with composed accents (NFC), so that one buyer has one
+    /// name.
     ///
-    /// Parsing does not do this: the services must still recognise the names of stored purchases as they were sent.
+    /// Parsing does not do this: the services must still recognise the names of stored purchases as they were
+    /// sent.
     pub fn normalized(&self) -> Result<Self, Invalid> {
         match self.0.trim() {
             "" => Err(Invalid::expected("a buyer's name is not only spaces")),
@@ -132,7 +148,8 @@ impl PurchaseId {
     }
 }
 
-/// Cuts each UUID in a message to its last six characters, which are random: enough to find it in a log, too few to use it.
+/// Cuts each UUID in a message to its last six characters, which are random: enough to find it in a log, too
+/// few to use it.
 pub fn shorten_uuids(message: &str) -> String {
     let ends_word = |c: char| !c.is_ascii_alphanumeric() && c != '-';
     let shorten = |part: &str| {

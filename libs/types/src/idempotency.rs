@@ -1,7 +1,8 @@
-//! The `Idempotency-Key` header (draft-ietf-httpapi-idempotency-key-header): the client's name for one purchase.
+//! The `Idempotency-Key` header (draft-ietf-httpapi-idempotency-key-header): the client's name for one
+//! purchase.
 //!
-//! The draft has a quoted string, and most clients send the key without quotes. Both are the same key. A value that could
-//! be read as two keys is refused, because a wrong guess could turn one purchase into two.
+//! The draft has a quoted string, and most clients send the key without quotes. Both are the same key. A
+//! value that could be read as two keys is refused, because a wrong guess could turn one purchase into two.
 
 use axum::{
     extract::FromRequestParts,
@@ -54,9 +55,13 @@ impl IdempotencyKey {
     fn from_headers(headers: &HeaderMap) -> Result<Self, Problem> {
         let mut values = headers.get_all(IDEMPOTENCY_KEY).iter();
         let Some(value) = values.next() else {
-            return Err(ProblemKind::IdempotencyKeyMissing.problem()
+            return Err(ProblemKind::IdempotencyKeyMissing
+                .problem()
                 .title("Idempotency-Key is missing")
-                .detail("Send an Idempotency-Key header that is new for each purchase and the same for each retry of it."));
+                .detail(
+                    "Send an Idempotency-Key header that is new for each purchase and the same for each \
+                     retry of it.",
+                ));
         };
         if values.next().is_some() {
             return Err(invalid("there are several of them"));
@@ -66,8 +71,8 @@ impl IdempotencyKey {
     }
 }
 
-/// Returns the name of checkout's lock for a buyer's key. It is a hash, because the names of locks are public and the key is
-/// a secret.
+/// Returns the name of checkout's lock for a buyer's key. It is a hash, because the names of locks are public
+/// and the key is a secret.
 pub fn lock_name(buyer: &Buyer, key: &str) -> String {
     let hash = Sha256::digest(format!("{buyer}\n{key}"));
     let half = hash.into_iter().take(16).fold(0, |number: u128, byte| (number << 8) | u128::from(byte));

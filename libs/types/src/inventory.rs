@@ -14,7 +14,8 @@ use crate::{
 /// `POST /v1/events`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct CreateEvent {
-    /// Chosen by the caller: the same request again is the same event. Without it, each request creates an event.
+    /// Chosen by the caller: the same request again is the same event. Without it, each request creates an
+    /// event.
     #[serde(default = "EventId::random", deserialize_with = "id_or_random")]
     #[schema(value_type = Option<EventId>)]
     pub id: EventId,
@@ -137,8 +138,8 @@ pub struct Ticket {
     #[cfg_attr(feature = "sqlx", sqlx(rename = "ticket_id"))]
     pub id: TicketId,
     pub event_id: EventId,
-    /// True if its purchase is cancelled, otherwise missing. A retry gets the first answer, so it does not show a later
-    /// cancellation: `GET /v1/purchases/{id}` does.
+    /// True if its purchase is cancelled, otherwise missing. A retry gets the first answer, so it does not
+    /// show a later cancellation: `GET /v1/purchases/{id}` does.
     #[serde(default, skip_serializing_if = "Not::not")]
     #[cfg_attr(feature = "sqlx", sqlx(skip))]
     pub invalid: bool,
@@ -160,7 +161,8 @@ pub struct ShortLine {
     pub requested: u32,
     /// Seats that were free.
     pub available: i64,
-    /// Whether some may still return: from a placed hold, or from a cancellation if the event has `resell_cancelled`.
+    /// Whether some may still return: from a placed hold, or from a cancellation if the event has
+    /// `resell_cancelled`.
     pub may_return: bool,
 }
 

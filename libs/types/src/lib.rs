@@ -1,8 +1,8 @@
-//! The types that services share. They cannot contain a wrong value: a [`Quantity`] is 1 to 10, a [`Cart`] has 1 to 10
-//! lines, a [`Money`] has a currency of ISO 4217.
+//! The types that services share. They cannot contain a wrong value: a [`Quantity`] is 1 to 10, a [`Cart`]
+//! has 1 to 10 lines, a [`Money`] has a currency of ISO 4217.
 //!
-//! Everything that a client sends is parsed into these types. Their derives also define the JSON between the services, the
-//! schemas in `/openapi.json` and the texts in the databases. This crate has no I/O.
+//! Everything that a client sends is parsed into these types. Their derives also define the JSON between the
+//! services, the schemas in `/openapi.json` and the texts in the databases. This crate has no I/O.
 //!
 //! | module | what it holds |
 //! |---|---|
@@ -80,8 +80,9 @@ pub struct SectionTimings {
     /// When inventory had written the stock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub written_at: Option<chrono::DateTime<chrono::Utc>>,
-    /// The number of free seats from which the write was computed. Two sales with the same number sold the same seat, unless a
-    /// seat was returned in between. Missing if the database computed the new number itself.
+    /// The number of free seats from which the write was computed. Two sales with the same number sold the
+    /// same seat, unless a seat was returned in between. Missing if the database computed the new number
+    /// itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub available_read: Option<i64>,
 }

@@ -1,7 +1,8 @@
-//! Money: an amount in minor units and a currency of ISO 4217. No floats, because they lose cents in rounding.
+//! Money: an amount in minor units and a currency of ISO 4217. No floats, because they lose cents in
+//! rounding.
 //!
-//! A currency decides what a minor unit is: 100 make a euro, 1 makes a yen, 1000 make a Kuwaiti dinar. Only what people
-//! read or type needs to know.
+//! A currency decides what a minor unit is: 100 make a euro, 1 makes a yen, 1000 make a Kuwaiti dinar. Only
+//! what people read or type needs to know.
 
 use std::fmt;
 
@@ -30,7 +31,8 @@ impl Currency {
         self.0.code()
     }
 
-    /// Returns the number of decimal places: 2 for the euro. A currency without a minor unit, such as gold, has 0.
+    /// Returns the number of decimal places: 2 for the euro. A currency without a minor unit, such as gold,
+    /// has 0.
     pub fn minor_digits(self) -> u32 {
         self.0.exponent().map_or(0, u32::from)
     }

@@ -1,8 +1,8 @@
 //! [`ProblemKind`]: the errors of the shop, for the services that send them and for all that read them.
 //!
-//! On the wire and in the databases, a kind is its *slug*, such as `sold-out`. Another release can send or store
-//! a slug that this one does not know. So records keep the text, and [`ProblemKind::from_slug`] can return
-//! `None`. `services/boxoffice/src/domain/problems.md` explains each kind.
+//! On the wire and in the databases, a kind is its *slug*, such as `sold-out`. Another release can send or
+//! store a slug that this one does not know. So records keep the text, and [`ProblemKind::from_slug`] can
+//! return `None`. `services/boxoffice/src/domain/problems.md` explains each kind.
 
 use axum::http::StatusCode;
 use service_kit::Problem;

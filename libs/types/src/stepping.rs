@@ -1,5 +1,5 @@
-//! A purchase that runs step by step: what it reports at its [breakpoints](service_kit::breakpoints), and the row that two
-//! such purchases compete for.
+//! A purchase that runs step by step: what it reports at its [breakpoints](service_kit::breakpoints), and the
+//! row that two such purchases compete for.
 
 use std::time::Duration;
 
@@ -9,7 +9,8 @@ use utoipa::ToSchema;
 /// How long a purchase may run step by step.
 pub const TIME_MAX: Duration = Duration::from_secs(30 * 60);
 
-/// The breakpoints in their order. Each is named after the step before it. The first three are inside a critical section.
+/// The breakpoints in their order. Each is named after the step before it. The first three are inside a
+/// critical section.
 pub const BREAKPOINTS: [&str; 4] = ["lock", "read", "write", "unlock"];
 
 /// The step that a request has just finished, and what it has seen.
@@ -54,7 +55,8 @@ impl Step {
 pub struct Report {
     #[serde(flatten)]
     pub step: Step,
-    /// After a write, the statement that the database has accepted or refused. After a read, the one that a write would use.
+    /// After a write, the statement that the database has accepted or refused. After a read, the one that a
+    /// write would use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sql: Option<String>,
     /// How long ago the step has ended. The breakpoint adds it.

@@ -1,4 +1,5 @@
-//! The three choices of a purchase: what protects the seats, what protects the money, and how payment keys are made.
+//! The three choices of a purchase: what protects the seats, what protects the money, and how payment keys
+//! are made.
 //!
 //! [`Strategy::properties`] is the table that shows how the strategies differ.
 
@@ -35,7 +36,8 @@ macro_rules! names {
             }
         }
 
-        // The derive cannot read a `rename` that went through this macro, and would show the names of the variants.
+        // The derive cannot read a `rename` that went through this macro, and would show the names of the
+        // variants.
         impl utoipa::PartialSchema for $name {
             fn schema() -> utoipa::openapi::RefOr<utoipa::openapi::schema::Schema> {
                 utoipa::openapi::schema::ObjectBuilder::new()
@@ -140,8 +142,8 @@ impl Strategy {
         Properties { lock, check, oversells, menu, summary }
     }
 
-    /// Whether this strategy promises that no seat is sold twice. If the others break nothing, the race was "not
-    /// reproduced", not "passed".
+    /// Whether this strategy promises that no seat is sold twice. If the others break nothing, the race was
+    /// "not reproduced", not "passed".
     pub fn never_oversells(self) -> bool {
         self.properties().oversells == Oversells::Never
     }
@@ -178,12 +180,14 @@ impl Strategy {
         }
     }
 
-    /// Whether the read and the write are in one transaction of PostgreSQL. A shop on SQLite does not offer these.
+    /// Whether the read and the write are in one transaction of PostgreSQL. A shop on SQLite does not offer
+    /// these.
     pub fn needs_postgres(self) -> bool {
         self.server() == Some(Server::Postgres)
     }
 
-    /// Returns a few English words that explain the strategy. The menus of the page show them behind its name.
+    /// Returns a few English words that explain the strategy. The menus of the page show them behind its
+    /// name.
     pub fn summary(self) -> &'static str {
         self.properties().summary
     }
@@ -206,8 +210,8 @@ impl Strategy {
         self.default_charge_strategy().never_charges_twice()
     }
 
-    /// Returns how payment keys are made if the request does not say. It is the same for all strategies, so that a
-    /// comparison of two strategies does not also compare two kinds of keys.
+    /// Returns how payment keys are made if the request does not say. It is the same for all strategies, so
+    /// that a comparison of two strategies does not also compare two kinds of keys.
     pub fn default_payment_key(self) -> PaymentKey {
         PaymentKey::Stable
     }
@@ -230,8 +234,8 @@ names!(
 );
 
 impl ChargeStrategy {
-    /// Whether this strategy promises one purchase per key and one payment per id, also if a holder is paused.
-    /// A reply that the card gateway loses is another risk, which [`PaymentKey::Stable`] removes.
+    /// Whether this strategy promises one purchase per key and one payment per id, also if a holder is
+    /// paused. A reply that the card gateway loses is another risk, which [`PaymentKey::Stable`] removes.
     pub fn never_charges_twice(self) -> bool {
         matches!(self, Self::Raft | Self::Unique)
     }

@@ -2,7 +2,8 @@
 //!
 //! `#[derive(sqlx::Type)]` does the same, but only if both drivers are compiled a second time, for the macro.
 
-/// Implements sqlx's traits for an enum without fields: `text_column!(Door { Open = "open", Shut = "shut" });`.
+/// Implements sqlx's traits for an enum without fields:
+/// `text_column!(Door { Open = "open", Shut = "shut" });`.
 ///
 /// The texts are in stored data, so they must never change.
 #[macro_export]

@@ -28,8 +28,15 @@ pub struct RunArgs {
     #[arg(short, long, env = "LOADTEST_ENV", hide_env_values = true, value_name = "NAME=VALUE")]
     pub env: Vec<String>,
 
-    /// A JSON file with options; the script can replace them [default: ~/.config/k6/config.json, if it exists]
-    #[arg(short, long, env = "K6_CONFIG", value_name = "FILE", value_parser = OsStringValueParser::new().map(PathBuf::from))]
+    /// A JSON file with options; the script can replace them [default: ~/.config/k6/config.json, if it
+    /// exists]
+    #[arg(
+        short,
+        long,
+        env = "K6_CONFIG",
+        value_name = "FILE",
+        value_parser = OsStringValueParser::new().map(PathBuf::from)
+    )]
     pub config: Option<PathBuf>,
 
     /// Number of virtual users (VUs)
@@ -81,7 +88,13 @@ pub struct RunArgs {
     pub dashboard: bool,
 
     /// The port of that page
-    #[arg(long, env = "LOADTEST_DASHBOARD_AT", value_name = "PORT", default_value_t = 5118, value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(
+        long,
+        env = "LOADTEST_DASHBOARD_AT",
+        value_name = "PORT",
+        default_value_t = 5118,
+        value_parser = clap::value_parser!(u16).range(1..)
+    )]
     pub dashboard_port: u16,
 
     /// Show no description of the test and no progress
@@ -97,8 +110,19 @@ pub struct RunArgs {
     pub no_summary: bool,
 
     /// With false, __ENV has only the variables of --env
-    #[arg(long, env = "K6_INCLUDE_SYSTEM_ENV_VARS", value_name = "BOOL", value_parser = BoolishValueParser::new())]
-    #[arg(action = ArgAction::Set, num_args = 0..=1, require_equals = true, default_value = "true", default_missing_value = "true")]
+    #[arg(
+        long,
+        env = "K6_INCLUDE_SYSTEM_ENV_VARS",
+        value_name = "BOOL",
+        value_parser = BoolishValueParser::new()
+    )]
+    #[arg(
+        action = ArgAction::Set,
+        num_args = 0..=1,
+        require_equals = true,
+        default_value = "true",
+        default_missing_value = "true"
+    )]
     pub include_system_env_vars: bool,
 
     /// Accept any certificate of a server
@@ -110,11 +134,23 @@ pub struct RunArgs {
     pub busy_limit: Duration,
 
     /// The longest wait of a request with the tag `together` for the other VUs
-    #[arg(long, env = "LOADTEST_TOGETHER_LIMIT", value_name = "TIME", default_value = "10s", value_parser = time)]
+    #[arg(
+        long,
+        env = "LOADTEST_TOGETHER_LIMIT",
+        value_name = "TIME",
+        default_value = "10s",
+        value_parser = time
+    )]
     pub together_limit: Duration,
 
     /// Stop the test if the process uses more memory than this (measured on Linux)
-    #[arg(long, env = "LOADTEST_MEMORY_LIMIT_MIB", value_name = "MIB", default_value_t = 4096, value_parser = clap::value_parser!(u32).range(64..))]
+    #[arg(
+        long,
+        env = "LOADTEST_MEMORY_LIMIT_MIB",
+        value_name = "MIB",
+        default_value_t = 4096,
+        value_parser = clap::value_parser!(u32).range(64..)
+    )]
     pub memory_limit_mib: u32,
 
     /// For command lines of k6: the output never has colors
@@ -166,8 +202,8 @@ impl RunArgs {
         }
     }
 
-    /// Returns the variables that set options and outputs. k6 adds those of `-e` only if the script also gets the
-    /// environment.
+    /// Returns the variables that set options and outputs. k6 adds those of `-e` only if the script also gets
+    /// the environment.
     pub(crate) fn variables(&self) -> BTreeMap<String, String> {
         let mut variables = BTreeMap::new();
         for (name, text) in std::env::vars_os() {

@@ -1,7 +1,7 @@
 //! The arrival-rate executors: an open model, in which a slow server does not lower the load.
 //!
-//! One thread follows the clock and gives each iteration to a free VU. An iteration never waits: without a free VU it is
-//! dropped and counted, and one more VU is started for the later ones, up to `maxVUs`.
+//! One thread follows the clock and gives each iteration to a free VU. An iteration never waits: without a
+//! free VU it is dropped and counted, and one more VU is started for the later ones, up to `maxVUs`.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

@@ -1,12 +1,13 @@
 //! The goose attack of a test: one goose user for each VU (a virtual user of k6).
 //!
-//! A user runs one transaction, which sends the requests of its VU until the test ends. `GooseUser::request` can send only
-//! one request at a time, and starts its timer as soon as it is called. So three kinds of requests
-//! are sent directly with the HTTP client: `http.batch`, `http.asyncRequest`, and requests that wait for
-//! other VUs in order to leave together.
+//! A user runs one transaction, which sends the requests of its VU until the test ends. `GooseUser::request`
+//! can send only one request at a time, and starts its timer as soon as it is called. So three kinds of
+//! requests are sent directly with the HTTP client: `http.batch`, `http.asyncRequest`, and requests that wait
+//! for other VUs in order to leave together.
 //!
-//! goose would take each status except 2xx for an error, and count requests that k6 does not count. So it counts no request
-//! by itself. If a report or its dashboard needs them, the VU reports each one that it has counted for the summary.
+//! goose would take each status except 2xx for an error, and count requests that k6 does not count. So it
+//! counts no request by itself. If a report or its dashboard needs them, the VU reports each one that it has
+//! counted for the summary.
 
 use std::io::ErrorKind;
 use std::pin::pin;
@@ -180,7 +181,8 @@ async fn send_in_group(
     };
     let reply = Reply::receive(send, reading).await;
     let waiting = since_last_byte.unwrap_or(reply.waiting);
-    // A connection that was opened for this request is not a kept-alive one, so the request must not be repeated.
+    // A connection that was opened for this request is not a kept-alive one, so the request must not be
+    // repeated.
     let had_stale_connection = reply.had_stale_connection && connect_time.is_none();
     let connecting = reply.connecting + connect_time.unwrap_or_default();
     Reply { had_stale_connection, connecting, waiting, ..reply }

@@ -35,9 +35,11 @@ pub(crate) fn finish<'js>(vu: &Rc<Vu>, result: Value<'js>) -> Result<Value<'js>>
     }
 }
 
-/// Drops the work that a failed call has left, so that the next call does not run it. Returns false if some remains.
+/// Drops the work that a failed call has left, so that the next call does not run it. Returns false if some
+/// remains.
 pub(crate) fn discard(vu: &Vu, ctx: &Ctx) -> bool {
-    // The engine cannot remove a job without running it, and jobs may create more jobs than an interrupt ends.
+    // The engine cannot remove a job without running it, and jobs may create more jobs than an interrupt
+    // ends.
     let is_empty =
         (0..INTERRUPTED_JOBS_MAX).any(|_| ctx.drain_jobs().map_err(|job| job.into_value(ctx)).is_ok());
     // As in k6, a request that was answered counts, and one in progress is cancelled.

@@ -1,4 +1,5 @@
-//! Runs the iterations. Each VU is a thread that follows its assignments from the [`schedule`](crate::schedule).
+//! Runs the iterations. Each VU is a thread that follows its assignments from the
+//! [`schedule`](crate::schedule).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -17,7 +18,8 @@ use crate::script::{self, Ended, Script};
 use crate::test::{Test, Worker};
 use crate::vu::{Iteration, OnStop, Vu};
 
-/// Starts the thread of a VU. It calls `on_ready` after the init code, or drops it after it has stopped the test.
+/// Starts the thread of a VU. It calls `on_ready` after the init code, or drops it after it has stopped the
+/// test.
 pub(crate) fn start_vu(
     test: &Arc<Test>,
     id: usize,

@@ -15,7 +15,8 @@ pub enum Exit {
     Options = 104,
     /// The process received a signal.
     Interrupted = 105,
-    /// The script threw an exception outside an iteration, exceeded a limit, or used something that is not supported.
+    /// The script threw an exception outside an iteration, exceeded a limit, or used something that is not
+    /// supported.
     Script = 107,
     /// The script called `test.abort`.
     Aborted = 108,

@@ -1,6 +1,7 @@
 //! Reads options as leniently as k6: names in any case, and numbers with or without quotes.
 //!
-//! Each value remembers its path, so that an error can name its line in the script or the configuration, or its variable.
+//! Each value remembers its path, so that an error can name its line in the script or the configuration, or
+//! its variable.
 
 use std::fmt::Display;
 use std::sync::Arc;

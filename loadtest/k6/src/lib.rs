@@ -1,8 +1,9 @@
 //! Runs [k6](https://k6.io) scripts on [goose](https://book.goose.rs). This crate knows nothing of the shop.
 //!
-//! Each virtual user (VU) is a thread with its own JavaScript engine (QuickJS), because a request of k6 blocks its caller.
-//! The thread passes each request to its goose user, and sleeps until the response is there. Executors, metrics and
-//! thresholds are implemented here: goose has one plan for all users, and no custom metrics.
+//! Each virtual user (VU) is a thread with its own JavaScript engine (QuickJS), because a request of k6
+//! blocks its caller. The thread passes each request to its goose user, and sleeps until the response is
+//! there. Executors, metrics and thresholds are implemented here: goose has one plan for all users, and no
+//! custom metrics.
 //!
 //! A module uses only those that come after it in this list:
 //!
@@ -32,7 +33,8 @@
 //! * An option that is `NaN` exits with 104, and a missing local import with 107.
 //! * `--out json` has `null` for infinity. A reader that closes the standard output does not stop the test.
 //! * `--summary-export` is written even if the script cannot start.
-//! * A report groups the requests by their tag `name` or their path. The dashboard counts waiting VUs as users.
+//! * A report groups the requests by their tag `name` or their path. The dashboard counts waiting VUs as
+//!   users.
 //!
 //! This crate is internal: it is not offered to other programs.
 
@@ -88,8 +90,8 @@ pub fn run(args: RunArgs, hook: Option<Arc<dyn Hook>>, interrupted: &AtomicBool)
     run_with(args, hook, interrupted, |_| Ok(()))
 }
 
-/// Like [`run`], but calls `after_init` when the init code has run for the first time, also if it has failed. `after_init` gets
-/// the files that the script has opened, which are not read again. Its error ends the test.
+/// Like [`run`], but calls `after_init` when the init code has run for the first time, also if it has failed.
+/// `after_init` gets the files that the script has opened, which are not read again. Its error ends the test.
 pub fn run_with(
     args: RunArgs,
     hook: Option<Arc<dyn Hook>>,
@@ -106,6 +108,7 @@ pub fn run_with(
 
 /// Prevents goose from replacing the program's handler of Ctrl-C. Call it before that handler is installed.
 pub fn keep_ctrl_c_from_goose() {
-    // The library accepts one handler per process, and goose continues without one. An error means that one is set.
+    // The library accepts one handler per process, and goose continues without one. An error means that one
+    // is set.
     let _ = ctrlc::set_handler(|| {});
 }

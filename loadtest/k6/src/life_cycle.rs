@@ -1,4 +1,5 @@
-//! The steps of a test: read the options, start goose and the VUs, `setup`, the scenarios, `teardown`, the summary.
+//! The steps of a test: read the options, start goose and the VUs, `setup`, the scenarios, `teardown`, the
+//! summary.
 //!
 //! From `setup` on, a failure still leads to a summary. `teardown` runs whenever `setup` has succeeded.
 
@@ -79,7 +80,8 @@ pub(crate) fn run(
     Ok(Outcome { failure: test.check().err(), ..outcome })
 }
 
-/// Completes the files, also after Ctrl-C. They have the samples of the summary, and not those of `handleSummary`.
+/// Completes the files, also after Ctrl-C. They have the samples of the summary, and not those of
+/// `handleSummary`.
 fn close_outputs(test: &Test) {
     let outputs = std::mem::take(&mut test.metrics.lock().outputs);
     if let Err(why) = outputs.close() {

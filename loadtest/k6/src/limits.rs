@@ -1,4 +1,5 @@
-//! The limits of a test. `docs/reference/k6.md` names the main ones, and [`crate::RunArgs`] has those that a user can change.
+//! The limits of a test. `docs/reference/k6.md` names the main ones, and [`crate::RunArgs`] has those that a
+//! user can change.
 
 use std::time::Duration;
 
@@ -23,9 +24,11 @@ pub(crate) const JS_STACK_BYTES: usize = 3 * MIB;
 pub(crate) const THREAD_STACK_BYTES: usize = JS_STACK_BYTES + MIB;
 /// Timers and asynchronous requests of one VU.
 pub(crate) const PENDING_EVENTS: usize = 10_000;
-/// The time for which a group of requests waits for a connection to open. Linux repeats a lost attempt after 1 and 3 seconds.
+/// The time for which a group of requests waits for a connection to open. Linux repeats a lost attempt after
+/// 1 and 3 seconds.
 pub(crate) const MEETING_CONNECT: Duration = Duration::from_secs(5);
-/// The time for which it then waits for a request to begin. One whose connection did not open may take longer.
+/// The time for which it then waits for a request to begin. One whose connection did not open may take
+/// longer.
 pub(crate) const MEETING_BEGIN: Duration = Duration::from_millis(250);
 /// The text of an output is written in pieces of this size, and so many of them can wait.
 pub(crate) const OUTPUT_PIECE_BYTES: usize = 64 * 1024;

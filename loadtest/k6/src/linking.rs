@@ -1,8 +1,9 @@
 //! [`Linking`]: what the VUs have learned about the modules of a script.
 //!
-//! The engine needs the names of all exports before any code runs. But a CommonJS file has its names only after it has
-//! run, and k6 lets a script import any name from such a file or from a built-in module. So the first VU learns the names
-//! one by one, and starts its init code again after each. Later VUs know them from the start.
+//! The engine needs the names of all exports before any code runs. But a CommonJS file has its names only
+//! after it has run, and k6 lets a script import any name from such a file or from a built-in module. So the
+//! first VU learns the names one by one, and starts its init code again after each. Later VUs know them from
+//! the start.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::AtomicUsize;
@@ -72,7 +73,8 @@ impl Linking {
         }
     }
 
-    /// Records a name that the engine has not found in a module. Returns the format of the module that now has it.
+    /// Records a name that the engine has not found in a module. Returns the format of the module that now
+    /// has it.
     pub(crate) fn add_name(&self, name_in_error: &str, name: &str) -> Option<Format> {
         let is_meant = |module: &&String| {
             *module == name_in_error
@@ -96,7 +98,8 @@ impl Linking {
         added_to
     }
 
-    /// Records the names that a CommonJS file has exported, if an import needs them. As in k6, its first run counts.
+    /// Records the names that a CommonJS file has exported, if an import needs them. As in k6, its first run
+    /// counts.
     pub(crate) fn add_all_names(&self, module: &str, names: impl Iterator<Item = String>) {
         self.with(module, |known| {
             if known.needs_all_names && !known.has_all_names {

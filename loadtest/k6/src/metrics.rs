@@ -1,7 +1,8 @@
 //! The metrics and checks of a test.
 //!
-//! Tags are not stored. A metric has one series for all its samples, and one for each selection of tags that a threshold
-//! names. A trend keeps every value, so its percentiles are exact. The outputs get each sample with its tags.
+//! Tags are not stored. A metric has one series for all its samples, and one for each selection of tags that
+//! a threshold names. A trend keeps every value, so its percentiles are exact. The outputs get each sample
+//! with its tags.
 
 use std::time::Duration;
 
@@ -121,7 +122,8 @@ impl Metrics {
         let has_valid_letters = name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
         if !has_valid_letters || !(2..=128).contains(&name.len()) || name.starts_with(char::is_numeric) {
             return Err(format!(
-                "`{name:.60}` is not a metric name: use 2 to 128 ASCII letters, digits and _, and no digit first"
+                "`{name:.60}` is not a metric name: use 2 to 128 ASCII letters, digits and _, and no digit \
+                 first"
             ));
         }
         let entry = self.all.entry(name.to_owned());
@@ -197,7 +199,13 @@ impl Metric {
             json!({ "name": name, "suffix": suffix, "tags": Value::from_iter(tags.iter().cloned()) })
         });
         let selections = (self.series.len() > 1).then(|| Value::from_iter(selections));
-        json!({ "name": all.name, "type": kind, "contains": unit, "thresholds": all.conditions, "submetrics": selections })
+        json!({
+            "name": all.name,
+            "type": kind,
+            "contains": unit,
+            "thresholds": all.conditions,
+            "submetrics": selections
+        })
     }
 
     /// Returns the position of the series with these tags, and creates it if it is new.
@@ -267,7 +275,8 @@ impl Stat {
     }
 }
 
-/// Returns a percentile from 0 to 100 as k6 does: it interpolates between the two nearest values. Changes their order.
+/// Returns a percentile from 0 to 100 as k6 does: it interpolates between the two nearest values. Changes
+/// their order.
 pub fn percentile(values: &mut [f64], percent: f64) -> Option<f64> {
     let rank = percent.clamp(0.0, 100.0) / 100.0 * values.len().checked_sub(1)? as f64;
     // Finding the two values needs no full sort.

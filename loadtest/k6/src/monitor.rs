@@ -1,5 +1,6 @@
-//! Watches a test from outside: shows the progress, samples the VUs, ends the wait at a meeting point, and stops the test for
-//! a signal, for too much memory, for an output that fails, or for a threshold with `abortOnFail`.
+//! Watches a test from outside: shows the progress, samples the VUs, ends the wait at a meeting point, and
+//! stops the test for a signal, for too much memory, for an output that fails, or for a threshold with
+//! `abortOnFail`.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;

@@ -1,7 +1,7 @@
 //! [`Recording`]: each request of a test with its time, for a report.
 //!
-//! The summary and the recording get a request at the same place, so they have the same requests. A request takes 16 bytes
-//! here, because requests with the same name and answer share one [`Group`].
+//! The summary and the recording get a request at the same place, so they have the same requests. A request
+//! takes 16 bytes here, because requests with the same name and answer share one [`Group`].
 
 use std::collections::HashSet;
 use std::fmt::Write as _;

@@ -1,7 +1,8 @@
-//! Computes which VU works for which scenario, and when. Pure: all times count from the start of the scenarios.
+//! Computes which VU works for which scenario, and when. Pure: all times count from the start of the
+//! scenarios.
 //!
-//! The options determine all of this before the test starts. So each VU follows its own list, and no thread has to start
-//! and stop the others. Scenarios that do not overlap use the same VUs, as in k6.
+//! The options determine all of this before the test starts. So each VU follows its own list, and no thread
+//! has to start and stop the others. Scenarios that do not overlap use the same VUs, as in k6.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -14,7 +15,8 @@ use crate::options::{Executor, Rate, Scenario, Stage};
 #[derive(Debug, Clone)]
 pub(crate) struct Assignment {
     pub(crate) scenario: usize,
-    /// When iterations may start. There are several if a ramp needs the VU again within its graceful ramp-down.
+    /// When iterations may start. There are several if a ramp needs the VU again within its graceful
+    /// ramp-down.
     pub(crate) windows: Vec<Range<Duration>>,
     /// When an iteration is interrupted.
     pub(crate) deadline: Duration,
@@ -96,7 +98,8 @@ fn crossings(mut from: u64, stages: &[Stage], nth: u64) -> Vec<Duration> {
     times
 }
 
-/// Returns when each iteration is due after the start of its scenario: whenever the area under the rate has grown by one.
+/// Returns when each iteration is due after the start of its scenario: whenever the area under the rate has
+/// grown by one.
 pub(crate) fn arrivals(rate: &Rate) -> impl Iterator<Item = Duration> {
     let per_s = |count: u64| count as f64 / rate.unit.as_secs_f64();
     // A rounding error must not move an iteration that is due at the very end out of its stage.

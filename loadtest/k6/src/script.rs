@@ -145,7 +145,8 @@ fn init<'js>(vu: &Rc<Vu>, ctx: &Ctx<'js>) -> rquickjs::Result<Object<'js>> {
     Ok(exports)
 }
 
-/// Lets a script that reads its own options see what the configuration, the variables and the flags have changed.
+/// Lets a script that reads its own options see what the configuration, the variables and the flags have
+/// changed.
 fn update_options<'js>(vu: &Vu, ctx: &Ctx<'js>, exports: &Object<'js>) -> rquickjs::Result<()> {
     if let (Some(merged), Some(own)) =
         (vu.test.options.get(), exports.get::<_, Value>("options")?.as_object())
@@ -163,8 +164,8 @@ fn update_options<'js>(vu: &Vu, ctx: &Ctx<'js>, exports: &Object<'js>) -> rquick
     Ok(())
 }
 
-/// Takes the exception from the engine, and discards the work that the call has left. Stops the test if the script has
-/// exceeded a limit, because each further iteration would do the same.
+/// Takes the exception from the engine, and discards the work that the call has left. Stops the test if the
+/// script has exceeded a limit, because each further iteration would do the same.
 fn explain(vu: &Vu, ctx: &Ctx, error: rquickjs::Error) -> Ended {
     let thrown = ctx.catch();
     let stack = thrown.as_exception().and_then(Exception::stack).unwrap_or_default();

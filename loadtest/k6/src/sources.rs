@@ -63,8 +63,9 @@ impl Sources {
         self.data.lock().keys().map(PathBuf::from).collect()
     }
 
-    /// Returns `file:line` of the last of these words, found one after the other. The engine keeps no position for an import
-    /// or for the key of an object. If the script computes a word, the result is the place of the word before it.
+    /// Returns `file:line` of the last of these words, found one after the other. The engine keeps no
+    /// position for an import or for the key of an object. If the script computes a word, the result is the
+    /// place of the word before it.
     pub(crate) fn locate(&self, words: &[impl AsRef<str>]) -> String {
         let modules = self.modules.lock();
         if modules.is_empty() { self.main.clone() } else { locate_in(&Vec::from_iter(&*modules), words) }

@@ -207,8 +207,8 @@ impl Test {
         self.print(&format!("{level}[{:04}] {message}\n", self.elapsed().as_secs()));
     }
 
-    /// Logs a failed request or an exception. k6 logs all of them. A program with a [`Hook`] prints its own report, which
-    /// would be lost among thousands of equal lines if the server stops.
+    /// Logs a failed request or an exception. k6 logs all of them. A program with a [`Hook`] prints its own
+    /// report, which would be lost among thousands of equal lines if the server stops.
     pub(crate) fn log_failure(&self, level: &str, message: impl Display) {
         if self.hook.is_none() || self.failures.fetch_add(1, Ordering::Relaxed) < FAILURES_LOGGED_MAX {
             self.log(level, message);

@@ -1,7 +1,8 @@
 //! [`Vu`]: the state of one virtual user, which only its own thread uses.
 //!
-//! A call of the script is *interrupted* at its deadline, or when the test stops. A script can catch the exception that
-//! this causes. So from then on every function of k6 throws, and the engine ends a loop that calls none.
+//! A call of the script is *interrupted* at its deadline, or when the test stops. A script can catch the
+//! exception that this causes. So from then on every function of k6 throws, and the engine ends a loop that
+//! calls none.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -128,7 +129,8 @@ impl Vu {
         self.busy_polls.get() >= BUSY_POLLS_MIN && self.busy_since.get().elapsed() > self.test.args.busy_limit
     }
 
-    /// Parks the thread until `is_ready` returns true, or until the time has come. Asynchronous requests continue meanwhile.
+    /// Parks the thread until `is_ready` returns true, or until the time has come. Asynchronous requests
+    /// continue meanwhile.
     pub(crate) fn wait(
         &self,
         until: Option<Instant>,
@@ -175,7 +177,8 @@ impl Vu {
         self.record_with(&[], |metrics, tags| metrics.add_built_in(samples, tags));
     }
 
-    /// Records the bytes of an iteration, of `setup` or of `teardown`. As in k6, they are one sample, and not one for each request.
+    /// Records the bytes of an iteration, of `setup` or of `teardown`. As in k6, they are one sample, and not
+    /// one for each request.
     pub(crate) fn record_bytes(&self) {
         let [sent, received] = self.outbox.bytes.take().map(|bytes| bytes as f64);
         self.record(&[(BuiltIn::DataSent, sent), (BuiltIn::DataReceived, received)]);

@@ -1,7 +1,9 @@
-//! k6's ways to ask for its web dashboard: the variables `K6_WEB_DASHBOARD…`, and `--out web-dashboard=port=-1&export=r.html`.
+//! k6's ways to ask for its web dashboard: the variables `K6_WEB_DASHBOARD…`, and
+//! `--out web-dashboard=port=-1&export=r.html`.
 //!
-//! goose's dashboard takes the place of k6's, and the caller writes the exported page. A test in CI has these settings for the
-//! sake of that page. So a dashboard that cannot open gets a warning, and the test still runs.
+//! goose's dashboard takes the place of k6's, and the caller writes the exported page. A test in CI has these
+//! settings for the sake of that page. So a dashboard that cannot open gets a warning, and the test still
+//! runs.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, TcpListener};
@@ -27,7 +29,8 @@ pub struct WebDashboard {
 }
 
 impl WebDashboard {
-    /// Reads the variables, and takes the output `web-dashboard` out of the flags. Switches the dashboard on if they ask for it.
+    /// Reads the variables, and takes the output `web-dashboard` out of the flags. Switches the dashboard on
+    /// if they ask for it.
     pub fn take(args: &mut RunArgs) -> Self {
         // Each setting by its name in lower case, with the name that the user has written.
         let mut settings = BTreeMap::new();

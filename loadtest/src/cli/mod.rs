@@ -103,8 +103,8 @@ pub struct ShopArgs {
     #[command(flatten)]
     pub presenter: PresenterArgs,
 
-    /// PostgreSQL server for a shop that is started: postgres://USER@HOST:PORT. The databases remain afterwards [default:
-    /// SQLite in a temporary folder]
+    /// PostgreSQL server for a shop that is started: postgres://USER@HOST:PORT. The databases remain
+    /// afterwards [default: SQLite in a temporary folder]
     #[arg(long, env = "LOADTEST_DATABASE_URL", hide_env_values = true)]
     pub database_url: Option<String>,
 
@@ -120,9 +120,14 @@ pub struct ShopArgs {
     #[arg(long, env = "LOADTEST_CONSUL_URL", hide_env_values = true, value_name = "URL")]
     pub consul_url: Option<String>,
 
-    /// How long an inventory instance of a shop that is started may pass a lock from one request to the next, in
-    /// milliseconds. 0: each request gets its own grant [default: that of `last-ticket`]
-    #[arg(long = "lock-pass-on-ms", env = "LOADTEST_LOCK_PASS_ON_MS", value_name = "TIME", value_parser = ms(0..=1_000))]
+    /// How long an inventory instance of a shop that is started may pass a lock from one request to the next,
+    /// in milliseconds. 0: each request gets its own grant [default: that of `last-ticket`]
+    #[arg(
+        long = "lock-pass-on-ms",
+        env = "LOADTEST_LOCK_PASS_ON_MS",
+        value_name = "TIME",
+        value_parser = ms(0..=1_000)
+    )]
     pub lock_pass_on: Option<Duration>,
 }
 
@@ -143,27 +148,49 @@ pub struct ThroughputArgs {
     pub against: Option<PathBuf>,
 
     /// Strategies to measure, comma-separated
-    #[arg(long, env = "LOADTEST_THROUGHPUT_STRATEGIES", default_value = "atomic,raft", value_parser = strategies)]
+    #[arg(
+        long,
+        env = "LOADTEST_THROUGHPUT_STRATEGIES",
+        default_value = "atomic,raft",
+        value_parser = strategies
+    )]
     pub strategies: std::vec::Vec<Strategy>,
 
-    /// How the money is protected: none, process, raft, raft-unfenced or unique [default: that of each strategy]
+    /// How the money is protected: none, process, raft, raft-unfenced or unique [default: that of each
+    /// strategy]
     #[arg(long, env = "LOADTEST_CHARGE_STRATEGY")]
     pub charge_strategy: Option<ChargeStrategy>,
 
-    /// What to measure, comma-separated: sales, sold-out, latency, burst (1000 buyers for 100 seats); or `all`
+    /// What to measure, comma-separated: sales, sold-out, latency, burst (1000 buyers for 100 seats); or
+    /// `all`
     #[arg(long, env = "LOADTEST_MEASURE", default_value = "all", value_parser = list::<Measurement>)]
     pub measure: std::vec::Vec<Measurement>,
 
     /// Events that the sales are spread over (1 to 1000)
-    #[arg(long, env = "LOADTEST_THROUGHPUT_EVENTS", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    #[arg(
+        long,
+        env = "LOADTEST_THROUGHPUT_EVENTS",
+        default_value_t = 1,
+        value_parser = clap::value_parser!(u32).range(1..=1000)
+    )]
     pub events: u32,
 
     /// Rounds of each program; the table has the medians (1 to 100)
-    #[arg(long, env = "LOADTEST_ROUNDS", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
+    #[arg(
+        long,
+        env = "LOADTEST_ROUNDS",
+        default_value_t = 5,
+        value_parser = clap::value_parser!(u32).range(1..=100)
+    )]
     pub rounds: u32,
 
     /// Duration of each measurement: 4 or 1.5s, at most 10m. A round has three for each strategy and program
-    #[arg(long = "seconds", env = "LOADTEST_SECONDS", default_value = "4", value_parser = parse::measuring_time)]
+    #[arg(
+        long = "seconds",
+        env = "LOADTEST_SECONDS",
+        default_value = "4",
+        value_parser = parse::measuring_time
+    )]
     pub time: Duration,
 
     /// For callers of the library: the same in whole seconds. It replaces `time` unless it is 0.
@@ -171,7 +198,12 @@ pub struct ThroughputArgs {
     pub seconds: u32,
 
     /// Clients that buy at the same time, each one ticket after the other (1 to 1000)
-    #[arg(long, env = "LOADTEST_CLIENTS", default_value_t = 32, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    #[arg(
+        long,
+        env = "LOADTEST_CLIENTS",
+        default_value_t = 32,
+        value_parser = clap::value_parser!(u32).range(1..=1000)
+    )]
     pub clients: u32,
 
     /// The shop
@@ -229,7 +261,18 @@ pub struct CompareArgs {
         long,
         env = "LOADTEST_COMPARE_SCRIPT",
         value_name = "FILE.js",
-        conflicts_with_all = ["experiments", "events", "capacity", "buyers", "seed", "retry_for", "no_storm", "max_p99_ms", "quick", "rates"]
+        conflicts_with_all = [
+            "experiments",
+            "events",
+            "capacity",
+            "buyers",
+            "seed",
+            "retry_for",
+            "no_storm",
+            "max_p99_ms",
+            "quick",
+            "rates"
+        ]
     )]
     pub script: Option<PathBuf>,
 
@@ -244,13 +287,14 @@ pub struct CompareArgs {
     )]
     pub env: Vec<String>,
 
-    /// Run only what the last table needs: one round; the last tickets with the strategies none, raft-unfenced and raft, with
-    /// the charge strategy unique, and without the retry storm. traffic has fewer buyers
+    /// Run only what the last table needs: one round; the last tickets with the strategies none,
+    /// raft-unfenced and raft, with the charge strategy unique, and without the retry storm. traffic has
+    /// fewer buyers
     #[arg(long, env = "LOADTEST_QUICK", value_parser = clap::builder::FalseyValueParser::new())]
     pub quick: bool,
 
-    /// Also print the settings, and the counts and the speeds of each side. This is the default with --strategies, and a
-    /// pipe or a file always gets them
+    /// Also print the settings, and the counts and the speeds of each side. This is the default with
+    /// --strategies, and a pipe or a file always gets them
     #[arg(
         long,
         env = "LOADTEST_DETAILS",
@@ -259,9 +303,9 @@ pub struct CompareArgs {
     )]
     pub details: bool,
 
-    /// Experiments, comma-separated: last-tickets, double-click, delivered-twice, lost-reply, paused-holder, leader-fails, or
-    /// `all` for these six; and traffic, which runs only if it is named. With --strategies or --no-storm, the default is
-    /// last-tickets
+    /// Experiments, comma-separated: last-tickets, double-click, delivered-twice, lost-reply, paused-holder,
+    /// leader-fails, or `all` for these six; and traffic, which runs only if it is named. With --strategies
+    /// or --no-storm, the default is last-tickets
     #[arg(
         long,
         env = "LOADTEST_EXPERIMENTS",
@@ -282,25 +326,48 @@ pub struct CompareArgs {
     )]
     pub strategies: std::vec::Vec<Strategy>, // the long path makes clap pass on the parser's own Vec
 
-    /// Buyers per second for one event in the experiment traffic, comma-separated (at most 10 rates, each 1 to 1000)
-    #[arg(long, env = "LOADTEST_RATES", value_name = "LIST", default_value = "1,3,10,30,100,1000", value_parser = parse::rates)]
+    /// Buyers per second for one event in the experiment traffic, comma-separated (at most 10 rates, each 1
+    /// to 1000)
+    #[arg(
+        long,
+        env = "LOADTEST_RATES",
+        value_name = "LIST",
+        default_value = "1,3,10,30,100,1000",
+        value_parser = parse::rates
+    )]
     pub rates: std::vec::Vec<u32>,
 
     /// Events that the buyers of a round are spread over (1 to 1000)
-    #[arg(long, env = "LOADTEST_EVENTS", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    #[arg(
+        long,
+        env = "LOADTEST_EVENTS",
+        default_value_t = 1,
+        value_parser = clap::value_parser!(u32).range(1..=1000)
+    )]
     pub events: u32,
 
-    /// Seats of each event of the last tickets (1 to 1000000). For traffic: the seats of the hall that it makes its estimate
-    /// for, by default 2000
-    #[arg(long, env = "LOADTEST_CAPACITY", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    /// Seats of each event of the last tickets (1 to 1000000). For traffic: the seats of the hall that it
+    /// makes its estimate for, by default 2000
+    #[arg(
+        long,
+        env = "LOADTEST_CAPACITY",
+        default_value_t = 100,
+        value_parser = clap::value_parser!(u32).range(1..=1_000_000)
+    )]
     pub capacity: u32,
 
-    /// Buyers of each burst; the experiments about money use at most 50, and leader-fails always 120 (1 to 5000)
-    #[arg(long, env = "LOADTEST_BUYERS", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=5000))]
+    /// Buyers of each burst; the experiments about money use at most 50, and leader-fails always 120 (1
+    /// to 5000)
+    #[arg(
+        long,
+        env = "LOADTEST_BUYERS",
+        default_value_t = 1000,
+        value_parser = clap::value_parser!(u32).range(1..=5000)
+    )]
     pub buyers: u32,
 
-    /// Rounds of each side; the report has each and the medians. paused-holder and leader-fails have one, and traffic
-    /// one for each rate (1 to 100)
+    /// Rounds of each side; the report has each and the medians. paused-holder and leader-fails have one, and
+    /// traffic one for each rate (1 to 100)
     #[arg(
         long,
         env = "LOADTEST_ROUNDS",
@@ -323,14 +390,21 @@ pub struct CompareArgs {
     #[command(flatten)]
     pub shop: ShopArgs,
 
-    /// How the money is protected: none, process, raft, raft-unfenced or unique. double-click and delivered-twice compare it
-    /// with none, and raft also with raft-unfenced [default: raft; unique for traffic, or if nothing else in the run needs the
-    /// lock cluster]
+    /// How the money is protected: none, process, raft, raft-unfenced or unique. double-click and
+    /// delivered-twice compare it with none, and raft also with raft-unfenced [default: raft; unique for
+    /// traffic, or if nothing else in the run needs the lock cluster]
     #[arg(long, env = "LOADTEST_CHARGE_STRATEGY")]
     pub charge_strategy: Option<ChargeStrategy>,
 
-    /// How long a buyer retries with the same key after a 503 or a lost answer, in milliseconds. 0: no retries
-    #[arg(long = "retry-ms", env = "LOADTEST_RETRY_MS", value_name = "TIME", default_value = "60000", value_parser = ms(0..=600_000))]
+    /// How long a buyer retries with the same key after a 503 or a lost answer, in milliseconds. 0: no
+    /// retries
+    #[arg(
+        long = "retry-ms",
+        env = "LOADTEST_RETRY_MS",
+        value_name = "TIME",
+        default_value = "60000",
+        value_parser = ms(0..=600_000)
+    )]
     pub retry_for: Duration,
 
     /// How payment keys are made: stable or fresh [default: stable; fresh for delivered-twice]
@@ -338,15 +412,20 @@ pub struct CompareArgs {
     pub payment_key: Option<PaymentKey>,
 
     /// Delay between inventory's read and its write, in milliseconds. It makes the race easier to hit
-    #[arg(long, env = "LOADTEST_WIDEN_MS", default_value_t = 0, value_parser = ms(0..=10_000).map(|time| time.as_millis() as u64))]
+    #[arg(
+        long,
+        env = "LOADTEST_WIDEN_MS",
+        default_value_t = 0,
+        value_parser = ms(0..=10_000).map(|time| time.as_millis() as u64)
+    )]
     pub widen_ms: u64,
 
     /// Skip the retry storm after each round of the last tickets
     #[arg(long, env = "LOADTEST_NO_STORM", value_parser = clap::builder::FalseyValueParser::new())]
     pub no_storm: bool,
 
-    /// Exit with 4 when a strategy's median p99 latency is above this many milliseconds. paused-holder and leader-fails pause
-    /// on purpose, and do not count
+    /// Exit with 4 when a strategy's median p99 latency is above this many milliseconds. paused-holder and
+    /// leader-fails pause on purpose, and do not count
     #[arg(long, env = "LOADTEST_MAX_P99_MS", value_parser = parse::milliseconds)]
     pub max_p99_ms: Option<f64>,
 }
@@ -413,21 +492,31 @@ pub struct SaleArgs {
     #[arg(long, env = "LOADTEST_STRATEGY", default_value = "raft")]
     pub strategy: Strategy,
 
-    /// How the shop protects the money: none, process, raft, raft-unfenced or unique [default: that of the script, or of the
-    /// strategy]
+    /// How the shop protects the money: none, process, raft, raft-unfenced or unique [default: that of the
+    /// script, or of the strategy]
     #[arg(long, env = "LOADTEST_CHARGE_STRATEGY")]
     pub charge_strategy: Option<ChargeStrategy>,
 
     /// Events that the buyers are spread over (1 to 1000); replaces those of the script
-    #[arg(long, env = "LOADTEST_EVENTS", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    #[arg(
+        long,
+        env = "LOADTEST_EVENTS",
+        default_value_t = 20,
+        value_parser = clap::value_parser!(u32).range(1..=1000)
+    )]
     pub events: u32,
 
     /// Seats of each event (1 to 1000000); replaces those of the script
-    #[arg(long, env = "LOADTEST_CAPACITY", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    #[arg(
+        long,
+        env = "LOADTEST_CAPACITY",
+        default_value_t = 100,
+        value_parser = clap::value_parser!(u32).range(1..=1_000_000)
+    )]
     pub capacity: u32,
 
-    /// The share of the buyers who click twice, in percent: they send their purchase twice at the same moment, and must be
-    /// charged once [default: that of the script, or 0]
+    /// The share of the buyers who click twice, in percent: they send their purchase twice at the same
+    /// moment, and must be charged once [default: that of the script, or 0]
     #[arg(long, env = "LOADTEST_DOUBLE_CLICKS", value_name = "PERCENT", value_parser = parse::percent)]
     pub double_clicks: Option<u32>,
 

@@ -55,19 +55,24 @@ pub struct RaceArgs {
     #[arg(value_parser = clap::value_parser!(u32).range(1..=5_000))]
     pub seats: Option<u32>,
 
-    /// Buyers who send at the same moment: some buy all seats but one, and then the others want the last; at most 10000 [default: 20 more than the seats]
+    /// Buyers who send at the same moment: some buy all seats but one, and then the others want the last; at
+    /// most 10000 [default: 20 more than the seats]
     #[arg(long, env = "LOADTEST_RACE_BUYERS", value_parser = clap::value_parser!(u32).range(2..=10_000))]
     pub buyers: Option<u32>,
 
-    /// Buyers who first send their purchase twice; 0 leaves out that question [default: up to half of the seats, at
-    /// most 5]
+    /// Buyers who first send their purchase twice; 0 leaves out that question [default: up to half of the
+    /// seats, at most 5]
     #[arg(long, env = "LOADTEST_RACE_TWICE", value_name = "BUYERS")]
     pub twice: Option<u32>,
 
     /// Method of the purchase
     #[arg(short = 'X', long = "request", env = "LOADTEST_RACE_METHOD", default_value = "POST")]
     // As in curl, a pasted request without a body is a GET.
-    #[arg(default_value_ifs = ["data", "data_raw", "data_binary"].map(|body| (body, ArgPredicate::IsPresent, "POST")))]
+    #[arg(
+        default_value_ifs = ["data", "data_raw", "data_binary"].map(
+            |body| (body, ArgPredicate::IsPresent, "POST")
+        )
+    )]
     #[arg(default_value_if("urls", CURL, "GET"))]
     pub method: String,
 
@@ -127,13 +132,14 @@ pub struct RaceArgs {
     #[arg(short = 'k', long, env = "LOADTEST_RACE_INSECURE", value_parser = FalseyValueParser::new())]
     pub insecure: bool,
 
-    /// Read the number of tickets from this URL, and compare it with the answers; URL#sold takes one field of JSON. It gets your headers
-    /// and cookies only if it has the scheme, host and port of the purchase
+    /// Read the number of tickets from this URL, and compare it with the answers; URL#sold takes one field of
+    /// JSON. It gets your headers and cookies only if it has the scheme, host and port of the purchase
     #[arg(long, env = "LOADTEST_RACE_COUNT", hide_env_values = true, value_name = "URL")]
     pub count: Option<String>,
 
-    /// The same with a shell command that prints the number, such as a query with psql. It runs many times in sh, for up to
-    /// 30 seconds each. The command and its errors are never printed, because they may contain a password
+    /// The same with a shell command that prints the number, such as a query with psql. It runs many times in
+    /// sh, for up to 30 seconds each. The command and its errors are never printed, because they may contain
+    /// a password
     #[arg(long, env = "LOADTEST_RACE_COUNT_COMMAND", hide_env_values = true, value_name = "COMMAND")]
     #[arg(conflicts_with = "count")]
     pub count_command: Option<String>,
@@ -148,8 +154,8 @@ pub struct RaceArgs {
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pub rounds: u32,
 
-    /// Send a POST to this URL before each round. It must delete the tickets, and leave exactly --seats free seats. It gets
-    /// none of your headers or cookies
+    /// Send a POST to this URL before each round. It must delete the tickets, and leave exactly --seats free
+    /// seats. It gets none of your headers or cookies
     #[arg(long, env = "LOADTEST_RACE_RESET", hide_env_values = true, value_name = "URL")]
     pub reset: Option<String>,
 
@@ -158,12 +164,13 @@ pub struct RaceArgs {
     #[arg(conflicts_with = "reset")]
     pub reset_command: Option<String>,
 
-    /// The shop answers first, and decides later who gets a ticket, so only the count shows the tickets. Not needed if it
-    /// answers 202
+    /// The shop answers first, and decides later who gets a ticket, so only the count shows the tickets. Not
+    /// needed if it answers 202
     #[arg(long, env = "LOADTEST_RACE_QUEUED", value_parser = FalseyValueParser::new())]
     pub queued: bool,
 
-    /// A text that only a sale has, in its answer or in the URL that it redirects to; it overrules --refused-text
+    /// A text that only a sale has, in its answer or in the URL that it redirects to; it overrules
+    /// --refused-text
     #[arg(long, env = "LOADTEST_RACE_SOLD_TEXT", value_name = "TEXT")]
     pub sold_text: Option<String>,
 
@@ -176,7 +183,8 @@ pub struct RaceArgs {
     #[arg(long, env = "LOADTEST_RACE_SEAT_FIELD", value_name = "FIELD")]
     pub seat_field: Option<String>,
 
-    /// Write a short script to which you can add steps, and the folder `race` that it imports; buy nothing [default: own-shop.js]
+    /// Write a short script to which you can add steps, and the folder `race` that it imports; buy nothing
+    /// [default: own-shop.js]
     #[arg(long, env = "LOADTEST_RACE_INIT", value_name = "FILE", conflicts_with = "script")]
     #[arg(num_args = 0..=1, default_missing_value = "own-shop.js")]
     pub init: Option<PathBuf>,

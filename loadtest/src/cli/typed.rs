@@ -1,7 +1,7 @@
 //! [`Typed`]: the flags of a command line as the user has typed them.
 //!
-//! An ending suggests the next command, which is usually the same one with one flag changed. [`CommandLine`] writes it so
-//! that it can be pasted into a shell. Reports show it, too, so it has no secret.
+//! An ending suggests the next command, which is usually the same one with one flag changed. [`CommandLine`]
+//! writes it so that it can be pasted into a shell. Reports show it, too, so it has no secret.
 
 use std::path::Path;
 use std::{env, fmt};
@@ -25,7 +25,8 @@ const OF_SHOP: [&str; 8] = [
     "lock-pass-on-ms",
 ];
 
-/// A script that starts this program can put the words for its own start into this variable. The one of Compose does.
+/// A script that starts this program can put the words for its own start into this variable. The one of
+/// Compose does.
 const STARTED_AS: &str = "LOADTEST_STARTED_AS";
 
 /// The flags of the command line, without those that come from variables.

@@ -1,7 +1,7 @@
 //! Finds the flags of `loadtest compare` that none of the chosen experiments uses.
 //!
-//! Such a flag would let the user believe in a run that has not happened. Variables do not count: a shell or a container
-//! has them for all its runs.
+//! Such a flag would let the user believe in a run that has not happened. Variables do not count: a shell or
+//! a container has them for all its runs.
 
 use anyhow::bail;
 
@@ -22,8 +22,9 @@ const USED_BY: [(&str, &[Experiment]); 9] = [
 ];
 
 impl CompareArgs {
-    /// Refuses a flag that mixes up `traffic` and the other experiments. Returns a warning for any other unused flag: scripts
-    /// pass one set of flags to each of the six experiments, whose table names their true sizes.
+    /// Refuses a flag that mixes up `traffic` and the other experiments. Returns a warning for any other
+    /// unused flag: scripts pass one set of flags to each of the six experiments, whose table names their
+    /// true sizes.
     pub(crate) fn check_unused_flags(&self) -> anyhow::Result<Vec<String>> {
         let mut line = self.typed.line_of("compare");
         if self.rounds == 1 {

@@ -21,8 +21,8 @@ use crate::measurements::figures::Figures;
 use crate::report::goose_files::GooseReports;
 use crate::report::reserved_files::{self, Format, ReportFile, ReservedFiles};
 
-/// Runs the script, prints its summary, and returns the exit status. Takes over the signals and the standard output of the
-/// process.
+/// Runs the script, prints its summary, and returns the exit status. Takes over the signals and the standard
+/// output of the process.
 pub fn run(mut args: RunArgs) -> anyhow::Result<u8> {
     goose_k6::keep_ctrl_c_from_goose();
     let interrupted = Arc::new(AtomicBool::new(false));
@@ -75,7 +75,8 @@ fn run_script(
     interrupted: &AtomicBool,
     mut files: Vec<ReportFile>,
 ) -> anyhow::Result<(Outcome, Option<ReservedFiles>)> {
-    // The init code may open the report of the previous run as its baseline, so the files are reserved after it.
+    // The init code may open the report of the previous run as its baseline, so the files are reserved after
+    // it.
     let (sender, receiver) = mpsc::channel();
     let begin = move |opened: &[PathBuf]| {
         for file in &mut files {
@@ -100,8 +101,9 @@ fn run_script(
     Ok((outcome, receiver.try_recv().ok()))
 }
 
-/// k6 passes a test whose iterations have thrown exceptions, or whose `handleSummary` has not written its files. The exit status
-/// follows k6, and the result says what has happened. k6's summary has no place for that, so it is printed here.
+/// k6 passes a test whose iterations have thrown exceptions, or whose `handleSummary` has not written its
+/// files. The exit status follows k6, and the result says what has happened. k6's summary has no place for
+/// that, so it is printed here.
 fn conclude(outcome: &Outcome, status: u8) -> Conclusion {
     let thrown = outcome.thrown_iterations;
     let all = plural(outcome.iterations, "iteration");

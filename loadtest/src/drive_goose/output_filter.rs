@@ -1,10 +1,11 @@
 //! Keeps goose's own lines from the outputs of the program.
 //!
-//! goose prints "1000 users launched." whatever its options say, and it panics if an output is closed. While an [`OutputFilter`]
-//! exists, both outputs of the whole process are pipes, and threads pass the wanted lines on to [`kit_output`].
+//! goose prints "1000 users launched." whatever its options say, and it panics if an output is closed. While
+//! an [`OutputFilter`] exists, both outputs of the whole process are pipes, and threads pass the wanted lines
+//! on to [`kit_output`].
 //!
-//! One line needs an answer. If a browser shows goose's dashboard at the end of a run, goose waits for Ctrl-C. But the audit
-//! and the reports must follow, so the filter ends this wait.
+//! One line needs an answer. If a browser shows goose's dashboard at the end of a run, goose waits for
+//! Ctrl-C. But the audit and the reports must follow, so the filter ends this wait.
 
 use std::io::{self, BufRead as _, BufReader};
 use std::os::fd::{BorrowedFd, OwnedFd};

@@ -120,8 +120,8 @@ impl Purchases {
     }
 }
 
-/// Lets goose send a request without counting it. goose would judge it by its status alone, and a later correction leaves the
-/// error in its list and in its logs.
+/// Lets goose send a request without counting it. goose would judge it by its status alone, and a later
+/// correction leaves the error in its list and in its logs.
 async fn send_uncounted(
     user: &mut GooseUser,
     request: GooseRequest<'_>,
@@ -139,8 +139,8 @@ pub(crate) fn is_sale(answer: &Answer) -> bool {
     answer.is_completed() && !answer.replayed
 }
 
-/// "Sold out" serves a buyer, so it is not an error. "202, not finished" is one. "In progress" is the right answer to a second
-/// click, because the first click gets the outcome.
+/// "Sold out" serves a buyer, so it is not an error. "202, not finished" is one. "In progress" is the right
+/// answer to a second click, because the first click gets the outcome.
 pub(crate) fn is_error(answer: &Answer) -> bool {
     !answer.is_final() && answer.problem_kind() != Some(ProblemKind::PurchaseInProgress)
 }

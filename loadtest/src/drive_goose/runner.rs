@@ -39,7 +39,8 @@ pub(crate) fn explain(error: GooseError) -> anyhow::Error {
     .context("goose")
 }
 
-/// goose names the fields of its configuration, and people know the flags: `configuration.run_time` is `--run-time`.
+/// goose names the fields of its configuration, and people know the flags: `configuration.run_time` is
+/// `--run-time`.
 fn with_flags(message: &str) -> String {
     let parts = message.split('`').map(|part| match part.strip_prefix("configuration.") {
         Some(field) => format!("--{}", field.replace('_', "-")),

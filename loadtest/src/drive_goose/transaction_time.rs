@@ -1,7 +1,8 @@
 //! Reports to goose how long the transaction "buy a ticket" took.
 //!
-//! goose would time the whole function of a user. But the buyer of a last seat first waits for a rival, and that wait would
-//! look like a slow shop. So goose's own timing is switched off, and it gets the time of the purchase from here.
+//! goose would time the whole function of a user. But the buyer of a last seat first waits for a rival, and
+//! that wait would look like a slow shop. So goose's own timing is switched off, and it gets the time of the
+//! purchase from here.
 
 use std::time::Instant;
 

@@ -1,8 +1,8 @@
 //! [`Conclusion`]: the one result of a run of `sale`, `run` or `compare`.
 //!
-//! A command judges each threshold and each promise of the shop as a [`Check`], and makes one conclusion from them. The exit
-//! status, the terminal and every report only show this value, so they cannot disagree. `report` has its texts, and `story`
-//! the sentences that come first.
+//! A command judges each threshold and each promise of the shop as a [`Check`], and makes one conclusion from
+//! them. The exit status, the terminal and every report only show this value, so they cannot disagree.
+//! `report` has its texts, and `story` the sentences that come first.
 
 use buyers::{StrategyReport, StrategyVerdict, judge};
 use chrono::{DateTime, SubsecRound as _, Utc};
@@ -155,7 +155,8 @@ impl Conclusion {
         Self { reason: reason.to_owned(), ..Self::new(verdict, Some(status), checks) }
     }
 
-    /// Adds the story of the shop. It does not know the thresholds, and must not sound like a pass if one was missed.
+    /// Adds the story of the shop. It does not know the thresholds, and must not sound like a pass if one was
+    /// missed.
     pub(crate) fn with_story(self, mut story: Story) -> Self {
         let has_damage = self.checks.iter().any(|it| it.kind == Kind::Audit && it.verdict == State::Damage);
         if self.exit_status == Some(EXIT_THRESHOLD) && !has_damage {

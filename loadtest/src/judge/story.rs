@@ -34,7 +34,8 @@ impl Next {
     }
 }
 
-/// Shortens the reason of a verdict, which can list many records. `--details` and the JSON report have all of it.
+/// Shortens the reason of a verdict, which can list many records. `--details` and the JSON report have all of
+/// it.
 pub(crate) fn briefly(reason: &str) -> String {
     const LENGTH_MAX: usize = 200;
     console::truncate_str(reason.trim_end_matches('.'), LENGTH_MAX, "…").into_owned()

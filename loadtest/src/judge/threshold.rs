@@ -1,7 +1,7 @@
 //! Conditions on the result of `loadtest sale`, from its script and from `--threshold`.
 //!
-//! Each is a name, an operator and a number, with or without spaces. goose judges latencies and errors; the counts of the
-//! audit and the rate are judged here. Each threshold becomes one check of the conclusion.
+//! Each is a name, an operator and a number, with or without spaces. goose judges latencies and errors; the
+//! counts of the audit and the rate are judged here. Each threshold becomes one check of the conclusion.
 
 use buyers::RoundReport;
 use goose::threshold::ThresholdResult;
@@ -30,8 +30,8 @@ const NO_REQUEST: &str = "no such request was counted";
 pub(crate) enum Threshold {
     /// A rule on a count of the audit.
     Count(Count, Operator, i64),
-    /// A rule on the requests per second, of one kind or of all. goose would count only the time in which the number of users
-    /// is steady, and so judge another rate than the one that the reports show.
+    /// A rule on the requests per second, of one kind or of all. goose would count only the time in which the
+    /// number of users is steady, and so judge another rate than the one that the reports show.
     Rate { shown: String, operator: Operator, limit: f64, request: Option<String> },
     /// A rule on latencies or errors: in the words of goose, and as the reports show it.
     Goose { rule: String, shown: String },
@@ -152,8 +152,8 @@ impl Threshold {
         }
     }
 
-    /// Corrects the check of a sale that was stopped before its end. A verdict stays only if the rest of the sale could not
-    /// have changed it.
+    /// Corrects the check of a sale that was stopped before its end. A verdict stays only if the rest of the
+    /// sale could not have changed it.
     pub(crate) fn when_cut_short(&self, check: Check) -> Check {
         let is_settled = match self {
             // A count only grows, so it stays above a limit that it has passed.
@@ -183,7 +183,8 @@ fn why_untested(name: &str, figures: &Figures) -> Option<&'static str> {
     }
 }
 
-/// Whether the audit knows a count. `undersold` belongs to the promise I10, which needs more records than the others.
+/// Whether the audit knows a count. `undersold` belongs to the promise I10, which needs more records than the
+/// others.
 fn is_counted(name: &str, report: &RoundReport) -> bool {
     let knows_refusals = report.checks.get("I10").is_some_and(|check| check.verdict != Verdict::Unknown);
     report.is_counted() && (name != "undersold" || knows_refusals)

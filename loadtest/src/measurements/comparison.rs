@@ -47,7 +47,8 @@ pub struct ExperimentReport {
     /// The cut, the election and the sales, if the experiment has cut off the lock's leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failover: Option<Failover>,
-    /// The oversold events at each rate, in the experiment `traffic`. Each of its sides has one round for each rate.
+    /// The oversold events at each rate, in the experiment `traffic`. Each of its sides has one round for
+    /// each rate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub traffic: Option<Curve>,
 }
@@ -71,7 +72,8 @@ impl ExperimentReport {
         let has = |strategy: Strategy| self.sides.iter().any(|side| side.setting == strategy.name());
         match self.name {
             Experiment::LastTickets if has(Strategy::RaftUnfenced) && has(Strategy::Raft) => {
-                text + " raft-unfenced is the lock alone; raft also checks the fencing token and the row's version."
+                text + " raft-unfenced is the lock alone; raft also checks the fencing token and the row's \
+                        version."
             }
             Experiment::LastTickets | Experiment::Traffic if has(Strategy::Raft) => {
                 text + " raft is the lock and a check of the fencing token and the row's version."

@@ -23,7 +23,8 @@ pub struct Sale {
     pub read_ms: f64,
     /// When it wrote the stock.
     pub written_ms: f64,
-    /// Whether it used an old number: an earlier sale of the event had read the same one, and had not written yet.
+    /// Whether it used an old number: an earlier sale of the event had read the same one, and had not written
+    /// yet.
     pub collides: bool,
 }
 

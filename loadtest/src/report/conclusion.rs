@@ -6,7 +6,8 @@ use super::wrap::wrap;
 use crate::judge::conclusion::{Check, Conclusion, Kind, State};
 use crate::judge::story::Story;
 
-/// The top of each HTML report. It brings its own style, because it is the whole page of a run without figures.
+/// The top of each HTML report. It brings its own style, because it is the whole page of a run without
+/// figures.
 #[derive(Template)]
 #[template(path = "conclusion.html")]
 struct Banner<'a> {

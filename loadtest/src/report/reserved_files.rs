@@ -1,8 +1,9 @@
 //! [`ReservedFiles`]: the report files of a run, from its start to its end.
 //!
-//! A run that fails or is killed must not leave the report of the previous run, which CI would publish as new.
-//! So a run first *reserves* each file: it writes a dated notice that there is no result yet. At its end, the
-//! report or the error replaces the notice. Files are written in place, so a symbolic link stays a link.
+//! A run that fails or is killed must not leave the report of the previous run, which CI would publish as
+//! new. So a run first *reserves* each file: it writes a dated notice that there is no result yet. At its
+//! end, the report or the error replaces the notice. Files are written in place, so a symbolic link stays a
+//! link.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, BufReader, Read, Write as _};
@@ -20,7 +21,8 @@ use serde_json::{Value, json};
 
 use crate::judge::conclusion::{Conclusion, State};
 
-/// The files of a run in progress. If it is dropped before they are written, they say that the run was interrupted.
+/// The files of a run in progress. If it is dropped before they are written, they say that the run was
+/// interrupted.
 pub(crate) struct ReservedFiles {
     files: Vec<ReportFile>,
     /// The exit status after an error.
@@ -36,7 +38,8 @@ pub(crate) struct ReportFile {
     pub(crate) gzip: Option<Compression>,
     /// For the exports of k6: the exit status stays the same if the file cannot be written.
     is_export: bool,
-    /// The present content, if the run also reads this file as its baseline. Only a complete run replaces these figures.
+    /// The present content, if the run also reads this file as its baseline. Only a complete run replaces
+    /// these figures.
     baseline: Option<Value>,
     /// The output of this process that the path names, as `/dev/stdout` does.
     stream: Option<Stream>,
@@ -50,7 +53,8 @@ pub(crate) enum Format {
 }
 
 impl ReservedFiles {
-    /// Replaces each file with a notice. Call it after the flags are checked: a typing error must not destroy a report.
+    /// Replaces each file with a notice. Call it after the flags are checked: a typing error must not destroy
+    /// a report.
     pub(crate) fn reserve(files: Vec<ReportFile>, failed: u8) -> anyhow::Result<Self> {
         let mut reserved = Self { files, failed, is_settled: false };
         let why = "the run has begun, but not ended: it is in progress, or it was killed";
@@ -70,7 +74,8 @@ impl ReservedFiles {
         Ok(())
     }
 
-    /// Passes the result of the run on. If it is an error and no reports are written, the files get this error.
+    /// Passes the result of the run on. If it is an error and no reports are written, the files get this
+    /// error.
     pub(crate) fn settle_error<T>(&mut self, result: anyhow::Result<T>) -> anyhow::Result<T> {
         if let Err(error) = &result {
             self.give_up(&format!("{error:#}"));
@@ -187,12 +192,19 @@ pub(crate) fn write<'a>(
     result
 }
 
-/// Adds the conclusion to a JSON report. In a report of goose, its own list gets the checks that have passed or not passed.
+/// Adds the conclusion to a JSON report. In a report of goose, its own list gets the checks that have passed
+/// or not passed.
 pub(crate) fn with_result(mut figures: Value, conclusion: &Conclusion) -> String {
     let judged = conclusion.checks.iter().filter(|it| it.verdict == State::Pass || it.verdict.is_problem());
     let thresholds = judged.map(|it| {
         let passed = it.verdict == State::Pass;
-        json!({ "rule": it.rule, "observed": it.observed, "value": it.value, "passed": passed, "aborted": false })
+        json!({
+            "rule": it.rule,
+            "observed": it.observed,
+            "value": it.value,
+            "passed": passed,
+            "aborted": false
+        })
     });
     if figures["raw_metrics"].is_object() {
         figures["raw_metrics"]["thresholds"] = thresholds.collect();

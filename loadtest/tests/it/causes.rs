@@ -1,4 +1,5 @@
-//! The comparison credits a protection only with what it has done: shops whose lock is broken or missing, or that have no faults.
+//! The comparison credits a protection only with what it has done: shops whose lock is broken or missing, or
+//! that have no faults.
 
 use std::path::Path;
 
@@ -19,7 +20,8 @@ struct Programs {
 }
 
 impl Programs {
-    /// `flags` returns more flags for an instance of a service, from the URLs of two lock clusters with one node each.
+    /// `flags` returns more flags for an instance of a service, from the URLs of two lock clusters with one
+    /// node each.
     async fn start(flags: impl Fn(&str, usize, &[String]) -> String) -> Self {
         let mut shop =
             Self { door: String::new(), running: Vec::new(), folder: tempfile::tempdir().unwrap() };
@@ -55,8 +57,8 @@ impl Programs {
         shop
     }
 
-    /// An instance refuses to work beside one with another lock cluster, which it finds through a file. These tests need a
-    /// lock that is broken in this way, so they delete the file.
+    /// An instance refuses to work beside one with another lock cluster, which it finds through a file. These
+    /// tests need a lock that is broken in this way, so they delete the file.
     async fn forget_lock_cluster(&self, service: &str) {
         let file = self.folder.path().join(format!("{service}.db-lock-cluster"));
         let delete = async || std::fs::remove_file(&file).ok();
@@ -86,12 +88,14 @@ fn side(out: &Path, experiment: usize, setting: &str) -> Value {
     sides.as_array().unwrap().iter().find(|side| side["setting"] == setting).unwrap().clone()
 }
 
-/// Runs an experiment on a shop whose instances lock in different clusters, and checks that the lock of this service fails.
+/// Runs an experiment on a shop whose instances lock in different clusters, and checks that the lock of this
+/// service fails.
 async fn the_lock_alone_fails(service: &str, experiment: &str, damage: &str) -> Programs {
     let shop =
         Programs::start(|_, at, clusters| format!("--enable-faults --lock-urls {}", clusters[at])).await;
-    // Billing has no breakpoint, and the buyers of a comparison name none. With this delay, each of the 20 buyers is
-    // nearly certain to meet another request between its read and its write, and one such meeting is enough.
+    // Billing has no breakpoint, and the buyers of a comparison name none. With this delay, each of the 20
+    // buyers is nearly certain to meet another request between its read and its write, and one such meeting
+    // is enough.
     let point = format!("{}/v1/faults/{service}.critical-section", shop.door);
     let armed = service_kit::http_client().put(point).json(&json!({ "effect": "delay=200ms" })).send().await;
     armed.unwrap().error_for_status().unwrap();

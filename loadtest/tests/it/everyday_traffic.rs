@@ -1,4 +1,5 @@
-//! The experiment `traffic`. On a busy machine a rate can be unknown, so these tests look at the counts of the audit.
+//! The experiment `traffic`. On a busy machine a rate can be unknown, so these tests look at the counts of
+//! the audit.
 
 use crate::toy::{Defect, ToyShop};
 use crate::{for_each_at_once, has_row, loadtest, report, says};

@@ -10,11 +10,13 @@ async fn a_lost_reply_and_a_paused_holder_do_damage_only_without_their_protectio
     let out = tempfile::tempdir().unwrap();
     let mut command =
         command("compare --experiments lost-reply,paused-holder --buyers 2 --rounds 1", out.path());
-    // The shop of a comparison must not take this from the environment: the paused holder would keep its lock for minutes.
+    // The shop of a comparison must not take this from the environment: the paused holder would keep its lock
+    // for minutes.
     let (status, text) = run_contested(command.env("SESSION_TTL_MS", "300000")).await;
     assert_eq!(status, Some(0));
     let report = report(out.path());
-    // Each lost reply causes a second charge. On a busy machine, a call to the gateway can also time out, and cause another.
+    // Each lost reply causes a second charge. On a busy machine, a call to the gateway can also time out, and
+    // cause another.
     let charged_twice = report["experiments"][0]["sides"][0]["rounds"][0]["double_charged"].as_u64().unwrap();
     assert!(charged_twice >= 2, "{text}");
     for (at, damage, count) in [(0, "double_charged", charged_twice), (1, "oversold", 1)] {

@@ -7,7 +7,8 @@ use testkit::repeat_until;
 use crate::toy::ToyShop;
 use crate::{command, loadtest, report, run};
 
-/// Returns the profile of this build. For the usual profiles, cargo names the folder of the programs after it.
+/// Returns the profile of this build. For the usual profiles, cargo names the folder of the programs after
+/// it.
 pub(crate) fn own() -> &'static str {
     let folder = Path::new(env!("CARGO_BIN_EXE_loadtest")).parent().unwrap().file_name().unwrap();
     let usual = ["debug", "demo", "release"].into_iter().find(|name| folder == *name);

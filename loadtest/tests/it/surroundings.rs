@@ -10,7 +10,8 @@ use crate::{command, loadtest, report, run};
 
 const SMALL: &str = "compare --strategies raft --buyers 3 --no-storm --retry-ms 0";
 
-/// Sends a signal when goose has started. When `loadtest` and its shop have ended, returns the exit status and the error.
+/// Sends a signal when goose has started. When `loadtest` and its shop have ended, returns the exit status
+/// and the error.
 async fn end_after(signal: &str, words: &str) -> (Option<i32>, String) {
     let out = tempfile::tempdir().unwrap();
     let script =

@@ -128,7 +128,8 @@ pub struct ClusterStatus {
     pub snapshot_index: Option<u64>,
     /// All members, in the order of their ids.
     pub members: Vec<MemberStatus>,
-    /// Whether a change of members is in progress. It needs a majority of the new voters, and may need one of the old.
+    /// Whether a change of members is in progress. It needs a majority of the new voters, and may need one of
+    /// the old.
     pub changing_members: bool,
     /// The progress of the other members; empty unless this member leads.
     pub replication: Vec<Replication>,
@@ -232,8 +233,8 @@ pub struct AddMember {
 
 /// A backup: what a new cluster needs to know of one that was lost.
 ///
-/// The sessions and locks of the lost cluster are over. Its fencing tokens are still in the databases that it protected,
-/// so the tokens of the new cluster must be higher.
+/// The sessions and locks of the lost cluster are over. Its fencing tokens are still in the databases that it
+/// protected, so the tokens of the new cluster must be higher.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Backup {
     /// The highest fencing token that was granted by then.

@@ -1,7 +1,7 @@
 //! Frames: a length in four bytes, little-endian, then that many bytes.
 //!
-//! Reading can be cancelled at any point: what has arrived stays in the buffer. The length is checked before memory is
-//! allocated, and the buffer grows with what arrives, not with what is announced.
+//! Reading can be cancelled at any point: what has arrived stays in the buffer. The length is checked before
+//! memory is allocated, and the buffer grows with what arrives, not with what is announced.
 
 use std::io;
 

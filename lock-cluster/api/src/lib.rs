@@ -6,8 +6,8 @@
 //! * [`Problem`]: why a request was not carried out.
 //! * [`LockList`], [`ClusterStatus`], …: what tools and administrators ask for.
 //!
-//! All types are JSON, for HTTP. The calls of a session also travel over the *pipe*: one connection that carries many
-//! calls at once in binary, which costs both ends about half as much as JSON over HTTP.
+//! All types are JSON, for HTTP. The calls of a session also travel over the *pipe*: one connection that
+//! carries many calls at once in binary, which costs both ends about half as much as JSON over HTTP.
 //!
 //! # The pipe's protocol
 //!
@@ -19,16 +19,19 @@
 //! Upgrade: lock-pipe/5
 //! ```
 //!
-//! The member answers 101, and the connection is a pipe from then on. Both ends send *frames*: a length in four bytes,
-//! little-endian, then that many bytes. A frame holds one [`Request`] or one [`Response`], in [postcard]'s encoding
-//! (below). Answers come in any order; the `id` says to which call an answer belongs.
+//! The member answers 101, and the connection is a pipe from then on. Both ends send *frames*: a length in
+//! four bytes, little-endian, then that many bytes. A frame holds one [`Request`] or one [`Response`], in
+//! [postcard]'s encoding (below). Answers come in any order; the `id` says to which call an answer belongs.
 //!
-//! An empty frame asks for an empty frame, so that a client can see that the member is alive. A member closes the
-//! connection of a client that has sent nothing for [`SILENCE_MAX`] (it checks that often, so it may take twice as long).
+//! An empty frame asks for an empty frame, so that a client can see that the member is alive. A member closes
+//! the connection of a client that has sent nothing for [`SILENCE_MAX`] (it checks that often, so it may take
+//! twice as long).
 //!
-//! With the header `Prefer: batching-delay` (RFC 7240), the leader may delay a call, to put it into the log entry of a later one:
+//! With the header `Prefer: batching-delay` (RFC 7240), the leader may delay a call, to put it into the log
+//! entry of a later one:
 //!
-//! * a release for up to 20 ms, unless a request waits for its lock. It is answered only when the lock is free.
+//! * a release for up to 20 ms, unless a request waits for its lock. It is answered only when the lock is
+//!   free.
 //! * an acquire for up to 5 ms, while any lock of the cluster has waiters.
 //!
 //! A member may ignore this header.
@@ -47,10 +50,10 @@
 //!
 //! * The client chooses the `id` of a call, and may use it again after the answer.
 //! * The member closes the connection after a frame that is too long ([`REQUEST_BYTES_MAX`]) or unreadable.
-//! * When the connection ends, the member gives up all acquires that have no answer yet, as it does when a client of the
-//!   HTTP API disconnects. To give up a single acquire, send a release.
-//! * A client that got no answer does not know the outcome. It repeats the call with the same session and acquire id,
-//!   over any connection, and gets the same answer.
+//! * When the connection ends, the member gives up all acquires that have no answer yet, as it does when a
+//!   client of the HTTP API disconnects. To give up a single acquire, send a release.
+//! * A client that got no answer does not know the outcome. It repeats the call with the same session and
+//!   acquire id, over any connection, and gets the same answer.
 //!
 //! The order of variants and fields is part of the encoding. A change needs a new number in `Upgrade`.
 

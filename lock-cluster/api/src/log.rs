@@ -10,7 +10,8 @@ pub struct LogTail {
     pub id: u64,
     /// Index of the last entry in its log.
     pub last_index: Option<u64>,
-    /// In the order of their indexes. Committed entries without actions are left out, unless the request names them.
+    /// In the order of their indexes. Committed entries without actions are left out, unless the request
+    /// names them.
     pub entries: Vec<LoggedEntry>,
 }
 
@@ -23,7 +24,8 @@ pub struct LoggedEntry {
     pub term: u64,
     /// Whether this member knows that the entry is committed. Until then, another leader can replace it.
     pub committed: bool,
-    /// One of its actions, if possible not a release. Null if it changes no lock, as keep-alives and health checks do.
+    /// One of its actions, if possible not a release. Null if it changes no lock, as keep-alives and health
+    /// checks do.
     pub action: Option<LoggedAction>,
     /// How many more actions it has.
     pub more: usize,

@@ -126,7 +126,8 @@ impl Reason {
         }
     }
 
-    /// Reads the last segment of a problem's `type`. An unknown one with a 5xx status leaves the outcome unknown.
+    /// Reads the last segment of a problem's `type`. An unknown one with a 5xx status leaves the outcome
+    /// unknown.
     pub fn read(slug: &str, status: u16) -> Self {
         let slug: serde::de::value::StrDeserializer<'_, serde::de::value::Error> = slug.into_deserializer();
         let unknown = if status >= 500 { Self::OutcomeUnknown } else { Self::Other };

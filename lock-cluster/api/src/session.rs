@@ -69,8 +69,8 @@ pub struct OpenSession {
     #[serde(default)]
     #[schema(value_type = String, example = "inventory-1")]
     pub label: Label,
-    /// The highest fencing token that the client's storage has seen, up to 2^61. All later tokens are higher. So a
-    /// cluster that has lost its data continues above the tokens that it granted before.
+    /// The highest fencing token that the client's storage has seen, up to 2^61. All later tokens are higher.
+    /// So a cluster that has lost its data continues above the tokens that it granted before.
     #[serde(default)]
     #[schema(value_type = Option<u64>, example = 0)]
     pub token_floor: Option<FencingToken>,

@@ -1,8 +1,8 @@
 //! A deadline for bytes that wait to be written.
 //!
-//! A deadline for each write would not be enough: the other end could take one byte at a time for ever. So the deadline is
-//! for a *portion*: all bytes that wait when it begins. Bytes that are added later belong to the next portion, so that a
-//! client which reads steadily is never disconnected.
+//! A deadline for each write would not be enough: the other end could take one byte at a time for ever. So
+//! the deadline is for a *portion*: all bytes that wait when it begins. Bytes that are added later belong to
+//! the next portion, so that a client which reads steadily is never disconnected.
 
 use std::time::Duration;
 
@@ -26,8 +26,8 @@ impl Default for WriteDeadline {
 }
 
 impl WriteDeadline {
-    /// Returns when the portion must be written. `waiting` is the number of bytes that wait now; if it is 0, the result means
-    /// nothing.
+    /// Returns when the portion must be written. `waiting` is the number of bytes that wait now; if it is 0,
+    /// the result means nothing.
     pub fn until(&mut self, waiting: usize) -> Instant {
         if self.portion == 0 && waiting > 0 {
             self.portion = waiting;

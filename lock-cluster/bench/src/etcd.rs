@@ -1,7 +1,8 @@
 //! The part of etcd's gRPC client that the benchmark needs: a lease, etcd's own lock service, and the term.
 //!
-//! The messages are written by hand, because generating them needs `protoc`. Only the fields that are used are there:
-//! Protobuf skips unknown fields, and the numbers never change (`rpc.proto` and `v3lock.proto` of etcd 3.5).
+//! The messages are written by hand, because generating them needs `protoc`. Only the fields that are used
+//! are there: Protobuf skips unknown fields, and the numbers never change (`rpc.proto` and `v3lock.proto` of
+//! etcd 3.5).
 
 use http::uri::PathAndQuery;
 use prost::Message;

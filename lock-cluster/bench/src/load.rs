@@ -1,7 +1,7 @@
 //! Clients that acquire and release locks, and the time that it takes to replace a killed leader.
 //!
-//! In a *closed* workload, each client begins a cycle when its last one has ended. In an *open* workload, cycles
-//! begin at random times, however slow the cluster is, like the requests of independent buyers.
+//! In a *closed* workload, each client begins a cycle when its last one has ended. In an *open* workload,
+//! cycles begin at random times, however slow the cluster is, like the requests of independent buyers.
 
 use std::fmt;
 use std::ops::Range;

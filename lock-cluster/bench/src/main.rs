@@ -1,13 +1,14 @@
 //! `lock-bench`: compares the lock cluster with etcd on the same machine and disk.
 //!
-//! Starts three `lock-node` processes and three `etcd` processes with default settings. The same number of clients
-//! then acquires and releases locks on each cluster in turn. One acquire with its release is a *cycle*. At the end the
-//! leader of each cluster is killed several times, to measure how long it takes until a lock is granted again.
-//! With `--round-trip`, the members of each cluster talk through a [`relay`] that delays their messages.
+//! Starts three `lock-node` processes and three `etcd` processes with default settings. The same number of
+//! clients then acquires and releases locks on each cluster in turn. One acquire with its release is a
+//! *cycle*. At the end the leader of each cluster is killed several times, to measure how long it takes until
+//! a lock is granted again. With `--round-trip`, the members of each cluster talk through a [`relay`] that
+//! delays their messages.
 //!
-//! The comparison is fair to etcd: it is used through gRPC and its own lock service, each client has a connection to
-//! etcd's leader and a lease that needs no keep-alive. The clusters take turns, and ratios are calculated within a
-//! round, so that a busy minute affects both.
+//! The comparison is fair to etcd: it is used through gRPC and its own lock service, each client has a
+//! connection to etcd's leader and a lease that needs no keep-alive. The clusters take turns, and ratios are
+//! calculated within a round, so that a busy minute affects both.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a tool for developers")]
 
 mod cluster;
@@ -27,7 +28,8 @@ use service_kit::profile;
 use crate::cluster::{Cluster, Kind};
 use crate::load::Point;
 
-/// Compares the lock cluster with etcd: cycles of acquire and release, and the time to replace a killed leader.
+/// Compares the lock cluster with etcd: cycles of acquire and release, and the time to replace a killed
+/// leader.
 #[derive(Debug, Parser)]
 #[command(
     version,
@@ -42,28 +44,70 @@ A ratio above 1 means that lock-node completed more cycles per second than etcd 
 )]
 struct Args {
     /// Number of rounds; the table shows medians, and 0 leaves it out
-    #[arg(long, env = "LOCK_BENCH_ROUNDS", default_value_t = 5, value_parser = clap::value_parser!(u32).range(0..=100))]
+    #[arg(
+        long,
+        env = "LOCK_BENCH_ROUNDS",
+        default_value_t = 5,
+        value_parser = clap::value_parser!(u32).range(0..=100)
+    )]
     rounds: u32,
     /// Numbers of clients, each with its own lock
-    #[arg(long, env = "LOCK_BENCH_CLIENTS", value_delimiter = ',', default_value = "1,64,256", value_parser = clap::value_parser!(u32).range(1..=4096))]
+    #[arg(
+        long,
+        env = "LOCK_BENCH_CLIENTS",
+        value_delimiter = ',',
+        default_value = "1,64,256",
+        value_parser = clap::value_parser!(u32).range(1..=4096)
+    )]
     clients: Vec<u32>,
     /// Number of clients that wait for the same lock; 0 leaves this row out
-    #[arg(long, env = "LOCK_BENCH_WAITERS", default_value_t = 64, value_parser = clap::value_parser!(u32).range(0..=4096))]
+    #[arg(
+        long,
+        env = "LOCK_BENCH_WAITERS",
+        default_value_t = 64,
+        value_parser = clap::value_parser!(u32).range(0..=4096)
+    )]
     waiters: u32,
     /// Adds rows in which this many cycles begin per second, at random times and each with its own lock
-    #[arg(long, env = "LOCK_BENCH_RATES", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    #[arg(
+        long,
+        env = "LOCK_BENCH_RATES",
+        value_delimiter = ',',
+        value_parser = clap::value_parser!(u32).range(1..=10_000)
+    )]
     rates: Vec<u32>,
     /// Round trip between the members, such as 45ms; clients are not delayed [default: direct connections]
-    #[arg(long, env = "LOCK_BENCH_ROUND_TRIP", value_name = "TIME", value_parser = service_kit::args::ms(0..=2_000))]
+    #[arg(
+        long,
+        env = "LOCK_BENCH_ROUND_TRIP",
+        value_name = "TIME",
+        value_parser = service_kit::args::ms(0..=2_000)
+    )]
     round_trip: Option<Duration>,
     /// Leaves the new clusters without clients for this time, such as 10s, and then measures a first cycle
-    #[arg(long, env = "LOCK_BENCH_IDLE", value_name = "TIME", value_parser = service_kit::args::ms(0..=600_000))]
+    #[arg(
+        long,
+        env = "LOCK_BENCH_IDLE",
+        value_name = "TIME",
+        value_parser = service_kit::args::ms(0..=600_000)
+    )]
     idle: Option<Duration>,
-    /// How long each row of the table is measured in each round, in milliseconds; a third of it is added as warm-up
-    #[arg(long = "measure-ms", env = "LOCK_BENCH_MEASURE_MS", default_value = "3000", value_parser = service_kit::args::ms(100..=1_800_000))]
+    /// How long each row of the table is measured in each round, in milliseconds; a third of it is added as
+    /// warm-up
+    #[arg(
+        long = "measure-ms",
+        env = "LOCK_BENCH_MEASURE_MS",
+        default_value = "3000",
+        value_parser = service_kit::args::ms(100..=1_800_000)
+    )]
     measure: Duration,
     /// How often the leader of each cluster is killed after the rounds
-    #[arg(long, env = "LOCK_BENCH_FAILOVERS", default_value_t = 10, value_parser = clap::value_parser!(u32).range(0..=1000))]
+    #[arg(
+        long,
+        env = "LOCK_BENCH_FAILOVERS",
+        default_value_t = 10,
+        value_parser = clap::value_parser!(u32).range(0..=1000)
+    )]
     failovers: u32,
     /// The lock-node program [default: the one in the folder of lock-bench]
     #[arg(long, env = "LOCK_BENCH_LOCK_NODE", value_name = "FILE")]

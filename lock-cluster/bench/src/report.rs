@@ -2,7 +2,8 @@
 
 use crate::load::{Point, Sample};
 
-/// The table. `samples` has a list for each point, in it a list for each cluster, in it a sample for each round.
+/// The table. `samples` has a list for each point, in it a list for each cluster, in it a sample for each
+/// round.
 pub(crate) fn table(names: &[&str], points: &[Point], samples: &[Vec<Vec<Sample>>]) -> String {
     let p50 = "\np50 ms";
     let p99 = "\np99 ms";

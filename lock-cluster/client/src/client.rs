@@ -31,19 +31,21 @@ pub struct LockClient {
 }
 
 impl LockClient {
-    /// Creates a client of the cluster at `config.urls`. The first acquire opens the session, so a process can start before
-    /// its lock cluster.
+    /// Creates a client of the cluster at `config.urls`. The first acquire opens the session, so a process
+    /// can start before its lock cluster.
     ///
     /// # Errors
-    /// [`LockError::Invalid`] if there is no URL or a malformed one, or if the time to live or the label is out of range.
+    /// [`LockError::Invalid`] if there is no URL or a malformed one, or if the time to live or the label is
+    /// out of range.
     pub async fn connect(config: ClientConfig) -> Result<Self, LockError> {
         Self::with_transport(Transport::new(&config)?, &config)
     }
 
     /// Like [`LockClient::connect`], for a program that takes many uncontended locks, and drops its grants.
     ///
-    /// The cluster may delay the calls of this client, and so writes fewer log entries: an acquire by up to 5 ms while any lock has
-    /// waiters, and a release by up to 20 ms while its own lock has none. So do not wait for [`Grant::release`] in a loop.
+    /// The cluster may delay the calls of this client, and so writes fewer log entries: an acquire by up to
+    /// 5 ms while any lock has waiters, and a release by up to 20 ms while its own lock has none. So do not
+    /// wait for [`Grant::release`] in a loop.
     ///
     /// # Errors
     /// Those of [`LockClient::connect`].
@@ -57,17 +59,19 @@ impl LockClient {
         Ok(Self { shared: Arc::new(Shared::new(transport, ttl, label, config.token_floor)) })
     }
 
-    /// Acquires all of `names` or none. Waits up to `wait` for them, and some seconds longer while the cluster has no
-    /// leader. Dropping the future gives up the place in the queue.
+    /// Acquires all of `names` or none. Waits up to `wait` for them, and some seconds longer while the
+    /// cluster has no leader. Dropping the future gives up the place in the queue.
     ///
     /// # Errors
     /// [`LockError::Held`] or [`LockError::WaitTimeout`] if another session holds one of the locks;
-    /// [`LockError::Unavailable`] if no member answered; [`LockError::Invalid`] if the names or the wait are out of range.
+    /// [`LockError::Unavailable`] if no member answered; [`LockError::Invalid`] if the names or the wait are
+    /// out of range.
     pub async fn acquire(&self, names: &[String], wait: Duration) -> Result<Grant, LockError> {
         self.acquire_traced(names, wait, None).await
     }
 
-    /// Like [`LockClient::acquire`], but the leader also adds its part to the trace in `traceparent` (W3C Trace Context).
+    /// Like [`LockClient::acquire`], but the leader also adds its part to the trace in `traceparent` (W3C
+    /// Trace Context).
     ///
     /// # Errors
     /// Those of [`LockClient::acquire`].
@@ -117,8 +121,8 @@ impl LockClient {
         }
     }
 
-    /// Checks whether this client can get locks now. Opens a session if there is none, and releases an acquire that was
-    /// never sent. Like an acquire, this needs a leader and a majority.
+    /// Checks whether this client can get locks now. Opens a session if there is none, and releases an
+    /// acquire that was never sent. Like an acquire, this needs a leader and a majority.
     ///
     /// # Errors
     /// The error that an acquire would return.
@@ -129,14 +133,15 @@ impl LockClient {
         timeout_at(deadline, attempt.release()).await.map_err(late)?
     }
 
-    /// Returns how long the leader took to open the session, or to answer its last keep-alive; zero before the
-    /// first answer. An acquire of a free lock takes about as long. Use it to fit your deadlines to a far cluster.
+    /// Returns how long the leader took to open the session, or to answer its last keep-alive; zero before
+    /// the first answer. An acquire of a free lock takes about as long. Use it to fit your deadlines to a far
+    /// cluster.
     pub fn answer_time(&self) -> Duration {
         self.shared.transport.answer_time()
     }
 
-    /// Makes the tokens of later acquires higher than `token`. Call it when the storage has refused a write because it has
-    /// seen this token: a cluster that has lost its data counts from a lower one.
+    /// Makes the tokens of later acquires higher than `token`. Call it when the storage has refused a write
+    /// because it has seen this token: a cluster that has lost its data counts from a lower one.
     pub fn raise_token_floor(&self, token: u64) {
         self.shared.remember_token(token);
         // The cluster learns the floor when a session is opened. Grants of the old session continue.
@@ -155,8 +160,8 @@ impl LockClient {
         self.shared.session().map(|session| session.pause())
     }
 
-    /// Closes the session, which releases all its locks, and waits up to three seconds for that. Later acquires fail with
-    /// [`LockError::Unavailable`].
+    /// Closes the session, which releases all its locks, and waits up to three seconds for that. Later
+    /// acquires fail with [`LockError::Unavailable`].
     pub async fn close(&self) {
         self.shared.close().await;
     }

@@ -1,7 +1,8 @@
 //! A clock that continues while the machine sleeps.
 //!
-//! On Linux and macOS, Rust's `Instant` and all timers stop during a suspend, but the time of the cluster continues. A laptop that
-//! wakes up after an hour has lost its sessions, and must know that before it writes anything.
+//! On Linux and macOS, Rust's `Instant` and all timers stop during a suspend, but the time of the cluster
+//! continues. A laptop that wakes up after an hour has lost its sessions, and must know that before it writes
+//! anything.
 
 use std::time::Duration;
 

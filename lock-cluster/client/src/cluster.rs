@@ -95,7 +95,8 @@ impl ClusterClient {
     /// Takes the lock away from the holder with this fencing token.
     ///
     /// # Errors
-    /// [`LockError::Invalid`] if the lock is not held under this token, or if the caller is not an administrator.
+    /// [`LockError::Invalid`] if the lock is not held under this token, or if the caller is not an
+    /// administrator.
     pub async fn break_lock(&self, name: &str, fencing_token: u64) -> Result<Broken, LockError> {
         let path = format!("/v1/locks/break?name={}", encode(name));
         self.ask(Method::POST, &path, Some(Break { fencing_token }), ASK).await
@@ -135,8 +136,8 @@ impl ClusterClient {
         self.ask(Method::GET, "/v1/cluster/backup", NO_BODY, ASK).await
     }
 
-    /// Makes all later fencing tokens higher than those of the cluster that `backup` is from: above `token_floor`, or far
-    /// above the backup's.
+    /// Makes all later fencing tokens higher than those of the cluster that `backup` is from: above
+    /// `token_floor`, or far above the backup's.
     ///
     /// # Errors
     /// [`LockError::Invalid`] if the floor is below the backup's tokens. Nothing is changed then.
@@ -179,7 +180,8 @@ async fn exchange<T: DeserializeOwned>(request: RequestBuilder) -> Reply<T> {
     }
 }
 
-/// A lock name for a query, percent-encoded. Not for a path, where URL libraries resolve the names `.` and `..`.
+/// A lock name for a query, percent-encoded. Not for a path, where URL libraries resolve the names `.` and
+/// `..`.
 fn encode(text: &str) -> String {
     text.bytes().fold(String::with_capacity(text.len()), |mut encoded, byte| {
         if byte.is_ascii_alphanumeric() || b"-_~.".contains(&byte) {

@@ -6,9 +6,11 @@ use std::time::Duration;
 /// How to reach the cluster, and how this process appears in it.
 #[derive(Clone)]
 pub struct ClientConfig {
-    /// Base URLs of the members' client ports, for example `http://127.0.0.1:8501`. One is enough; all are better.
+    /// Base URLs of the members' client ports, for example `http://127.0.0.1:8501`. One is enough; all are
+    /// better.
     pub urls: Vec<String>,
-    /// How long the session outlives this process (0.5 s to 300 s). It is kept alive every third of this time.
+    /// How long the session outlives this process (0.5 s to 300 s). It is kept alive every third of this
+    /// time.
     ///
     /// A lock survives a change of leader if the other two thirds cover the election and the search for the
     /// new leader. If the members are far away, choose at least 5 s and at least 30 round trips. For
@@ -16,8 +18,8 @@ pub struct ClientConfig {
     pub ttl: Duration,
     /// The name of this client for people who look at the cluster: at most 128 bytes.
     pub label: String,
-    /// The highest fencing token that this client's storage has seen, 0 if none. A cluster that has lost its data then
-    /// continues with higher tokens.
+    /// The highest fencing token that this client's storage has seen, 0 if none. A cluster that has lost its
+    /// data then continues with higher tokens.
     pub token_floor: u64,
     /// Bearer token, if the cluster requires one.
     pub token: Option<String>,

@@ -1,7 +1,8 @@
 //! Attempts to acquire locks, and the locks that they hold.
 //!
-//! An [`Attempt`] exists from before its first request is sent. If it is dropped at any point and may hold a lock or a
-//! place in the queue, a background task releases it until the cluster confirms that, or the session has ended.
+//! An [`Attempt`] exists from before its first request is sent. If it is dropped at any point and may hold a
+//! lock or a place in the queue, a background task releases it until the cluster confirms that, or the
+//! session has ended.
 
 use std::fmt;
 use std::future::Future;
@@ -58,7 +59,8 @@ impl Drop for Attempt {
     }
 }
 
-/// Sends the release until the cluster has confirmed it, or until the session has ended and released everything.
+/// Sends the release until the cluster has confirmed it, or until the session has ended and released
+/// everything.
 async fn release(client: Arc<Shared>, session: Arc<Session>, id: AcquireId) -> Result<(), LockError> {
     let next_try = || (Call::Release(session.id, id), RELEASE_MAX);
     loop {
@@ -78,8 +80,8 @@ async fn release(client: Arc<Shared>, session: Arc<Session>, id: AcquireId) -> R
 
 /// Locks that are held: all names of one acquire, under one fencing token.
 ///
-/// Dropping it releases the locks in the background; [`Grant::release`] also waits until that is done. So keep it in
-/// a variable while you work. The compiler warns about a grant that is dropped at once:
+/// Dropping it releases the locks in the background; [`Grant::release`] also waits until that is done. So
+/// keep it in a variable while you work. The compiler warns about a grant that is dropped at once:
 ///
 /// ```compile_fail
 /// #![deny(unused_must_use)]
@@ -98,7 +100,8 @@ async fn release(client: Arc<Shared>, session: Arc<Session>, id: AcquireId) -> R
 /// let _grant = locks.acquire(&["report".to_owned()], Duration::from_secs(5)).await?;
 /// # Ok(()) }
 /// ```
-#[must_use = "dropping a grant releases its locks at once; keep it with `let grant = ...` until the work is done"]
+#[must_use = "dropping a grant releases its locks at once; keep it with `let grant = ...` until the work is \
+    done"]
 pub struct Grant {
     attempt: Attempt,
     fencing_token: u64,
@@ -110,9 +113,10 @@ impl Grant {
         Self { attempt, fencing_token, names: names.iter().map(ToString::to_string).collect() }
     }
 
-    /// The fencing token, higher than the token of every earlier grant. With it, your storage can refuse a holder that was
-    /// stopped for too long. If you read before you write, store the token before that read, or let the write also compare
-    /// a version. Otherwise the earlier holder can still write between your read and your write.
+    /// The fencing token, higher than the token of every earlier grant. With it, your storage can refuse a
+    /// holder that was stopped for too long. If you read before you write, store the token before that read,
+    /// or let the write also compare a version. Otherwise the earlier holder can still write between your
+    /// read and your write.
     pub fn fencing_token(&self) -> u64 {
         self.fencing_token
     }
@@ -127,13 +131,14 @@ impl Grant {
         &self.names
     }
 
-    /// The session that holds the locks. It is a secret of this client: with it, others could end the session.
+    /// The session that holds the locks. It is a secret of this client: with it, others could end the
+    /// session.
     pub fn session_id(&self) -> uuid::Uuid {
         self.attempt.session.id.get()
     }
 
-    /// Completes when the locks are lost. The end of the session is reported before the cluster grants them to another
-    /// client. A break by an administrator is reported with the next keep-alive.
+    /// Completes when the locks are lost. The end of the session is reported before the cluster grants them
+    /// to another client. A break by an administrator is reported with the next keep-alive.
     pub async fn lost(&self) {
         self.attempt.session.lost_or_broken(self.attempt.id).await;
     }
@@ -163,7 +168,8 @@ impl Grant {
         self.attempt.session.change(rules::Session::retire);
     }
 
-    /// Releases the locks, and waits until the cluster has confirmed that. Dropping the future does not stop the release.
+    /// Releases the locks, and waits until the cluster has confirmed that. Dropping the future does not stop
+    /// the release.
     ///
     /// # Errors
     /// [`LockError::SessionLost`] if the session ended first. Another client may have held the locks since.

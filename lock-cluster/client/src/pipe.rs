@@ -1,17 +1,19 @@
 //! One connection to a member, shared by all calls of a client.
 //!
-//! A task owns the connection. It writes the calls that have come together with one write, and passes each answer to its
-//! caller. When the connection ends, the callers in progress get no answer; what became of their calls is then unknown.
+//! A task owns the connection. It writes the calls that have come together with one write, and passes each
+//! answer to its caller. When the connection ends, the callers in progress get no answer; what became of
+//! their calls is then unknown.
 //!
-//! A member that is frozen or unreachable neither answers nor closes the connection. The same happens if a firewall has
-//! forgotten the connection. So a member that has calls to answer and is silent gets an empty frame, which it has to return.
-//! If that does not come back, two things begin:
+//! A member that is frozen or unreachable neither answers nor closes the connection. The same happens if a
+//! firewall has forgotten the connection. So a member that has calls to answer and is silent gets an empty
+//! frame, which it has to return. If that does not come back, two things begin:
 //!
 //! * The keep-alive task is notified, and looks for another leader.
-//! * A new connection to the same member is opened. If the old one is still silent when the new one is open, the new one
-//!   takes its place, and gets all calls without an answer again.
+//! * A new connection to the same member is opened. If the old one is still silent when the new one is open,
+//!   the new one takes its place, and gets all calls without an answer again.
 //!
-//! The silent connection is closed much later, because a wait loses its place in the queue with its last connection.
+//! The silent connection is closed much later, because a wait loses its place in the queue with its last
+//! connection.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -37,7 +39,8 @@ const READ_BYTES: usize = 16 << 10;
 const QUEUE_MAX: usize = 1_024;
 /// Bytes that wait to be written before no more calls are taken from the queue.
 const OUT_BYTES_MAX: usize = 256 << 10;
-/// A connection is closed after so much silence of a member that has calls to answer, or so long after it was replaced.
+/// A connection is closed after so much silence of a member that has calls to answer, or so long after it was
+/// replaced.
 const SILENT_MAX: Duration = Duration::from_secs(10);
 
 type Queued = (Call, oneshot::Sender<Answer>);

@@ -1,7 +1,8 @@
 //! The session of a client, and the task that keeps it alive.
 //!
-//! The task ends when the session is lost, when the client closes, or when the session was retired and its last attempt
-//! has finished. In the last two cases it closes the session in the cluster, which releases everything it still holds.
+//! The task ends when the session is lost, when the client closes, or when the session was retired and its
+//! last attempt has finished. In the last two cases it closes the session in the cluster, which releases
+//! everything it still holds.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +22,8 @@ const KEEP_ALIVE_MIN: Duration = Duration::from_millis(250);
 const KEEP_ALIVE_MAX: Duration = Duration::from_millis(1_500);
 /// How much longer than a keep-alive a close may take. Without an answer, the session expires.
 const CLOSE_MAX: Duration = Duration::from_millis(1_500);
-/// How often the clock is read. Timers stop while the machine sleeps, so one timer until the end would fire too late.
+/// How often the clock is read. Timers stop while the machine sleeps, so one timer until the end would fire
+/// too late.
 const CLOCK_EVERY: Duration = Duration::from_millis(250);
 
 /// A session, shared by its task and all its grants. Changes of the rules wake those who wait for them.
@@ -106,7 +108,8 @@ impl Session {
         loop {
             tokio::select! {
                 () = self.keep_alive_is_due() => {}
-                // Calls that wait for this member cannot ask another one. The keep-alive can, and finds the leader for them.
+                // Calls that wait for this member cannot ask another one. The keep-alive can, and finds the
+                // leader for them.
                 () = transport.silence() => {}
             }
             if self.look(rules::Session::is_finished) {
@@ -160,7 +163,8 @@ pub(crate) async fn run(session: Arc<Session>, transport: Arc<Transport>, closin
     }
 }
 
-/// While this exists, the session is not kept alive. Tests and demonstrations use it to simulate a stopped process.
+/// While this exists, the session is not kept alive. Tests and demonstrations use it to simulate a stopped
+/// process.
 #[derive(Debug)]
 #[must_use = "the keep-alive continues when this is dropped"]
 pub struct KeepAlivePause {

@@ -104,7 +104,8 @@ impl Shared {
             if let Some(attempt) = begin() {
                 return Ok(attempt);
             }
-            // In its own task: a session that is opened after this future was dropped is still kept alive, and closed.
+            // In its own task: a session that is opened after this future was dropped is still kept alive,
+            // and closed.
             let task = self.spawn(open_session(self.clone(), deadline, opening));
             let opened = timeout_at(deadline, task).await.map_err(|_| self.no_session())?;
             opened.unwrap_or_else(|stopped| Err(LockError::unavailable(stopped.to_string())))?;

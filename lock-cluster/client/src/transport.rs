@@ -1,8 +1,9 @@
-//! Sends requests to the members: the calls of a session over pipes (see [`lock_api`]), everything else as JSON over HTTP.
+//! Sends requests to the members: the calls of a session over pipes (see [`lock_api`]), everything else as
+//! JSON over HTTP.
 //!
-//! [`Route`] decides which member is asked and when. A waiting acquire cannot be interrupted to check whether its member is
-//! alive, because it would lose its place in the queue. Instead it moves on when another call, usually the
-//! keep-alive, finds a new leader.
+//! [`Route`] decides which member is asked and when. A waiting acquire cannot be interrupted to check whether
+//! its member is alive, because it would lose its place in the queue. Instead it moves on when another call,
+//! usually the keep-alive, finds a new leader.
 //!
 //! The time of a try only decides when the next member is asked. It ends neither the try ([`Tries`]) nor a
 //! connection that is being opened ([`Link`]). So the same times work at any distance.
@@ -120,8 +121,8 @@ impl Transport {
         self.last_failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Makes a call until there is an answer or the deadline has passed. `next_try` returns the call and the time for one
-    /// try.
+    /// Makes a call until there is an answer or the deadline has passed. `next_try` returns the call and the
+    /// time for one try.
     pub(crate) async fn call(
         &self,
         deadline: Instant,

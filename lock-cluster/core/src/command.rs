@@ -1,5 +1,5 @@
-//! The commands that change the state. The leader writes them to the log, and every member applies them in the
-//! same order.
+//! The commands that change the state. The leader writes them to the log, and every member applies them in
+//! the same order.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,6 +1,7 @@
 //! What happened while a command was applied. Members use the events to wake waiting requests.
 //!
-//! All members compute the same events in the same order: first the ended locks and waits, then the new grants.
+//! All members compute the same events in the same order: first the ended locks and waits, then the new
+//! grants.
 
 use serde::{Deserialize, Serialize};
 

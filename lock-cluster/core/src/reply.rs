@@ -46,7 +46,8 @@ pub enum Reply {
     Refused(Refusal),
 }
 
-/// The state of an acquisition. `Queued` changes later into one of the others, with an [`Event`](crate::Event).
+/// The state of an acquisition. `Queued` changes later into one of the others, with an
+/// [`Event`](crate::Event).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the fields are explained by their types")]
 pub enum AcquireAnswer {
@@ -76,8 +77,8 @@ pub enum Refusal {
     Acknowledged,
     /// See [`ACQUISITIONS_PER_SESSION_MAX`](crate::limits::ACQUISITIONS_PER_SESSION_MAX).
     #[error(
-        "the session has too many unacknowledged requests: send a keep-alive with {{\"acknowledged\": N}}, where all \
-         acquire ids up to N are finished, and then repeat this request"
+        "the session has too many unacknowledged requests: send a keep-alive with {{\"acknowledged\": N}}, \
+         where all acquire ids up to N are finished, and then repeat this request"
     )]
     TooManyUnacknowledged,
     /// See [`ACQUISITIONS_MAX`](crate::limits::ACQUISITIONS_MAX).

@@ -1,5 +1,5 @@
-//! The command line. Every flag has an environment variable. Tokens come from a file or the environment, because every user
-//! of the machine can read arguments.
+//! The command line. Every flag has an environment variable. Tokens come from a file or the environment,
+//! because every user of the machine can read arguments.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -49,8 +49,8 @@ pub(crate) struct ClusterArgs {
     /// File with the bearer token for administrative calls (else the environment variable LOCK_ADMIN_TOKEN)
     #[arg(long, global = true, env = "LOCK_ADMIN_TOKEN_FILE")]
     token_file: Option<PathBuf>,
-    /// File with the bearer token of clients, if the members need one (else the environment variable LOCK_CLIENT_TOKEN); an
-    /// administrator's token works, too
+    /// File with the bearer token of clients, if the members need one (else the environment variable
+    /// LOCK_CLIENT_TOKEN); an administrator's token works, too
     #[arg(long, global = true, env = "LOCK_CLIENT_TOKEN_FILE")]
     client_token_file: Option<PathBuf>,
 }
@@ -97,8 +97,8 @@ pub(crate) enum Command {
     Restore {
         /// The backup of the lost cluster
         file: PathBuf,
-        /// All later tokens are higher than this one, which is at least the backup's [default: the backup's plus 2^32,
-        /// because more were granted after it]
+        /// All later tokens are higher than this one, which is at least the backup's [default: the backup's
+        /// plus 2^32, because more were granted after it]
         #[arg(long, env = "LOCKCTL_TOKEN_FLOOR")]
         token_floor: Option<u64>,
     },

@@ -95,8 +95,9 @@ fn check_old(file: &Path, new: Backup) -> anyhow::Result<()> {
     let old = read(file).context("it was not replaced; delete it, or name another file")?;
     ensure!(
         old.last_token <= new.last_token,
-        "it was not replaced, because its last fencing token is {}, and that of the cluster is only {}. If the \
-         cluster has lost its data, run `lockctl restore` with this file. If it is another cluster, name another file",
+        "it was not replaced, because its last fencing token is {}, and that of the cluster is only {}. If \
+         the cluster has lost its data, run `lockctl restore` with this file. If it is another cluster, name \
+         another file",
         old.last_token,
         new.last_token
     );

@@ -1,7 +1,7 @@
 //! Finds and ends the descendants of this process.
 //!
-//! On Linux, this process adopts each descendant whose parent ends. So none gets away through a new process group, a new
-//! session or a double fork. Other systems give such a process to `init`, and it is not found.
+//! On Linux, this process adopts each descendant whose parent ends. So none gets away through a new process
+//! group, a new session or a double fork. Other systems give such a process to `init`, and it is not found.
 
 use std::time::{Duration, Instant};
 use std::{io, thread};
@@ -40,7 +40,8 @@ pub(crate) fn has_children() -> bool {
     }
 }
 
-/// Sends SIGTERM to the descendants, and after `grace` SIGKILL. Blocks until all have ended, except for the `spared` ones.
+/// Sends SIGTERM to the descendants, and after `grace` SIGKILL. Blocks until all have ended, except for the
+/// `spared` ones.
 pub(crate) fn end(grace: Duration, spared: &[Pid]) {
     let kill_at = Instant::now() + grace;
     if has_children() && !grace.is_zero() {

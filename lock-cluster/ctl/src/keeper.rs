@@ -4,9 +4,9 @@
 //! lockctl ──▶ keeper ──▶ command ──▶ its children
 //! ```
 //!
-//! The *keeper* holds the lock and runs the command (`lock.rs`). The first process, which the shell knows, only passes on
-//! signals and the exit code. If one of the two is killed, the other ends the command and all that it has started, while
-//! the lock is still held.
+//! The *keeper* holds the lock and runs the command (`lock.rs`). The first process, which the shell knows,
+//! only passes on signals and the exit code. If one of the two is killed, the other ends the command and all
+//! that it has started, while the lock is still held.
 
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, ExitCode};

@@ -2,14 +2,15 @@
 //!
 //! The command finds the lock in its environment: `LOCK_NAME`, `LOCK_FENCING_TOKEN`.
 //!
-//! If no keep-alive succeeds, the command is stopped before the session ends, and so before another client can hold the lock:
-//! with SIGTERM [`NOTICE`] before the end, and SIGKILL shortly before it. A lock that an administrator breaks has another
-//! holder at once; then the command gets SIGTERM, and SIGKILL after [`NOTICE`]. In both cases only a database that checks the
-//! fencing token is safe.
+//! If no keep-alive succeeds, the command is stopped before the session ends, and so before another client
+//! can hold the lock: with SIGTERM [`NOTICE`] before the end, and SIGKILL shortly before it. A lock that an
+//! administrator breaks has another holder at once; then the command gets SIGTERM, and SIGKILL after
+//! [`NOTICE`]. In both cases only a database that checks the fencing token is safe.
 //!
-//! This code runs in the keeper (`keeper.rs`). The command stays in the process group of `lockctl`, so it uses the terminal
-//! as it would alone. The lock is released when the command and all its descendants have ended. Descendants that
-//! remain after the command get [`LINGER`] to end by themselves, and are then stopped.
+//! This code runs in the keeper (`keeper.rs`). The command stays in the process group of `lockctl`, so it
+//! uses the terminal as it would alone. The lock is released when the command and all its descendants have
+//! ended. Descendants that remain after the command get [`LINGER`] to end by themselves, and are then
+//! stopped.
 
 use std::ffi::OsString;
 use std::io::{self, ErrorKind};
@@ -31,7 +32,8 @@ use crate::{family, keeper};
 
 /// The time between SIGTERM and SIGKILL; a quarter of the time to live if that is less.
 const NOTICE: Duration = Duration::from_millis(500);
-/// How long the command's processes may continue after its end. For example, a filter still writes the end of its log.
+/// How long the command's processes may continue after its end. For example, a filter still writes the end of
+/// its log.
 const LINGER: Duration = Duration::from_secs(3);
 
 pub(crate) async fn run(mut config: ClientConfig, args: LockArgs, owner: Pid) -> anyhow::Result<ExitCode> {
@@ -109,7 +111,8 @@ async fn hold(grant: &Grant, args: &LockArgs, signals: &mut Signals, owner: Pid)
     let ended = watching.await;
 
     let were_left = family::has_children();
-    // A fifth of the notice remains for SIGKILL to take effect. This thread continues to keep the session alive.
+    // A fifth of the notice remains for SIGKILL to take effect. This thread continues to keep the session
+    // alive.
     let grace = notice.min(time_left(grant).saturating_sub(notice / 5));
     spawn_blocking(move || family::end(grace, &[])).await?;
     let (code, why) = ended?;

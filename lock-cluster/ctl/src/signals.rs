@@ -2,8 +2,9 @@
 //!
 //! These are all signals that ask a program to do something, and end it by default.
 //!
-//! A signal that `lockctl` was started to ignore stays ignored, also by the command. That is how `nohup` works, and how a
-//! shell starts commands in the background. Listening to such a signal would replace that setting.
+//! A signal that `lockctl` was started to ignore stays ignored, also by the command. That is how `nohup`
+//! works, and how a shell starts commands in the background. Listening to such a signal would replace that
+//! setting.
 
 use std::future::poll_fn;
 use std::io;
@@ -41,8 +42,8 @@ pub(crate) fn passed_on() -> impl Iterator<Item = Signal> {
     })
 }
 
-/// Whether a key of the terminal has sent the signal. The terminal sends it to the whole process group, so the command has
-/// it already. Only Linux tells a key from `kill`, by the signal's `si_code`.
+/// Whether a key of the terminal has sent the signal. The terminal sends it to the whole process group, so
+/// the command has it already. Only Linux tells a key from `kill`, by the signal's `si_code`.
 pub(crate) fn is_from_keyboard(signal: Signal, code: i32) -> bool {
     const SI_KERNEL: i32 = 0x80;
     (signal == Signal::INT || signal == Signal::QUIT) && (code == SI_KERNEL || cfg!(not(target_os = "linux")))
@@ -61,8 +62,8 @@ fn ignored_on_linux() -> Option<u64> {
     u64::from_str_radix(set.trim(), 16).ok()
 }
 
-/// Finds out without `/proc` whether this process ignores a signal. A shell inherits that setting, and POSIX forbids it to
-/// trap such a signal.
+/// Finds out without `/proc` whether this process ignores a signal. A shell inherits that setting, and POSIX
+/// forbids it to trap such a signal.
 fn is_ignored_by_child(signal: Signal) -> bool {
     let script = format!("trap 'exit 1' {0}; kill -{0} $$; exit 0", signal.as_raw());
     #[expect(clippy::disallowed_methods, reason = "not a test")]

@@ -18,7 +18,8 @@ async fn main() -> anyhow::Result<()> {
 /// Returns how it went.
 pub(crate) async fn run(urls: impl Iterator<Item = String>) -> anyhow::Result<&'static str> {
     let mut config = ClientConfig::new(urls);
-    // How long the lock outlives this process. Short: others wait less after a crash. Long: it survives longer hiccups.
+    // How long the lock outlives this process. Short: others wait less after a crash. Long: it survives
+    // longer hiccups.
     config.ttl = Duration::from_secs(10);
     config.label = "the nightly report".to_owned();
     // One for the whole program; clones share its session.
@@ -42,9 +43,9 @@ pub(crate) async fn run(urls: impl Iterator<Item = String>) -> anyhow::Result<&'
     Ok(outcome)
 }
 
-/// A lock alone does not stop a process that was paused for a minute from writing when it continues. So every write
-/// checks the token. That process can also write between our read and our write, so the write also checks the version
-/// that was read. For the seats of an event (docs/how-it-works.md explains it):
+/// A lock alone does not stop a process that was paused for a minute from writing when it continues. So every
+/// write checks the token. That process can also write between our read and our write, so the write also
+/// checks the version that was read. For the seats of an event (docs/how-it-works.md explains it):
 ///
 /// ```sql
 /// update event set available = available - $quantity, version = version + 1, fencing_token = $token

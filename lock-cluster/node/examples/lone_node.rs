@@ -4,8 +4,8 @@
 //! cargo run -p lock-node --example lone_node
 //! ```
 //!
-//! A lone member survives its own crashes, as every grant is on its disk before it is answered. It does not survive its
-//! machine: for that there are three (`three_in_one_process`, or one in each of three programs).
+//! A lone member survives its own crashes, as every grant is on its disk before it is answered. It does not
+//! survive its machine: for that there are three (`three_in_one_process`, or one in each of three programs).
 #![allow(clippy::print_stdout, reason = "an example")]
 
 use std::path::Path;
@@ -30,7 +30,8 @@ pub(crate) async fn run(data_dir: &Path) -> anyhow::Result<u64> {
     let grant = client.acquire(&["report/2026".to_owned()], Duration::from_secs(10)).await?;
     let token = grant.fencing_token();
     println!("held, with fencing token {token}");
-    // Do the work here. Each write must check the token and the version that was read: `client.rs` has the SQL.
+    // Do the work here. Each write must check the token and the version that was read: `client.rs` has the
+    // SQL.
     grant.release().await?;
 
     client.close().await;

@@ -4,8 +4,8 @@
 //! cargo run -p lock-node --example three_in_one_process
 //! ```
 //!
-//! In production the three are in three programs on three machines, each started with the same list of members and
-//! its own id; nothing else in the code changes.
+//! In production the three are in three programs on three machines, each started with the same list of
+//! members and its own id; nothing else in the code changes.
 #![allow(clippy::print_stdout, reason = "an example")]
 
 use std::path::Path;
@@ -16,7 +16,8 @@ use lock_node::{Member, Node, NodeConfig};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    // id = where the other members reach it, where clients reach it. Not the usual ports: the shop may be running.
+    // id = where the other members reach it, where clients reach it. Not the usual ports: the shop may be
+    // running.
     let members = [
         "1=127.0.0.1:8611,127.0.0.1:8511".parse()?,
         "2=127.0.0.1:8612,127.0.0.1:8512".parse()?,

@@ -1,7 +1,8 @@
 //! The flags of a member: in the `lock-node` program, and in a program that hosts one beside its own work.
 //!
-//! A member listens at the addresses in its `--member` entry unless other flags say otherwise, so the same list works on
-//! every member. Secrets come from a file or the environment: every user of the machine can read arguments.
+//! A member listens at the addresses in its `--member` entry unless other flags say otherwise, so the same
+//! list works on every member. Secrets come from a file or the environment: every user of the machine can
+//! read arguments.
 
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
@@ -19,8 +20,8 @@ const PEER_SECRET: &str = "LOCK_NODE_PEER_SECRET";
 const ADMIN_TOKEN: &str = "LOCK_NODE_ADMIN_TOKEN";
 const CLIENT_TOKEN: &str = "LOCK_NODE_CLIENT_TOKEN";
 
-const NO_PEER_TLS: &str = "the --peer-tls-* flags and their variables were replaced by --peer-secret-file, which encrypts \
-    the connections between members (see CHANGELOG.md)";
+const NO_PEER_TLS: &str = "the --peer-tls-* flags and their variables were replaced by --peer-secret-file, \
+    which encrypts the connections between members (see CHANGELOG.md)";
 
 /// The flags of the `lock-node` program.
 #[derive(Clone, Debug, Args)]
@@ -55,52 +56,59 @@ pub struct EmbeddedNodeArgs {
 /// The flags that both have.
 #[derive(Clone, Debug, Args)]
 struct MemberArgs {
-    /// Address to listen at for clients (host:port) [default: this member's entry in --member, or 127.0.0.1:8501]
+    /// Address to listen at for clients (host:port) [default: this member's entry in --member, or
+    /// 127.0.0.1:8501]
     #[arg(long, env = "LOCK_NODE_CLIENT_ADDR")]
     client_addr: Option<String>,
 
-    /// Address to listen at for the other members (host:port) [default: this member's entry in --member, or 127.0.0.1:8601]
+    /// Address to listen at for the other members (host:port) [default: this member's entry in --member, or
+    /// 127.0.0.1:8601]
     #[arg(long, env = "LOCK_NODE_PEER_ADDR")]
     peer_addr: Option<String>,
 
-    /// A member of the cluster, as ID=PEER_HOST:PORT,CLIENT_HOST:PORT; once for each member, the same list on all of them
-    /// (in the environment, separated by spaces) [default: this member alone]
+    /// A member of the cluster, as ID=PEER_HOST:PORT,CLIENT_HOST:PORT; once for each member, the same list on
+    /// all of them (in the environment, separated by spaces) [default: this member alone]
     #[arg(long = "member", env = "LOCK_NODE_MEMBERS", value_name = "MEMBER", value_delimiter = ' ')]
     members: Vec<Member>,
 
-    /// Directory of the log, the vote and the snapshots; a member that comes back without it is refused [default:
-    /// data/lock-node-ID]
+    /// Directory of the log, the vote and the snapshots; a member that comes back without it is refused
+    /// [default: data/lock-node-ID]
     #[arg(long, env = "LOCK_NODE_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
 
-    /// Create the cluster if there is none. This happens once, when all members have answered. Set it on every founding member,
-    /// at every start, and not on a member that is added later
+    /// Create the cluster if there is none. This happens once, when all members have answered. Set it on
+    /// every founding member, at every start, and not on a member that is added later
     #[arg(long, env = "LOCK_NODE_BOOTSTRAP", value_parser = clap::builder::FalseyValueParser::new())]
     bootstrap: bool,
 
-    /// The longest round trip between two members, and the longest write to a disk, that you expect (at most 2s). With a
-    /// higher value, it takes longer to replace a failed leader; a lower one than the default changes nothing
+    /// The longest round trip between two members, and the longest write to a disk, that you expect (at most
+    /// 2s). With a higher value, it takes longer to replace a failed leader; a lower one than the default
+    /// changes nothing
     #[arg(long, env = "LOCK_NODE_MAX_ROUND_TRIP", value_name = "TIME", default_value = "300ms")]
     max_round_trip: Timing,
 
-    /// File with the secret of the members (or the secret itself in LOCK_NODE_PEER_SECRET), which encrypts their
-    /// connections; needed unless all members are on this machine. It has at least 16 characters: make one with openssl
-    /// rand -hex 32
+    /// File with the secret of the members (or the secret itself in LOCK_NODE_PEER_SECRET), which encrypts
+    /// their connections; needed unless all members are on this machine. It has at least 16 characters: make
+    /// one with openssl rand -hex 32
     #[arg(long, env = "LOCK_NODE_PEER_SECRET_FILE", value_name = "FILE")]
     peer_secret_file: Option<PathBuf>,
 
-    /// File with the bearer token of administrators (or the token itself in LOCK_NODE_ADMIN_TOKEN); without one, their
-    /// calls are refused
+    /// File with the bearer token of administrators (or the token itself in LOCK_NODE_ADMIN_TOKEN); without
+    /// one, their calls are refused
     #[arg(long, env = "LOCK_NODE_ADMIN_TOKEN_FILE", value_name = "FILE")]
     admin_token_file: Option<PathBuf>,
 
-    /// File with the bearer token of clients (or the token itself in LOCK_NODE_CLIENT_TOKEN); without one, all clients are
-    /// answered
+    /// File with the bearer token of clients (or the token itself in LOCK_NODE_CLIENT_TOKEN); without one,
+    /// all clients are answered
     #[arg(long, env = "LOCK_NODE_CLIENT_TOKEN_FILE", value_name = "FILE")]
     client_token_file: Option<PathBuf>,
 
     /// Has no effect: --bootstrap always waits for all members
-    #[arg(long = "bootstrap-all", env = "LOCK_NODE_BOOTSTRAP_ALL", value_parser = clap::builder::FalseyValueParser::new())]
+    #[arg(
+        long = "bootstrap-all",
+        env = "LOCK_NODE_BOOTSTRAP_ALL",
+        value_parser = clap::builder::FalseyValueParser::new()
+    )]
     _bootstrap_all: bool,
 
     /// Removed. It is refused, so that an operator does not believe that certificates are checked

@@ -1,10 +1,10 @@
 //! The configuration of a member.
 //!
-//! `cli.rs` reads it from flags and environment variables; programs that embed a member fill it in themselves.
-//! [`NodeConfig::validate`] runs before anything is bound or written.
+//! `cli.rs` reads it from flags and environment variables; programs that embed a member fill it in
+//! themselves. [`NodeConfig::validate`] runs before anything is bound or written.
 //!
-//! **Without a peer secret, all members must be on this machine.** A process that can use the peer port can vote, truncate
-//! a log or install a snapshot.
+//! **Without a peer secret, all members must be on this machine.** A process that can use the peer port can
+//! vote, truncate a log or install a snapshot.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -73,12 +73,13 @@ pub struct NodeConfig {
     pub hosts: Hosts,
     /// Where the other members connect. Port 0 takes a free one.
     pub peer_addr: SocketAddr,
-    /// All members that found the cluster, the same on each of them. On a member that is added later: itself and the others.
+    /// All members that found the cluster, the same on each of them. On a member that is added later: itself
+    /// and the others.
     pub members: Vec<Member>,
     /// The directory of the log, the vote and the snapshots. Only one process can use it.
     pub data_dir: PathBuf,
-    /// Whether this member may found the cluster. Set it on every founding member, at every start: the cluster is founded
-    /// once, when all of them have answered.
+    /// Whether this member may found the cluster. Set it on every founding member, at every start: the
+    /// cluster is founded once, when all of them have answered.
     pub bootstrap: bool,
     /// The secret that members prove to each other, and that encrypts their connections.
     pub peer_secret: Option<Secret>,
@@ -230,12 +231,14 @@ pub enum ConfigError {
     },
     /// A peer address can be reached from other machines, and there is no secret.
     #[error(
-        "peer address {0} is reachable from other machines, but no peer secret is configured: set one on every member, or use loopback addresses"
+        "peer address {0} is reachable from other machines, but no peer secret is configured: set one on \
+         every member, or use loopback addresses"
     )]
     OpenPeerPort(String),
     /// The peer secret could be guessed.
     #[error(
-        "the peer secret has fewer than {PEER_SECRET_MIN} characters: make a random one with openssl rand -hex 32"
+        "the peer secret has fewer than {PEER_SECRET_MIN} characters: make a random one with openssl rand \
+         -hex 32"
     )]
     ShortPeerSecret,
     /// An address to listen at is not an IP address with a port.

@@ -7,8 +7,9 @@
 //! | `raft.round-trip` | every answer of another member | `delay`: each round trip from this member takes so much longer |
 //! | `lock.after-commit` | between the commit of a log entry and its answers | `delay`; `drop-reply` and `error`: the answers are lost, and callers get an unknown outcome |
 //!
-//! `pause` works like `delay`. `exit` stops the process at any of them. They are armed over HTTP (`/v1/faults`) like those of
-//! any service. On a member that was started without `--enable-faults` they cannot be armed.
+//! `pause` works like `delay`. `exit` stops the process at any of them. They are armed over HTTP
+//! (`/v1/faults`) like those of any service. On a member that was started without `--enable-faults` they
+//! cannot be armed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -69,8 +69,8 @@ impl Folder {
             // The log may have deleted one of its files during the check.
             if let Some(path) = lost.filter(|path| !is_purged(path)) {
                 return format!(
-                    "its data directory {} was deleted, emptied or replaced while it ran: a restart would not \
-                     find what it has written to the file {}",
+                    "its data directory {} was deleted, emptied or replaced while it ran: a restart would \
+                     not find what it has written to the file {}",
                     self.dir.display(),
                     path.display()
                 );

@@ -8,8 +8,9 @@ use crate::{Node, NodeConfig, NodeSetup};
 
 /// A member that this process hosts beside its own work.
 ///
-/// If the member fails (for example, its disk does), it cancels the process's shutdown token, so that the whole program
-/// stops. It closes its own ports at once; the program uses the locks of the other members until it has stopped.
+/// If the member fails (for example, its disk does), it cancels the process's shutdown token, so that the
+/// whole program stops. It closes its own ports at once; the program uses the locks of the other members
+/// until it has stopped.
 #[derive(Debug)]
 pub struct HostedNode {
     stop: CancellationToken,
@@ -39,8 +40,9 @@ impl HostedNode {
         Self::start_from(NodeSetup { host: Some(host.into()), ..NodeSetup::new(config) }, shutdown).await
     }
 
-    /// Does the same as [`HostedNode::start_in`], for a program that hosts all members and may give them other ports at each
-    /// start. The member and its clients use only the addresses in `config`, never the earlier ones in the log.
+    /// Does the same as [`HostedNode::start_in`], for a program that hosts all members and may give them
+    /// other ports at each start. The member and its clients use only the addresses in `config`, never the
+    /// earlier ones in the log.
     ///
     /// # Errors
     /// The member did not start.

@@ -7,7 +7,8 @@
 //!     --member 3=127.0.0.1:8603,127.0.0.1:8503
 //! ```
 //!
-//! A member that joins later is started without `--bootstrap`, and an administrator adds it (`lockctl members add`).
+//! A member that joins later is started without `--bootstrap`, and an administrator adds it
+//! (`lockctl members add`).
 //!
 //! Prints `ready http://…` when it answers clients. `/readyz` says whether there is a leader, too.
 
@@ -36,9 +37,14 @@ struct Args {
     #[command(flatten)]
     telemetry: TelemetryArgs,
 
-    /// Threads that run the member (the disk has its own). One is fastest as long as it is enough: a lock passes through a
-    /// dozen tasks, and changing threads costs more than the work
-    #[arg(long, env = "LOCK_NODE_WORKER_THREADS", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=64))]
+    /// Threads that run the member (the disk has its own). One is fastest as long as it is enough: a lock
+    /// passes through a dozen tasks, and changing threads costs more than the work
+    #[arg(
+        long,
+        env = "LOCK_NODE_WORKER_THREADS",
+        default_value_t = 1,
+        value_parser = clap::value_parser!(u16).range(1..=64)
+    )]
     worker_threads: u16,
 }
 
@@ -52,11 +58,11 @@ enum Command {
     },
 }
 
-const JOINING: &str = "\
-To add a member to a cluster: start lock-node with an empty directory, an id that no member has, --member for itself and \
-for the others, and without --bootstrap; then run\n\n    \
-lockctl members add ID --peer-addr HOST:PORT --client-addr HOST:PORT\n\n\
-To replace a member whose disk is lost: remove it first, then add it again in the same way\n\n    lockctl members remove ID";
+const JOINING: &str = "To add a member to a cluster: start lock-node with an empty directory, an id that no \
+    member has, --member for itself and for the others, and without --bootstrap; then run\n\n    lockctl \
+    members add ID --peer-addr HOST:PORT --client-addr HOST:PORT\n\n\
+    To replace a member whose disk is lost: remove it first, then add it again in the same way\n\n    \
+    lockctl members remove ID";
 
 const HELP: Help = Help {
     summaries: &[Summary {
@@ -114,12 +120,14 @@ fn run_command(command: clap::Command, matches: &clap::ArgMatches) -> anyhow::Re
         .build()?;
     let result = runtime.block_on(run(args, &common_variables(&command, matches)));
     traces::flush();
-    // Dropping the runtime would wait for each DNS lookup, and one for a container that is down can take many seconds.
+    // Dropping the runtime would wait for each DNS lookup, and one for a container that is down can take many
+    // seconds.
     runtime.shutdown_background();
     result
 }
 
-/// Returns the variables in use that the shell may have for another project, such as Django's `ALLOWED_HOSTS`.
+/// Returns the variables in use that the shell may have for another project, such as Django's
+/// `ALLOWED_HOSTS`.
 fn common_variables<'a>(command: &'a clap::Command, matches: &clap::ArgMatches) -> Vec<&'a str> {
     let in_use = command.get_arguments().filter_map(|arg| {
         let name = arg.get_env()?.to_str()?;

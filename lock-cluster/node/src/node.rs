@@ -10,8 +10,8 @@
 //! # }
 //! ```
 //!
-//! One process may run several members, each with its own directory. After a crash, start the member again on its
-//! directory, which has everything that it promised and acknowledged.
+//! One process may run several members, each with its own directory. After a crash, start the member again on
+//! its directory, which has everything that it promised and acknowledged.
 
 use std::sync::Arc;
 
@@ -69,7 +69,8 @@ impl Node {
     /// # Errors
     /// Those of [`Node::start`].
     pub fn start_from(setup: NodeSetup) -> BoxFuture<'static, anyhow::Result<Self>> {
-        // A trait object, so that this code is compiled here, and not again in every program that embeds a member.
+        // A trait object, so that this code is compiled here, and not again in every program that embeds a
+        // member.
         Box::pin(Self::start_parts(setup))
     }
 
@@ -154,7 +155,8 @@ impl Node {
         // From now on `peers` knows the disks and the addresses that the log records.
         peers.read_log(consensus.raft().metrics());
         if let Some(cluster) = consensus.cluster() {
-            // Writes the cluster's id if a founder crashed before it was written. Fails if the log is another cluster's.
+            // Writes the cluster's id if a founder crashed before it was written. Fails if the log is another
+            // cluster's.
             identity.join(cluster).with_context(in_dir)?;
         }
 
@@ -223,8 +225,8 @@ impl Node {
         &self.faults
     }
 
-    /// Waits until the member has stopped by itself or has to stop, and returns the reason: for example, its disk failed, or
-    /// no longer has what this member has acknowledged.
+    /// Waits until the member has stopped by itself or has to stop, and returns the reason: for example, its
+    /// disk failed, or no longer has what this member has acknowledged.
     pub async fn failed(&self) -> String {
         tokio::select! {
             // The first reason causes the second.
@@ -237,8 +239,8 @@ impl Node {
         }
     }
 
-    /// Does the same as [`Node::shutdown`]. A leader first lets another member take over, so that
-    /// clients do not have to wait for an election. By default it waits for at most a second and two round trips.
+    /// Does the same as [`Node::shutdown`]. A leader first lets another member take over, so that clients do
+    /// not have to wait for an election. By default it waits for at most a second and two round trips.
     pub async fn hand_over_and_shut_down(self) {
         if !self.is_among_all {
             self.consensus.hand_over(&self.service.status()).await;

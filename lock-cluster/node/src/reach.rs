@@ -33,7 +33,8 @@ impl Port {
     }
 }
 
-/// Checks where member `own` listens. Each port comes with the value of its flag. Returns a warning, if there is a doubt.
+/// Checks where member `own` listens. Each port comes with the value of its flag. Returns a warning, if there
+/// is a doubt.
 pub(crate) fn check(
     own: &Member,
     members: &[Member],
@@ -62,8 +63,9 @@ pub(crate) fn check(
         flags.push(format!("{} 0.0.0.0:{}", port.flag(), found.port()));
     }
     let message = format!(
-        "other machines cannot reach member {} at {}. Its entry in --member needs the name or address by which they know \
-         this machine. To listen on all addresses, and not only on loopback, start it with {}",
+        "other machines cannot reach member {} at {}. Its entry in --member needs the name or address by \
+         which they know this machine. To listen on all addresses, and not only on loopback, start it with \
+         {}",
         own.id,
         doubts.join(" and "),
         flags.join(" ")

@@ -100,16 +100,16 @@ impl DiskWatch {
             let stall = self.check(timing).err();
             if !has_stalled && let Some(stall) = &stall {
                 tracing::warn!(
-                    "the disk of member {id} has stalled, {or_paused}: {stall}. The member is not ready until \
-                     that write ends. Check the disk; a higher {SETTING} does not help"
+                    "the disk of member {id} has stalled, {or_paused}: {stall}. The member is not ready \
+                     until that write ends. Check the disk; a higher {SETTING} does not help"
                 );
             }
             has_stalled = stall.is_some();
             let Some(longest) = self.writes().longest.take() else { continue };
             match slowness.note(longest) {
                 Some(Change::Slower) => tracing::warn!(
-                    "the disk of member {id} is slow, {or_paused}: a write took {} ms. The cluster may fail to \
-                     grant locks. {}",
+                    "the disk of member {id} is slow, {or_paused}: a write took {} ms. The cluster may fail \
+                     to grant locks. {}",
                     longest.as_millis(),
                     advice(longest)
                 ),

@@ -1,4 +1,5 @@
-//! [`Stored`]: what a data directory contains. A program that hosts all members can compare theirs before it starts one.
+//! [`Stored`]: what a data directory contains. A program that hosts all members can compare theirs before it
+//! starts one.
 
 use anyhow::Context as _;
 

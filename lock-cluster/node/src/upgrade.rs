@@ -1,7 +1,8 @@
 //! Converts a data directory of version 0.1 (`lock-node 2`), with its members, sessions, locks and tokens.
 //!
 //! 1. The log and the snapshot are written in today's format, to the folder `converted`.
-//! 2. The file `identity` is replaced. This is the commit: until then, the old release can still use the directory.
+//! 2. The file `identity` is replaced. This is the commit: until then, the old release can still use the
+//!    directory.
 //! 3. The converted folders take the places of the old ones.
 //!
 //! After a crash, the next start repeats step 1 or finishes step 3.

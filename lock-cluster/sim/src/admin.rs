@@ -61,7 +61,8 @@ impl World {
         drop(Scope::spawn(Some(leader.scope().clone()), change));
     }
 
-    /// Makes all nodes voters again. An earlier change may still be completed meanwhile, so the result is checked.
+    /// Makes all nodes voters again. An earlier change may still be completed meanwhile, so the result is
+    /// checked.
     pub(crate) async fn restore_members(&self) -> bool {
         let all: BTreeSet<Endpoint> = self.ids().collect();
         for _ in 0..RESTORE_TRIES {

@@ -1,8 +1,8 @@
 //! A simulated disk, in place of the node's log folder.
 //!
-//! The node sees its writes at once. They are durable only after a flush, which takes time. A crash keeps a random number of
-//! the writes that were not flushed, always the first ones. Lost flushes, torn records and wrong bits are not simulated: the
-//! checksums of the real log have their own tests.
+//! The node sees its writes at once. They are durable only after a flush, which takes time. A crash keeps a
+//! random number of the writes that were not flushed, always the first ones. Lost flushes, torn records and
+//! wrong bits are not simulated: the checksums of the real log have their own tests.
 //!
 //! A snapshot is stored completely or not at all, and only replaced by a newer one, as in the real store.
 

@@ -1,7 +1,7 @@
 //! Injects random faults.
 //!
-//! Each seed uses only some kinds of faults. A run in which everything fails all the time tests less than one that, for
-//! example, only pauses leaders and slows disks. Half of the faults of nodes affect the leader.
+//! Each seed uses only some kinds of faults. A run in which everything fails all the time tests less than one
+//! that, for example, only pauses leaders and slows disks. Half of the faults of nodes affect the leader.
 
 use std::time::Duration;
 

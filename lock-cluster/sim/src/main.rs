@@ -13,10 +13,11 @@ use lock_sim::{Counts, Plan, Plant, Report, run};
 
 /// Simulates the lock cluster under faults, and checks what its clients see.
 ///
-/// Members crash and lose writes that were not flushed. They stop and continue, and are disconnected. Messages are lost,
-/// late or repeated; connections become silent, and large messages do not pass. Members are up to 300 ms apart, disks are slow, clocks differ, clients die. A majority that can
-/// talk has to make progress. Then everything is repaired, and the cluster has to
-/// recover. The same seed always gives the same run.
+/// Members crash and lose writes that were not flushed. They stop and continue, and are disconnected.
+/// Messages are lost, late or repeated; connections become silent, and large messages do not pass. Members
+/// are up to 300 ms apart, disks are slow, clocks differ, clients die. A majority that can talk has to make
+/// progress. Then everything is repaired, and the cluster has to recover. The same seed always gives the same
+/// run.
 #[derive(Debug, Parser)]
 #[command(
     version,
@@ -41,7 +42,13 @@ enum Command {
     /// Run many seeds
     Run {
         /// First and last seed
-        #[arg(long, env = "LOCK_SIM_SEEDS", value_name = "FROM..TO", default_value = "1..100", value_parser = seeds)]
+        #[arg(
+            long,
+            env = "LOCK_SIM_SEEDS",
+            value_name = "FROM..TO",
+            default_value = "1..100",
+            value_parser = seeds
+        )]
         seeds: RangeInclusive<u64>,
         /// Seeds that run at the same time [default: one per core]
         #[arg(long, env = "LOCK_SIM_THREADS")]
@@ -65,13 +72,28 @@ enum Command {
 #[derive(Clone, Debug, Args)]
 struct Size {
     /// Members of the cluster
-    #[arg(long, env = "LOCK_SIM_NODES", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=7))]
+    #[arg(
+        long,
+        env = "LOCK_SIM_NODES",
+        default_value_t = 3,
+        value_parser = clap::value_parser!(u64).range(1..=7)
+    )]
     nodes: u64,
     /// Clients, each with two attempts at the same time
-    #[arg(long, env = "LOCK_SIM_CLIENTS", default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..=50))]
+    #[arg(
+        long,
+        env = "LOCK_SIM_CLIENTS",
+        default_value_t = 4,
+        value_parser = clap::value_parser!(u64).range(1..=50)
+    )]
     clients: u64,
     /// How long faults are injected, in virtual seconds
-    #[arg(long, env = "LOCK_SIM_VIRTUAL_SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=100_000))]
+    #[arg(
+        long,
+        env = "LOCK_SIM_VIRTUAL_SECONDS",
+        default_value_t = 30,
+        value_parser = clap::value_parser!(u64).range(1..=100_000)
+    )]
     virtual_seconds: u64,
     /// A deliberate bug
     #[arg(long, env = "LOCK_SIM_PLANT")]

@@ -1,11 +1,11 @@
 //! The network between nodes, and between clients and nodes.
 //!
-//! A message can be lost, late or delivered twice. A connection can fail in one direction. A lost message is not reported
-//! to its sender. A caller that stops waiting closes its connection; that is also a message, which arrives after the call,
-//! late or never, and ends the work of the receiver.
+//! A message can be lost, late or delivered twice. A connection can fail in one direction. A lost message is
+//! not reported to its sender. A caller that stops waiting closes its connection; that is also a message,
+//! which arrives after the call, late or never, and ends the work of the receiver.
 //!
-//! Two faults pass some messages and not others. A firewall can forget the open connections between two endpoints, and
-//! pass new ones. And a path can lose all messages above a size, as with a wrong MTU.
+//! Two faults pass some messages and not others. A firewall can forget the open connections between two
+//! endpoints, and pass new ones. And a path can lose all messages above a size, as with a wrong MTU.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -24,7 +24,8 @@ use crate::runtime::{Scope, SimRt};
 use crate::site::{Endpoint, Site};
 use crate::trace::Trace;
 
-/// The delays of a normal message, of a slow one, and of one in ten slow ones: TCP repeats a lost packet after seconds.
+/// The delays of a normal message, of a slow one, and of one in ten slow ones: TCP repeats a lost packet
+/// after seconds.
 const DELAY_US: Range<u64> = 200..2_000;
 const SLOW_DELAY_US: Range<u64> = 20_000..400_000;
 const REPEATED_DELAY_US: Range<u64> = 400_000..5_000_000;
@@ -175,7 +176,8 @@ impl Network {
         self.inner().site.request_delay()
     }
 
-    /// Whether nodes use streams, as real ones do, or single requests that can overtake each other. Random for each run.
+    /// Whether nodes use streams, as real ones do, or single requests that can overtake each other. Random
+    /// for each run.
     pub(crate) fn has_streams(&self) -> bool {
         self.inner().has_streams
     }
@@ -186,8 +188,8 @@ impl Network {
         (inner.messages, inner.lost)
     }
 
-    /// Runs `serve` at the member and returns its result. Waits for ever if a message is lost. Dropping the future closes
-    /// the connection.
+    /// Runs `serve` at the member and returns its result. Waits for ever if a message is lost. Dropping the
+    /// future closes the connection.
     pub(crate) async fn call<T: Send + 'static>(
         &self,
         (from, to): (Endpoint, Endpoint),
@@ -291,7 +293,8 @@ impl Call {
             }
         };
         drop(Scope::spawn(Some(member.scope().clone()), working));
-        // Nothing is sent on this channel. It closes when the caller has its answer, or no longer waits for it.
+        // Nothing is sent on this channel. It closes when the caller has its answer, or no longer waits for
+        // it.
         let _ = hung_up.await;
         if !network.is_forgotten(flow)
             && let Some(delay) = network.send(way, kind, Step::HangUp)

@@ -38,8 +38,8 @@ impl Plan {
     }
 }
 
-/// A deliberate bug, to prove that the checks find it. All of them are in the models of the simulation, not in the code
-/// under test.
+/// A deliberate bug, to prove that the checks find it. All of them are in the models of the simulation, not
+/// in the code under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Plant {
     /// The disk reports a flush before it is done, so locks are granted without a durable majority.

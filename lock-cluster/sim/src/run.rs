@@ -76,7 +76,8 @@ async fn simulate(plan: &Plan, trace: Trace) -> (Vec<String>, Counts) {
     (violations, counts)
 }
 
-/// Checks that the repaired cluster recovers: clients finish, every lock can be acquired, and nothing remains.
+/// Checks that the repaired cluster recovers: clients finish, every lock can be acquired, and nothing
+/// remains.
 async fn recover(world: &mut World, rng: &mut SmallRng) -> Vec<String> {
     let mut missing = Vec::new();
     if !eventually(SETTLE, || world.leader().is_some()).await {

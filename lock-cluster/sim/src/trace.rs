@@ -1,7 +1,7 @@
 //! Records all events of a run: always as one hash, and as text if the plan asks for it.
 //!
-//! Equal hashes prove that two runs were equal. Text costs ten times as much as the rest of the simulation, so it is only
-//! formatted when it is kept.
+//! Equal hashes prove that two runs were equal. Text costs ten times as much as the rest of the simulation,
+//! so it is only formatted when it is kept.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -23,7 +23,8 @@ impl Trace {
         Self(Arc::new(Mutex::new(Inner { hash: FNV_OFFSET, events: 0, lines: readable.then(Vec::new) })))
     }
 
-    /// Records an event that happens now. `numbers` must differ from those of other events that could have happened.
+    /// Records an event that happens now. `numbers` must differ from those of other events that could have
+    /// happened.
     pub(crate) fn note(&self, numbers: &[u64], line: impl FnOnce() -> String) {
         let now = true_ns();
         let mut inner = self.inner();

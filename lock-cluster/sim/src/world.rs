@@ -20,8 +20,8 @@ use crate::site::Endpoint;
 use crate::site::Site;
 use crate::trace::Trace;
 
-/// The largest error of a clock, in millionths. Quartz clocks have an error of 100; a clock that is being corrected runs
-/// up to 500 off.
+/// The largest error of a clock, in millionths. Quartz clocks have an error of 100; a clock that is being
+/// corrected runs up to 500 off.
 const DRIFT_PPM: i64 = 250;
 /// The locks that clients use.
 const NAMES: [&str; 4] = ["gate", "yard", "event/rock", "event/jazz"];

@@ -28,22 +28,38 @@ pub struct Config {
     pub locks: ChargeArgs,
 
     /// How long a request waits for a lock, in milliseconds
-    #[arg(long = "lock-wait-ms", env = "LOCK_WAIT_MS", default_value = default::LOCK_WAIT_MS, value_parser = ms(0..=60_000))]
+    #[arg(
+        long = "lock-wait-ms",
+        env = "LOCK_WAIT_MS",
+        default_value = default::LOCK_WAIT_MS,
+        value_parser = ms(0..=60_000)
+    )]
     pub lock_wait: Duration,
 
     /// URLs of the card gateway, comma-separated, or dns+http://NAME:PORT to find its instances by DNS
     #[arg(long, env = "GATEWAY_URLS", value_delimiter = ',', default_value = default::GATEWAY_URL)]
     pub gateway_urls: Vec<String>,
 
-    /// Replaces the timeout of the first call to the gateway, for tests. At most 5 seconds, so that it ends before the claim.
+    /// Replaces the timeout of the first call to the gateway, for tests. At most 5 seconds, so that it ends
+    /// before the claim.
     #[arg(skip)]
     pub gateway_timeout: Option<Duration>,
 
     /// Age at which the worker takes over an unfinished payment, in milliseconds
-    #[arg(long = "settle-after-ms", env = "SETTLE_AFTER_MS", default_value = default::SETTLE_AFTER_MS, value_parser = ms(0..=3_600_000))]
+    #[arg(
+        long = "settle-after-ms",
+        env = "SETTLE_AFTER_MS",
+        default_value = default::SETTLE_AFTER_MS,
+        value_parser = ms(0..=3_600_000)
+    )]
     pub settle_after: Duration,
 
     /// How often the worker looks for unfinished payments, in milliseconds
-    #[arg(long = "settle-every-ms", env = "SETTLE_EVERY_MS", default_value = "500", value_parser = ms(10..=60_000))]
+    #[arg(
+        long = "settle-every-ms",
+        env = "SETTLE_EVERY_MS",
+        default_value = "500",
+        value_parser = ms(10..=60_000)
+    )]
     pub settle_every: Duration,
 }

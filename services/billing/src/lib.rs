@@ -2,13 +2,14 @@
 //!
 //! Two things can charge a buyer twice:
 //!
-//! 1. **Two requests at the same time.** Both read, find no payment, and charge. The lock of the payment stops that
-//!    (`domain/begin.rs`). `Charge-Strategy: none` shows what happens without it.
-//! 2. **A lost reply.** The request is sent again. The card gateway recognises the retry only if both have the same key
-//!    (`domain/calls.rs`). `Payment-Key: fresh` shows what happens if they do not.
+//! 1. **Two requests at the same time.** Both read, find no payment, and charge. The lock of the payment
+//!    stops that (`domain/begin.rs`). `Charge-Strategy: none` shows what happens without it.
+//! 2. **A lost reply.** The request is sent again. The card gateway recognises the retry only if both have
+//!    the same key (`domain/calls.rs`). `Payment-Key: fresh` shows what happens if they do not.
 //!
-//! If the gateway does not answer, the outcome is unknown. Billing calls it again a few times, then answers 503
-//! `payment-unknown`. A retry with the same id, or the settling worker, repeats the call. An unknown outcome is never a decline.
+//! If the gateway does not answer, the outcome is unknown. Billing calls it again a few times, then answers
+//! 503 `payment-unknown`. A retry with the same id, or the settling worker, repeats the call. An unknown
+//! outcome is never a decline.
 //!
 //! | folder | what happens there |
 //! |---|---|
@@ -42,8 +43,8 @@ use workers::settle::Settler;
 /// How long payments in progress may continue after everything else has stopped.
 const LAST_PAYMENTS: Duration = Duration::from_millis(500);
 
-/// Starts an instance: migrates the database, listens, settles unfinished payments. It stops when `shutdown` is
-/// cancelled.
+/// Starts an instance: migrates the database, listens, settles unfinished payments. It stops when `shutdown`
+/// is cancelled.
 ///
 /// # Errors
 /// The address is taken, the database cannot be reached, or an instance with another lock cluster uses it.

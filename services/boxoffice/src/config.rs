@@ -43,7 +43,8 @@ pub struct Config {
     #[arg(long, env = "BILLING_URLS", value_delimiter = ',', default_value = default::BILLING_URLS)]
     pub billing_urls: Vec<String>,
 
-    /// URL of the card gateway, or dns+http://NAME:PORT to find its instances by DNS. The audit reads its ledger
+    /// URL of the card gateway, or dns+http://NAME:PORT to find its instances by DNS. The audit reads its
+    /// ledger
     #[arg(long, env = "GATEWAY_URL", default_value = default::GATEWAY_URL)]
     pub gateway_url: String,
 
@@ -68,12 +69,22 @@ pub struct Config {
     pub public_url: PublicUrl,
 
     /// How often the front door checks whether the instances are ready, in milliseconds
-    #[arg(long = "probe-every-ms", env = "PROBE_EVERY_MS", default_value = "500", value_parser = ms(50..=60_000))]
+    #[arg(
+        long = "probe-every-ms",
+        env = "PROBE_EVERY_MS",
+        default_value = "500",
+        value_parser = ms(50..=60_000)
+    )]
     pub probe_every: Duration,
 
-    /// How long the front door waits for a response of a service, in milliseconds. Longer than the longest wait for a
-    /// lock (60000), so that the service can report the result itself
-    #[arg(long = "answer-within-ms", env = "ANSWER_WITHIN_MS", default_value = "75000", value_parser = ms(1..=600_000))]
+    /// How long the front door waits for a response of a service, in milliseconds. Longer than the longest
+    /// wait for a lock (60000), so that the service can report the result itself
+    #[arg(
+        long = "answer-within-ms",
+        env = "ANSWER_WITHIN_MS",
+        default_value = "75000",
+        value_parser = ms(1..=600_000)
+    )]
     pub answer_within: Duration,
 }
 
@@ -83,6 +94,11 @@ pub struct PageArgs {
     /// Serve the page from this folder, such as page/public, so that an edit needs only a reload
     /// [default: the page inside this program]
     // Clap's parser of paths would refuse an empty variable, which counts as not set.
-    #[arg(long, env = "PAGE_DIR", value_name = "DIR", value_parser = OsStringValueParser::new().map(PathBuf::from))]
+    #[arg(
+        long,
+        env = "PAGE_DIR",
+        value_name = "DIR",
+        value_parser = OsStringValueParser::new().map(PathBuf::from)
+    )]
     pub page_dir: Option<PathBuf>,
 }

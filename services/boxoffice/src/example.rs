@@ -1,11 +1,12 @@
 //! The example events, which let a newcomer buy a ticket with one request.
 //!
-//! The front door creates an example event when the first purchase names it, so the lists and audits of a shop do not
-//! contain it before that. It creates only three in each run:
+//! The front door creates an example event when the first purchase names it, so the lists and audits of a
+//! shop do not contain it before that. It creates only three in each run:
 //!
 //! - the gala of the API document;
 //! - a last ticket with a fixed id, for the manual and for errors;
-//! - the last ticket of the start message. It has the next unused number, so its seat is free after each start.
+//! - the last ticket of the start message. It has the next unused number, so its seat is free after each
+//!   start.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -27,8 +28,8 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 static EVENT_OF_THIS_START: OnceLock<String> = OnceLock::new();
 
-/// Returns a shell command that buys the last ticket of an event as `ana`. This process reaches its front door at `own_url`, and the
-/// reader of the command at `url`.
+/// Returns a shell command that buys the last ticket of an event as `ana`. This process reaches its front
+/// door at `own_url`, and the reader of the command at `url`.
 pub async fn first_purchase(own_url: &str, url: &str) -> String {
     let event = match next_number(own_url).await {
         Ok(number) => EVENT_OF_THIS_START.get_or_init(|| format!("{NUMBERED}{number}")),
@@ -75,8 +76,8 @@ pub(crate) async fn create_events(inventory: &Upstream, cart: &Cart) -> Result<(
         request.headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
         request.body = event(id).to_string().into();
         let (answer, body) = inventory.send(&request, true).await?.into_parts();
-        // With a conflict, a user has created an event with this id. After any other error, the purchase must not continue:
-        // checkout would store "this event does not exist" as the answer to its key.
+        // With a conflict, a user has created an event with this id. After any other error, the purchase must
+        // not continue: checkout would store "this event does not exist" as the answer to its key.
         if !answer.status.is_success() && answer.status != StatusCode::CONFLICT {
             return Err(Problem::decode(answer.status, &answer.headers, &extract::read_body(body).await?));
         }

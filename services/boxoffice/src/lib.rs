@@ -1,8 +1,8 @@
 //! The front door of the shop: the only port that buyers need.
 //!
-//! It serves the page, passes requests on to the services, and audits them. `domain/route.rs` has a table of all routes
-//! with their callers. `stage/` has what only the presenter's show needs. The front door has no database: a restart only
-//! forgets the last rounds.
+//! It serves the page, passes requests on to the services, and audits them. `domain/route.rs` has a table of
+//! all routes with their callers. `stage/` has what only the presenter's show needs. The front door has no
+//! database: a restart only forgets the last rounds.
 //!
 //! | path | what it does |
 //! |---|---|
@@ -59,8 +59,8 @@ use crate::state::AppState;
 /// Starts a front door: listens, and checks the instances behind it. It stops when `shutdown` is cancelled.
 ///
 /// # Errors
-/// The address is taken, or can be reached by others although there is no presenter's token. Or the folder of the page
-/// has no page.
+/// The address is taken, or can be reached by others although there is no presenter's token. Or the folder of
+/// the page has no page.
 pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
     Box::pin(start_parts(config, shutdown))
 }
@@ -96,7 +96,8 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     Ok(stage.start_workers(door))
 }
 
-/// Refuses the settings with which guests could act as the presenter. Only warns of those that earlier releases have accepted.
+/// Refuses the settings with which guests could act as the presenter. Only warns of those that earlier
+/// releases have accepted.
 fn check_access(config: &Config) -> anyhow::Result<()> {
     let has_token = config.presenter.presenter_token.is_some();
     let public_url = config.public_url.fixed();
@@ -108,8 +109,8 @@ fn check_access(config: &Config) -> anyhow::Result<()> {
     for name in config.hosts.names() {
         if !has_token {
             tracing::warn!(
-                "everyone who reaches the shop as {name} can act as its presenter. To require the presenter's token, \
-                 use --public-url instead of --allowed-hosts"
+                "everyone who reaches the shop as {name} can act as its presenter. To require the \
+                 presenter's token, use --public-url instead of --allowed-hosts"
             );
         }
     }

@@ -16,7 +16,8 @@ pub(crate) enum PageFiles {
 }
 
 impl PageFiles {
-    /// Refuses a folder without the page. Everyone can read the folder, so a wrong path would publish other files.
+    /// Refuses a folder without the page. Everyone can read the folder, so a wrong path would publish other
+    /// files.
     pub(crate) fn new(folder: Option<&Path>) -> anyhow::Result<Self> {
         let Some(folder) = folder.filter(|folder| !folder.as_os_str().is_empty()) else {
             return Ok(Self::BuiltIn);
@@ -36,13 +37,15 @@ impl PageFiles {
             ("/", "talk/talk.html"),
             ("/notes", "talk/notes.html"),
             ("/explore", if is_older { OLDER_EXPLORE } else { EXPLORE }),
-            // The page changes this address itself. A redirect that names a tab would drop the presenter's `#token=…`.
+            // The page changes this address itself. A redirect that names a tab would drop the presenter's
+            // `#token=…`.
             ("/workbench", if is_older { "workbench.html" } else { EXPLORE }),
             ("/buy", "phone/phone.html"),
         ]
     }
 
-    /// Returns a file such as `talk/talk.html`. Hidden files, and files outside of the folder, count as missing.
+    /// Returns a file such as `talk/talk.html`. Hidden files, and files outside of the folder, count as
+    /// missing.
     pub(crate) async fn read(&self, name: &str) -> Option<Cow<'static, [u8]>> {
         if name.contains(['\\', ':']) || name.split('/').any(|part| part.is_empty() || part.starts_with('.'))
         {

@@ -1,7 +1,7 @@
 //! [`PublicUrl`]: the address at which the phones of an audience reach the front door.
 //!
-//! The page shows this address as a QR code. It often differs from the one in the presenter's own browser, which may be
-//! 127.0.0.1 while the phones come through a tunnel.
+//! The page shows this address as a QR code. It often differs from the one in the presenter's own browser,
+//! which may be 127.0.0.1 while the phones come through a tunnel.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 

@@ -25,7 +25,8 @@ const RETRY_FOR: Duration = Duration::from_secs(3);
 /// After this time, the audit of the whole shop begins no further event.
 const SHOP_WITHIN: Duration = Duration::from_secs(300);
 
-/// Audits the whole shop. Inventory's list is read last, so it has the event of each purchase that the other lists name.
+/// Audits the whole shop. Inventory's list is read last, so it has the event of each purchase that the other
+/// lists name.
 pub(crate) async fn audit_shop(services: &[Upstream; 4]) -> ShopReport {
     let mut shop = ShopAudit::default();
     let deadline = Instant::now() + SHOP_WITHIN;
@@ -53,7 +54,8 @@ pub(crate) async fn audit_shop(services: &[Upstream; 4]) -> ShopReport {
     shop.judge()
 }
 
-/// Audits an event. What looks wrong may be a purchase that has changed meanwhile, so then the purchases are read again.
+/// Audits an event. What looks wrong may be a purchase that has changed meanwhile, so then the purchases are
+/// read again.
 pub(crate) async fn audit(
     services: &[Upstream; 4],
     event_id: &EventId,
@@ -70,7 +72,8 @@ pub(crate) async fn audit(
     Ok((judge(event_id, &records, now), records))
 }
 
-/// Reads the purchases first. So whatever a finished purchase has caused is in the records that are read later.
+/// Reads the purchases first. So whatever a finished purchase has caused is in the records that are read
+/// later.
 pub(crate) async fn read(services: &[Upstream; 4], event_id: &EventId) -> Result<Records, Problem> {
     let [checkout, inventory, billing, gateway] = services.each_ref().map(|service| &service.peer);
     let checkout = purchases(checkout, event_id).await;

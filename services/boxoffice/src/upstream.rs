@@ -1,13 +1,15 @@
 //! [`Upstream`]: a service behind the front door. It chooses the instance that gets a client's request.
 //!
-//! The service's [`Peer`] knows which instances there are, and how healthy each is. For each of them, the front door keeps a
-//! [`Backend`], which adds its load. A request goes to the healthy instance with the least load.
+//! The service's [`Peer`] knows which instances there are, and how healthy each is. For each of them, the
+//! front door keeps a [`Backend`], which adds its load. A request goes to the healthy instance with the least
+//! load.
 //!
 //! Two rules decide what happens without a response:
 //!
-//! * A refused connection carried nothing, so the next instance gets the request and the client sees no error.
-//! * A request that was sent may have been executed. Another instance gets it only if it will recognize the copy.
-//!   Otherwise the client learns that the outcome is unknown.
+//! * A refused connection carried nothing, so the next instance gets the request and the client sees no
+//!   error.
+//! * A request that was sent may have been executed. Another instance gets it only if it will recognize the
+//!   copy. Otherwise the client learns that the outcome is unknown.
 
 mod backend;
 mod filter;
@@ -30,7 +32,8 @@ pub(crate) use self::backend::Backend;
 pub(crate) use self::filter::copy;
 use crate::domain::topology::ServiceView;
 
-/// When a client should retry. It takes about a second to notice that an instance is back, or to elect a leader.
+/// When a client should retry. It takes about a second to notice that an instance is back, or to elect a
+/// leader.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// Timeout of a call that the front door makes for itself, such as one of the audit.
 const OWN_CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -38,7 +41,8 @@ const OWN_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// A service with its instances, or the lock cluster with its members.
 pub(crate) struct Upstream {
     pub(crate) name: &'static str,
-    /// Knows the instances. It also sends the calls that the front door makes for itself, and parses their answers.
+    /// Knows the instances. It also sends the calls that the front door makes for itself, and parses their
+    /// answers.
     pub(crate) peer: Peer,
     /// Read it with [`Self::backends`], which brings it up to date.
     backends: Mutex<Vec<Arc<Backend>>>,
@@ -65,8 +69,8 @@ impl Upstream {
         Ok(Self { name, peer, backends: Mutex::default(), http: http.clone(), authorization, timeout })
     }
 
-    /// Returns a backend for each instance that is known now. Instances that are found by DNS come and go: a new one gets a new
-    /// backend, and the backend of one that has gone is dropped.
+    /// Returns a backend for each instance that is known now. Instances that are found by DNS come and go: a
+    /// new one gets a new backend, and the backend of one that has gone is dropped.
     pub(crate) fn backends(&self) -> Vec<Arc<Backend>> {
         let mut backends = self.backends.lock();
         let earlier = std::mem::take(&mut *backends);
@@ -101,8 +105,8 @@ impl Upstream {
         self.send(&request, request.method.is_safe()).await
     }
 
-    /// Sends a request to the best instance, then to the others as long as that is safe: always if nothing was sent, and
-    /// after a lost response only if the request is `repeatable`.
+    /// Sends a request to the best instance, then to the others as long as that is safe: always if nothing
+    /// was sent, and after a lost response only if the request is `repeatable`.
     pub(crate) async fn send(&self, request: &Outgoing, repeatable: bool) -> Result<Response, Problem> {
         // Right after the start, the search by DNS may not have found an instance yet.
         self.peer.instances().wait_for_search().await;
@@ -122,7 +126,12 @@ impl Upstream {
                 Ok(response) => return Ok(response.map(Body::from)),
                 Err(NoResponse::NotSent(why)) => why_not_sent = why,
                 Err(NoResponse::Lost(why)) => {
-                    tracing::warn!(url = %backend.url(), error = %why, repeatable, "lost the response of an instance");
+                    tracing::warn!(
+                        url = %backend.url(),
+                        error = %why,
+                        repeatable,
+                        "lost the response of an instance"
+                    );
                     why_no_response = Some(why);
                     if !repeatable {
                         break;
@@ -139,11 +148,12 @@ impl Upstream {
         // After one copy was sent, refused connections of other instances do not make the outcome known.
         Err(match why_no_response {
             Some(why) => ProblemKind::OutcomeUnknown.problem().retry_after(RETRY_AFTER).detail(format!(
-                "{name} received the request and did not respond ({why}). It may have been executed: send it again \
-                 with the same ids"
+                "{name} received the request and did not respond ({why}). It may have been executed: send it \
+                 again with the same ids"
             )),
-            None => Problem::busy(format!("{name}-unavailable"), RETRY_AFTER)
-                .detail(format!("no instance of {name} can be reached, so nothing was done ({why_not_sent})")),
+            None => Problem::busy(format!("{name}-unavailable"), RETRY_AFTER).detail(format!(
+                "no instance of {name} can be reached, so nothing was done ({why_not_sent})"
+            )),
         })
     }
 

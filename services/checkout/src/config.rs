@@ -29,7 +29,12 @@ pub struct Config {
     pub locks: ChargeArgs,
 
     /// How long a request waits for a lock, in milliseconds. Give inventory and billing the same value
-    #[arg(long = "lock-wait-ms", env = "LOCK_WAIT_MS", default_value = default::LOCK_WAIT_MS, value_parser = ms(0..=60_000))]
+    #[arg(
+        long = "lock-wait-ms",
+        env = "LOCK_WAIT_MS",
+        default_value = default::LOCK_WAIT_MS,
+        value_parser = ms(0..=60_000)
+    )]
     pub lock_wait: Duration,
 
     /// URLs of the inventory instances, comma-separated, or dns+http://NAME:PORT to find them by DNS
@@ -41,7 +46,12 @@ pub struct Config {
     pub billing_urls: Vec<String>,
 
     /// Timeout of a call to another service that waits for no lock, in milliseconds
-    #[arg(long = "call-timeout-ms", env = "CALL_TIMEOUT_MS", default_value = "5000", value_parser = ms(1..=60_000))]
+    #[arg(
+        long = "call-timeout-ms",
+        env = "CALL_TIMEOUT_MS",
+        default_value = "5000",
+        value_parser = ms(1..=60_000)
+    )]
     pub call_timeout: Duration,
 
     /// How long seats are held for a purchase, in milliseconds
@@ -49,11 +59,14 @@ pub struct Config {
         long = "hold-ttl-ms",
         env = "HOLD_TTL_MS",
         default_value = default::HOLD_TTL_MS,
-        value_parser = RangedU64ValueParser::<u64>::new().range(1..=HoldTtlMs::MAX.into()).try_map(HoldTtlMs::try_from)
+        value_parser = RangedU64ValueParser::<u64>::new()
+            .range(1..=HoldTtlMs::MAX.into())
+            .try_map(HoldTtlMs::try_from)
     )]
     pub hold_ttl: HoldTtlMs,
 
-    /// How long a request waits for its purchase before the answer is 202, in milliseconds, beside the wait for locks
+    /// How long a request waits for its purchase before the answer is 202, in milliseconds, beside the wait
+    /// for locks
     #[arg(
         long = "purchase-budget-ms",
         env = "PURCHASE_BUDGET_MS",
@@ -81,6 +94,11 @@ pub struct Config {
     pub recovery_every: Duration,
 
     /// How many unfinished purchases the worker continues at the same time
-    #[arg(long, env = "RECOVERY_PARALLEL", default_value = "64", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(
+        long,
+        env = "RECOVERY_PARALLEL",
+        default_value = "64",
+        value_parser = clap::value_parser!(u16).range(1..)
+    )]
     pub recovery_parallel: u16,
 }

@@ -1,12 +1,14 @@
 //! Checkout: buys tickets with a saga over inventory and billing.
 //!
-//! A buyer sends one request and gets tickets, or a reason why not, and never pays without getting tickets. In between are several
-//! calls to two services, which can be slow or crash, and so can this one. Three ideas make that work:
+//! A buyer sends one request and gets tickets, or a reason why not, and never pays without getting tickets.
+//! In between are several calls to two services, which can be slow or crash, and so can this one. Three ideas
+//! make that work:
 //!
-//! 1. **The saga is a pure state machine** ([`domain::saga`]). A purchase is saved before its first step, when it is sold or must be undone, and at its end. After a
-//!    crash its steps are repeated, with the same ids.
-//! 2. **Requests and the recovery worker use the same driver** ([`domain::driver`]). If a request cannot finish its purchase, the
-//!    worker continues it.
+//! 1. **The saga is a pure state machine** ([`domain::saga`]). A purchase is saved before its first step,
+//!    when it is sold or must be undone, and at its end. After a crash its steps are repeated, with the same
+//!    ids.
+//! 2. **Requests and the recovery worker use the same driver** ([`domain::driver`]). If a request cannot
+//!    finish its purchase, the worker continues it.
 //! 3. **One purchase per buyer and idempotency key** ([`domain::begin`]), with a lock of the lock cluster.
 //!
 //! | folder | what happens there |
@@ -92,8 +94,8 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
     })
 }
 
-/// Starts an instance: migrates the database, listens, continues unfinished purchases. It stops when `shutdown` is
-/// cancelled.
+/// Starts an instance: migrates the database, listens, continues unfinished purchases. It stops when
+/// `shutdown` is cancelled.
 ///
 /// # Errors
 /// The address is taken, the database cannot be reached, or an instance with another lock cluster uses it.
@@ -123,14 +125,15 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         .calls(checkout.billing.clone())
         .router(http::routes().with_state(checkout.clone()).split_for_parts());
 
-    // A purchase can wait longer for a lock than a claim is valid. One statement renews all claims of this process, because a
-    // burst has a thousand purchases that wait.
+    // A purchase can wait longer for a lock than a claim is valid. One statement renews all claims of this
+    // process, because a burst has a thousand purchases that wait.
     let store = checkout.store.clone();
     let renewal = repeat(config.recovery_stale / 3, shutdown.clone(), move || {
         let store = store.clone();
         async move { store.renew().await.and(store.shorten_claims().await) }
     });
-    // While connections are being opened, the buyers of a burst would pass one by one, and hardly race (decision 0029).
+    // While connections are being opened, the buyers of a burst would pass one by one, and hardly race
+    // (decision 0029).
     let db = checkout.store.db.clone();
     let connections = repeat(OPEN_WRITERS_EVERY, shutdown.clone(), move || {
         let db = db.clone();
@@ -158,8 +161,8 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         }))
 }
 
-/// Fails if inventory lacks the server of this strategy, which only inventory's flags show. An inventory that does not
-/// answer reports that by its own readiness.
+/// Fails if inventory lacks the server of this strategy, which only inventory's flags show. An inventory that
+/// does not answer reports that by its own readiness.
 async fn is_offered(inventory: Peer, strategy: Strategy) -> Result<(), String> {
     match inventory.get("/v1/strategies").timeout(Duration::from_secs(1)).send::<StrategyList>().await {
         Ok(offered) if !offered.body.strategies.contains(&strategy) => Err(format!(

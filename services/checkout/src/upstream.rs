@@ -1,7 +1,7 @@
 //! The HTTP requests that checkout sends to inventory and billing.
 //!
-//! Each function sends one request. The hold and the payment of a purchase have its id, so the service recognizes a request
-//! that is sent again. `domain/steps.rs` decides what an answer means for the purchase.
+//! Each function sends one request. The hold and the payment of a purchase have its id, so the service
+//! recognizes a request that is sent again. `domain/steps.rs` decides what an answer means for the purchase.
 
 use std::time::Duration;
 

@@ -1,13 +1,14 @@
 //! The card gateway: simulates the company that charges cards.
 //!
-//! It has its own ledger in its own database. The audit reads there how often a buyer was really charged. As with a real
-//! card gateway, there is one instance.
+//! It has its own ledger in its own database. The audit reads there how often a buyer was really charged. As
+//! with a real card gateway, there is one instance.
 //!
 //! Two properties of real card gateways make it hard to charge a buyer exactly once:
 //!
-//! * The gateway does not know purchases. It recognizes a retry by its idempotency key only; a new key is a new charge.
-//! * Its answers can be late, lost, or a 5xx. The test cards (`domain/card.rs`) cause that, and so do the fault points
-//!   `gateway.before-charge` and `gateway.after-charge`.
+//! * The gateway does not know purchases. It recognizes a retry by its idempotency key only; a new key is a
+//!   new charge.
+//! * Its answers can be late, lost, or a 5xx. The test cards (`domain/card.rs`) cause that, and so do the
+//!   fault points `gateway.before-charge` and `gateway.after-charge`.
 //!
 //! This crate is internal: it is not offered to other programs.
 

@@ -1,7 +1,7 @@
 //! The gateway's database: the table `entry`, with one row for each ledger line.
 //!
-//! Lines are read and appended, and never changed. The table refuses a line whose idempotency key is in use, or whose number is
-//! in use in its reference. Nothing here decides: `domain/ledger.rs` does.
+//! Lines are read and appended, and never changed. The table refuses a line whose idempotency key is in use,
+//! or whose number is in use in its reference. Nothing here decides: `domain/ledger.rs` does.
 
 mod audit;
 mod counts;
@@ -57,7 +57,8 @@ impl Store {
         Self { appends: Batch::start(db.clone(), |db, lines| Box::pin(insert(db, lines))), db }
     }
 
-    /// Reads the lines of a reference and the line with a key. One statement, so that both are of the same moment.
+    /// Reads the lines of a reference and the line with a key. One statement, so that both are of the same
+    /// moment.
     pub(crate) async fn find(&self, reference: &PaymentId, key: &str) -> sqlx::Result<Found> {
         const SQL: &str = "
             select entry_id, merchant_key, reference, kind, card, authorization_id, amount_minor, currency, at
@@ -113,7 +114,8 @@ impl Store {
     }
 }
 
-/// Inserts one line or more. `on conflict do nothing` skips a line whose number or key is in use, and inserts the others.
+/// Inserts one line or more. `on conflict do nothing` skips a line whose number or key is in use, and inserts
+/// the others.
 async fn insert(db: &Db, lines: &[Numbered]) -> sqlx::Result<Vec<Append>> {
     const SQL: &str = "
         insert into entry (reference, number, entry_id, merchant_key, kind, card, authorization_id, amount_minor, currency, at) ";

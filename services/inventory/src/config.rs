@@ -24,10 +24,20 @@ pub struct Config {
     pub guard: GuardArgs,
 
     /// How long a hold lasts if the request does not say, in milliseconds
-    #[arg(long = "hold-ttl-ms", env = "HOLD_TTL_MS", default_value = default::HOLD_TTL_MS, value_parser = ms(1..=HoldTtlMs::MAX.into()))]
+    #[arg(
+        long = "hold-ttl-ms",
+        env = "HOLD_TTL_MS",
+        default_value = default::HOLD_TTL_MS,
+        value_parser = ms(1..=HoldTtlMs::MAX.into())
+    )]
     pub hold_ttl: Duration,
 
     /// How often the worker looks for expired holds, in milliseconds
-    #[arg(long = "expiry-every-ms", env = "EXPIRY_EVERY_MS", default_value = "500", value_parser = ms(10..=60_000))]
+    #[arg(
+        long = "expiry-every-ms",
+        env = "EXPIRY_EVERY_MS",
+        default_value = "500",
+        value_parser = ms(10..=60_000)
+    )]
     pub expiry_every: Duration,
 }

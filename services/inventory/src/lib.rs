@@ -1,19 +1,21 @@
 //! Inventory: events with their stock, holds and tickets.
 //!
-//! This service has the race that the project is about. Two buyers want the last ticket. Both read `available = 1`, both find
-//! that enough, and both write `available = 0` and a hold. The function `section` in `domain/last_ticket_race.rs` contains this
-//! read-then-write. It is the same for every strategy; what differs is the lock around it, and what the write checks.
+//! This service has the race that the project is about. Two buyers want the last ticket. Both read
+//! `available = 1`, both find that enough, and both write `available = 0` and a hold. The function `section`
+//! in `domain/last_ticket_race.rs` contains this read-then-write. It is the same for every strategy; what
+//! differs is the lock around it, and what the write checks.
 //!
-//! Sold tickets are counted: a ticket is a row. `available` is the only stored number, and can go wrong. `available`, held and sold
-//! seats add up to the capacity as long as no write was lost.
+//! Sold tickets are counted: a ticket is a row. `available` is the only stored number, and can go wrong.
+//! `available`, held and sold seats add up to the capacity as long as no write was lost.
 //!
-//! A hold is placed once and ends once: it is confirmed, released or expires (`domain/holds.rs`). Every request can be repeated,
-//! because the client chooses the ids.
+//! A hold is placed once and ends once: it is confirmed, released or expires (`domain/holds.rs`). Every
+//! request can be repeated, because the client chooses the ids.
 //!
 //! `http/` parses requests and answers them, `domain/` decides, `store/` contains the SQL.
 //!
-//! An instance that cannot acquire locks is not ready. The front door prefers instances that are, but uses the others if there is
-//! none: they can show events, confirm holds, and sell under the strategies without locks.
+//! An instance that cannot acquire locks is not ready. The front door prefers instances that are, but uses
+//! the others if there is none: they can show events, confirm holds, and sell under the strategies without
+//! locks.
 //!
 //! This crate is internal: it is not offered to other programs.
 
@@ -38,8 +40,8 @@ use crate::store::Store;
 /// How long critical sections may continue after everything else has stopped.
 const LAST_SECTIONS: Duration = Duration::from_millis(500);
 
-/// Starts an instance: migrates the database, listens, returns the seats of expired holds. It stops when `shutdown` is
-/// cancelled.
+/// Starts an instance: migrates the database, listens, returns the seats of expired holds. It stops when
+/// `shutdown` is cancelled.
 ///
 /// # Errors
 /// The address is taken, the database cannot be reached, or an instance with another lock cluster uses it.
@@ -47,7 +49,8 @@ pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
     start_in(None, config, shutdown)
 }
 
-/// Does the same as [`start`]. As a part of a whole `shop`, the instance refuses a database on which another shop is running.
+/// Does the same as [`start`]. As a part of a whole `shop`, the instance refuses a database on which another
+/// shop is running.
 ///
 /// # Errors
 /// The same errors as [`start`].
@@ -86,7 +89,8 @@ async fn start_parts(
         .router(http::routes().with_state(state).split_for_parts());
 
     let tasks = inventory.tasks.clone();
-    // Every instance returns the seats of holds whose time is over. The update of a hold's row decides which one ends it.
+    // Every instance returns the seats of holds whose time is over. The update of a hold's row decides which
+    // one ends it.
     let expiry = repeat(expiry_every, shutdown.clone(), move || {
         let inventory = inventory.clone();
         async move { inventory.expire().await }

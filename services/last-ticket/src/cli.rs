@@ -22,13 +22,13 @@ use crate::welcome;
 
 /// Start a ticket shop that shows race conditions, and how to prevent them
 ///
-/// Without a command it starts everything in one process: two instances each of inventory, billing and checkout, a
-/// lock cluster of three members, a card gateway and the front door. It prints `ready http://127.0.0.1:8080` when you can
-/// buy a ticket. Press Ctrl-C to stop; the next start continues with the same data. If a default port of an
-/// inner part is taken, it chooses a free one and prints it.
+/// Without a command it starts everything in one process: two instances each of inventory, billing and
+/// checkout, a lock cluster of three members, a card gateway and the front door. It prints
+/// `ready http://127.0.0.1:8080` when you can buy a ticket. Press Ctrl-C to stop; the next start continues
+/// with the same data. If a default port of an inner part is taken, it chooses a free one and prints it.
 ///
-/// `last-ticket workshop` leads you through the workshop; `lab` and `exercise` run one part of it. Each other command
-/// starts one instance of one service; `docker-compose.yml` shows how they fit together.
+/// `last-ticket workshop` leads you through the workshop; `lab` and `exercise` run one part of it. Each other
+/// command starts one instance of one service; `docker-compose.yml` shows how they fit together.
 #[derive(Debug, clap::Parser)]
 #[command(name = "last-ticket", version, propagate_version = true, args_conflicts_with_subcommands = true)]
 pub(crate) struct Args {
@@ -48,8 +48,14 @@ pub(crate) struct Args {
     #[command(flatten)]
     pub(crate) stop: StopArgs,
 
-    /// Threads that run the requests. One is fastest where many services share a few cores [default: by the number of cores]
-    #[arg(long, env = "WORKER_THREADS", global = true, value_parser = clap::value_parser!(u16).range(1..=256))]
+    /// Threads that run the requests. One is fastest where many services share a few cores [default: by the
+    /// number of cores]
+    #[arg(
+        long,
+        env = "WORKER_THREADS",
+        global = true,
+        value_parser = clap::value_parser!(u16).range(1..=256)
+    )]
     pub(crate) worker_threads: Option<u16>,
 
     /// The flags that have their value from the command line or from a variable.
@@ -97,7 +103,8 @@ impl Args {
     }
 }
 
-/// Returns the arguments of this process. A link to the program that has the name of a service starts that service.
+/// Returns the arguments of this process. A link to the program that has the name of a service starts that
+/// service.
 pub(crate) fn arguments() -> Vec<OsString> {
     let mut args: Vec<_> = std::env::args_os().collect();
     let service = match args.first().and_then(|program| Path::new(program).file_name()?.to_str()) {

@@ -23,15 +23,30 @@ pub struct Ports {
     pub front_door: u16,
 
     /// Ports of the checkout instances
-    #[arg(long = "checkout-ports", env = "CHECKOUT_PORTS", value_parser = ports::<2>, default_value = "8101,8102")]
+    #[arg(
+        long = "checkout-ports",
+        env = "CHECKOUT_PORTS",
+        value_parser = ports::<2>,
+        default_value = "8101,8102"
+    )]
     pub checkout: [u16; 2],
 
     /// Ports of the inventory instances
-    #[arg(long = "inventory-ports", env = "INVENTORY_PORTS", value_parser = ports::<2>, default_value = "8201,8202")]
+    #[arg(
+        long = "inventory-ports",
+        env = "INVENTORY_PORTS",
+        value_parser = ports::<2>,
+        default_value = "8201,8202"
+    )]
     pub inventory: [u16; 2],
 
     /// Ports of the billing instances
-    #[arg(long = "billing-ports", env = "BILLING_PORTS", value_parser = ports::<2>, default_value = "8301,8302")]
+    #[arg(
+        long = "billing-ports",
+        env = "BILLING_PORTS",
+        value_parser = ports::<2>,
+        default_value = "8301,8302"
+    )]
     pub billing: [u16; 2],
 
     /// Port of the card gateway
@@ -106,15 +121,20 @@ fn ports<const N: usize>(text: &str) -> Result<[u16; N], String> {
 #[derive(Debug, Clone, clap::Args)]
 pub struct ShopConfig {
     /// Folder of the databases and of the lock cluster's logs, created if it does not exist
-    #[arg(long, env = "DATA_DIR", default_value = ".last-ticket", value_parser = OrDefault(PathBufValueParser::new()))]
+    #[arg(
+        long,
+        env = "DATA_DIR",
+        default_value = ".last-ticket",
+        value_parser = OrDefault(PathBufValueParser::new())
+    )]
     pub data_dir: PathBuf,
 
     /// The ports of all parts.
     #[command(flatten)]
     pub ports: Ports,
 
-    /// PostgreSQL server (postgres://USER@HOST:PORT). Each service creates its own database there [default: SQLite files
-    /// in the data folder]
+    /// PostgreSQL server (postgres://USER@HOST:PORT). Each service creates its own database there [default:
+    /// SQLite files in the data folder]
     #[arg(long, env = "DATABASE_URL", hide_env_values = true)]
     pub database_url: Option<String>,
 
@@ -131,11 +151,16 @@ pub struct ShopConfig {
     pub passing: PassingArgs,
 
     /// How long a lock service keeps the locks of an instance that stopped responding, in milliseconds
-    #[arg(long = "session-ttl-ms", env = "SESSION_TTL_MS", default_value = default::SESSION_TTL_MS, value_parser = ms(500..=300_000))]
+    #[arg(
+        long = "session-ttl-ms",
+        env = "SESSION_TTL_MS",
+        default_value = default::SESSION_TTL_MS,
+        value_parser = ms(500..=300_000)
+    )]
     pub session_ttl: Duration,
 
-    /// The longest round trip between two members of the lock cluster, and the longest write to a disk, that you expect
-    /// (at most 2s). With a higher value, it takes longer to replace a failed leader
+    /// The longest round trip between two members of the lock cluster, and the longest write to a disk, that
+    /// you expect (at most 2s). With a higher value, it takes longer to replace a failed leader
     #[arg(long, env = "LOCK_NODE_MAX_ROUND_TRIP", value_name = "TIME", default_value = "300ms")]
     pub max_round_trip: Timing,
 
@@ -149,7 +174,12 @@ pub struct ShopConfig {
     pub recovery_stale: Duration,
 
     /// Age at which billing's worker takes over an unfinished payment, in milliseconds
-    #[arg(long = "settle-after-ms", env = "SETTLE_AFTER_MS", default_value = default::SETTLE_AFTER_MS, value_parser = ms(0..=3_600_000))]
+    #[arg(
+        long = "settle-after-ms",
+        env = "SETTLE_AFTER_MS",
+        default_value = default::SETTLE_AFTER_MS,
+        value_parser = ms(0..=3_600_000)
+    )]
     pub settle_after: Duration,
 
     /// See [`billing::Config::gateway_timeout`].
@@ -160,7 +190,8 @@ pub struct ShopConfig {
     #[arg(long, env = "NO_FAULTS", value_parser = FalseyValueParser::new())]
     pub no_faults: bool,
 
-    /// File with a token that the lock cluster then requires from its clients, or env:NAME for an environment variable
+    /// File with a token that the lock cluster then requires from its clients, or env:NAME for an environment
+    /// variable
     #[arg(
         long = "lock-client-token-file",
         env = "LOCK_CLIENT_TOKEN_FILE",
@@ -170,13 +201,13 @@ pub struct ShopConfig {
     )]
     pub lock_token: std::option::Option<Secret>,
 
-    /// Let phones in the same network buy: open the front door to other machines, and print the addresses to use. All
-    /// other parts stay on 127.0.0.1
+    /// Let phones in the same network buy: open the front door to other machines, and print the addresses to
+    /// use. All other parts stay on 127.0.0.1
     #[arg(long, env = "PHONES", value_parser = FalseyValueParser::new())]
     pub phones: bool,
 
-    /// Address of a tunnel or proxy through which phones reach the shop, such as `https://talk.example`. The shop allows that
-    /// host, puts it into the QR code, and requires the presenter's token [default: none]
+    /// Address of a tunnel or proxy through which phones reach the shop, such as `https://talk.example`. The
+    /// shop allows that host, puts it into the QR code, and requires the presenter's token [default: none]
     #[arg(
         long,
         env = "PUBLIC_URL",
@@ -224,8 +255,8 @@ impl ShopConfig {
         }
     }
 
-    /// If the settings have no presenter's token, uses one that is kept in the data folder, and returns its file. So the presenter's
-    /// page still has the right token after a restart.
+    /// If the settings have no presenter's token, uses one that is kept in the data folder, and returns its
+    /// file. So the presenter's page still has the right token after a restart.
     ///
     /// # Errors
     /// The file cannot be read or created.

@@ -1,8 +1,8 @@
 //! A member of the lock cluster inside inventory, billing or checkout (`--embed-lock-node`).
 //!
-//! The member starts before its service and stops after it, so that the service can close its lock session. The service
-//! is a client like any other: it asks the leader, which may be in another service. Neither waits for a leader at the
-//! start, because a new cluster has none until all its members run.
+//! The member starts before its service and stops after it, so that the service can close its lock session.
+//! The service is a client like any other: it asks the leader, which may be in another service. Neither waits
+//! for a leader at the start, because a new cluster has none until all its members run.
 
 use lock_node::cli::EmbeddedNodeArgs;
 use lock_node::{HostedNode, Member};
@@ -21,11 +21,12 @@ pub struct EmbeddedMember {
 }
 
 impl EmbeddedMember {
-    /// Starts the member if the flags ask for one. Where the service has no lock URLs or no token in `cluster`, it gets
-    /// those of the member. A member that fails cancels `shutdown`.
+    /// Starts the member if the flags ask for one. Where the service has no lock URLs or no token in
+    /// `cluster`, it gets those of the member. A member that fails cancels `shutdown`.
     ///
     /// # Errors
-    /// The flags are not valid, the service's `migrations` do not fit its database, or the member cannot start.
+    /// The flags are not valid, the service's `migrations` do not fit its database, or the member cannot
+    /// start.
     pub async fn start(
         args: EmbeddedNodeArgs,
         service: &ServiceArgs,

@@ -93,12 +93,14 @@ pub(crate) const HELP: Help = Help {
         ("Access", "--presenter-token-file --lock-client-token-file --no-faults --enable-faults"),
         (
             "Ports of the inner parts",
-            "--checkout-ports --inventory-ports --billing-ports --gateway-port --lock-client-ports --lock-peer-ports",
+            "--checkout-ports --inventory-ports --billing-ports --gateway-port --lock-client-ports \
+             --lock-peer-ports",
         ),
         (
             "Timeouts and recovery",
-            "--call-timeout-ms --answer-within-ms --purchase-budget-ms --hold-ttl-ms --expiry-every-ms --probe-every-ms \
-             --recovery-stale-ms --recovery-every-ms --recovery-parallel --settle-after-ms --settle-every-ms --late-ms",
+            "--call-timeout-ms --answer-within-ms --purchase-budget-ms --hold-ttl-ms --expiry-every-ms \
+             --probe-every-ms --recovery-stale-ms --recovery-every-ms --recovery-parallel --settle-after-ms \
+             --settle-every-ms --late-ms",
         ),
         ("Logs and the process", "--log-format --otlp-endpoint --worker-threads --stop-delay-ms --page-dir"),
     ],

@@ -1,4 +1,5 @@
-//! [`Invitation`]: what a shop needs when other people can reach it: an address for them, and a token for its presenter.
+//! [`Invitation`]: what a shop needs when other people can reach it: an address for them, and a token for its
+//! presenter.
 //!
 //! A token that outlives the process is never printed. The presenter gets a link that works once instead.
 
@@ -25,12 +26,14 @@ pub(crate) struct Invitation {
 }
 
 impl Invitation {
-    /// Invites to the whole shop, if its settings let phones in. Adds the token and the code of the link to `config`.
+    /// Invites to the whole shop, if its settings let phones in. Adds the token and the code of the link to
+    /// `config`.
     pub(crate) fn to_shop(config: &mut ShopConfig) -> anyhow::Result<Option<Self>> {
         let Some(url) = config.public_url.clone().or_else(|| config.url_for_phones().current()) else {
             ensure!(
                 !config.phones,
-                "phones cannot reach this machine, because it has no network: join a wireless network, or leave out --phones"
+                "phones cannot reach this machine, because it has no network: join a wireless network, or \
+                 leave out --phones"
             );
             return Ok(None);
         };
@@ -59,7 +62,8 @@ impl Invitation {
         Self { url, presenter, token_file: None }
     }
 
-    /// Returns the lines of the start message. `door` is the address at which the presenter reaches the front door.
+    /// Returns the lines of the start message. `door` is the address at which the presenter reaches the front
+    /// door.
     pub(crate) fn lines(&self, door: &str) -> Vec<(&'static str, String)> {
         let mut lines = vec![("for the presenter", format!("{door}/#{}", self.presenter))];
         if let Some(file) = &self.token_file {

@@ -11,7 +11,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{Shop, ShopConfig};
 
-/// Runs a lab, or lists all. Returns the exit status: 0 the effect was seen, 1 it was not, 3 the lab could not run.
+/// Runs a lab, or lists all. Returns the exit status: 0 the effect was seen, 1 it was not, 3 the lab could
+/// not run.
 pub async fn run(args: LabArgs) -> ExitCode {
     labs::run(args, start_shop).await
 }

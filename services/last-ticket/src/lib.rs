@@ -1,9 +1,9 @@
-//! The whole shop in one process: three services with two instances each, a lock cluster of three members, a card
-//! gateway, and the front door.
+//! The whole shop in one process: three services with two instances each, a lock cluster of three members, a
+//! card gateway, and the front door.
 //!
-//! Every part listens on its own port of 127.0.0.1, and calls the others with HTTP requests, as it would in its own process.
-//! `last-ticket inventory`, `last-ticket billing`, … start the same code one by one: use them, or compose, to kill a
-//! single part.
+//! Every part listens on its own port of 127.0.0.1, and calls the others with HTTP requests, as it would in
+//! its own process. `last-ticket inventory`, `last-ticket billing`, … start the same code one by one: use
+//! them, or compose, to kill a single part.
 //!
 //! | module | what it does |
 //! |---|---|
@@ -64,11 +64,12 @@ pub struct Shop {
 }
 
 impl Shop {
-    /// Starts all parts and waits until a purchase would succeed. Cancel `shutdown` or call [`Shop::stop`] to stop.
+    /// Starts all parts and waits until a purchase would succeed. Cancel `shutdown` or call [`Shop::stop`] to
+    /// stop.
     ///
     /// # Errors
-    /// Names the part that could not start: a port is taken, a folder is not writable, a database cannot be reached. The
-    /// parts that were running are stopped.
+    /// Names the part that could not start: a port is taken, a folder is not writable, a database cannot be
+    /// reached. The parts that were running are stopped.
     pub fn start(
         config: ShopConfig,
         shutdown: CancellationToken,
@@ -109,8 +110,8 @@ impl Shop {
         format!("http://127.0.0.1:{}", self.resources.config.ports.front_door)
     }
 
-    /// Stops all parts within 5 s. Requests in progress may finish. The lock cluster stops last, because the services
-    /// close their sessions there.
+    /// Stops all parts within 5 s. Requests in progress may finish. The lock cluster stops last, because the
+    /// services close their sessions there.
     ///
     /// # Errors
     /// Names a part that failed.
@@ -148,8 +149,9 @@ impl Shop {
             }
         }
         started?;
-        // While a request is in a critical section of inventory, other buyers wait. With its own thread it does not wait for the rest of
-        // the shop, which sells more under `raft`. The front door's thread answers more buyers when an event is sold out.
+        // While a request is in a critical section of inventory, other buyers wait. With its own thread it
+        // does not wait for the rest of the shop, which sells more under `raft`. The front door's thread
+        // answers more buyers when an event is sold out.
         let inventory = self.start_thread("inventory")?;
         let front_door = self.start_thread("front-door")?;
         let main = Handle::current();
@@ -172,7 +174,8 @@ impl Shop {
             self.services.push((name, started?));
         }
         let ready = async {
-            // Two nodes are enough to sell. The third may be about to stop, because the others refuse its disk.
+            // Two nodes are enough to sell. The third may be about to stop, because the others refuse its
+            // disk.
             for node in nodes {
                 ready::wait(&format!("http://{}", node.client_addr), READY_WITHIN).await?;
             }
@@ -193,7 +196,8 @@ impl Shop {
         self.shutdown.run_until_cancelled(ready).await.context("the shop was stopped before it was ready")?
     }
 
-    /// Fails with the reason of the first service that is not ready. The front door only knows which one that is.
+    /// Fails with the reason of the first service that is not ready. The front door only knows which one that
+    /// is.
     async fn ask_services(&self) -> anyhow::Result<()> {
         for (name, service) in &self.services {
             let why = ready::wait(&format!("http://{}", service.addr), Duration::from_secs(1)).await;
@@ -211,13 +215,15 @@ impl Shop {
     }
 }
 
-/// Checks all stores before the first is upgraded. Otherwise one store that is refused would leave data that no version opens.
+/// Checks all stores before the first is upgraded. Otherwise one store that is refused would leave data that
+/// no version opens.
 async fn check_stores(config: &ShopConfig, nodes: &[NodeConfig]) -> anyhow::Result<()> {
     lock_folders::check(nodes)?;
     if config.server_url().is_some_and(|url| url.starts_with("sqlite:") && url.ends_with(char::is_whitespace))
     {
         bail!(
-            "the database URL ends with a space: remove it. If the names of your files have this space, add a ? after it"
+            "the database URL ends with a space: remove it. If the names of your files have this space, add \
+             a ? after it"
         );
     }
     if config.server_url().is_some() && std::env::var_os("PGDATABASE").is_some_and(|name| !name.is_empty()) {

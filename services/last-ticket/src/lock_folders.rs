@@ -1,8 +1,8 @@
 //! Notices that the folders of the three lock nodes do not belong together, and says how to repair that.
 //!
-//! A node without its disk must not rejoin (decision 0016), and a new cluster needs three empty folders (decision 0021). The
-//! shop does not delete the remaining folders itself: that ends the locks of other clients and lowers their fencing tokens,
-//! and the missing folder may only have been moved.
+//! A node without its disk must not rejoin (decision 0016), and a new cluster needs three empty folders
+//! (decision 0021). The shop does not delete the remaining folders itself: that ends the locks of other
+//! clients and lowers their fencing tokens, and the missing folder may only have been moved.
 
 use std::path::Path;
 
@@ -19,7 +19,8 @@ pub(crate) fn check(nodes: &[NodeConfig]) -> anyhow::Result<()> {
             Stored::Nothing if first_member.is_some() => "is missing or empty",
             Stored::Incomplete => "has lost some of its files",
             Stored::Member(_) if Some(stored) != first_member => "is from another shop",
-            // A first start that was killed leaves nodes without a cluster. Only the log knows whether their disks are its own.
+            // A first start that was killed leaves nodes without a cluster. Only the log knows whether their
+            // disks are its own.
             _ => continue,
         };
         problems.push(format!("{} {problem}", node.data_dir.display()));
@@ -34,10 +35,10 @@ pub(crate) fn check(nodes: &[NodeConfig]) -> anyhow::Result<()> {
 pub(crate) fn advice(nodes: &[NodeConfig]) -> String {
     let folders: Vec<_> = nodes.iter().map(|node| for_shell(&node.data_dir)).collect();
     format!(
-        "If a lock folder was deleted, emptied or replaced, put it back. Or delete all three, and start again:\n\n    \
-         rm -rf -- {}\n\n\
-         Events, tickets and payments are kept. Other programs that use this lock cluster lose their locks, and get lower \
-         fencing tokens than before.",
+        "If a lock folder was deleted, emptied or replaced, put it back. Or delete all three, and start \
+         again:\n\n    rm -rf -- {}\n\n\
+         Events, tickets and payments are kept. Other programs that use this lock cluster lose their locks, \
+         and get lower fencing tokens than before.",
         folders.join(" ")
     )
 }

@@ -16,7 +16,8 @@ use kit_output::{Output, errln};
 use last_ticket::lab;
 use service_kit::{limits, telemetry, traces};
 
-/// The threads of a purchase free each other's memory. With glibc's allocator, that takes a fifth of the time of a burst.
+/// The threads of a purchase free each other's memory. With glibc's allocator, that takes a fifth of the time
+/// of a burst.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -37,14 +38,18 @@ fn main() -> ExitCode {
     let status = run_in_runtime(args).inspect_err(|error| {
         errln!("Error: {error:?}");
         if let Some(variables) = variables {
-            errln!("\n{variables}\nIf a variable belongs to another project, remove it from this shell with `unset NAME`.");
+            errln!(
+                "\n{variables}\n\
+                 If a variable belongs to another project, remove it from this shell with `unset NAME`."
+            );
         }
     });
     output.finish(status.unwrap_or(failed.into()), failed)
 }
 
 fn run_in_runtime(args: cli::Args) -> anyhow::Result<ExitCode> {
-    // In the whole shop, inventory and the front door have their own threads. So the other parts need one thread less.
+    // In the whole shop, inventory and the front door have their own threads. So the other parts need one
+    // thread less.
     let is_whole_shop = !matches!(args.command, Some(Command::Service(_)));
     let by_cores = thread::available_parallelism()?.get().saturating_sub(is_whole_shop.into()).max(1);
     let threads = args.worker_threads.map_or(by_cores, usize::from);
@@ -52,7 +57,8 @@ fn run_in_runtime(args: cli::Args) -> anyhow::Result<ExitCode> {
     let runtime = runtime.worker_threads(threads).enable_all().build()?;
     let result = runtime.block_on(run(args));
     traces::flush();
-    // Dropping the runtime would wait for each DNS lookup, and one for a container that is down can take many seconds.
+    // Dropping the runtime would wait for each DNS lookup, and one for a container that is down can take many
+    // seconds.
     runtime.shutdown_background();
     result
 }

@@ -21,7 +21,8 @@ impl TypedValueParser for Parser {
         }
         origin(text.trim()).map(Some).map_err(|why| {
             let message = format!(
-                "--public-url (or the variable PUBLIC_URL) {why}. Give the address that guests open, such as https://talk.example\n"
+                "--public-url (or the variable PUBLIC_URL) {why}. Give the address that guests open, such as \
+                 https://talk.example\n"
             );
             clap::Error::raw(ErrorKind::ValueValidation, message)
         })

@@ -1,8 +1,8 @@
 //! [`Resources`]: the data folder and the ports of one shop, taken before any of its parts starts.
 //!
-//! Several shops may start on one machine at the same moment. Each listens on all its ports first, so it never has the
-//! address of another shop's part in its settings. The ports of one flag stay together. If they may move, the shop tries
-//! the defaults, then the ports to which they have moved before, then free ones.
+//! Several shops may start on one machine at the same moment. Each listens on all its ports first, so it
+//! never has the address of another shop's part in its settings. The ports of one flag stay together. If they
+//! may move, the shop tries the defaults, then the ports to which they have moved before, then free ones.
 
 use std::fs::{self, File, TryLockError};
 use std::net::Ipv4Addr;
@@ -33,11 +33,13 @@ pub struct Resources {
 }
 
 impl Resources {
-    /// Checks the strategy, locks the data folder, and listens on all ports. `may_move` says of a flag, such as
-    /// `--gateway-port`, whether other ports may replace those in `config`. The front door's port never moves.
+    /// Checks the strategy, locks the data folder, and listens on all ports. `may_move` says of a flag, such
+    /// as `--gateway-port`, whether other ports may replace those in `config`. The front door's port never
+    /// moves.
     ///
     /// # Errors
-    /// The shop cannot serve its strategy, another shop uses the folder, or a port that may not move is taken.
+    /// The shop cannot serve its strategy, another shop uses the folder, or a port that may not move is
+    /// taken.
     pub async fn take(mut config: ShopConfig, may_move: impl Fn(&str) -> bool) -> anyhow::Result<Self> {
         crate::ready::check_strategy(&config).await?;
         let folder = FolderLock::take(&config.data_dir)?;
@@ -100,7 +102,8 @@ impl FolderLock {
             Ok(()) => Ok(Self(file)),
             Err(TryLockError::WouldBlock) => {
                 bail!(
-                    "another shop uses the data folder {shown}. Stop it, or choose another folder with --data-dir"
+                    "another shop uses the data folder {shown}. Stop it, or choose another folder with \
+                     --data-dir"
                 )
             }
             Err(TryLockError::Error(error)) => {

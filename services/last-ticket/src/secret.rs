@@ -1,4 +1,5 @@
-//! The secrets that the shop makes for itself. The first start that needs one creates it beside the data, readable by its owner only.
+//! The secrets that the shop makes for itself. The first start that needs one creates it beside the data,
+//! readable by its owner only.
 
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -7,8 +8,8 @@ use std::path::Path;
 use anyhow::Context as _;
 use lock_node::Secret;
 
-/// Returns the secret by which the lock nodes recognize each other. They run in this process, but every user of the machine can
-/// connect to their ports.
+/// Returns the secret by which the lock nodes recognize each other. They run in this process, but every user
+/// of the machine can connect to their ports.
 pub(crate) fn peer_secret(data_dir: &Path) -> anyhow::Result<Secret> {
     read_or_create(&data_dir.join("peer-secret"))
 }

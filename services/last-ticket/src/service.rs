@@ -49,19 +49,36 @@ pub(crate) struct FrontDoor {
     #[command(flatten)]
     config: boxoffice::Config,
 
-    /// Address at which browsers reach this front door, outside its container or proxy. The front door allows that host, puts
-    /// it into the QR code, and requires the presenter's token. It prints the presenter's link when the shop can sell [default: none]
-    #[arg(long, env = "PUBLIC_URL", hide_env_values = true, value_name = "URL", value_parser = input::http_url)]
+    /// Address at which browsers reach this front door, outside its container or proxy. The front door allows
+    /// that host, puts it into the QR code, and requires the presenter's token. It prints the presenter's
+    /// link when the shop can sell [default: none]
+    #[arg(
+        long,
+        env = "PUBLIC_URL",
+        hide_env_values = true,
+        value_name = "URL",
+        value_parser = input::http_url
+    )]
     public_url: Option<String>,
 
-    /// Address for the presenter's link, if the presenter has a shorter way than the audience [default: the public URL]
-    #[arg(long, env = "LOCAL_URL", hide_env_values = true, value_name = "URL", value_parser = input::http_url)]
+    /// Address for the presenter's link, if the presenter has a shorter way than the audience [default: the
+    /// public URL]
+    #[arg(
+        long,
+        env = "LOCAL_URL",
+        hide_env_values = true,
+        value_name = "URL",
+        value_parser = input::http_url
+    )]
     local_url: Option<String>,
 }
 
-/// The flags of a service that can host a member of the lock cluster. The members then replace its default lock URLs.
+/// The flags of a service that can host a member of the lock cluster. The members then replace its default
+/// lock URLs.
 #[derive(Debug, clap::Args)]
-#[command(mut_arg("lock_urls", |arg| arg.default_value_if("embed_lock_node", ArgPredicate::IsPresent, None::<&str>)))]
+#[command(
+    mut_arg("lock_urls", |arg| arg.default_value_if("embed_lock_node", ArgPredicate::IsPresent, None::<&str>))
+)]
 pub(crate) struct Hosting<C: clap::Args> {
     #[command(flatten)]
     pub(crate) config: C,
@@ -78,7 +95,8 @@ pub(crate) struct Hosting<C: clap::Args> {
 
 #[derive(Debug, clap::Args)]
 struct WaitArgs {
-    /// How long the start waits for a PostgreSQL server that is not running yet, at most 1h. A number means milliseconds
+    /// How long the start waits for a PostgreSQL server that is not running yet, at most 1h. A number means
+    /// milliseconds
     #[arg(
         long = "database-wait-ms",
         env = "DATABASE_WAIT_MS",
@@ -94,8 +112,8 @@ struct HostArgs {
     #[command(flatten)]
     node: EmbeddedNodeArgs,
 
-    /// Host the member only if --instance is this name. All replicas of a service can then have the same flags, as the pods
-    /// of a StatefulSet do [default: whatever the name is]
+    /// Host the member only if --instance is this name. All replicas of a service can then have the same
+    /// flags, as the pods of a StatefulSet do [default: whatever the name is]
     #[arg(
         long,
         env = "EMBED_LOCK_NODE_IN",
@@ -123,7 +141,8 @@ impl Service {
         }
     }
 
-    /// Returns the URL of the service's database, and how long to wait for its server. The front door has none.
+    /// Returns the URL of the service's database, and how long to wait for its server. The front door has
+    /// none.
     pub(crate) fn database(&self) -> Option<(&str, Duration)> {
         let (service, wait) = match self {
             Self::Inventory(args) => (&args.config.service, &args.wait),

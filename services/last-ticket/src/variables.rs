@@ -1,7 +1,8 @@
 //! [`Variables`]: the environment variables from which this run has taken settings.
 //!
-//! Names such as `DATABASE_URL` and `PORT` are common, so a shell may have them for another project. The start message and the
-//! errors name each variable that was used. Their values may be secret, and are not shown.
+//! Names such as `DATABASE_URL` and `PORT` are common, so a shell may have them for another project. The
+//! start message and the errors name each variable that was used. Their values may be secret, and are not
+//! shown.
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};

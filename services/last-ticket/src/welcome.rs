@@ -44,7 +44,8 @@ pub(crate) fn of_shop(
     format!("ready {door}\n\n{}", table(&lines))
 }
 
-/// Prints the start message of the front door at `addr`, as soon as it can sell. Its presenter reaches it at `local_url`.
+/// Prints the start message of the front door at `addr`, as soon as it can sell. Its presenter reaches it at
+/// `local_url`.
 pub(crate) async fn print_when_ready(addr: SocketAddr, invitation: Invitation, local_url: Option<String>) {
     let own_url = format!("http://{}", boxoffice::reachable(addr));
     while let Err(error) = ready::wait(&own_url, REPORT_EVERY).await {
@@ -73,7 +74,8 @@ pub(crate) fn place_of_data(config: &ShopConfig, variables: &Variables) -> Strin
 pub(crate) async fn first_purchase(own_url: &str, door: &str) -> String {
     let command = boxoffice::first_purchase(own_url, door).await;
     format!(
-        "Buy the last ticket, in a second terminal:\n\n  {command}\n\nThen change \"ana\" to \"ben\", and send it again. Ben gets \"sold out\"."
+        "Buy the last ticket, in a second terminal:\n\n  {command}\n\n\
+         Then change \"ana\" to \"ben\", and send it again. Ben gets \"sold out\"."
     )
 }
 

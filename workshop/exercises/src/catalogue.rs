@@ -1,4 +1,5 @@
-//! The exercises: their rules, their texts and their programs. All files are embedded, so no checkout is needed.
+//! The exercises: their rules, their texts and their programs. All files are embedded, so no checkout is
+//! needed.
 
 use crate::model::{Faults, Goal};
 

@@ -1,7 +1,7 @@
 //! The hints of the exercises.
 //!
-//! The first hint asks a question about the order in which the starter fails. The second explains the cause. Only the
-//! third says what to change.
+//! The first hint asks a question about the order in which the starter fails. The second explains the cause.
+//! Only the third says what to change.
 
 use crate::catalogue::{EXERCISES, Text};
 
@@ -69,8 +69,8 @@ pub(crate) static BY_EXERCISE: [[Text; HINTS]; EXERCISES.len()] = [
             "`lock` returns a fencing token, a number that grows with each holder. Send it with `write`. \
              If the shop refuses the write, begin again with `lock`. Exercise 4 shows why the token alone is \
              not enough.",
-            "`lock` devuelve un fencing token, un número que crece con cada titular. Envíalo con `write`. \
-             Si la tienda rechaza la escritura, empieza otra vez con `lock`. El ejercicio 4 muestra por qué el \
+            "`lock` devuelve un fencing token, un número que crece con cada titular. Envíalo con `write`. Si \
+             la tienda rechaza la escritura, empieza otra vez con `lock`. El ejercicio 4 muestra por qué el \
              token solo no basta.",
         ],
     ],

@@ -68,9 +68,11 @@ pub fn table(table: &mut Table) -> String {
         .trim_fmt()
 }
 
-/// Formats the steps of two buyers. Each row has a number and a cell for each buyer, and the first row has their names.
+/// Formats the steps of two buyers. Each row has a number and a cell for each buyer, and the first row has
+/// their names.
 ///
-/// A step fills only one of its two cells. So in a narrow terminal, the second column can begin inside the first.
+/// A step fills only one of its two cells. So in a narrow terminal, the second column can begin inside the
+/// first.
 pub fn steps(rows: &[Vec<String>]) -> String {
     let widest =
         |column: usize| rows.iter().flat_map(|row| row[column].lines()).map(display_width).max().unwrap_or(0);

@@ -2,13 +2,14 @@
 //!
 //! This crate is internal: it is not offered to other programs.
 //!
-//! Two copies of the program call a small shop over HTTP. The judge decides in which order their calls happen, and
-//! looks for the shortest order with a wrong outcome. It does so in several worlds, which differ in seats and purchases.
+//! Two copies of the program call a small shop over HTTP. The judge decides in which order their calls
+//! happen, and looks for the shortest order with a wrong outcome. It does so in several worlds, which differ
+//! in seats and purchases.
 //!
-//! Starting a process costs far more than anything else. But a copy sees only the replies to its own calls, so it acts
-//! the same in all orders that give it the same replies. The judge starts it once for these replies, remembers its
-//! calls, and combines the calls of both copies in memory. Before it shows a failure, it plays that order with two new
-//! processes.
+//! Starting a process costs far more than anything else. But a copy sees only the replies to its own calls,
+//! so it acts the same in all orders that give it the same replies. The judge starts it once for these
+//! replies, remembers its calls, and combines the calls of both copies in memory. Before it shows a failure,
+//! it plays that order with two new processes.
 //!
 //! | module | what it has |
 //! |---|---|

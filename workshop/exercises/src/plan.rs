@@ -21,7 +21,8 @@ pub enum Part {
     Worksheet,
 }
 
-/// The plan for half a day, which has all parts. A new lab gets the next number, because saved progress names labs by number.
+/// The plan for half a day, which has all parts. A new lab gets the next number, because saved progress names
+/// labs by number.
 #[rustfmt::skip]
 pub const WHOLE: &[Part] = &[
     Lab(1), Lab(2), Lab(3), Exercise(1),
@@ -49,7 +50,8 @@ pub fn labs() -> RangeInclusive<usize> {
 }
 
 impl Part {
-    /// Returns the command that starts this part. `program` is the beginning of the command, such as `last-ticket`.
+    /// Returns the command that starts this part. `program` is the beginning of the command, such as
+    /// `last-ticket`.
     pub fn command(self, program: &str, lang: Lang) -> String {
         let arguments = match self {
             Lab(number) => format!("lab {number}"),
@@ -103,7 +105,8 @@ pub fn workshop_command(program: &str) -> String {
 
 /// Returns whether this is the service `workshop` of `docker-compose.yml`.
 ///
-/// The learner's shell, editor and browser are then outside of the container, and need other commands and paths.
+/// The learner's shell, editor and browser are then outside of the container, and need other commands and
+/// paths.
 pub fn is_in_compose() -> bool {
     std::env::var("WORKSHOP_IN_COMPOSE").is_ok_and(|value| value == "true")
 }
@@ -114,7 +117,8 @@ pub(crate) fn exercise_command(lang: Lang, arguments: impl std::fmt::Display) ->
     tr!(lang, "{program} exercise {arguments}", "{program} exercise {arguments} --lang es")
 }
 
-/// Returns the word that starts this program in any folder: its name, or its path if the learner or cargo has used one.
+/// Returns the word that starts this program in any folder: its name, or its path if the learner or cargo has
+/// used one.
 ///
 /// The first call decides, so that a later change of the current folder does not change a relative path.
 pub fn program() -> String {

@@ -140,7 +140,8 @@ impl Bench {
         }
     }
 
-    /// Lets 100 buyers want 10 seats at the same moment. The front door runs the round, so that its page shows it.
+    /// Lets 100 buyers want 10 seats at the same moment. The front door runs the round, so that its page
+    /// shows it.
     pub(crate) async fn round(&self, strategy: Strategy) -> anyhow::Result<RoundReport> {
         let request = json!({
             "strategy": strategy, "charge_strategy": SAME_CHARGE_STRATEGY,
@@ -250,7 +251,8 @@ impl Bench {
     }
 }
 
-/// Sends an order with these further headers, and again while the answer is "in progress", as a buyer's page does.
+/// Sends an order with these further headers, and again while the answer is "in progress", as a buyer's page
+/// does.
 pub(crate) async fn buy_to_the_end(shop: &Shop, order: &Order, headers: HeaderMap) -> Answer {
     let until = Instant::now() + TIMEOUT;
     loop {

@@ -17,7 +17,8 @@ use crate::words::*;
 /// How long the buyer of lab 7 waits for the purchase with the lock. The shop itself waits for 4 seconds.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
-/// Lab 4: the leader is isolated while people buy. The next purchase waits for the election, and none is lost.
+/// Lab 4: the leader is isolated while people buy. The next purchase waits for the election, and none is
+/// lost.
 pub(crate) async fn leader_lost(bench: &Bench, quiz: &Quiz<'_>) -> anyhow::Result<Effect> {
     // The learner's browser cannot reach the page of a shop in the workshop's container.
     let has_page = !exercises::plan::is_in_compose();
@@ -32,7 +33,8 @@ pub(crate) async fn leader_lost(bench: &Bench, quiz: &Quiz<'_>) -> anyhow::Resul
         if buyer == 4 {
             bench.isolate(old).await?;
         }
-        // If the election takes longer than the shop waits for a lock, the buyer must retry. The time includes that.
+        // If the election takes longer than the shop waits for a lock, the buyer must retry. The time
+        // includes that.
         let sent = Instant::now();
         let answer = bench.buy_to_the_end(&plan.burst_order(buyer)).await;
         all_served &= answer.is_completed();
@@ -106,8 +108,8 @@ async fn leader(bench: &Bench) -> anyhow::Result<u64> {
     bench.shop.leader().await?.context("the lock cluster has no leader")
 }
 
-/// Lab 7: no member can reach another one. A condition in the update needs no lock, so this shop still sells. The
-/// purchase with the lock has not failed: it completes when the members are connected again.
+/// Lab 7: no member can reach another one. A condition in the update needs no lock, so this shop still sells.
+/// The purchase with the lock has not failed: it completes when the members are connected again.
 pub(crate) async fn no_lock_needed(bench: &Bench) -> anyhow::Result<RightGuess> {
     let (mut rows, mut seen) = sell_without_majority(bench).await?;
     // If the election takes long, the shop gives the purchase up.

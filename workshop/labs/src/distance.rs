@@ -40,8 +40,11 @@ words! {
     BUILDING: "one building", "un edificio";
     CONTINENTS: "two continents", "dos continentes";
     DIFFERENCE: "difference", "diferencia";
-    LEFT_OUT: "Left out: the second half, because this shop cannot delay the messages inside its lock cluster. Run the lab without --target to see it.",
-        "Se omitió la segunda parte, porque esta tienda no puede retrasar los mensajes dentro de su clúster. Para verla, ejecuta el laboratorio sin --target.";
+    LEFT_OUT:
+        "Left out: the second half, because this shop cannot delay the messages inside its lock cluster. Run \
+         the lab without --target to see it.",
+        "Se omitió la segunda parte, porque esta tienda no puede retrasar los mensajes dentro de su clúster. \
+         Para verla, ejecuta el laboratorio sin --target.";
 }
 
 /// The fastest purchases: a row for [`NEAR`] and [`FAR`], and a column for each of [`STRATEGIES`].

@@ -1,7 +1,7 @@
 //! Reads the lines that the learner types.
 //!
-//! The terminal stays in its normal mode, so no exit of the program can leave it in a bad state. A wait for a line can
-//! be cancelled: the next wait then gets that line.
+//! The terminal stays in its normal mode, so no exit of the program can leave it in a bad state. A wait for a
+//! line can be cancelled: the next wait then gets that line.
 
 use std::io::{BufRead as _, Read as _, stdin};
 use std::pin::Pin;
@@ -29,7 +29,8 @@ pub(crate) async fn ask(prompt: &str) -> Option<String> {
     line().await
 }
 
-/// Returns the next line in lower case, without the spaces around it. Returns `None` after the end of the input.
+/// Returns the next line in lower case, without the spaces around it. Returns `None` after the end of the
+/// input.
 pub(crate) async fn line() -> Option<String> {
     LINES.lock().await.next().await
 }
@@ -39,7 +40,8 @@ pub(crate) fn means_quit(line: &str) -> bool {
     ["q", "quit", "exit", "salir"].contains(&line)
 }
 
-/// Discards each Enter that was pressed during a wait. It would close the result before the learner has read it.
+/// Discards each Enter that was pressed during a wait. It would close the result before the learner has read
+/// it.
 pub(crate) async fn forget_enter() {
     let mut lines = LINES.lock().await;
     loop {

@@ -19,7 +19,8 @@ pub(crate) fn title(number: usize, page: &Page, lang: Lang) -> String {
     format!("{} {number}: {}", words::LAB[lang as usize], page.title)
 }
 
-/// Runs a lab whose question is on the screen. Without a guess, it asks for one when the phones have the question, too.
+/// Runs a lab whose question is on the screen. Without a guess, it asks for one when the phones have the
+/// question, too.
 pub(crate) async fn run(
     number: usize,
     guess: Option<usize>,

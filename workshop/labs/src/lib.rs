@@ -1,10 +1,11 @@
-//! `last-ticket lab N` and `last-ticket workshop`: the labs, and the guide through the labs and the exercises.
+//! `last-ticket lab N` and `last-ticket workshop`: the labs, and the guide through the labs and the
+//! exercises.
 //!
 //! This crate is internal: it is not offered to other programs.
 //!
-//! A lab asks a question, runs its experiment against a shop, prints what happened without and with the protection, and
-//! explains it. Title, question and explanation come from the pages in `en` and `es`. The result of the experiment
-//! decides which answer is right.
+//! A lab asks a question, runs its experiment against a shop, prints what happened without and with the
+//! protection, and explains it. Title, question and explanation come from the pages in `en` and `es`. The
+//! result of the experiment decides which answer is right.
 //!
 //! | module | what it has |
 //! |---|---|
@@ -77,7 +78,8 @@ pub struct LabArgs {
     #[arg(long, env = "LAB_LANG", value_enum, ignore_case = true, default_value_t = Lang::of_locale())]
     lang: Lang,
 
-    /// URL of the front door of a running shop [default: starts a shop on free ports, with its data in a temporary folder]
+    /// URL of the front door of a running shop [default: starts a shop on free ports, with its data in a
+    /// temporary folder]
     #[arg(long, env = "LAB_TARGET", hide_env_values = true, value_name = "URL")]
     target: Option<String>,
 
@@ -85,7 +87,8 @@ pub struct LabArgs {
     #[command(flatten)]
     presenter: PresenterArgs,
 
-    /// File with the token that the lock cluster of that shop requires, or env:NAME for an environment variable
+    /// File with the token that the lock cluster of that shop requires, or env:NAME for an environment
+    /// variable
     #[arg(
         long = "lock-client-token-file",
         env = "LOCK_CLIENT_TOKEN_FILE",
@@ -134,7 +137,8 @@ impl LabArgs {
     }
 }
 
-/// Runs a lab, or lists all. Returns the exit status: 0 the effect was seen, 1 it was not, 3 the lab could not run.
+/// Runs a lab, or lists all. Returns the exit status: 0 the effect was seen, 1 it was not, 3 the lab could
+/// not run.
 pub async fn run(args: LabArgs, start_shop: StartShop) -> ExitCode {
     let Some(number) = &args.number else {
         let program = args.lang.keep_in(program());

@@ -19,7 +19,8 @@ use crate::words::*;
 
 /// How long a cart of lab 9 waits for its second seat.
 const WAIT: Duration = Duration::from_secs(2);
-/// How long a session outlives its client, if the lab is not about this time. A busy computer delays keep-alives.
+/// How long a session outlives its client, if the lab is not about this time. A busy computer delays
+/// keep-alives.
 const TTL: Duration = Duration::from_secs(10);
 /// Events of lab 9, each with one buyer.
 const EVENTS: u32 = 4;
@@ -96,7 +97,8 @@ async fn sell_all(bench: &Bench, strategy: Strategy) -> anyhow::Result<(usize, D
     Ok((burst.records.iter().filter(|record| record.answer.is_completed()).count(), burst.wall))
 }
 
-/// Lab 11: a program is killed while it has the lock. The next one waits until the session of the first has expired.
+/// Lab 11: a program is killed while it has the lock. The next one waits until the session of the first has
+/// expired.
 pub(crate) async fn holder_killed(bench: &Bench, quiz: &Quiz<'_>) -> anyhow::Result<Effect> {
     let (short, long, in_go) =
         tokio::join!(next_waits(bench, 2), next_waits(bench, 5), next_waits_in_go(bench));
@@ -127,8 +129,8 @@ async fn next_waits(bench: &Bench, seconds: u64) -> anyhow::Result<Duration> {
     Ok(begun.elapsed())
 }
 
-/// Kills `workshop/labs/article.go` while it has the lock, and returns how long its next run waits. The error says what to
-/// install.
+/// Kills `workshop/labs/article.go` while it has the lock, and returns how long its next run waits. The error
+/// says what to install.
 async fn next_waits_in_go(bench: &Bench) -> anyhow::Result<Duration> {
     let folder = tempfile::tempdir()?;
     std::fs::write(folder.path().join("article.go"), include_str!("../article.go"))?;

@@ -1,4 +1,5 @@
-//! Labs 12, 6 and 10: a purchase is sent twice, loses a reply, or loses its instance. The buyer must pay once.
+//! Labs 12, 6 and 10: a purchase is sent twice, loses a reply, or loses its instance. The buyer must pay
+//! once.
 
 use std::process::Stdio;
 use std::time::Instant;

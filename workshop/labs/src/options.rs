@@ -1,4 +1,5 @@
-//! The options of a question. They have letters, as on the phones; in the code, the first one has the number 1.
+//! The options of a question. They have letters, as on the phones; in the code, the first one has the
+//! number 1.
 
 /// Returns the letter of the option with this number.
 pub(crate) fn letter(number: usize) -> char {

@@ -1,5 +1,5 @@
-//! The race of lab 1 without luck: two buyers want one seat. Each reads how many seats are free, and then writes one less.
-//! There are six orders of these four steps.
+//! The race of lab 1 without luck: two buyers want one seat. Each reads how many seats are free, and then
+//! writes one less. There are six orders of these four steps.
 
 use exercises::Lang;
 

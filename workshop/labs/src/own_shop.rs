@@ -1,6 +1,7 @@
 //! The shop that a lab starts for itself.
 //!
-//! The labs know the shop by its HTTP interface only. The program that runs them has the services, and starts them.
+//! The labs know the shop by its HTTP interface only. The program that runs them has the services, and starts
+//! them.
 
 use std::path::PathBuf;
 

@@ -1,10 +1,12 @@
 //! Reads the pages of the labs. `en/lab-01.md` shows their form: a title, the question, the guesses, and the
-//! sections "Run it", "Why", "By hand" and "Go further" in this order. The headings differ between the languages.
+//! sections "Run it", "Why", "By hand" and "Go further" in this order. The headings differ between the
+//! languages.
 
 use exercises::{Lang, plan};
 use include_dir::{Dir, include_dir};
 
-/// The line of a page that loads the shell functions. `--commands` prints them instead, so that it needs no repository.
+/// The line of a page that loads the shell functions. `--commands` prints them instead, so that it needs no
+/// repository.
 const SOURCE: &str = "source workshop/labs/by-hand.sh";
 const FUNCTIONS: &str = include_str!("../by-hand.sh");
 
@@ -48,7 +50,8 @@ impl Page {
         }
     }
 
-    /// Reads a second half that has its own question. It follows "By hand", and its first subsection is "Why".
+    /// Reads a second half that has its own question. It follows "By hand", and its first subsection is
+    /// "Why".
     pub(crate) fn second_half(number: usize, lang: Lang) -> Self {
         let section = text_of(&file_of(number), lang).split("\n## ").nth(4).unwrap_or_default();
         let mut parts = section.split("\n### ");

@@ -13,7 +13,8 @@ use kit_output::outln;
 use crate::words::{self, Word};
 use crate::{LabArgs, keyboard};
 
-/// The most rows that follow the explanation in the workshop: an empty one, two for the next step, and two for the keys.
+/// The most rows that follow the explanation in the workshop: an empty one, two for the next step, and two
+/// for the keys.
 pub(crate) const LAST_ROWS: usize = 5;
 
 /// The error of a lab that the learner has stopped.

@@ -1,7 +1,8 @@
 //! Lab 5: Ana's request is paused between its read and its write, until its lock has expired and Ben has it.
 //!
-//! Then either of them can write first. The fencing token refuses Ana's write after Ben's. It accepts her write before Ben's,
-//! and then only the row's version refuses his. All tokens and numbers that the lab prints come from the shop.
+//! Then either of them can write first. The fencing token refuses Ana's write after Ben's. It accepts her
+//! write before Ben's, and then only the row's version refuses his. All tokens and numbers that the lab
+//! prints come from the shop.
 
 use buyers::{Answer, Plan, Stepper, Stop};
 use exercises::layout;
@@ -179,7 +180,8 @@ fn timeline(steps: &Steps, say: impl Fn(Word) -> String) -> Vec<Vec<String>> {
 
 /// Returns the statement to copy, and whether the shop has run its checks.
 ///
-/// The shop's own statement writes the number that it has read. That is safe only because each of its writers raises the version.
+/// The shop's own statement writes the number that it has read. That is safe only because each of its writers
+/// raises the version.
 fn statement(reported: Option<&str>, page: &Page, say: impl Fn(Word) -> String) -> String {
     let has_checks = reported.is_some_and(|sql| sql.trim_end().ends_with(CHECKS));
     let origin = if has_checks { SQL_REPORTED } else { SQL_UNKNOWN };

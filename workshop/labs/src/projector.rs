@@ -75,7 +75,8 @@ pub(crate) fn for_older_shop(mut lab: Value) -> Value {
 
 /// Returns a sale of lab 5 in the shape of `GET /v1/scene`, or `None` if the shop has not reported each step.
 ///
-/// `steps` has the buyer of each step, 0 or 1. The lab does not watch the last two steps, the unlock and the charge.
+/// `steps` has the buyer of each step, 0 or 1. The lab does not watch the last two steps, the unlock and the
+/// charge.
 pub(crate) fn scene(
     plan: &Plan,
     steps: &[(usize, Option<Step>)],
@@ -103,7 +104,11 @@ pub(crate) fn scene(
     };
     Some(json!({
         "event_id": audit.event_id,
-        "setup": { "challenge": "sell-twice", "protection": plan.strategy, "payment_key": plan.payment_key() },
+        "setup": {
+            "challenge": "sell-twice",
+            "protection": plan.strategy,
+            "payment_key": plan.payment_key()
+        },
         "columns": [column(0)?, column(1)?],
         "row": null, "lock": { "state": "unknown" }, "statements": null,
         "result": { "sold": audit.sold, "oversold": audit.oversold, "double_charged": audit.double_charged },

@@ -130,8 +130,8 @@ fn guess_for_sold(sold: i64) -> usize {
     }
 }
 
-/// Runs a round with each strategy and prints the results. Returns the tickets of the first round, if exactly those
-/// strategies oversold that promise nothing.
+/// Runs a round with each strategy and prints the results. Returns the tickets of the first round, if exactly
+/// those strategies oversold that promise nothing.
 async fn compare(bench: &Bench, rounds: &[(Word, Strategy)]) -> anyhow::Result<Option<i64>> {
     let mut rows = vec![vec![String::new(), bench.say(SEATS), bench.say(SOLD), bench.say(OVERSOLD)]];
     let mut seen = true;

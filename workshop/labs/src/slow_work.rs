@@ -1,7 +1,7 @@
 //! The second half of lab 7: with slow work between the read and the write, a lock saves work.
 //!
-//! The work is a delay at a fault point of inventory, and inventory counts each time that it runs. The delay travels in a
-//! header of the lab's purchases, so other buyers of the shop are not delayed.
+//! The work is a delay at a fault point of inventory, and inventory counts each time that it runs. The delay
+//! travels in a header of the lab's purchases, so other buyers of the shop are not delayed.
 
 use futures::{StreamExt as _, stream};
 use serde_json::Value;
@@ -17,7 +17,8 @@ const WORK: &str = "delay=50ms";
 /// There is a seat for each buyer.
 const BUYERS: u32 = 20;
 
-/// The name of each sale, its strategy, and how many buyers come at once. Each differs from the one before it in one thing.
+/// The name of each sale, its strategy, and how many buyers come at once. Each differs from the one before it
+/// in one thing.
 const SALES: [(Word, Strategy, u32); 3] = [
     (WITH_LOCK, Strategy::Raft, BUYERS),
     (WITH_RETRY, Strategy::Optimistic, BUYERS),
@@ -141,7 +142,12 @@ mod tests {
 
     #[test]
     fn the_calls_are_unknown_if_an_instance_falls_silent_or_loses_its_count() {
-        let faults = |fired: u64, silent: &[&str]| json!({ "points": [{ "point": POINT, "fired": fired }], "unreachable": silent });
+        let faults = |fired: u64, silent: &[&str]| {
+            json!({
+                "points": [{ "point": POINT, "fired": fired }],
+                "unreachable": silent
+            })
+        };
         assert_eq!(calls_between(&faults(7, &[]), &faults(27, &[])), Some(20));
         assert_eq!(calls_between(&faults(7, &[]), &faults(27, &["inventory-2"])), None);
         assert_eq!(calls_between(&faults(7, &[]), &faults(3, &[])), None);

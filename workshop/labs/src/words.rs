@@ -21,10 +21,17 @@ words! {
         "Iniciando una tienda en puertos libres, con sus datos en una carpeta temporal …";
     NOT_TARGET: "This lab ends a part of the shop, so it does not use the shop of --target.",
         "Este laboratorio detiene una parte de la tienda, así que no usa la tienda de --target.";
-    WATCH: "Open this page to show the lab to others:", "Abre esta página para mostrar el laboratorio a otros:";
+    WATCH:
+        "Open this page to show the lab to others:",
+        "Abre esta página para mostrar el laboratorio a otros:";
     WATCH_LOG: "Open this page to watch the members:", "Abre esta página para observar a los miembros:";
-    START_SALE: "The page shows the log of each member: its list of requests for locks. An entry is dashed until a majority has it.\nPress Enter to start the sale.",
-        "La página muestra el registro de cada miembro: su lista de peticiones de bloqueo. Una entrada tiene borde discontinuo hasta que la tiene la mayoría.\nPulsa Enter para empezar la venta.";
+    START_SALE:
+        "The page shows the log of each member: its list of requests for locks. An entry is dashed until a \
+         majority has it.\n\
+         Press Enter to start the sale.",
+        "La página muestra el registro de cada miembro: su lista de peticiones de bloqueo. Una entrada tiene \
+         borde discontinuo hasta que la tiene la mayoría.\n\
+         Pulsa Enter para empezar la venta.";
     MORE: "Press Enter to read on.", "Pulsa Enter para seguir leyendo.";
     NOT_SEEN: "The lab did not show its effect this time. Run it again.",
         "Esta vez el laboratorio no mostró su efecto. Repítelo.";
@@ -81,7 +88,9 @@ words! {
     BEN_LOCKS: "Ben, with the lock", "Ben, con el bloqueo";
     RECONNECTED: "the members reconnect", "los miembros se reconectan";
     BEN_AGAIN: "Ben tries again", "Ben lo intenta otra vez";
-    ONE_BY_ONE: "seats locked one by one, in opposite order", "asientos bloqueados uno por uno, en orden contrario";
+    ONE_BY_ONE:
+        "seats locked one by one, in opposite order",
+        "asientos bloqueados uno por uno, en orden contrario";
     TOGETHER: "both seats locked in one request", "los dos asientos bloqueados en una petición";
     LOCK_EACH: "one lock for each event", "un bloqueo por evento";
     LOCK_ALL: "one lock for all events", "un bloqueo para todos los eventos";
@@ -120,10 +129,14 @@ words! {
     TO_SQL: "Press Enter to see the SQL.", "Pulsa Enter para ver el SQL.";
     SQL_REPORTED: "Copy this. The shop ran its last two checks:",
         "Copia esto. La tienda usó sus dos últimos controles:";
-    SQL_UNKNOWN: "Copy this. Whether this shop ran its checks is unknown: its inner ports did not report them.",
+    SQL_UNKNOWN:
+        "Copy this. Whether this shop ran its checks is unknown: its inner ports did not report them.",
         "Copia esto. No se sabe si esta tienda usó sus controles: sus puertos internos no los informaron.";
-    SQL_ADVICE: "Save the ticket in the same transaction, only if this has changed a row. Otherwise lock and read again.",
-        "Guarda el boleto en la misma transacción, solo si esto cambió una fila. Si no, obtén el bloqueo y lee otra vez.";
+    SQL_ADVICE:
+        "Save the ticket in the same transaction, only if this has changed a row. Otherwise lock and read \
+         again.",
+        "Guarda el boleto en la misma transacción, solo si esto cambió una fila. Si no, obtén el bloqueo y \
+         lee otra vez.";
     ALL_ORDERS: "The smallest race has one seat and two buyers. Each reads and writes the number of free \
          seats. These are all orders of their steps.",
         "La carrera más pequeña tiene un asiento y dos compradores. Cada uno lee y escribe el número de \
@@ -163,6 +176,9 @@ words! {
         "Con un bloqueo para todos los eventos, cada comprador espera a los demás, y eso tarda al menos 4 \
          × 0.5 = 2 segundos. Pide solo el bloqueo de lo que escribes.";
     COMPILING: "Compiling article.go …", "Compilando article.go …";
-    GET_GO: "Install Go (https://go.dev/dl) to see the same with article.go. The version with etcd is in workshop/labs/en/lab-11.md.",
-        "Instala Go (https://go.dev/dl) para ver lo mismo con article.go. La versión con etcd está en workshop/labs/es/lab-11.md.";
+    GET_GO:
+        "Install Go (https://go.dev/dl) to see the same with article.go. The version with etcd is in \
+         workshop/labs/en/lab-11.md.",
+        "Instala Go (https://go.dev/dl) para ver lo mismo con article.go. La versión con etcd está en \
+         workshop/labs/es/lab-11.md.";
 }

@@ -1,7 +1,7 @@
 //! Checks each promise against the evidence of a round.
 //!
-//! Most results come from the audits. Only buyers can check I9 (no answer that contention must not cause), and that every
-//! 201 is still true.
+//! Most results come from the audits. Only buyers can check I9 (no answer that contention must not cause),
+//! and that every 201 is still true.
 
 use std::collections::{BTreeMap, BTreeSet};
 

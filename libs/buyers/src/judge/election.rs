@@ -1,7 +1,7 @@
 //! Checks that a round has tested the failure of the lock's leader.
 //!
-//! An election before the first sale or after the last one cannot oversell a seat, and neither can a shop that has stopped.
-//! Such a round is *unknown*. It is never *failed*, because a slow machine looks the same.
+//! An election before the first sale or after the last one cannot oversell a seat, and neither can a shop
+//! that has stopped. Such a round is *unknown*. It is never *failed*, because a slow machine looks the same.
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,8 @@
 //! Decides which promises the settings of a round make, and so what a failed check means.
 //!
-//! The strategy answers for the seats, and the charge strategy for the money. A broken promise is a *fail*. If a check
-//! fails that the settings do not promise, the race is *reproduced*. If it does not fail, the race is *not reproduced*,
-//! which is never a *pass*.
+//! The strategy answers for the seats, and the charge strategy for the money. A broken promise is a *fail*.
+//! If a check fails that the settings do not promise, the race is *reproduced*. If it does not fail, the race
+//! is *not reproduced*, which is never a *pass*.
 
 use ticketing_types::audit::Verdict;
 use ticketing_types::billing::Card;
@@ -85,8 +85,8 @@ impl Promises {
     }
 }
 
-/// A lock prevents two charges at the same time, not a second charge after a lost reply. So with fresh payment keys it
-/// answers for the money only in a round that delivers requests twice and loses no reply.
+/// A lock prevents two charges at the same time, not a second charge after a lost reply. So with fresh
+/// payment keys it answers for the money only in a round that delivers requests twice and loses no reply.
 fn lock_is_enough(Evidence { plan, lock_use, .. }: &Evidence) -> bool {
     let duplicates = plan.fault.as_ref().is_some_and(|fault| fault.effect == Effect::Duplicate);
     let loses_replies = plan.card != Card::CardOk || plan.storm.is_some() || lock_use.billing_restarted;

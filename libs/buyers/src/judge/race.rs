@@ -1,7 +1,8 @@
 //! Checks that a round of an experiment has tested its protection.
 //!
-//! A shop that sells nothing oversells nothing, and buyers who come one after the other need no lock. The audit of such a
-//! round finds no damage, but that does not show that the protection works. So it is *unknown*.
+//! A shop that sells nothing oversells nothing, and buyers who come one after the other need no lock. The
+//! audit of such a round finds no damage, but that does not show that the protection works. So it is
+//! *unknown*.
 
 use std::collections::BTreeMap;
 
@@ -55,7 +56,8 @@ impl Race {
     }
 }
 
-/// Whether two requests of the same group were in progress at the same time. Requests that were turned away do not count.
+/// Whether two requests of the same group were in progress at the same time. Requests that were turned away
+/// do not count.
 fn overlap(records: &[Record], group: impl Fn(&Record) -> u32) -> bool {
     let has_competed = |record: &&Record| matches!(record.answer.status, Some(201 | 202 | 402 | 409));
     let mut records: Vec<_> = records.iter().filter(has_competed).collect();

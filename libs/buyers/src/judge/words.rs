@@ -19,7 +19,8 @@ pub(super) fn reason_of_round(report: &RoundReport) -> String {
     }
 }
 
-/// Describes the checks with this verdict. Checks with the same text, such as those of a missing audit, share it.
+/// Describes the checks with this verdict. Checks with the same text, such as those of a missing audit, share
+/// it.
 fn details(report: &RoundReport, verdict: Verdict) -> String {
     let mut groups: Vec<(String, &str)> = Vec::new();
     for (name, check) in report.checks.iter().filter(|(_, check)| check.verdict == verdict) {

@@ -1,11 +1,12 @@
 //! [`AcceptQueue`]: opens connections no faster than the shop accepts them.
 //!
-//! A new connection waits in a queue of the operating system until the server accepts it. On macOS this queue has 128
-//! places, and further connections may be reset. A buyer cannot simply retry then: the reset can arrive after the purchase
-//! was written, and a second copy of a purchase would change the experiment.
+//! A new connection waits in a queue of the operating system until the server accepts it. On macOS this queue
+//! has 128 places, and further connections may be reset. A buyer cannot simply retry then: the reset can
+//! arrive after the purchase was written, and a second copy of a purchase would change the experiment.
 //!
-//! A client does not see when its connection is accepted, but the queue keeps its order. So after each group of
-//! connections, we open one more and send a health check on it. Its answer proves that the whole group has left the queue.
+//! A client does not see when its connection is accepted, but the queue keeps its order. So after each group
+//! of connections, we open one more and send a health check on it. Its answer proves that the whole group has
+//! left the queue.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -33,7 +34,8 @@ pub(super) struct AcceptQueue {
 }
 
 impl AcceptQueue {
-    /// Returns the length of the shop's queue. It is unknown for another machine, and for a proxy that adds TLS.
+    /// Returns the length of the shop's queue. It is unknown for another machine, and for a proxy that adds
+    /// TLS.
     pub(super) fn len_at(base: &str) -> Option<usize> {
         let url = Url::parse(base).ok().filter(|url| url.scheme() == "http")?;
         let host = url.host_str()?.trim_matches(['[', ']']);
@@ -90,8 +92,8 @@ mod tests {
     const QUEUE_LEN: usize = 24;
     const BUYERS: usize = 60;
 
-    /// Closes the connections that do not fit into the queue. Answers the purchases only when all have arrived, so
-    /// buyers who wait for each other's answers would fail.
+    /// Closes the connections that do not fit into the queue. Answers the purchases only when all have
+    /// arrived, so buyers who wait for each other's answers would fail.
     async fn serve(listener: TcpListener) {
         let (mut purchases, mut lost) = (Vec::new(), 0);
         while purchases.len() + lost < BUYERS {

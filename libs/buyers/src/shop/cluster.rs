@@ -1,7 +1,7 @@
 //! Reads which member leads the lock cluster, cuts a member off from the others, and delays their messages.
 //!
-//! A cut must not outlive the load test, even if that is killed. So it is made as the shop's page makes it: in the name of an
-//! open stream. The front door itself ends the cut 5 seconds after that stream has closed.
+//! A cut must not outlive the load test, even if that is killed. So it is made as the shop's page makes it:
+//! in the name of an open stream. The front door itself ends the cut 5 seconds after that stream has closed.
 
 use std::time::Duration;
 
@@ -69,7 +69,8 @@ impl Shop {
         }
     }
 
-    /// Makes all members drop their messages to and from this one. Without an owner, only [`Shop::reconnect`] ends the cut.
+    /// Makes all members drop their messages to and from this one. Without an owner, only [`Shop::reconnect`]
+    /// ends the cut.
     pub async fn cut_off(&self, member: u64, owner: Option<&CutOwner>) -> Result<(), ShopError> {
         self.arm_for(owner, &format!("raft.peer/{member}"), "error=503").await
     }

@@ -30,7 +30,8 @@ impl Shop {
         self.send("ending a fault", self.request(Method::DELETE, &format!("/v1/faults/{point}"))).await
     }
 
-    /// Sends the orders for the request with these breakpoints. Returns the step behind which it waits, if it does.
+    /// Sends the orders for the request with these breakpoints. Returns the step behind which it waits, if it
+    /// does.
     pub async fn order(&self, name: &str, orders: &Orders) -> Result<Option<Step>, ShopError> {
         let request = self.request(Method::PUT, &format!("/v1/breakpoints/{name}"));
         self.send("setting a breakpoint", request.json(orders)).await

@@ -21,7 +21,8 @@ impl Shop {
                 seen.insert(id, &answer.tickets);
             }
         }
-        // Each request retries for a while. For all purchases of a shop that is down, that would add up to many minutes.
+        // Each request retries for a while. For all purchases of a shop that is down, that would add up to
+        // many minutes.
         let is_down = &AtomicBool::new(false);
         let checks = seen.iter().map(|(&id, &tickets)| async move {
             if is_down.load(Relaxed) {

@@ -1,4 +1,5 @@
-//! What a stepper sends to a shop, which here only records the orders. The labs and `loadtest` test it with a real shop.
+//! What a stepper sends to a shop, which here only records the orders. The labs and `loadtest` test it with a
+//! real shop.
 
 use std::future::pending;
 use std::time::Duration;

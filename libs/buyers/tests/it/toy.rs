@@ -1,7 +1,7 @@
 //! A shop in memory: one mutex, five routes, and a defect on request.
 //!
-//! A round counts only if its buyers have overlapped, and this shop is fast enough to serve them one after the other. So it
-//! answers the first purchase of a burst only when the second one has arrived.
+//! A round counts only if its buyers have overlapped, and this shop is fast enough to serve them one after
+//! the other. So it answers the first purchase of a burst only when the second one has arrived.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -208,7 +208,8 @@ async fn audit(State(toy): State<Toy>, Path(event): Path<String>) -> Response {
     let report = json!({"event_id": event, "capacity": capacity, "available": capacity - sold, "held": 0,
         "sold": sold, "oversold": (sold - capacity).max(0), "undersold": 0,
         "purchases": {"completed": sold, "declined": 0, "sold_out": 0, "pending": 0, "other": 0},
-        "charged": sold, "double_charged": double_charged, "charged_without_ticket": 0, "ticket_without_charge": 0,
+        "charged": sold, "double_charged": double_charged, "charged_without_ticket": 0,
+        "ticket_without_charge": 0,
         "stale_tokens_rejected": 0, "invariants": invariants, "verdict": verdict_on("I4")});
     Json(report).into_response()
 }

@@ -1,6 +1,8 @@
-//! An [`Agreement`](crate::Agreement) on PostgreSQL: a shared advisory lock, whose two numbers are the topic and the value.
+//! An [`Agreement`](crate::Agreement) on PostgreSQL: a shared advisory lock, whose two numbers are the topic
+//! and the value.
 //!
-//! `pg_locks` shows the locks of all sessions. A session takes its lock only if no other has one with another value.
+//! `pg_locks` shows the locks of all sessions. A session takes its lock only if no other has one with another
+//! value.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -13,10 +15,12 @@ use crate::{Proposal, primary::ServerId};
 
 /// How long the server may take to show that a session is still open.
 const CHECK_MAX: Duration = Duration::from_secs(3);
-/// After a restart of the server, a refused instance leaves the others this much time to take their locks again.
+/// After a restart of the server, a refused instance leaves the others this much time to take their locks
+/// again.
 const HEAD_START: Duration = Duration::from_secs(5);
 
-/// If the machine of an instance loses power, its session and its locks end after about 10 seconds. The default is two hours.
+/// If the machine of an instance loses power, its session and its locks end after about 10 seconds. The
+/// default is two hours.
 const KEEP_ALIVE: [(&str, &str); 4] = [
     ("tcp_keepalives_idle", "4"),
     ("tcp_keepalives_interval", "2"),

@@ -46,15 +46,21 @@ async fn create(hosts: &Hosts) -> anyhow::Result<()> {
         Err(error) if matches!(code_of(&error).as_deref(), Some(DUPLICATE_DATABASE | UNIQUE_VIOLATION)) => {
             Ok(())
         }
-        Err(error) if code_of(&error).as_deref() == Some(INSUFFICIENT_PRIVILEGE) => Err(error).with_context(|| {
-            let role = hosts.options().get_username();
-            format!("the database {name} is missing, and the role {role} lacks CREATEDB; ask for `create database {quoted} owner \"{role}\"`")
-        }),
+        Err(error) if code_of(&error).as_deref() == Some(INSUFFICIENT_PRIVILEGE) => {
+            Err(error).with_context(|| {
+                let role = hosts.options().get_username();
+                format!(
+                    "the database {name} is missing, and the role {role} lacks CREATEDB; ask for `create \
+                     database {quoted} owner \"{role}\"`"
+                )
+            })
+        }
         Err(error) => Err(error).with_context(|| format!("cannot create the database {name}")),
     }
 }
 
-/// Connects to a database that exists, and returns its name. Not every server has `postgres`, or lets each role use it.
+/// Connects to a database that exists, and returns its name. Not every server has `postgres`, or lets each
+/// role use it.
 async fn connect_to_another(hosts: &Hosts) -> anyhow::Result<(PgConnection, &str)> {
     let name = hosts.database();
     let mut causes = Vec::new();

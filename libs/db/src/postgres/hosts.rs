@@ -31,8 +31,8 @@ use crate::{
 const PROTOCOL_VIOLATION: &str = "08P01";
 const INVALID_CATALOG_NAME: &str = "3D000";
 
-const NO_POOLER: &str = "a connection pooler such as PgBouncer does not pass on the settings that the shop needs; \
-    use the port of PostgreSQL itself";
+const NO_POOLER: &str = "a connection pooler such as PgBouncer does not pass on the settings that the shop \
+    needs; use the port of PostgreSQL itself";
 
 /// The same database on one or more hosts.
 #[derive(Clone)]
@@ -158,9 +158,12 @@ impl Drop for Attempt<'_> {
 impl NotConnected {
     /// Whether a host answers, and does not have the database.
     pub(super) fn is_database_missing(&self) -> bool {
-        self.0.iter().any(
-            |cause| matches!(cause, Cause::Failed(error) if code_of(error).as_deref() == Some(INVALID_CATALOG_NAME)),
-        )
+        self.0.iter().any(|cause| {
+            matches!(
+                cause,
+                Cause::Failed(error) if code_of(error).as_deref() == Some(INVALID_CATALOG_NAME)
+            )
+        })
     }
 }
 

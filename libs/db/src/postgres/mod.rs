@@ -1,11 +1,11 @@
 //! PostgreSQL: a database for each service on one server.
 //!
-//! An instance has four connections for writes. Two more are for reads, because a burst of writers that wait for one row would
-//! otherwise delay every read. An instance with a lock cluster has another one (`agreement.rs`). So a shop needs 48, and a load
-//! test fits beside it into PostgreSQL's default of 100.
+//! An instance has four connections for writes. Two more are for reads, because a burst of writers that wait
+//! for one row would otherwise delay every read. An instance with a lock cluster has another one
+//! (`agreement.rs`). So a shop needs 48, and a load test fits beside it into PostgreSQL's default of 100.
 //!
-//! From a URL to a connection: [`postgres_url`] reads it, `parameters.rs` interprets it, `hosts.rs` finds the server that
-//! accepts writes, and `settings.rs` prepares the session.
+//! From a URL to a connection: [`postgres_url`] reads it, `parameters.rs` interprets it, `hosts.rs` finds the
+//! server that accepts writes, and `settings.rs` prepares the session.
 
 mod agreement;
 mod create;
@@ -123,7 +123,8 @@ impl PostgresDb {
         AdvisoryLocks::new(self.hosts.clone())
     }
 
-    /// Checks that the server accepts writes. That is one query, unless a write was refused or no writer is connected.
+    /// Checks that the server accepts writes. That is one query, unless a write was refused or no writer is
+    /// connected.
     pub(crate) async fn ping(&self) -> sqlx::Result<()> {
         const STATE: &str = "select current_setting('transaction_read_only') = 'on',
             current_setting('synchronous_standby_names') <> '' and exists (
@@ -160,7 +161,8 @@ impl PostgresDb {
         Ok(())
     }
 
-    /// Notes that the server has refused a write. The sessions that are open may have older settings than new ones.
+    /// Notes that the server has refused a write. The sessions that are open may have older settings than new
+    /// ones.
     pub(crate) fn note_refusal(&self) {
         self.hosts.primary.forget();
         if !self.writers.set_refused(true) {
@@ -175,7 +177,8 @@ impl PostgresDb {
     }
 }
 
-/// Opens one connection to a database that exists, and creates nothing in it. The session has the settings of the shop.
+/// Opens one connection to a database that exists, and creates nothing in it. The session has the settings of
+/// the shop.
 ///
 /// # Errors
 /// The URL is wrong or names a pooler, or none of its hosts accepts writes. The message has no password.
@@ -195,7 +198,8 @@ async fn use_schema(connection: &mut PgConnection) -> anyhow::Result<String> {
     Ok(schema)
 }
 
-/// Fails if the role may not add rows to a table of the service. Those tables have the owner of the migrations' history.
+/// Fails if the role may not add rows to a table of the service. Those tables have the owner of the
+/// migrations' history.
 async fn check_rights(connection: &mut PgConnection) -> sqlx::Result<()> {
     const SQL: &str = "select own.relname::text from pg_class as history join pg_class as own using (relnamespace, relowner)
         where history.oid = to_regclass($1) and own.oid <> history.oid and own.relkind = 'r'

@@ -1,7 +1,8 @@
 //! Names of databases with a stray `/` or space.
 //!
-//! A shop's URL that ends with `/shop/` gives inventory the name `shop/_inventory`. The operator means `shop_inventory`. But
-//! up to version 0.3.0, the shop created the database with the stray character, and that one may have the shop's data.
+//! A shop's URL that ends with `/shop/` gives inventory the name `shop/_inventory`. The operator means
+//! `shop_inventory`. But up to version 0.3.0, the shop created the database with the stray character, and
+//! that one may have the shop's data.
 
 use anyhow::{Context as _, bail};
 use sqlx::Connection as _;
@@ -10,7 +11,8 @@ use sqlx_postgres::PgConnection;
 use super::hosts::Hosts;
 use super::spelling::clean;
 
-/// Returns the hosts with the database that `url` means: the one with the clean name, unless the other one exists.
+/// Returns the hosts with the database that `url` means: the one with the clean name, unless the other one
+/// exists.
 pub(super) async fn resolve(hosts: Hosts, url: &str) -> anyhow::Result<Hosts> {
     let typed = hosts.database();
     // Of a URL that ends with `//`, only the underscore has remained in the name.
@@ -26,8 +28,8 @@ pub(super) async fn resolve(hosts: Hosts, url: &str) -> anyhow::Result<Hosts> {
     };
     if all(&mut connection).await?.contains(&meant) {
         bail!(
-            "the URL has a stray / or space, and the server has both {typed:?} and {meant:?}. To use {meant:?}, correct \
-             the URL. To use {typed:?}, rename or drop the other database"
+            "the URL has a stray / or space, and the server has both {typed:?} and {meant:?}. To use \
+             {meant:?}, correct the URL. To use {typed:?}, rename or drop the other database"
         );
     }
     connection.close().await?;
@@ -43,8 +45,9 @@ pub(super) async fn ensure_is_new(connection: &mut PgConnection, name: &str) -> 
     let is_mistyped = |other: &String| other != name && clean(&format!("/{other}")) == name;
     if let Some(other) = all(connection).await?.into_iter().find(is_mistyped) {
         bail!(
-            "the database {name} is missing, but {other:?} exists: an earlier URL had a stray / or space. To keep its data, \
-             run `alter database {} rename to {}`, and do the same for the other services. Otherwise drop it",
+            "the database {name} is missing, but {other:?} exists: an earlier URL had a stray / or space. To \
+             keep its data, run `alter database {} rename to {}`, and do the same for the other services. \
+             Otherwise drop it",
             quoted(&other),
             quoted(name)
         );

@@ -1,7 +1,7 @@
 //! Turns the keywords of a URL, and the `PG…` variables, into the options of a connection to each host.
 //!
-//! Each [keyword of libpq](https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-PARAMKEYWORDS) has its effect, or is
-//! refused. Only those that tune a connection are accepted with a warning.
+//! Each [keyword of libpq](https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-PARAMKEYWORDS)
+//! has its effect, or is refused. Only those that tune a connection are accepted with a warning.
 
 use std::{collections::BTreeMap, env, net::IpAddr, path::Path, time::Duration};
 
@@ -24,7 +24,8 @@ enum Support {
     Used,
     /// Has no effect, and changes neither the server nor the security of a connection.
     Warned,
-    /// Other values ask for something that the driver cannot do, or for a server on which the shop cannot write.
+    /// Other values ask for something that the driver cannot do, or for a server on which the shop cannot
+    /// write.
     Only(&'static [&'static str]),
 }
 
@@ -196,7 +197,8 @@ impl Parameters {
             .append_pair("dbname", database)
             .extend_pairs(password.map(|password| ("password", password)))
             .extend_pairs(others.into_iter().filter_map(|key| Some((key, self.get(key)?))));
-        // Without a password, the driver searches the password file, too. It would log a line that it cannot read.
+        // Without a password, the driver searches the password file, too. It would log a line that it cannot
+        // read.
         let options = with_default(NoSubscriber::new(), || PgConnectOptions::from_url(&url))
             .map_err(|_| anyhow!("statement-cache-capacity must be a number"))?;
         let name = self.get("application_name").or(self.get("fallback_application_name"));

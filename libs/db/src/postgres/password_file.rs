@@ -1,6 +1,8 @@
-//! Finds a password in a [password file](https://www.postgresql.org/docs/current/libpq-pgpass.html), as psql does.
+//! Finds a password in a [password file](https://www.postgresql.org/docs/current/libpq-pgpass.html), as psql
+//! does.
 //!
-//! The driver reads this file, too, but looks for the wrong host if the host is a socket folder or has a `hostaddr`.
+//! The driver reads this file, too, but looks for the wrong host if the host is a socket folder or has a
+//! `hostaddr`.
 
 use std::{env, fs, iter::once, os::unix::fs::MetadataExt as _, path::PathBuf};
 
@@ -16,8 +18,8 @@ pub(super) struct Login<'a> {
 }
 
 impl Login<'_> {
-    /// Searches `file`, or else `~/.pgpass`. A line for the database `shop` also applies to `shop_inventory`, unless that
-    /// has its own.
+    /// Searches `file`, or else `~/.pgpass`. A line for the database `shop` also applies to `shop_inventory`,
+    /// unless that has its own.
     pub(super) fn password(&self, file: Option<&str>) -> Option<String> {
         let lines: Vec<_> = read(file)?.lines().filter(|line| !line.starts_with('#')).map(fields).collect();
         let port = self.port.to_string();

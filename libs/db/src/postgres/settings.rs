@@ -1,7 +1,8 @@
 //! The settings of a session that the shop relies on.
 //!
-//! They are sent when a connection is opened, after those of `PGOPTIONS` and of the URL. So they replace these, and the values
-//! of the server, the database and the role. Each new session is checked, because a pooler may not pass them on.
+//! They are sent when a connection is opened, after those of `PGOPTIONS` and of the URL. So they replace
+//! these, and the values of the server, the database and the role. Each new session is checked, because a
+//! pooler may not pass them on.
 //!
 //! `default_transaction_read_only` and `idle_session_timeout` remain as the administrator has set them.
 
@@ -14,15 +15,17 @@ use crate::{migrate, primary::ServerId, slot::SOCKET_CHECK_EVERY};
 
 /// For all sessions.
 pub(super) const ALWAYS: [(&str, &str); 10] = [
-    // A statement that has waited for a lock must see the row as it is after the wait. The stricter levels fail instead.
+    // A statement that has waited for a lock must see the row as it is after the wait. The stricter levels
+    // fail instead.
     ("default_transaction_isolation", "read committed"),
     ("lock_timeout", "5s"),
-    // Shorter than the session of a lock (5 s): a process that is paused between a write and its commit must lose that
-    // transaction before another one gets its lock.
+    // Shorter than the session of a lock (5 s): a process that is paused between a write and its commit must
+    // lose that transaction before another one gets its lock.
     ("idle_in_transaction_session_timeout", "2s"),
     // The shop limits each wait itself. `row` may wait for a minute, and a migration for longer.
     ("statement_timeout", "0"),
-    // `row` and `advisory` write names into their statements, where a backslash must be an ordinary character.
+    // `row` and `advisory` write names into their statements, where a backslash must be an ordinary
+    // character.
     ("standard_conforming_strings", "on"),
     // A row that a unique index refuses is a usual result, and must not end the session.
     ("exit_on_error", "off"),
@@ -33,12 +36,14 @@ pub(super) const ALWAYS: [(&str, &str); 10] = [
     ("DateStyle", "ISO, MDY"),
 ];
 
-/// PostgreSQL keeps the plan of a prepared statement. If the table was small then, as in a new shop, that plan reads the whole
-/// table, and gets slower with each sale until the next `analyze`. So plans must use an index if there is one. A plan without
-/// one then looks so expensive that PostgreSQL would compile it, which takes longer than to run it.
+/// PostgreSQL keeps the plan of a prepared statement. If the table was small then, as in a new shop, that
+/// plan reads the whole table, and gets slower with each sale until the next `analyze`. So plans must use an
+/// index if there is one. A plan without one then looks so expensive that PostgreSQL would compile it, which
+/// takes longer than to run it.
 ///
-/// In a full shop, PostgreSQL would plan some statements of a sale again for each execution, because a plan for the given values
-/// looks a little cheaper. Planning takes ten times as long as running them. So each statement keeps its generic plan.
+/// In a full shop, PostgreSQL would plan some statements of a sale again for each execution, because a plan
+/// for the given values looks a little cheaper. Planning takes ten times as long as running them. So each
+/// statement keeps its generic plan.
 pub(super) const PLANS: [(&str, &str); 3] =
     [("enable_seqscan", "off"), ("jit", "off"), ("plan_cache_mode", "force_generic_plan")];
 
@@ -55,11 +60,12 @@ pub(super) enum Session {
 
 /// Checks a new session, and sets what depends on its server.
 ///
-/// * With `synchronous_commit = off`, a crash loses commits that were acknowledged. Each other value waits for the disk, and
-///   remains. It is set in any case, so that a reload of the server's files does not turn it off.
+/// * With `synchronous_commit = off`, a crash loses commits that were acknowledged. Each other value waits
+///   for the disk, and remains. It is set in any case, so that a reload of the server's files does not turn
+///   it off.
 /// * Only PostgreSQL 17 and later have `transaction_timeout`.
-/// * With `client_connection_check_interval`, a statement ends soon after its socket was closed. PostgreSQL 14
-///   has that on Linux. Some other systems refuse the setting.
+/// * With `client_connection_check_interval`, a statement ends soon after its socket was closed. PostgreSQL
+///   14 has that on Linux. Some other systems refuse the setting.
 pub(super) async fn prepare(connection: &mut PgConnection) -> sqlx::Result<Session> {
     let names = ALWAYS.map(|(name, _)| format!("'{name}'")).join(", ");
     let check_ms = SOCKET_CHECK_EVERY.as_millis();
@@ -81,8 +87,9 @@ pub(super) async fn prepare(connection: &mut PgConnection) -> sqlx::Result<Sessi
     })
 }
 
-/// Asks whether this session and a new one may write. `alter database` and `alter role` change only new sessions, so their
-/// setting is read from the catalog. The URL comes before the role, and the role before the database.
+/// Asks whether this session and a new one may write. `alter database` and `alter role` change only new
+/// sessions, so their setting is read from the catalog. The URL comes before the role, and the role before
+/// the database.
 pub(super) fn accepts_writes(connection: &mut PgConnection) -> BoxFuture<'_, sqlx::Result<bool>> {
     const SQL: &str = "select case
         when current_setting('transaction_read_only') = 'on' then false
@@ -96,7 +103,8 @@ pub(super) fn accepts_writes(connection: &mut PgConnection) -> BoxFuture<'_, sql
     Box::pin(sqlx::query_scalar(SQL).fetch_one(connection))
 }
 
-/// Returns the timeline of a primary, with which the names of its log files begin. `None` if the server does not say.
+/// Returns the timeline of a primary, with which the names of its log files begin. `None` if the server does
+/// not say.
 pub(super) async fn timeline(connection: &mut PgConnection) -> Option<u32> {
     const SQL: &str = "select left(pg_walfile_name(pg_current_wal_lsn()), 8)";
     let digits: String = sqlx::query_scalar(SQL).fetch_one(connection).await.ok()?;
@@ -105,8 +113,8 @@ pub(super) async fn timeline(connection: &mut PgConnection) -> Option<u32> {
 
 /// Returns the schema of the service's tables, as a value for `search_path`.
 ///
-/// A `search_path` in the URL or in `PGOPTIONS` chooses it. Any other may have changed since the tables were created, and
-/// must not lead to a second, empty shop. So it only decides where a new shop is created.
+/// A `search_path` in the URL or in `PGOPTIONS` chooses it. Any other may have changed since the tables were
+/// created, and must not lead to a second, empty shop. So it only decides where a new shop is created.
 pub(super) async fn schema(connection: &mut PgConnection) -> anyhow::Result<String> {
     const SQL: &str = "select quote_ident(case when source = 'client' then current_schema() else coalesce(
             (select nspname from pg_class as history join pg_namespace on pg_namespace.oid = relnamespace

@@ -1,4 +1,5 @@
-//! [`Tls`]: `sslmode` and its files, with the [rules of psql](https://www.postgresql.org/docs/current/libpq-ssl.html).
+//! [`Tls`]: `sslmode` and its files, with the
+//! [rules of psql](https://www.postgresql.org/docs/current/libpq-ssl.html).
 
 use std::{env, path::Path};
 
@@ -21,8 +22,8 @@ impl<'a> Tls<'a> {
         key: Option<&'a str>,
     ) -> anyhow::Result<Self> {
         ensure!(root != Some("system"), "sslrootcert=system is not supported; name the file of the CA");
-        // Unlike in psql, a root certificate does not make `require` check the server's: the driver refuses a certificate that
-        // is its own CA, with which many servers run.
+        // Unlike in psql, a root certificate does not make `require` check the server's: the driver refuses a
+        // certificate that is its own CA, with which many servers run.
         let Ok(mode) = mode.unwrap_or("prefer").parse() else {
             bail!("sslmode must be disable, allow, prefer, require, verify-ca or verify-full");
         };
@@ -75,17 +76,19 @@ pub(super) fn remedy(error: &str) -> Option<&'static str> {
     const REMEDIES: [(&str, &str); 3] = [
         (
             "UnsupportedCertVersion",
-            "the server's certificate, or that of sslcert, has X.509 version 1, and the shop needs version 3. Sign it again, \
-             and add `-extfile <(echo subjectAltName=DNS:HOST)` to `openssl x509 -req`. Or connect without TLS: \
-             add sslmode=disable to the URL",
+            "the server's certificate, or that of sslcert, has X.509 version 1, and the shop needs version \
+             3. Sign it again, and add `-extfile <(echo subjectAltName=DNS:HOST)` to `openssl x509 -req`. Or \
+             connect without TLS: add sslmode=disable to the URL",
         ),
         (
             "CaUsedAsEndEntity",
-            "the server's certificate is that of a CA, and cannot be checked; give the server one with CA:FALSE",
+            "the server's certificate is that of a CA, and cannot be checked; give the server one with \
+             CA:FALSE",
         ),
         (
             "not valid for name",
-            "the host must be in the certificate's subjectAltName, and its CN does not count; add it, or use sslmode=verify-ca",
+            "the host must be in the certificate's subjectAltName, and its CN does not count; add it, or use \
+             sslmode=verify-ca",
         ),
     ];
     REMEDIES.into_iter().find(|(cause, _)| error.contains(cause)).map(|(_, remedy)| remedy)

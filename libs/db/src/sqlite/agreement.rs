@@ -1,7 +1,8 @@
-//! An [`Agreement`](crate::Agreement) on SQLite: each topic has a file beside the database, which contains the value.
+//! An [`Agreement`](crate::Agreement) on SQLite: each topic has a file beside the database, which contains
+//! the value.
 //!
-//! Each process that agrees has a shared lock on the file. Writing needs the exclusive lock, so only a process that is alone
-//! can change the value.
+//! Each process that agrees has a shared lock on the file. Writing needs the exclusive lock, so only a
+//! process that is alone can change the value.
 
 use std::{collections::BTreeMap, fs::File, io, os::unix::fs::FileExt as _, path::PathBuf};
 

@@ -62,8 +62,8 @@ impl Files {
             *self.passed_at.lock() = None;
             let consequence = match path.as_os_str().as_encoded_bytes().ends_with(b"-shm") {
                 true => {
-                    "so another process could write at the same time. No data is lost: stop all services that \
-                         use this database, and start them again"
+                    "so another process could write at the same time. No data is lost: stop all services \
+                     that use this database, and start them again"
                 }
                 false => {
                     "so a restart would lose each write. If it was moved, move it back. Otherwise stop the \

@@ -1,10 +1,10 @@
 //! SQLite: one file, one writer, any number of readers.
 //!
-//! Write-ahead logging lets readers continue while one connection writes. `synchronous = full` writes a commit to the disk
-//! before it is answered.
+//! Write-ahead logging lets readers continue while one connection writes. `synchronous = full` writes a
+//! commit to the disk before it is answered.
 //!
-//! Instances of a service that run in one process share one connection that writes, and commit their single statements together
-//! (see [`crate::writer`]). Between processes SQLite's own lock decides who writes.
+//! Instances of a service that run in one process share one connection that writes, and commit their single
+//! statements together (see [`crate::writer`]). Between processes SQLite's own lock decides who writes.
 //!
 //! sqlx has no migration lock for SQLite, so a lock on a file next to the database stands in for it.
 
@@ -42,8 +42,9 @@ use crate::{
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a check of readiness waits for that lock, after a write has failed.
 const LOCK_TRIAL_MAX: Duration = Duration::from_secs(1);
-/// Rows that a reader's thread may fetch before its caller takes them. With a full buffer, each further row wakes the thread.
-/// But each value is allocated on that thread and freed on another, which was slower with thousands of rows ahead.
+/// Rows that a reader's thread may fetch before its caller takes them. With a full buffer, each further row
+/// wakes the thread. But each value is allocated on that thread and freed on another, which was slower with
+/// thousands of rows ahead.
 const ROWS_AHEAD: usize = 128;
 /// Each connection is a thread.
 const READERS_MAX: u32 = 4;
@@ -106,7 +107,8 @@ impl SqliteDb {
 
     pub(crate) async fn check(url: &str, migrator: &Migrator) -> anyhow::Result<()> {
         let path = absolute_path_of(url)?;
-        // Only a first start that was killed leaves a rollback journal, and a reader cannot open the file then.
+        // Only a first start that was killed leaves a rollback journal, and a reader cannot open the file
+        // then.
         if !path.exists() || with_suffix(&path, "-journal").exists() {
             return Ok(());
         }

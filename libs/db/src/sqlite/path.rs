@@ -1,7 +1,7 @@
 //! From the path of a file to its URL, and from there to the name that SQLite gets.
 //!
-//! A URL has its path as it is written, up to a `?`: `%41` is three characters. A path that cannot be written like that is
-//! percent-encoded, and the query says so: `sqlite://what%3F/a.db?path=encoded`.
+//! A URL has its path as it is written, up to a `?`: `%41` is three characters. A path that cannot be written
+//! like that is percent-encoded, and the query says so: `sqlite://what%3F/a.db?path=encoded`.
 
 use std::{
     ffi::OsString,
@@ -37,8 +37,8 @@ pub(super) fn has_unused_query(url: &str) -> bool {
     url.split_once('?').is_some_and(|(_, query)| !["", "mode=rwc", ENCODED].contains(&query))
 }
 
-/// Returns the name for SQLite, as a URI. SQLite would take a path that begins with `file:` for one, and sqlx only passes on
-/// UTF-8.
+/// Returns the name for SQLite, as a URI. SQLite would take a path that begins with `file:` for one, and sqlx
+/// only passes on UTF-8.
 pub(super) fn uri_of(path: &Path) -> String {
     format!("file:{}", percent_encode(path.as_os_str().as_bytes(), NON_ALPHANUMERIC))
 }

@@ -1,7 +1,7 @@
 //! Checks whether a database can be written, and whether its disk has room for further sales.
 //!
-//! The free space that the system reports ignores quotas, limits of a file's size, and the blocks that are reserved for root.
-//! So it only decides whether a trial is needed, and the trial writes.
+//! The free space that the system reports ignores quotas, limits of a file's size, and the blocks that are
+//! reserved for root. So it only decides whether a trial is needed, and the trial writes.
 
 use std::{io, os::unix::fs::FileExt as _, path::Path};
 
@@ -15,7 +15,8 @@ const PLENTY: u64 = 16 << 20;
 /// More than a purchase adds to the log of one database.
 const TRIAL_LEN: usize = 256 << 10;
 
-/// Fails if this user may not write to a file of the database. SQLite would open it for reading, and refuse each write later.
+/// Fails if this user may not write to a file of the database. SQLite would open it for reading, and refuse
+/// each write later.
 pub(super) fn check_rights(file: &Path) -> anyhow::Result<()> {
     for file in ["", "-wal", "-shm"].map(|suffix| with_suffix(file, suffix)) {
         // Not by opening it: closing a file ends all locks that this process has on it.

@@ -35,8 +35,8 @@ enum Then {
     FillDiskAndContinue,
 }
 
-/// Runs one transaction for each of `thens`, all at the same time: each sets the balance of another account to 1. The first
-/// transaction does not end before the others wait. Returns the balances afterwards.
+/// Runs one transaction for each of `thens`, all at the same time: each sets the balance of another account
+/// to 1. The first transaction does not end before the others wait. Returns the balances afterwards.
 async fn together(instances: &[Db], thens: &[Then]) -> Vec<(Then, i64)> {
     let accounts: Vec<New> = thens.iter().map(|_| New { guarded: false, ..New::of("ann", 1) }).collect();
     for account in &accounts {
@@ -88,7 +88,8 @@ async fn together(instances: &[Db], thens: &[Then]) -> Vec<(Then, i64)> {
 /// Inserts accounts with one statement, and returns their ids.
 async fn insert_all(db: &Db, accounts: &[New]) -> sqlx::Result<Vec<Uuid>> {
     with_writer!(db, c => {
-        let mut sql = QueryBuilder::new("insert into account (account_id, owner, number, guarded, opened_at) ");
+        let mut sql =
+            QueryBuilder::new("insert into account (account_id, owner, number, guarded, opened_at) ");
         sql.push_values(accounts, |mut row, account| {
             row.push_bind(account.id)
                 .push_bind(account.owner)
@@ -102,15 +103,21 @@ async fn insert_all(db: &Db, accounts: &[New]) -> sqlx::Result<Vec<Uuid>> {
 
 /// Inserts more than the file may hold. The limit is the connection's, and goes with it.
 async fn fill_disk(tx: &mut Tx) -> sqlx::Result<()> {
-    with_tx!(tx, c => async {
-        sqlx::query("pragma max_page_count = 1").execute(&mut *c).await?;
-        sqlx::query("insert into account (account_id, owner, number, guarded, opened_at) values ($1, $2, 0, false, '')")
+    with_tx!(tx, c => {
+        async {
+            sqlx::query("pragma max_page_count = 1").execute(&mut *c).await?;
+            sqlx::query(
+                "insert into account (account_id, owner, number, guarded, opened_at) \
+                 values ($1, $2, 0, false, '')",
+            )
             .bind(Uuid::new_v4())
             .bind("x".repeat(100_000))
             .execute(&mut *c)
             .await
             .map(|_| ())
-    }.await)
+        }
+        .await
+    })
 }
 
 fn assert_only_commits_remain(balances: &[(Then, i64)]) {
@@ -140,7 +147,8 @@ testkit::for_each_engine! {
             Box::pin(insert_all(db, accounts))
         });
         for refused in [None, Some(7)] {
-            let mut accounts: Vec<New> = (0..20).map(|_| New { guarded: false, ..New::of("eve", 0) }).collect();
+            let mut accounts: Vec<New> =
+                (0..20).map(|_| New { guarded: false, ..New::of("eve", 0) }).collect();
             if let Some(nth) = refused {
                 accounts[nth].id = taken.id;
             }
@@ -177,7 +185,9 @@ testkit::for_each_engine! {
             let read = async || {
                 let read = db.write(|mut tx| async move {
                     let select = "select balance from account where account_id = $1";
-                    let balance: i64 = with_tx!(tx, c => sqlx::query_scalar(select).bind(account.id).fetch_one(c).await)?;
+                    let balance: i64 = with_tx!(tx, c => {
+                        sqlx::query_scalar(select).bind(account.id).fetch_one(c).await
+                    })?;
                     Ok(tx.rollback(balance))
                 });
                 (read.await.unwrap(), balance(&db, account.id).await)

@@ -47,12 +47,13 @@ async fn a_session_that_an_administrator_has_ended_is_replaced() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_that_was_idle_for_too_long_is_replaced() {
     const LIMIT: &str = "set idle_session_timeout = 250";
-    const OTHERS: &str = "select count(*)::text from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid()";
+    const OTHERS: &str = "select count(*)::text from pg_stat_activity where datname = current_database() \
+        and pid <> pg_backend_pid()";
     let Some(database) = testkit::postgres().await else { return };
     let db = connect(database.url()).await;
     let let_sessions_expire = async || {
-        // The sessions get the timeout only now, so that none ends while the test uses it. The barriers make each
-        // statement use another connection, so all of both pools get it.
+        // The sessions get the timeout only now, so that none ends while the test uses it. The barriers make
+        // each statement use another connection, so all of both pools get it.
         let (writers, readers) = (&Barrier::new(4), &Barrier::new(2));
         let limit_writer = async |_| {
             with_writer!(db, c => { writers.wait().await; sqlx::query(LIMIT).execute(c).await.map(drop) })
@@ -105,7 +106,8 @@ async fn each_ended_session_fails_at_most_one_statement_in_steady_use_and_none_a
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_writers_can_be_opened_in_advance_also_if_one_is_open() {
-    const ALL: &str = "select count(*)::text from pg_stat_activity where datname = current_database() and application_name = 'pool'";
+    const ALL: &str = "select count(*)::text from pg_stat_activity where datname = current_database() \
+        and application_name = 'pool'";
     let Some(database) = testkit::postgres().await else { return };
     let db = connect(&format!("{}?application_name=pool", database.url())).await;
     for _ in 0..2 {
@@ -190,7 +192,8 @@ async fn of_several_hosts_the_one_that_accepts_writes_is_used_also_after_a_failo
 async fn a_role_that_cannot_write_is_not_ready_and_cannot_start() {
     let Some(database) = testkit::own_postgres().await else { return };
     connect(database.url()).await.close().await;
-    let rights = "create role shop login; grant all on schema public to shop; grant all on all tables in schema public to shop";
+    let rights = "create role shop login; grant all on schema public to shop; grant all \
+        on all tables in schema public to shop";
     run(database.url(), rights).await;
     let url = format!("{}?user=shop", database.url());
     let db = connect(&url).await;

@@ -50,7 +50,8 @@ fn password(seed: u64) -> String {
     password + PARTS.choose(&mut random).unwrap()
 }
 
-/// Returns URLs with this password. Their `sslmode` is wrong, so that no part of a password is used as a host.
+/// Returns URLs with this password. Their `sslmode` is wrong, so that no part of a password is used as a
+/// host.
 fn urls(password: &str) -> Vec<String> {
     const WRONG: &str = "connect_timeout=2&sslmode=wrong";
     let encoded = utf8_percent_encode(password, NON_ALPHANUMERIC).to_string();

@@ -67,7 +67,8 @@ async fn a_certificate_of_version_1_is_refused_with_remedies_that_work(server: &
         .await;
     };
     // Since version 3.2, `openssl x509` makes no such certificate, and `openssl req` needs a flag for it.
-    let sign = "openssl req -new -key server.key -subj /CN=localhost | openssl x509 -req -signkey server.key -out server.crt";
+    let sign = "openssl req -new -key server.key -subj /CN=localhost | openssl x509 -req -signkey server.key \
+        -out server.crt";
     install(&format!(
         "openssl req -x509v1 -config /dev/null -key server.key -subj /CN=localhost -out server.crt || {sign}"
     ))
@@ -113,9 +114,15 @@ async fn pgbouncer_is_named_as_the_cause_in_each_mode_and_nothing_is_changed() {
             let (file, is_root) =
                 (dir.path().join("pgbouncer.ini"), dir.path().metadata().unwrap().uid() == 0);
             let settings = format!(
-                "[databases]\n{name} = host={} port={} user=postgres\n\
-                 [pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\nauth_type = any\n\
-                 pool_mode = {mode}\nignore_startup_parameters = {ignored}\n",
+                "[databases]\n\
+                 {name} = host={} port={} user=postgres\n\
+                 [pgbouncer]\n\
+                 listen_addr = 127.0.0.1\n\
+                 listen_port = {port}\n\
+                 unix_socket_dir =\n\
+                 auth_type = any\n\
+                 pool_mode = {mode}\n\
+                 ignore_startup_parameters = {ignored}\n",
                 server.ip(),
                 server.port()
             );

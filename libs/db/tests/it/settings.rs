@@ -92,7 +92,8 @@ async fn the_tables_are_found_after_the_search_path_has_changed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_search_path_chooses_the_schema_of_a_new_shop() {
-    const SCHEMAS: &str = "select string_agg(schemaname, ' and ' order by schemaname) from pg_tables where tablename = 'account'";
+    const SCHEMAS: &str = "select string_agg(schemaname, ' and ' order by schemaname) from pg_tables \
+        where tablename = 'account'";
     let Some(database) = testkit::postgres().await else { return };
     database
         .administer(&["create database {db}", r#"alter database {db} set search_path = "A \ shop""#])

@@ -17,7 +17,8 @@ testkit::for_each_engine! {
         for note in [None, Some(Json(vec!["a".to_owned()]))] {
             let new = New { note: note.clone(), ..New::of("ann", i64::from(note.is_some())) };
             new.insert(&db).await.unwrap();
-            const SQL: &str = "select account_id, guarded, opened_at, note from account where account_id = $1";
+            const SQL: &str =
+                "select account_id, guarded, opened_at, note from account where account_id = $1";
             let row: Row =
                 with_reader!(db, c => sqlx::query_as(SQL).bind(new.id).fetch_one(c).await).unwrap();
             assert_eq!(row, (new.id, true, new.opened_at, note));

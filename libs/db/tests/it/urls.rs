@@ -15,7 +15,8 @@ use crate::support::{address_of, ask, connect, try_connect};
 const SESSION: &str = "select concat_ws(' | ', current_user, current_database(), inet_server_port(),
     current_setting('work_mem'), nullif(nullif(current_setting('application_name'), 'psql'), 'last-ticket'))";
 
-/// URLs that work. `{closed}` refuses connections, `{silent}` never answers, `{ipv6}` is the server on `[::1]`.
+/// URLs that work. `{closed}` refuses connections, `{silent}` never answers, `{ipv6}` is the server on
+/// `[::1]`.
 const SAME: &[&str] = &[
     "postgresql://postgres@{server}/shop",
     "postgres://postgres@{server}",

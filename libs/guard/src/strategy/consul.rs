@@ -1,21 +1,21 @@
 //! `consul`: a key that belongs to a session.
 //!
-//! **How it works.** The client opens a session and renews it. A transaction acquires the keys of all names for the session, or none.
-//! If a key belongs to another session, the client waits until the key is free, and tries again. When a session is not renewed,
-//! Consul ends it and deletes its keys.
+//! **How it works.** The client opens a session and renews it. A transaction acquires the keys of all names
+//! for the session, or none. If a key belongs to another session, the client waits until the key is free, and
+//! tries again. When a session is not renewed, Consul ends it and deletes its keys.
 //!
-//! **What it promises.** No seat is sold twice, if the write is checked. The index of the transaction grows with each holder: it
-//! is the fencing token.
+//! **What it promises.** No seat is sold twice, if the write is checked. The index of the transaction grows
+//! with each holder: it is the fencing token.
 //!
-//! **What breaks it.** A holder that is paused for longer than its session, if the write is *not* checked. This shop compares the
-//! version of the row, as for `etcd`. A crash costs more time than elsewhere: a session lives for at least 10 seconds, and Consul may
-//! take twice as long to end it. After that, Consul refuses the key for a **lock delay**, 15 seconds by default, so that a holder
-//! that is only slow can finish. The delay does not guarantee that, and a checked write does not need it: this client sets it
-//! to 0.
+//! **What breaks it.** A holder that is paused for longer than its session, if the write is *not* checked.
+//! This shop compares the version of the row, as for `etcd`. A crash costs more time than elsewhere: a
+//! session lives for at least 10 seconds, and Consul may take twice as long to end it. After that, Consul
+//! refuses the key for a **lock delay**, 15 seconds by default, so that a holder that is only slow can
+//! finish. The delay does not guarantee that, and a checked write does not need it: this client sets it to 0.
 //!
-//! **Source.** [Consul: Sessions](https://developer.hashicorp.com/consul/docs/automate/session) and Google's [Chubby
-//! paper](https://research.google/pubs/the-chubby-lock-service-for-loosely-coupled-distributed-systems/), where the lock delay comes
-//! from
+//! **Source.** [Consul: Sessions](https://developer.hashicorp.com/consul/docs/automate/session) and Google's
+//! [Chubby paper](https://research.google/pubs/the-chubby-lock-service-for-loosely-coupled-distributed-systems/),
+//! where the lock delay comes from
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -29,9 +29,11 @@ use tokio::time::sleep;
 
 use super::session::{Answer, LockServer};
 
-/// Calls in progress. Each needs a connection, and Consul accepts 200 from one machine, which may run several instances.
+/// Calls in progress. Each needs a connection, and Consul accepts 200 from one machine, which may run several
+/// instances.
 const CALLS_MAX: usize = 40;
-/// How many of them may wait for a key. Other waiters ask again after [`PAUSE`], so that releases find a connection.
+/// How many of them may wait for a key. Other waiters ask again after [`PAUSE`], so that releases find a
+/// connection.
 const WATCHES_MAX: usize = 16;
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -94,7 +96,8 @@ impl Consul {
         Ok(answer)
     }
 
-    /// Waits until no session has the key. It only reads: each refused transaction would be a write to Consul's log.
+    /// Waits until no session has the key. It only reads: each refused transaction would be a write to
+    /// Consul's log.
     async fn release_of(&self, key: &str) -> Answer<()> {
         let mut read = self.call(Method::GET, &format!("kv/{key}"), Value::Null).await?;
         while let (_, index, entries) = &read
@@ -123,7 +126,12 @@ impl LockServer for Consul {
     }
 
     async fn open(&self) -> Answer<String> {
-        let session = json!({ "TTL": format!("{}s", self.ttl.as_secs()), "LockDelay": "0s", "Behavior": "delete", "Name": "last-ticket" });
+        let session = json!({
+            "TTL": format!("{}s", self.ttl.as_secs()),
+            "LockDelay": "0s",
+            "Behavior": "delete",
+            "Name": "last-ticket"
+        });
         let (_, _, session) = self.call(Method::PUT, "session/create", session).await?;
         session["ID"].as_str().map(str::to_owned).ok_or_else(|| format!("expected a session, not {session}"))
     }

@@ -1,18 +1,21 @@
 //! `etcd`: a lock that is bound to a lease.
 //!
-//! **How it works.** The client gets a lease and keeps it alive. To lock a name, it creates a key under the name that is deleted with
-//! the lease, and waits until no older key is left. So the requests wait in a queue, and the lock of a crashed holder becomes free
-//! when its lease expires. These are the keys and steps of etcd's own lock, so `etcdctl lock` waits in the same queue.
+//! **How it works.** The client gets a lease and keeps it alive. To lock a name, it creates a key under the
+//! name that is deleted with the lease, and waits until no older key is left. So the requests wait in a
+//! queue, and the lock of a crashed holder becomes free when its lease expires. These are the keys and steps
+//! of etcd's own lock, so `etcdctl lock` waits in the same queue.
 //!
-//! **What it promises.** No seat is sold twice, if the write is checked. etcd stores a lock on a majority of its members before it
-//! grants the lock. The revision at which the key was created grows with each holder: it is the fencing token.
+//! **What it promises.** No seat is sold twice, if the write is checked. etcd stores a lock on a majority of
+//! its members before it grants the lock. The revision at which the key was created grows with each holder:
+//! it is the fencing token.
 //!
-//! **What breaks it.** A holder that is paused for longer than its lease, if the write is *not* checked. This shop compares the version
-//! of the row, which also works together with other strategies: the tokens of two lock services cannot be compared (decision
-//! 0013). Two requests with the same lease both get the lock, so each request needs its own.
+//! **What breaks it.** A holder that is paused for longer than its lease, if the write is *not* checked. This
+//! shop compares the version of the row, which also works together with other strategies: the tokens of two
+//! lock services cannot be compared (decision 0013). Two requests with the same lease both get the lock, so
+//! each request needs its own.
 //!
-//! **Source.** [etcd: Lock service](https://etcd.io/docs/v3.5/dev-guide/api_concurrency_reference_v3/) and [why a lock needs a
-//! version check](https://etcd.io/docs/v3.5/learning/why/#notes-on-the-usage-of-lock-and-lease)
+//! **Source.** [etcd: Lock service](https://etcd.io/docs/v3.5/dev-guide/api_concurrency_reference_v3/) and
+//! [why a lock needs a version check](https://etcd.io/docs/v3.5/learning/why/#notes-on-the-usage-of-lock-and-lease)
 
 mod members;
 
@@ -71,8 +74,9 @@ impl Etcd {
 
     /// Waits until a key is deleted.
     ///
-    /// etcd's own lock call watches from a past revision, and etcd serves such a watch only every 100 ms. With two instances
-    /// that would delay each handover. So this watches from now on, and then checks that the key is still there.
+    /// etcd's own lock call watches from a past revision, and etcd serves such a watch only every 100 ms.
+    /// With two instances that would delay each handover. So this watches from now on, and then checks that
+    /// the key is still there.
     async fn deletion_of(&self, key: &Value) -> Answer<()> {
         let watch = json!({ "create_request": { "key": key, "filters": ["NOPUT"] } });
         let mut messages = self.members.stream("watch", &watch).await?;

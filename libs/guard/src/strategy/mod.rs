@@ -1,4 +1,5 @@
-//! The strategies with a lock or a transaction, and what the locks have in common: [`LockService`] and [`HeldLock`].
+//! The strategies with a lock or a transaction, and what the locks have in common: [`LockService`] and
+//! [`HeldLock`].
 
 use std::fmt::Debug;
 use std::pin::Pin;

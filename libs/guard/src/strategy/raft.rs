@@ -1,14 +1,16 @@
 //! `raft` and `raft-unfenced`: this project's lock cluster.
 //!
-//! **How it works.** Each service instance has one session, which it keeps alive. Three members agree on the holder of each lock, and the
-//! requests wait in a queue. See [the lock cluster](../../../../lock-cluster/README.md).
+//! **How it works.** Each service instance has one session, which it keeps alive. Three members agree on the
+//! holder of each lock, and the requests wait in a queue. See
+//! [the lock cluster](../../../../lock-cluster/README.md).
 //!
-//! **What it promises.** No seat is sold twice with `raft`: the row compares the fencing token, and refuses a holder that has lost
-//! its lock. It also compares the row's version, because a paused holder may write *before* its successor, when its token is still
-//! the newest (decision 0013). `raft-unfenced` leaves both checks out.
+//! **What it promises.** No seat is sold twice with `raft`: the row compares the fencing token, and refuses a
+//! holder that has lost its lock. It also compares the row's version, because a paused holder may write
+//! *before* its successor, when its token is still the newest (decision 0013). `raft-unfenced` leaves both
+//! checks out.
 //!
-//! **What breaks it.** `raft-unfenced` sells a seat twice if a holder is paused for longer than its session lives. Without a majority
-//! of the members, no lock can be granted.
+//! **What breaks it.** `raft-unfenced` sells a seat twice if a holder is paused for longer than its session
+//! lives. Without a majority of the members, no lock can be granted.
 //!
 //! **Source.** [The Raft paper](https://raft.github.io/raft.pdf); the lock service follows Google's Chubby.
 
@@ -61,7 +63,8 @@ impl HeldLock for Grant {
     }
 
     fn pause_keep_alive(&self) -> Box<dyn Send> {
-        // Later requests of this instance are not paused, and must not lose their locks together with this one.
+        // Later requests of this instance are not paused, and must not lose their locks together with this
+        // one.
         self.retire_session();
         Box::new(Grant::pause_keep_alive(self))
     }
@@ -131,8 +134,8 @@ impl Cluster {
         }
     }
 
-    /// Completes when the cluster has committed nothing for [`SILENCE_MAX`]. An acquire alone cannot tell a long queue from a
-    /// missing majority: in both cases no answer comes.
+    /// Completes when the cluster has committed nothing for [`SILENCE_MAX`]. An acquire alone cannot tell a
+    /// long queue from a missing majority: in both cases no answer comes.
     async fn silence(&self, client: &LockClient) -> GuardError {
         let called = Instant::now();
         loop {

@@ -1,19 +1,24 @@
 //! `redis` and `redis-checked`: a key in Redis that expires.
 //!
-//! **How it works.** `SET name value NX PX ttl` creates a key with a random value, unless the key exists. Redis deletes the key after
-//! its time to live, so the lock of a crashed holder becomes free. A Lua script extends the key, and another one deletes it, each
-//! only if it still has the holder's value: otherwise a late holder would delete the lock of the next one. Redis has no queue for
-//! locks, so a request that waits tries again after a short random pause.
+//! **How it works.** `SET name value NX PX ttl` creates a key with a random value, unless the key exists.
+//! Redis deletes the key after its time to live, so the lock of a crashed holder becomes free. A Lua script
+//! extends the key, and another one deletes it, each only if it still has the holder's value: otherwise a
+//! late holder would delete the lock of the next one. Redis has no queue for locks, so a request that waits
+//! tries again after a short random pause.
 //!
-//! **What it promises.** Few collisions, at a low price. It has no fencing token, and the write of `redis` checks nothing. That of
-//! `redis-checked` compares the row's version, so no seat is sold twice, even if two requests have the lock.
+//! **What it promises.** Few collisions, at a low price. It has no fencing token, and the write of `redis`
+//! checks nothing. That of `redis-checked` compares the row's version, so no seat is sold twice, even if two
+//! requests have the lock.
 //!
-//! **What breaks `redis`.** A holder that is paused for longer than the key lives continues to write, and a seat is sold twice. And
-//! Redis copies its data to replicas after it has answered: when a replica takes over, the lock can be lost while it is held. "Redlock"
-//! uses five servers against the second problem, and still has the first one. Use it to save work, not to protect money.
+//! **What breaks `redis`.** A holder that is paused for longer than the key lives continues to write, and a
+//! seat is sold twice. And Redis copies its data to replicas after it has answered: when a replica takes
+//! over, the lock can be lost while it is held. "Redlock" uses five servers against the second problem, and
+//! still has the first one. Use it to save work, not to protect money.
 //!
-//! **Source.** [Redis: Distributed Locks](https://redis.io/docs/latest/develop/clients/patterns/distributed-locks/) and Martin
-//! Kleppmann, [How to do distributed locking](https://martin.kleppmann.com/2016/02/08/how-to-do-distributed-locking.html)
+//! **Source.**
+//! [Redis: Distributed Locks](https://redis.io/docs/latest/develop/clients/patterns/distributed-locks/) and
+//! Martin Kleppmann,
+//! [How to do distributed locking](https://martin.kleppmann.com/2016/02/08/how-to-do-distributed-locking.html)
 
 use std::time::Duration;
 
@@ -48,7 +53,8 @@ for _, key in ipairs(KEYS) do
   if redis.call('get', key) == ARGV[1] then redis.call('del', key) end
 end
 return true";
-/// After a restart of Redis, the first call only finds out that its connection is closed. The next one connects again.
+/// After a restart of Redis, the first call only finds out that its connection is closed. The next one
+/// connects again.
 const TRIES_MAX: u32 = 3;
 /// The longest pause between two tries.
 const PAUSE_MAX: Duration = Duration::from_millis(10);

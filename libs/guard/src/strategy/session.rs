@@ -1,8 +1,8 @@
 //! [`Sessions`]: what the clients of Redis, etcd and Consul have in common.
 //!
-//! A lock belongs to a session, which the server ends if it is not kept alive. Each request has a session for itself while it waits
-//! for its lock and holds it; the next request uses the session again. So a request that stops waiting can end its session, and
-//! the server forgets everything that the request has asked for.
+//! A lock belongs to a session, which the server ends if it is not kept alive. Each request has a session for
+//! itself while it waits for its lock and holds it; the next request uses the session again. So a request
+//! that stops waiting can end its session, and the server forgets everything that the request has asked for.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -19,7 +19,8 @@ use crate::GuardError;
 
 /// How long a server may take for anything but a lock.
 pub(crate) const CALL_MAX: Duration = Duration::from_secs(2);
-/// How often a waiting request checks that the server still answers: with [`CALL_MAX`], it gives up within 3 seconds.
+/// How often a waiting request checks that the server still answers: with [`CALL_MAX`], it gives up within 3
+/// seconds.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
 /// An answer of a server, or the reason why there is none, for the log.
@@ -34,8 +35,8 @@ pub(crate) trait LockServer: Debug + Send + Sync + 'static {
     /// How long the server keeps a session that is not kept alive.
     fn ttl(&self) -> Duration;
 
-    /// Counts the calls that were sent again because they had no answer. Their first copy may still arrive, so a session from
-    /// before is ended after its use.
+    /// Counts the calls that were sent again because they had no answer. Their first copy may still arrive,
+    /// so a session from before is ended after its use.
     fn repeated_calls(&self) -> usize {
         0
     }
@@ -43,7 +44,8 @@ pub(crate) trait LockServer: Debug + Send + Sync + 'static {
     /// Opens a session and returns its id.
     fn open(&self) -> impl Future<Output = Answer<String>> + Send;
 
-    /// Keeps a session and its locks alive. Returns `false` if the server has ended the session or released a lock.
+    /// Keeps a session and its locks alive. Returns `false` if the server has ended the session or released a
+    /// lock.
     fn keep_alive(&self, session: &str, held: &[String]) -> impl Future<Output = Answer<bool>> + Send;
 
     /// Waits until the session has all locks, which are sorted, and returns their fencing token.

@@ -3,9 +3,10 @@
 //! The strategies that have one differ in how it begins: with locks (`row.rs`, `advisory.rs`), or
 //! only with an isolation level (`isolation.rs`).
 //!
-//! A request that waits for a lock in the database occupies a connection. So requests that want the same locks first queue in
-//! this instance, as they do for a lock service (`passing.rs`), and only the first one takes a connection. Otherwise the buyers
-//! of one event would take all connections, and the buyers of other events would wait, too.
+//! A request that waits for a lock in the database occupies a connection. So requests that want the same
+//! locks first queue in this instance, as they do for a lock service (`passing.rs`), and only the first one
+//! takes a connection. Otherwise the buyers of one event would take all connections, and the buyers of other
+//! events would wait, too.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +23,8 @@ use crate::queue::{Front, Queues};
 /// SQLSTATE of a lock that was not free within `lock_timeout`.
 const LOCK_NOT_AVAILABLE: &str = "55P03";
 
-/// How long after the wait the server may take to answer. Without a limit, a host that has vanished would never end it.
+/// How long after the wait the server may take to answer. Without a limit, a host that has vanished would
+/// never end it.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
 /// How a transaction begins.
@@ -56,7 +58,8 @@ pub(crate) struct SectionTransaction {
 }
 
 impl SectionTransaction {
-    /// Waits for the locks of `names`, in the order of the names: otherwise two transactions could wait for each other.
+    /// Waits for the locks of `names`, in the order of the names: otherwise two transactions could wait for
+    /// each other.
     pub(crate) async fn begin(
         db: Option<&Db>,
         queues: &Arc<Queues<()>>,
@@ -84,14 +87,14 @@ impl SectionTransaction {
         Ok(this)
     }
 
-    /// Leaves the queue. The request stands for a paused process, so the other requests of this instance wait in the
-    /// database, as those of another process would.
+    /// Leaves the queue. The request stands for a paused process, so the other requests of this instance wait
+    /// in the database, as those of another process would.
     pub(crate) fn pause(&self) {
         drop(self.front.lock().take());
     }
 
-    /// Gives the next transaction new time to begin, and lets it stay open while a presenter explains its read. One with
-    /// locks keeps its limits, because others wait for it.
+    /// Gives the next transaction new time to begin, and lets it stay open while a presenter explains its
+    /// read. One with locks keeps its limits, because others wait for it.
     pub(crate) fn after_breakpoint(&mut self) {
         if self.opening.lock.is_none() {
             self.deadline = Instant::now() + self.wait;

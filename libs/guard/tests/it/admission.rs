@@ -40,10 +40,12 @@ testkit::for_each_engine! {
         other.start_all().await;
         let (names, is_cause) = (["event/1".to_owned()], |why: &String| why.contains("another lock cluster"));
         tokio::join!(
-            eventually(DEADLINE, "no start", async || Some(start(&other, &db).await.err()?.to_string()).filter(is_cause)),
+            eventually(DEADLINE, "no start", async || Some(start(&other, &db).await.err()?.to_string())
+                .filter(is_cause)),
             eventually(DEADLINE, "not ready", async || stranger.clone().ready().await.err().filter(is_cause)),
             eventually(DEADLINE, "no lock", async || {
-                Some(stranger.enter(Strategy::Raft, &names, WAIT).await.expect_err("no lock").to_string()).filter(is_cause)
+                Some(stranger.enter(Strategy::Raft, &names, WAIT).await.expect_err("no lock").to_string())
+                    .filter(is_cause)
             }),
         );
 

@@ -84,8 +84,8 @@ impl World {
         stalls::enter(guards, self.strategy, &names, wait).await
     }
 
-    /// Takes a lock that stays held until the result is dropped. Without the setting, PostgreSQL would end the idle
-    /// transaction after two seconds.
+    /// Takes a lock that stays held until the result is dropped. Without the setting, PostgreSQL would end
+    /// the idle transaction after two seconds.
     async fn hold(&self, guards: &Guards, event: &str) -> (Entry, Option<Tx>) {
         testkit::eventually(DEADLINE, "a transaction without that limit", async || {
             let mut entry = self.enter(guards, &[event], LONG).await.expect("free");
@@ -183,8 +183,8 @@ async fn requests_of_one_instance_share_a_grant_unless_that_is_switched_off(worl
     }
 }
 
-/// Three clients at one instance take the lock without end, for sections of 100 ms. The other instance gets a turn.
-/// `passing.rs` tests the two rules that make this turn come soon.
+/// Three clients at one instance take the lock without end, for sections of 100 ms. The other instance gets a
+/// turn. `passing.rs` tests the two rules that make this turn come soon.
 async fn a_busy_instance_does_not_keep_the_lock_from_the_other(world: &World) {
     let [one, two] = world.instances(TTL_LONG).await;
     drop(world.enter(&two, &["a"], LONG).await.expect("free"));

@@ -1,8 +1,8 @@
 //! Requests that a stall of the machine interrupts.
 //!
 //! A lock server counts as unavailable if it does not answer for two seconds. That also happens if the whole
-//! machine stands still. A buyer then gets a 503 and retries, and so do these tests. Without a stall, the same
-//! error reaches the test.
+//! machine stands still. A buyer then gets a 503 and retries, and so do these tests. Without a stall, the
+//! same error reaches the test.
 
 use std::pin::pin;
 use std::time::{Duration, Instant};

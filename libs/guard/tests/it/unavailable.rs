@@ -56,7 +56,8 @@ async fn a_server_that_is_down_or_hangs_or_speaks_another_protocol_is_named_to_a
     let mut buyers = Vec::new();
     for (why, address) in &cases {
         let guards = guards(address);
-        // If each buyer waited for the timeout of its own call, the last ones in the queue would wait longer than WAIT.
+        // If each buyer waited for the timeout of its own call, the last ones in the queue would wait longer
+        // than WAIT.
         for strategy in RIVALS.repeat(30) {
             let guards = guards.clone();
             buyers.push(async move { is_unavailable(&guards, strategy, why).await });

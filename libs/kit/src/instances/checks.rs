@@ -19,15 +19,18 @@ use crate::problem::Problem;
 
 /// The pause between the checks of a serving instance.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The pause for any other instance. It is short, because an experiment that follows a fault may need both instances.
+/// The pause for any other instance. It is short, because an experiment that follows a fault may need both
+/// instances.
 const PAUSE_WHILE_SICK: Duration = Duration::from_millis(200);
-/// Longer than an instance waits for its dependencies. So one whose database hangs is unready, and not silent.
+/// Longer than an instance waits for its dependencies. So one whose database hangs is unready, and not
+/// silent.
 const TIMEOUT: Duration = CHECK_TIMEOUT.saturating_add(Duration::from_millis(500));
 
 /// Shorter than the checks of its callers wait for this instance itself.
 const REACH_WITHIN: Duration = Duration::from_secs(1);
 
-/// Runs until it is dropped. The sick instances have their own loop, so that they do not delay the checks of the others.
+/// Runs until it is dropped. The sick instances have their own loop, so that they do not delay the checks of
+/// the others.
 pub(super) async fn run(known: watch::Receiver<Known>, http: reqwest::Client) {
     let repeat = async |pause, is_serving| {
         loop {
@@ -69,7 +72,8 @@ pub(super) async fn check(instance: &Instance, http: &reqwest::Client) {
     }
 }
 
-/// Finds out which program is at each URL. Unlike a check, it does not wait for the instances' own dependencies.
+/// Finds out which program is at each URL. Unlike a check, it does not wait for the instances' own
+/// dependencies.
 pub(super) async fn identify(all: &[Arc<Instance>], http: &reqwest::Client) {
     join_all(all.iter().map(async |instance| {
         if let Ok(answer) = Outgoing::get("/healthz").send(http, instance.url(), REACH_WITHIN).await {

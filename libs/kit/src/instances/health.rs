@@ -1,13 +1,16 @@
-//! [`Health`]: what a caller knows about one instance, and the rules that change it. It reads no clock and sends nothing.
+//! [`Health`]: what a caller knows about one instance, and the rules that change it. It reads no clock and
+//! sends nothing.
 //!
-//! A *check* is a `GET /readyz`. Any request can show that an instance is sick, but only a check shows that it is well again.
+//! A *check* is a `GET /readyz`. Any request can show that an instance is sick, but only a check shows that
+//! it is well again.
 
 use std::time::{Duration, Instant};
 
 use crate::health::Remarks;
 use crate::outgoing::NoResponse;
 
-/// Longer than [`DRAIN`](crate::server::DRAIN), so an instance that has closed its port can still finish its requests.
+/// Longer than [`DRAIN`](crate::server::DRAIN), so an instance that has closed its port can still finish its
+/// requests.
 const LOST_AFTER: Duration = Duration::from_secs(5);
 /// One missed check proves little: the caller itself may have been paused.
 const LOST_AFTER_CHECKS: u32 = 2;
@@ -25,7 +28,8 @@ pub enum Status {
     Starting,
     /// It has not accepted a connection, has closed that of a check, or is another service.
     Unreachable,
-    /// It answers nothing, like a paused process. That is the worst, because a request learns it only by waiting.
+    /// It answers nothing, like a paused process. That is the worst, because a request learns it only by
+    /// waiting.
     Silent,
 }
 
@@ -61,7 +65,8 @@ impl Health {
             NoResponse::Timeout if self.answered_at <= sent_at => {
                 self.set(Status::Silent, "it did not respond in time");
             }
-            // The trouble is with this one request, such as a slow card, a long queue for a lock, or a lost reply.
+            // The trouble is with this one request, such as a slow card, a long queue for a lock, or a lost
+            // reply.
             NoResponse::Timeout | NoResponse::Lost(_) => {}
         }
     }

@@ -157,7 +157,8 @@ impl Instance {
         NoResponse::NotSent(format!("{}: {why}", input::without_password(&self.url)))
     }
 
-    /// Sends a request also to a wrong URL. A check does that, because the right service may have that port by now.
+    /// Sends a request also to a wrong URL. A check does that, because the right service may have that port
+    /// by now.
     pub(super) async fn ask(
         &self,
         http: &reqwest::Client,
@@ -168,11 +169,14 @@ impl Instance {
         let result = tokio::select! {
             biased;
             result = self.send_within(http, request, limit) => result,
-            () = self.given_up.notified() => Err(NoResponse::Lost("the instance has stopped answering".to_owned())),
+            () = self.given_up.notified() => Err(
+                NoResponse::Lost("the instance has stopped answering".to_owned())
+            ),
         };
         match &result {
             Ok(_) => {
-                // An overloaded instance can miss the search, and must not be forgotten while it answers requests.
+                // An overloaded instance can miss the search, and must not be forgotten while it answers
+                // requests.
                 self.note_presence();
                 self.change_health(|health| health.note_response(Instant::now()));
             }

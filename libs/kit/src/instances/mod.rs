@@ -1,7 +1,7 @@
 //! [`Instances`]: the instances of another service, from a fixed list or found by DNS.
 //!
-//! With a URL such as `dns+http://inventory:8201`, a background task keeps the list up to date (decision 0032). The health of
-//! an instance does not depend on how it was found.
+//! With a URL such as `dns+http://inventory:8201`, a background task keeps the list up to date (decision
+//! 0032). The health of an instance does not depend on how it was found.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -111,7 +111,8 @@ impl Instances {
         }
     }
 
-    /// Before the first request to a list of several URLs, asks which program is at each. Later, the checks do that.
+    /// Before the first request to a list of several URLs, asks which program is at each. Later, the checks
+    /// do that.
     pub async fn identify_once(&self, http: &reqwest::Client) {
         let identify = async || {
             let all = self.list();
@@ -163,8 +164,8 @@ impl Instances {
         _ = tokio::time::timeout(FIRST_SEARCH_WITHIN, known.wait_for(Known::has_result)).await;
     }
 
-    /// Returns the instances in the order in which call number `turn` tries them. Those with the best status take turns at being
-    /// the first. The others stay in the list, because one of them may be back.
+    /// Returns the instances in the order in which call number `turn` tries them. Those with the best status
+    /// take turns at being the first. The others stay in the list, because one of them may be back.
     pub(crate) fn in_turn(&self, turn: usize) -> Vec<Arc<Instance>> {
         let mut ranked: Vec<_> =
             self.list().into_iter().map(|instance| (instance.status(), instance)).collect();

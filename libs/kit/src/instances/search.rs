@@ -1,9 +1,11 @@
 //! [`Search`]: keeps the list of the instances that are behind a DNS name.
 //!
-//! Three loops run side by side, so that a slow one does not delay the others. The first looks the name up. The second asks the
-//! addresses of the name for new instances. The third confirms that each known instance is still at its own address.
+//! Three loops run side by side, so that a slow one does not delay the others. The first looks the name up.
+//! The second asks the addresses of the name for new instances. The third confirms that each known instance
+//! is still at its own address.
 //!
-//! Only the third loop removes instances. So a DNS answer that is old, or a DNS server that is down, loses none.
+//! Only the third loop removes instances. So a DNS answer that is old, or a DNS server that is down, loses
+//! none.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -25,8 +27,8 @@ pub(super) const INSTANCES_MAX: usize = 32;
 const EVERY: Duration = Duration::from_secs(1);
 /// Connections in each round to an address that may be a load balancer. Each can lead to another instance.
 const SAMPLES: usize = 4;
-/// An instance is forgotten if it misses this many rounds in a row. They take longer than [`DRAIN`](crate::server::DRAIN), so an
-/// instance that stops can finish its requests.
+/// An instance is forgotten if it misses this many rounds in a row. They take longer than
+/// [`DRAIN`](crate::server::DRAIN), so an instance that stops can finish its requests.
 pub(super) const MISSES_MAX: u32 = 6;
 
 /// The search for the instances of one service.

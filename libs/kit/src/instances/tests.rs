@@ -1,4 +1,5 @@
-//! The search with real servers. The tests supply the DNS answers and run each round themselves, so none waits for a timer.
+//! The search with real servers. The tests supply the DNS answers and run each round themselves, so none
+//! waits for a timer.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};

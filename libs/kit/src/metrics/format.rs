@@ -50,7 +50,8 @@ fn with_weight(range: &str) -> (&str, f32) {
     (name, parts.find_map(|part| part.strip_prefix("q=")?.parse().ok()).unwrap_or(1.0))
 }
 
-/// The older format has no line for the end. It describes a counter under the name of its series, with `_total`.
+/// The older format has no line for the end. It describes a counter under the name of its series, with
+/// `_total`.
 fn to_plain(open_metrics: &str) -> String {
     let counter = |line| str::strip_prefix(line, "# TYPE ")?.strip_suffix(" counter");
     let counters: HashSet<_> = open_metrics.lines().filter_map(counter).collect();

@@ -1,6 +1,7 @@
 //! [`around`]: a tower layer that runs synchronous code before and after the handler.
 //!
-//! axum's `from_fn` can do the same. But for each request it clones all layers behind it, the handler and the handler's state.
+//! axum's `from_fn` can do the same. But for each request it clones all layers behind it, the handler and the
+//! handler's state.
 
 use std::task::{Context, Poll};
 
@@ -8,8 +9,8 @@ use axum::{extract::Request, response::Response};
 use futures::{TryFutureExt as _, future::MapOk};
 use tower::{Layer, Service, layer::layer_fn};
 
-/// Calls `before` with each request. `before` returns a function, which is called with the response. If the client
-/// disconnects first, that function is dropped without a call.
+/// Calls `before` with each request. `before` returns a function, which is called with the response. If the
+/// client disconnects first, that function is dropped without a call.
 pub fn around<S, Before, After>(before: Before) -> impl Layer<S, Service = Around<S, Before>> + Clone
 where
     Before: Fn(&mut Request) -> After + Clone,

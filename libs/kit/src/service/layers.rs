@@ -65,12 +65,13 @@ impl Layers {
         let stack = ServiceBuilder::new()
             .layer(around(move |request| inject_faults(faults.clone(), request)))
             .layer(around(complete_problem))
-            // Before the limit: a client that sends its body slowly must not count among the requests in progress.
+            // Before the limit: a client that sends its body slowly must not count among the requests in
+            // progress.
             .layer(from_fn_with_state((service, long_bodies), admit))
             .layer(HandleErrorLayer::new(refuse))
             .load_shed()
-            // `concurrency_limit` would count each route by itself. A permit ends with the handler, not with the body, so
-            // an event stream does not count.
+            // `concurrency_limit` would count each route by itself. A permit ends with the handler, not with
+            // the body, so an event stream does not count.
             .layer(GlobalConcurrencyLimitLayer::new(in_flight_max))
             .layer(served_by)
             .map_request(begin_trace)
@@ -97,8 +98,8 @@ fn inject_faults(faults: Faults, request: &mut Request) -> impl FnOnce(Response)
     move |response| if fault.is_reply_dropped() { lost_reply() } else { response }
 }
 
-/// Returns a response that never reaches the client: its body fails before hyper has sent the head, so hyper closes the
-/// connection. To the client this looks like a crash between the work and the response.
+/// Returns a response that never reaches the client: its body fails before hyper has sent the head, so hyper
+/// closes the connection. To the client this looks like a crash between the work and the response.
 fn lost_reply() -> Response {
     let broken =
         futures::stream::once(async { Err::<Bytes, _>(io::Error::other("reply dropped by a fault")) });
@@ -111,7 +112,8 @@ pub(super) fn complete_problem(request: &mut Request) -> impl FnOnce(Response) -
     move |response| problem::complete(response, uri.path())
 }
 
-/// Refuses a request that is meant for another service. Reads the whole body, within its limits of size and time.
+/// Refuses a request that is meant for another service. Reads the whole body, within its limits of size and
+/// time.
 async fn admit(
     State((service, long_bodies)): State<(&'static str, &'static [&'static str])>,
     mut request: Request,
@@ -146,7 +148,8 @@ fn begin_trace(mut request: Request) -> Request {
 fn span(service: &'static str, instance: &str, request: &Request) -> Span {
     let route = route(request);
     let trace_id = traces::trace_id_in(request.headers());
-    // Each further field costs time in each request. A log that has only warnings gets those that name the request.
+    // Each further field costs time in each request. A log that has only warnings gets those that name the
+    // request.
     if !traces::is_exported() && !tracing::enabled!(Level::INFO) {
         return tracing::error_span!(
             target: CONTEXT,

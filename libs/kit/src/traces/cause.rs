@@ -1,7 +1,7 @@
 //! Finds out why the collector has not accepted spans.
 //!
-//! OpenTelemetry's sender says "network error" for each failure without an HTTP response. So this module sends
-//! an export without spans to the same URL, and describes the error of that request.
+//! OpenTelemetry's sender says "network error" for each failure without an HTTP response. So this module
+//! sends an export without spans to the same URL, and describes the error of that request.
 
 use std::time::Duration;
 

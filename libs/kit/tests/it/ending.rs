@@ -9,8 +9,8 @@ use tokio::{sync::Notify, time::Instant};
 
 use crate::support::{Demo, both_ways, client_without_timeout, start};
 
-/// Stops a service, and returns how long its timers have delayed the end. The clock is paused meanwhile, so the speed of the
-/// machine does not count.
+/// Stops a service, and returns how long its timers have delayed the end. The clock is paused meanwhile, so
+/// the speed of the machine does not count.
 async fn time_to_end(mut demo: Demo) -> Duration {
     tokio::time::pause();
     let started = Instant::now();

@@ -49,7 +49,8 @@ pub(crate) fn nobody() -> String {
     format!("http://127.0.0.1:{}", testkit::free_ports(1)[0])
 }
 
-/// The URLs of a service: requests to the first one stay inside this process, those to the second one use the network.
+/// The URLs of a service: requests to the first one stay inside this process, those to the second one use the
+/// network.
 pub(crate) fn both_ways(demo: &Demo) -> [String; 2] {
     [demo.url.clone(), demo.url.replace("127.0.0.1", "localhost")]
 }

@@ -1,6 +1,7 @@
 //! The layer of `testkit` for tests with a lock cluster. It includes all of [`testkit_core`].
 //!
-//! A [`LockCluster`] runs inside the test's process: real nodes, with ports on the loopback and files in a temporary folder.
+//! A [`LockCluster`] runs inside the test's process: real nodes, with ports on the loopback and files in a
+//! temporary folder.
 //!
 //! A test names a node by its place, from 0. The node at place 0 has the id 1.
 //!
@@ -34,7 +35,8 @@ pub struct LockCluster {
 }
 
 impl LockCluster {
-    /// Starts a cluster without secrets, and waits for its leader. One node is enough for a test that stops none.
+    /// Starts a cluster without secrets, and waits for its leader. One node is enough for a test that stops
+    /// none.
     pub async fn start(size: usize) -> Self {
         Self::start_with(size, |_| {}).await
     }

@@ -1,5 +1,5 @@
-//! Holds requests at a fault point until the test releases them. So a test chooses the order of two requests, however
-//! slow the machine is.
+//! Holds requests at a fault point until the test releases them. So a test chooses the order of two requests,
+//! however slow the machine is.
 //!
 //! This uses the breakpoints of the services (`libs/kit/src/breakpoints.rs`), which must allow faults.
 
@@ -13,7 +13,8 @@ use tokio::task::JoinHandle;
 
 use crate::DEADLINE;
 
-/// How often the instances get the orders again. This renews their lease, and the answer says how many requests wait.
+/// How often the instances get the orders again. This renews their lease, and the answer says how many
+/// requests wait.
 const ORDER_EVERY: Duration = Duration::from_millis(50);
 
 /// A place at which each request with its [header](Self::header) waits. Dropping it releases the requests.
@@ -27,7 +28,8 @@ pub struct Breakpoint {
 }
 
 impl Breakpoint {
-    /// Sets a breakpoint at a fault point of the instances with these URLs. A request that waits there keeps its lock.
+    /// Sets a breakpoint at a fault point of the instances with these URLs. A request that waits there keeps
+    /// its lock.
     pub async fn at(urls: &[String], point: &str) -> Self {
         Self::set(urls, point, false).await
     }
@@ -37,7 +39,8 @@ impl Breakpoint {
         Self::set(urls, point, true).await
     }
 
-    /// Returns the name and the value of the header that makes a request wait. The services pass it on to each other.
+    /// Returns the name and the value of the header that makes a request wait. The services pass it on to
+    /// each other.
     pub fn header(&self) -> (&'static str, &str) {
         (BREAKPOINTS, &self.name)
     }

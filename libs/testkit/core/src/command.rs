@@ -1,8 +1,8 @@
 //! The only way in which a test starts a program. `clippy.toml` forbids the others.
 //!
-//! A developer's shell often has variables such as `DATABASE_URL` or `REDIS_URL` for another project. A program that
-//! inherited them would write to that project's servers. So a program gets only the variables that its test names, and two
-//! that describe the machine.
+//! A developer's shell often has variables such as `DATABASE_URL` or `REDIS_URL` for another project. A
+//! program that inherited them would write to that project's servers. So a program gets only the variables
+//! that its test names, and two that describe the machine.
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
@@ -28,13 +28,15 @@ pub fn inherited(names: &[&'static str]) -> Vec<(&'static str, OsString)> {
     names.iter().filter_map(|&name| Some((name, std::env::var_os(name)?))).collect()
 }
 
-/// Returns the path of a program of this workspace. Only the integration tests of a package with a program can call it.
+/// Returns the path of a program of this workspace. Only the integration tests of a package with a program
+/// can call it.
 ///
-/// Cargo tells such a test where its package's programs are, and puts all programs into one folder. It promises
-/// nothing about the place of the test itself.
+/// Cargo tells such a test where its package's programs are, and puts all programs into one folder. It
+/// promises nothing about the place of the test itself.
 ///
 /// # Panics
-/// If it was not built. A test does not build it, because this could build many crates again with other features.
+/// If it was not built. A test does not build it, because this could build many crates again with other
+/// features.
 pub fn binary(name: &str) -> PathBuf {
     let own =
         std::env::vars_os().find(|(variable, _)| variable.as_encoded_bytes().starts_with(b"CARGO_BIN_EXE_"));

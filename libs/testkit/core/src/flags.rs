@@ -4,7 +4,8 @@ use std::ffi::OsString;
 
 use clap::{Command, Parser};
 
-/// Parses a command line as if no environment variable were set. `clippy.toml` forbids clap's own methods for that.
+/// Parses a command line as if no environment variable were set. `clippy.toml` forbids clap's own methods for
+/// that.
 ///
 /// # Panics
 /// If the command line is wrong.

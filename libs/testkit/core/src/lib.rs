@@ -1,4 +1,5 @@
-//! The lowest layer of `testkit`: the helpers that need neither a database nor a lock cluster. They panic to fail a test.
+//! The lowest layer of `testkit`: the helpers that need neither a database nor a lock cluster. They panic to
+//! fail a test.
 //!
 //! * [`eventually`] waits for a condition instead of sleeping, up to the [`DEADLINE`] of all tests.
 //! * [`repeat_until`] repeats a scenario whose premise was false, for example after a stall of the machine.
@@ -9,7 +10,8 @@
 //! * [`check_flags`] checks that every flag has an environment variable and a help text.
 //! * [`cut_after`] cancels a future at one of its await points.
 //! * [`LockServer`] starts Redis, etcd or Consul.
-//! * [`command()`] starts a program without the variables of the shell, and [`parse_flags`] reads flags without them.
+//! * [`command()`] starts a program without the variables of the shell, and [`parse_flags`] reads flags
+//!   without them.
 //! * [`Program`] waits for a real program, and stops or kills it.
 //! * [`Tool`] finds a program such as k6 or Node, if its version is suitable.
 //! * [`closed_pipe`], [`full_pipe`] and [`full_disk`] are outputs that fail.
@@ -53,8 +55,8 @@ pub use skip::{shell_lacks, skip, skip_on_this_system};
 pub use tools::{Tool, python};
 pub use wall_clock::WallClock;
 
-/// Raises the limit of open files for tests that use a database or a port. A shell of macOS allows 256, and the tests that run
-/// at the same time share them.
+/// Raises the limit of open files for tests that use a database or a port. A shell of macOS allows 256, and
+/// the tests that run at the same time share them.
 pub fn allow_many_files() {
     static RAISED: std::sync::Once = std::sync::Once::new();
     RAISED.call_once(service_kit::limits::raise_nofile);

@@ -1,7 +1,7 @@
 //! Starts Redis, etcd and Consul for tests.
 //!
-//! Each server has free ports and a temporary folder, which it keeps when it is killed and started again. If a server is not
-//! installed or too old, the test is reported as [skipped](crate::skip()).
+//! Each server has free ports and a temporary folder, which it keeps when it is killed and started again. If
+//! a server is not installed or too old, the test is reported as [skipped](crate::skip()).
 
 use std::path::Path;
 
@@ -91,7 +91,8 @@ impl LockServer {
         self.program.resume().await;
     }
 
-    /// Starts the server again after a [`LockServer::kill`], with the same ports and folder. Redis has lost its data.
+    /// Starts the server again after a [`LockServer::kill`], with the same ports and folder. Redis has lost
+    /// its data.
     pub async fn start_again(&mut self) {
         let command = command(self.name, &self.ports, &self.flags, self.dir.path());
         self.program = Program::spawn(self.name, command).expect("it was installed before");
@@ -132,8 +133,8 @@ impl LockServer {
     }
 }
 
-/// Returns the command that starts a server. Redis and etcd do not wait for the disk, because no test needs the data after a
-/// crash of the machine.
+/// Returns the command that starts a server. Redis and etcd do not wait for the disk, because no test needs
+/// the data after a crash of the machine.
 fn command(name: &str, ports: &[u16], flags: &str, dir: &Path) -> Command {
     let [port, second, third] = ports else { panic!("a server has three ports") };
     let url = format!("http://127.0.0.1:{port}");
@@ -153,7 +154,8 @@ fn command(name: &str, ports: &[u16], flags: &str, dir: &Path) -> Command {
             format!(
                 "agent -server -bootstrap-expect=1 -bind 127.0.0.1 -client 127.0.0.1 -http-port {port} \
                  -serf-lan-port {second} -server-port {third} -dns-port -1 -hcl ports{{serf_wan=-1,grpc=-1}} \
-                 -hcl performance{{raft_multiplier=1}} -hcl disable_update_check=true -log-level error -data-dir data"
+                 -hcl performance{{raft_multiplier=1}} -hcl disable_update_check=true -log-level error \
+                 -data-dir data"
             ),
         ),
     };

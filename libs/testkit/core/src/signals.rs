@@ -1,4 +1,5 @@
-//! Sends signals to processes, and looks at their state. Slim images have neither the program `kill` nor `ps`.
+//! Sends signals to processes, and looks at their state. Slim images have neither the program `kill` nor
+//! `ps`.
 
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, test_kill_process, waitid};
 

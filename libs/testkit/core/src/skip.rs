@@ -1,11 +1,14 @@
-//! Reports a test that cannot run on this machine. Rust's test runner would count it as passed, without a word.
+//! Reports a test that cannot run on this machine. Rust's test runner would count it as passed, without a
+//! word.
 
 use std::io::Write as _;
 
-/// With the value 1, a test fails instead of being skipped. It is not `CI`, because the CI of other people sets that, too.
+/// With the value 1, a test fails instead of being skipped. It is not `CI`, because the CI of other people
+/// sets that, too.
 const NO_SKIPS: &str = "LAST_TICKET_NO_SKIPS";
 
-/// Reports that the test is skipped because a program is not installed. `needs` names it, and says how to get it.
+/// Reports that the test is skipped because a program is not installed. `needs` names it, and says how to get
+/// it.
 ///
 /// # Panics
 /// If the variable `LAST_TICKET_NO_SKIPS` is 1, as in `.ci/run`: there, everything must be installed.
@@ -25,7 +28,8 @@ pub fn shell_lacks(names: &[&str]) -> bool {
     found.inspect(|variable| skip(&format!("a shell without {variable}; unset it"))).is_none()
 }
 
-/// Reports that the test is skipped because it needs something that cannot be installed, such as a feature of the kernel.
+/// Reports that the test is skipped because it needs something that cannot be installed, such as a feature of
+/// the kernel.
 pub fn skip_on_this_system(needs: &str) {
     let line = format!("SKIPPED: {} needs {needs}\n", std::thread::current().name().unwrap_or("a test"));
     // `cargo test` hides what a passing test writes with `eprintln!`, but not this.

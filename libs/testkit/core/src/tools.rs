@@ -1,7 +1,7 @@
 //! Finds the programs that some tests need and that a machine may lack, and checks their versions.
 //!
-//! A version that is too old lacks flags or behaviour that the tests use. Its failures would say nothing about our code, so it
-//! counts as not installed.
+//! A version that is too old lacks flags or behaviour that the tests use. Its failures would say nothing
+//! about our code, so it counts as not installed.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -64,7 +64,8 @@ impl Tool {
         Self { oldest, ..self }
     }
 
-    /// Returns the path of the program. If it is missing or has another version, reports the test as [skipped](skip()).
+    /// Returns the path of the program. If it is missing or has another version, reports the test as
+    /// [skipped](skip()).
     pub fn find(self) -> Option<PathBuf> {
         self.choose(self.places()).inspect_err(|needs| skip(needs)).ok()
     }
@@ -92,7 +93,8 @@ impl Tool {
         Err(format!("{program} {major}.{minor}{newer} ({why}); {advice}"))
     }
 
-    /// Returns where the program can be. Servers and Node are also started by name, so only the first in the `PATH` counts.
+    /// Returns where the program can be. Servers and Node are also started by name, so only the first in the
+    /// `PATH` counts.
     fn places(self) -> Vec<PathBuf> {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let mut in_path = std::env::split_paths(&path).map(|folder| folder.join(self.program));
@@ -101,7 +103,8 @@ impl Tool {
             "postgres" => [service_kit::installed_postgres().map(|bin| bin.join("postgres")), None],
             // The `PATH` of an ordinary user lacks this folder on Debian.
             "pgbouncer" => [in_path, Some("/usr/sbin/pgbouncer".into())],
-            // That of a Linux distribution is optimised, and starts faster than one that a version manager has compiled.
+            // That of a Linux distribution is optimised, and starts faster than one that a version manager
+            // has compiled.
             "python3" if cfg!(target_os = "linux") => [Some("/usr/bin/python3".into()), in_path],
             _ => [in_path, None],
         };
@@ -126,8 +129,8 @@ fn version_in(text: &str) -> Option<Version> {
     })
 }
 
-/// Returns the Python interpreter itself, because the wrapper of a version manager would take most of a test's time. If
-/// there is none, reports the test as skipped.
+/// Returns the Python interpreter itself, because the wrapper of a version manager would take most of a
+/// test's time. If there is none, reports the test as skipped.
 pub fn python() -> Option<PathBuf> {
     static INTERPRETER: std::sync::OnceLock<PathBuf> = std::sync::OnceLock::new();
     let python = Tool::PYTHON.find()?;

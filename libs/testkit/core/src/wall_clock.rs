@@ -4,8 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// The offset of a program's wall clock, through `libfaketime`. The monotonic clock stays correct, as it does when an
-/// administrator sets the clock of a machine.
+/// The offset of a program's wall clock, through `libfaketime`. The monotonic clock stays correct, as it does
+/// when an administrator sets the clock of a machine.
 #[derive(Debug)]
 pub struct WallClock {
     library: PathBuf,

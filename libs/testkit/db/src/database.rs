@@ -9,8 +9,8 @@ use sqlx::{AssertSqlSafe, Connection as _};
 use crate::server::{Database, given_url};
 use crate::{Tool, shell_lacks, skip};
 
-/// Services that run inside the test read these, as psql does, and the URL of a test does not override them. It does
-/// override the usual ones, such as `PGHOST` and `PGUSER`.
+/// Services that run inside the test read these, as psql does, and the URL of a test does not override them.
+/// It does override the usual ones, such as `PGHOST` and `PGUSER`.
 const CONNECTION_VARIABLES: [&str; 9] = [
     "PGCHANNELBINDING",
     "PGCONNECT_TIMEOUT",
@@ -98,8 +98,8 @@ fn sqlite_url(dir: &tempfile::TempDir, name: &str) -> String {
     format!("sqlite://{}", dir.path().join(format!("{name}.db")).display())
 }
 
-/// Creates a PostgreSQL database: on the server of `LAST_TICKET_TEST_DATABASE_URL`, or else on a server that this process
-/// starts. Returns `None` if the test is skipped.
+/// Creates a PostgreSQL database: on the server of `LAST_TICKET_TEST_DATABASE_URL`, or else on a server that
+/// this process starts. Returns `None` if the test is skipped.
 ///
 /// # Panics
 /// If the variable is set, and its server does not answer.
@@ -107,7 +107,8 @@ pub async fn postgres() -> Option<TestDb> {
     postgres_on(false).await
 }
 
-/// Creates a PostgreSQL database on a separate server, for tests that change or [restart](TestDb::restart) the server.
+/// Creates a PostgreSQL database on a separate server, for tests that change or [restart](TestDb::restart)
+/// the server.
 pub async fn own_postgres() -> Option<TestDb> {
     postgres_on(true).await
 }

@@ -5,7 +5,8 @@ use sqlx::{AssertSqlSafe, Connection as _};
 use crate::{DEADLINE, TestDb, eventually};
 
 impl TestDb {
-    /// Replaces the server with a standby that `pg_basebackup` has made, on the same port. `select pg_promote()` ends that.
+    /// Replaces the server with a standby that `pg_basebackup` has made, on the same port.
+    /// `select pg_promote()` ends that.
     pub async fn become_standby(&self) {
         self.restart_as_standby(None).await;
     }

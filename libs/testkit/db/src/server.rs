@@ -1,8 +1,8 @@
 //! Finds or starts a PostgreSQL server for tests.
 //!
 //! `LAST_TICKET_TEST_DATABASE_URL` can name a server. Otherwise each test process starts its own in a
-//! temporary folder, with the programs that are installed. This takes a second or two, so the server stays until
-//! the process ends.
+//! temporary folder, with the programs that are installed. This takes a second or two, so the server stays
+//! until the process ends.
 //!
 //! PostgreSQL refuses to run as root, so root starts it as the user `postgres`. The server must end with its
 //! test, also if the test is killed. So a shell starts the server and waits on a pipe from the test process.
@@ -66,7 +66,8 @@ impl Database {
         input.as_mut().expect("the server runs").write_all(b"restart\n").expect("the shell reads");
     }
 
-    /// Copies `primary`, or else this server, with `pg_basebackup`. The next restart starts the copy, as a standby.
+    /// Copies `primary`, or else this server, with `pg_basebackup`. The next restart starts the copy, as a
+    /// standby.
     pub(crate) fn prepare_standby(&self, primary: Option<&Self>) -> anyhow::Result<()> {
         let Server::Own { server } = &self.server else { panic!("other tests use this server, too") };
         let copy = server.dir.path().join("standby");
@@ -187,7 +188,8 @@ impl Drop for OwnServer {
     }
 }
 
-/// Creates the folder `data` of a new server in `dir`. Only the first call runs `initdb`, because a copy is much cheaper.
+/// Creates the folder `data` of a new server in `dir`. Only the first call runs `initdb`, because a copy is
+/// much cheaper.
 fn create_data(bin: &Path, dir: &Path, user: Option<User>) -> anyhow::Result<()> {
     // In memory, because nothing would delete a file at the end of the process.
     static ARCHIVE: Mutex<Vec<u8>> = Mutex::new(Vec::new());
@@ -215,7 +217,8 @@ fn run_as(command: &mut Command, user: Option<User>) -> anyhow::Result<Vec<u8>> 
     Ok(output.stdout)
 }
 
-/// Starts the server with a shell that restarts it for each line in the pipe, and stops it when the pipe closes.
+/// Starts the server with a shell that restarts it for each line in the pipe, and stops it when the pipe
+/// closes.
 fn spawn_watched(
     bin: &Path,
     data: &Path,
@@ -251,8 +254,8 @@ fn spawn_watched(
     as_user(&mut watcher, user).spawn().context("cannot start PostgreSQL")
 }
 
-/// Returns the URL of a server on which the tests may create databases. Other projects use `TEST_DATABASE_URL`, so this
-/// variable has our name.
+/// Returns the URL of a server on which the tests may create databases. Other projects use
+/// `TEST_DATABASE_URL`, so this variable has our name.
 pub(crate) fn given_url() -> Option<String> {
     std::env::var("LAST_TICKET_TEST_DATABASE_URL").ok().filter(|url| !url.is_empty())
 }

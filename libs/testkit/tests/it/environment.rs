@@ -1,5 +1,5 @@
-//! Neither a program nor a parsed command line sees the variables of the shell. Cargo sets `CARGO_PKG_NAME` for each test, so it
-//! stands for such a variable.
+//! Neither a program nor a parsed command line sees the variables of the shell. Cargo sets `CARGO_PKG_NAME`
+//! for each test, so it stands for such a variable.
 
 use clap::{Parser, Subcommand};
 

@@ -1,7 +1,8 @@
 //! `String.prototype.localeCompare`, in the order of a dictionary, as in k6: `amount` comes before `Buyer`.
 //!
-//! The engine would compare the numbers of the characters. This is the default order of Unicode for printable ASCII and for letters
-//! with accents. Other characters keep the order of their numbers, because the whole table would add a megabyte and a library.
+//! The engine would compare the numbers of the characters. This is the default order of Unicode for printable
+//! ASCII and for letters with accents. Other characters keep the order of their numbers, because the whole
+//! table would add a megabyte and a library.
 
 use rquickjs::object::Property;
 use rquickjs::{Exception, Object, Result, Value};

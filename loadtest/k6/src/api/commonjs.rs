@@ -1,4 +1,5 @@
-//! CommonJS and UMD files. As in k6, such a file is the body of a strict function with `module` and `exports`.
+//! CommonJS and UMD files. As in k6, such a file is the body of a strict function with `module` and
+//! `exports`.
 
 use std::fmt::Write as _;
 
@@ -53,7 +54,8 @@ pub(super) fn run<'js>(call: &Call<'js>, path: &str) -> Result<Object<'js>> {
     to_object.call((exports,))
 }
 
-/// Declares an ES module that runs the file at its place in the order of the imports, and passes its exports on.
+/// Declares an ES module that runs the file at its place in the order of the imports, and passes its exports
+/// on.
 pub(super) fn declare<'js>(call: &Call<'js>, path: &str) -> Result<Module<'js>> {
     let linking = &call.vu.test.sources.linking;
     let version = linking.version();

@@ -1,4 +1,5 @@
-//! The module `k6/data`. A `SharedArray` is stored once, as JSON, and a VU parses an element when it reads it.
+//! The module `k6/data`. A `SharedArray` is stored once, as JSON, and a VU parses an element when it reads
+//! it.
 
 use std::sync::Arc;
 

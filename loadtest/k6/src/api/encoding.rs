@@ -1,6 +1,7 @@
 //! The globals `TextEncoder` and `TextDecoder`, for UTF-8 and UTF-16.
 //!
-//! The two classes are in `encoding.js`. Few scripts use them, so a VU compiles that file only at the first use.
+//! The two classes are in `encoding.js`. Few scripts use them, so a VU compiles that file only at the first
+//! use.
 
 use rquickjs::object::{Accessor, Property};
 use rquickjs::{Ctx, Object, Result, Value};
@@ -31,8 +32,8 @@ pub(super) fn install<'js>(call: &Call<'js>) -> Result<()> {
     Ok(())
 }
 
-/// Takes bytes, their encoding, and whether more will follow. Returns the text, whether a byte was wrong, and the number of
-/// bytes at the end that belong to an unfinished character.
+/// Takes bytes, their encoding, and whether more will follow. Returns the text, whether a byte was wrong, and
+/// the number of bytes at the end that belong to an unfinished character.
 fn decode<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let bytes = bytes(&call.arg(0))?;
     let encoding = call.text(1)?;

@@ -1,4 +1,5 @@
-//! The module `k6/execution`. A test runs in one process, so the numbers "in the instance" are those "in the test".
+//! The module `k6/execution`. A test runs in one process, so the numbers "in the instance" are those "in the
+//! test".
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::UNIX_EPOCH;

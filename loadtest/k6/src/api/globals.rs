@@ -1,4 +1,5 @@
-//! What a script can use without an import: `__ENV`, `__VU`, `console`, `open`, timers, `crypto` and `TextEncoder`.
+//! What a script can use without an import: `__ENV`, `__VU`, `console`, `open`, timers, `crypto` and
+//! `TextEncoder`.
 
 use std::rc::Rc;
 

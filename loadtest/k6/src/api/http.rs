@@ -65,7 +65,8 @@ fn async_request<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     call.give(promise)
 }
 
-/// Sends the requests of an array or an object at the same time, and returns the responses under the same keys.
+/// Sends the requests of an array or an object at the same time, and returns the responses under the same
+/// keys.
 fn batch<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     call.not_in_init("a request")?;
     let responses = match call.arg(0) {

@@ -112,7 +112,8 @@ fn declare<'js>(call: &Call<'js>, path: &str) -> Result<Module<'js>> {
     Ok(module)
 }
 
-/// Runs an ES module, unless it has run before, and returns its exports. `running` are the files on the stack.
+/// Runs an ES module, unless it has run before, and returns its exports. `running` are the files on the
+/// stack.
 fn import_now<'js>(
     call: &Call<'js>,
     base: &str,
@@ -164,7 +165,8 @@ fn format(call: &Call, module: &str) -> Format {
     })
 }
 
-/// If the engine misses an export, adds it for the next start of the init code. Returns the error that ends this start.
+/// If the engine misses an export, adds it for the next start of the init code. Returns the error that ends
+/// this start.
 fn learn_name(call: &Call, error: Error) -> Error {
     if !error.is_exception() {
         return error;

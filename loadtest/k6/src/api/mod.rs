@@ -1,10 +1,10 @@
 //! The modules and globals that a script uses.
 //!
-//! They are written in Rust, because each VU would compile and store its own copy of JavaScript. A function of k6 that is
-//! not implemented exists too, and stops the test with its file and line.
+//! They are written in Rust, because each VU would compile and store its own copy of JavaScript. A function
+//! of k6 that is not implemented exists too, and stops the test with its file and line.
 //!
-//! `globals` uses `imports`, which loads files, CommonJS files (`commonjs`) and the modules of k6 (`modules`).
-//! All of them use `call`.
+//! `globals` uses `imports`, which loads files, CommonJS files (`commonjs`) and the modules of k6
+//! (`modules`). All of them use `call`.
 
 mod body;
 mod call;

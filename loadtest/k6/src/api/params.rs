@@ -14,7 +14,8 @@ use crate::transfer::{BodyType, Cookie, Params};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Reads URL, body and parameters. As in k6, a mistake in them gives a response with an error, not an exception.
+/// Reads URL, body and parameters. As in k6, a mistake in them gives a response with an error, not an
+/// exception.
 pub(super) fn read<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -> Result<Params> {
     call.not_in_init("a request")?;
     let vu = &call.vu;

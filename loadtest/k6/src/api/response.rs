@@ -1,8 +1,8 @@
 //! The response that a script receives.
 //!
-//! Most scripts read only `status` and `body`, and building the other members takes a large part of a small iteration.
-//! So getters of the prototype build each of them at its first use. A proxy builds all when the script lists the members,
-//! as `JSON.stringify` does.
+//! Most scripts read only `status` and `body`, and building the other members takes a large part of a small
+//! iteration. So getters of the prototype build each of them at its first use. A proxy builds all when the
+//! script lists the members, as `JSON.stringify` does.
 
 use reqwest::StatusCode;
 use reqwest::header::{HeaderMap, HeaderName};

@@ -1,7 +1,8 @@
 //! [`Connections`]: the connections of one VU. As in k6, no other VU uses them.
 //!
-//! Each connection is an HTTP client that sends one request at a time to one server. So a connection that was opened for a
-//! request cannot be taken by another one. The clients do nothing that the metrics would not show.
+//! Each connection is an HTTP client that sends one request at a time to one server. So a connection that was
+//! opened for a request cannot be taken by another one. The clients do nothing that the metrics would not
+//! show.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, LazyLock};

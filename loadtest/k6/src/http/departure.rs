@@ -1,8 +1,11 @@
-//! [`Departure`]: sends a group of requests at the same moment. `meeting` decides which requests form a group.
+//! [`Departure`]: sends a group of requests at the same moment. `meeting` decides which requests form a
+//! group.
 //!
 //! 1. Each request opens its connection, and waits for the others.
-//! 2. Each writes all but the last byte of its body. The server reads the headers, which is slow if it has just started.
-//! 3. All last bytes are written, and the requests without a body. That is little work for both sides, so it is quick.
+//! 2. Each writes all but the last byte of its body. The server reads the headers, which is slow if it has
+//!    just started.
+//! 3. All last bytes are written, and the requests without a body. That is little work for both sides, so it
+//!    is quick.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -24,11 +27,13 @@ use super::evidence::{Evidence, GroupRecord, RequestRecord};
 use super::reply::watching_connection;
 use crate::limits;
 
-/// The time that a server gets to accept the connections, and again to read the headers. The client cannot see either.
+/// The time that a server gets to accept the connections, and again to read the headers. The client cannot
+/// see either.
 const SERVER_TIME: Duration = Duration::from_millis(20);
 
-/// The time between two new connections of a group, and the most for all. A burst overflows a short accept queue, such as the
-/// 5 places of Python's `http.server`. Linux then resets some connections, and their requests must not be repeated.
+/// The time between two new connections of a group, and the most for all. A burst overflows a short accept
+/// queue, such as the 5 places of Python's `http.server`. Linux then resets some connections, and their
+/// requests must not be repeated.
 const CONNECT_GAP: Duration = Duration::from_millis(5);
 const CONNECT_GAPS_MAX: Duration = Duration::from_millis(500);
 
@@ -81,8 +86,8 @@ impl Departure {
         receivers.into_iter().zip(0..).map(departure).collect()
     }
 
-    /// Opens the connection of a request, and waits until the client may send it. Returns the time to connect, if the
-    /// connection is new.
+    /// Opens the connection of a request, and waits until the client may send it. Returns the time to
+    /// connect, if the connection is new.
     pub(crate) async fn prepare(
         self,
         client: &Client,
@@ -135,9 +140,11 @@ impl Group {
     }
 }
 
-/// Opens the connection of a client if it has none, and sends nothing. If that fails, the request itself tries again.
+/// Opens the connection of a client if it has none, and sends nothing. If that fails, the request itself
+/// tries again.
 ///
-/// reqwest has no function for this. But it refuses a request for HTTP/2 only after it has connected, and keeps the connection.
+/// reqwest has no function for this. But it refuses a request for HTTP/2 only after it has connected, and
+/// keeps the connection.
 async fn open(client: &Client, url: &Url, limit: Duration) {
     let Ok(root) = url.join("/") else { return };
     let refused = client.head(root).version(Version::HTTP_2).timeout(limit).send();

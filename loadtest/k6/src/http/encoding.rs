@@ -1,4 +1,5 @@
-//! Unpacks the body of a response as its `Content-Encoding` says. As in k6, an unknown encoding is left as it is.
+//! Unpacks the body of a response as its `Content-Encoding` says. As in k6, an unknown encoding is left as it
+//! is.
 
 use std::io::{self, Read};
 

@@ -1,7 +1,7 @@
 //! The requests of a script, without the JavaScript.
 //!
-//! A VU passes each single [`Request`] to its goose user ([`Users`]), which sends it and returns a [`Reply`]. `transfer` is
-//! the side of the VU, and `attack` the side of goose.
+//! A VU passes each single [`Request`] to its goose user ([`Users`]), which sends it and returns a [`Reply`].
+//! `transfer` is the side of the VU, and `attack` the side of goose.
 
 mod connections;
 mod departure;

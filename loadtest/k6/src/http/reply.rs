@@ -28,7 +28,8 @@ pub(crate) struct Reply {
     pub(crate) size: usize,
     pub(crate) remote: Option<SocketAddr>,
     pub(crate) error: Option<NoResponse>,
-    /// Whether the server has closed a kept-alive connection instead of answering. It may not have seen the request.
+    /// Whether the server has closed a kept-alive connection instead of answering. It may not have seen the
+    /// request.
     pub(crate) had_stale_connection: bool,
     pub(crate) connecting: Duration,
     pub(crate) waiting: Duration,
@@ -53,7 +54,8 @@ pub(crate) struct Reading {
     pub(crate) follows_redirect: bool,
 }
 
-/// Is called by the HTTP client with each new connection. k6 does not count the time until then as part of a request.
+/// Is called by the HTTP client with each new connection. k6 does not count the time until then as part of a
+/// request.
 pub(super) fn note_connection<T>(connection: T) -> T {
     // If the request has meanwhile got an idle connection, this runs in another task.
     let _ = CONNECTED.try_with(|time| time.set(Some(Instant::now())));

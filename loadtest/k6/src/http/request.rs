@@ -30,7 +30,8 @@ pub trait Hook: Send + Sync {
     fn before(&self, request: &mut Request);
     /// Is called with the status of the response, or with 0 if there was none.
     fn after(&self, request: &Request, status: u16);
-    /// Whether [`Hook::after_body`] needs the body of this request's response, also if the script discards it.
+    /// Whether [`Hook::after_body`] needs the body of this request's response, also if the script discards
+    /// it.
     fn reads_body(&self, _request: &Request) -> bool {
         false
     }

@@ -1,7 +1,8 @@
-//! [`Gathering`]: decides when the waiting requests of one scenario leave. Pure: times count from the start of the scenarios.
+//! [`Gathering`]: decides when the waiting requests of one scenario leave. Pure: times count from the start
+//! of the scenarios.
 //!
-//! The requests with the same value of the tag form a group. It leaves when no running VU can still join it: each one waits
-//! in this or another group, or has run a whole iteration since the group began to wait.
+//! The requests with the same value of the tag form a group. It leaves when no running VU can still join it:
+//! each one waits in this or another group, or has run a whole iteration since the group began to wait.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::Duration;
@@ -26,7 +27,8 @@ pub(super) struct Group<T> {
     pub(super) requests: Vec<(usize, T)>,
     since: Duration,
     waiting: HashSet<usize>,
-    /// The VUs that have run a whole iteration without joining: they fail before, or have other work. Also later arrivals.
+    /// The VUs that have run a whole iteration without joining: they fail before, or have other work. Also
+    /// later arrivals.
     absent: HashSet<usize>,
 }
 
@@ -37,12 +39,14 @@ impl<T> Default for Gathering<T> {
 }
 
 impl<T> Gathering<T> {
-    /// Notes that a VU runs from `start` on. The plan says so, because its thread may wake later than the others.
+    /// Notes that a VU runs from `start` on. The plan says so, because its thread may wake later than the
+    /// others.
     pub(super) fn expect(&mut self, vu: usize, start: Duration) {
         self.vus.entry(vu).or_default().starts.push_back(start);
     }
 
-    /// Notes that a VU runs from now on. The groups that already wait do not wait for it: new arrivals would never end.
+    /// Notes that a VU runs from now on. The groups that already wait do not wait for it: new arrivals would
+    /// never end.
     pub(super) fn expect_in_new_groups(&mut self, vu: usize) {
         self.expect(vu, Duration::ZERO);
         for group in &mut self.groups {
@@ -82,7 +86,8 @@ impl<T> Gathering<T> {
                 group.requests.retain(|request| request.0 != vu);
                 self.vus.entry(vu).or_default().groups -= 1;
             }
-            // An iteration that began earlier may have been in the previous group, and the next one will be in this one.
+            // An iteration that began earlier may have been in the previous group, and the next one will be
+            // in this one.
             if began >= group.since {
                 group.absent.insert(vu);
             }
@@ -90,7 +95,8 @@ impl<T> Gathering<T> {
         self.groups.retain(|group| !group.requests.is_empty());
     }
 
-    /// Removes a group that no VU can still join. Of several, the largest goes first: its VUs may then join the others.
+    /// Removes a group that no VU can still join. Of several, the largest goes first: its VUs may then join
+    /// the others.
     pub(super) fn take_complete(&mut self, now: Duration) -> Option<Group<T>> {
         let is_complete = |group: &Group<T>| {
             self.vus.iter().all(|(vu, member)| {

@@ -1,10 +1,13 @@
-//! [`Meetings`]: holds the requests with the tag `together` until the other VUs of their scenario have one, too.
+//! [`Meetings`]: holds the requests with the tag `together` until the other VUs of their scenario have one,
+//! too.
 //!
-//! `gathering` decides when a group is complete. [`Departure`] then opens its connections and sends it. Connections open only
-//! then, because a server with few threads cannot answer the logins of the last VUs while the first ones occupy it.
+//! `gathering` decides when a group is complete. [`Departure`] then opens its connections and sends it.
+//! Connections open only then, because a server with few threads cannot answer the logins of the last VUs
+//! while the first ones occupy it.
 //!
-//! `batch` and `batchPerHost` do not limit a group, but `rps` delays it as a whole. A redirect does not wait again. With
-//! `noConnectionReuse`, the connections open up to 5 ms apart, so that a small server resets none.
+//! `batch` and `batchPerHost` do not limit a group, but `rps` delays it as a whole. A redirect does not wait
+//! again. With `noConnectionReuse`, the connections open up to 5 ms apart, so that a small server resets
+//! none.
 
 mod gathering;
 
@@ -19,7 +22,8 @@ use self::gathering::{Gathering, Group};
 use crate::http::{Departure, Evidence, Job, Users};
 use crate::limits;
 
-/// The index of a scenario, or `None` for `setup`, `teardown` and `handleSummary`, whose one VU waits for no other.
+/// The index of a scenario, or `None` for `setup`, `teardown` and `handleSummary`, whose one VU waits for no
+/// other.
 pub(crate) type Scenario = Option<usize>;
 
 #[derive(Default)]
@@ -103,7 +107,8 @@ impl Meetings {
     }
 }
 
-/// Orders a group so that its servers take turns. If each instance of a shop has its own mutex, only their first requests race.
+/// Orders a group so that its servers take turns. If each instance of a shop has its own mutex, only their
+/// first requests race.
 fn servers_in_turn(requests: Vec<(usize, Job)>) -> impl Iterator<Item = (usize, Job)> {
     let mut counts = HashMap::<String, usize>::new();
     let mut all = Vec::new();

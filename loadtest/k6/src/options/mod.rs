@@ -1,6 +1,7 @@
 //! The options of a test, checked before anything is sent.
 //!
-//! An option of k6 that is not implemented is an error. A name that k6 does not know either gets a warning, as in k6.
+//! An option of k6 that is not implemented is an error. A name that k6 does not know either gets a warning,
+//! as in k6.
 
 mod config;
 mod layers;
@@ -22,10 +23,10 @@ use crate::threshold::{self, OPTIONAL_TAGS, Threshold};
 /// The options that a `K6_…` variable can set.
 const VARIABLES: &str = "vus duration iterations stages setupTimeout teardownTimeout noSetup noTeardown rps \
     maxRedirects userAgent batch batchPerHost insecureSkipTLSVerify throw noConnectionReuse noCookiesReset \
-    noVUConnectionReuse minIterationDuration discardResponseBodies summaryTrendStats summaryTimeUnit systemTags \
-    handleSummaryTimeout";
-const UNSUPPORTED: &str = "blacklistIPs blockHostnames consoleOutput dns executionSegment executionSegmentSequence \
-    hosts httpDebug linger localIPs paused tlsAuth tlsCipherSuites tlsVersion";
+    noVUConnectionReuse minIterationDuration discardResponseBodies summaryTrendStats summaryTimeUnit \
+    systemTags handleSummaryTimeout";
+const UNSUPPORTED: &str = "blacklistIPs blockHostnames consoleOutput dns executionSegment \
+    executionSegmentSequence hosts httpDebug linger localIPs paused tlsAuth tlsCipherSuites tlsVersion";
 const TREND_STATS: [&str; 6] = ["avg", "min", "med", "max", "p(90)", "p(95)"];
 
 pub(crate) struct Options {
@@ -66,7 +67,8 @@ pub(crate) struct HttpOptions {
     pub(crate) accepts_any_certificate: bool,
 }
 
-/// Returns the options that a script exports, merged with those of the configuration, the variables and the flags.
+/// Returns the options that a script exports, merged with those of the configuration, the variables and the
+/// flags.
 pub(crate) fn merge(
     exported: Map<String, Value>,
     args: &RunArgs,
@@ -76,7 +78,8 @@ pub(crate) fn merge(
 }
 
 impl Options {
-    /// Reads the merged options of a script that exports these functions. Adds the series of the thresholds to `metrics`.
+    /// Reads the merged options of a script that exports these functions. Adds the series of the thresholds
+    /// to `metrics`.
     pub(crate) fn read(
         mut root: Field,
         functions: &[String],

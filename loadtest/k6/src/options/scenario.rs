@@ -81,7 +81,12 @@ fn short_form(root: &mut Field, has_scenarios: bool) -> Result<Option<Value>, Fa
     let stages = take("stages")?.filter(|stages| *stages != json!([]));
     Ok(Some(match (take("iterations")?, take("duration")?, stages, has_scenarios) {
         (Some(iterations), duration, None, false) => {
-            json!({ "executor": "shared-iterations", "vus": vus, "iterations": iterations, "maxDuration": duration })
+            json!({
+                "executor": "shared-iterations",
+                "vus": vus,
+                "iterations": iterations,
+                "maxDuration": duration
+            })
         }
         (None, Some(duration), None, false) => {
             json!({ "executor": "constant-vus", "vus": vus, "duration": duration })
@@ -182,8 +187,8 @@ impl Executor {
             "ramping-arrival-rate" => return Self::read_arrivals(field, false),
             _ => {
                 return Err(kind.invalid(format!(
-                    "{} is not supported: use shared-iterations, per-vu-iterations, constant-vus, ramping-vus, \
-                     constant-arrival-rate or ramping-arrival-rate",
+                    "{} is not supported: use shared-iterations, per-vu-iterations, constant-vus, \
+                     ramping-vus, constant-arrival-rate or ramping-arrival-rate",
                     kind.value
                 )));
             }

@@ -1,4 +1,5 @@
-//! k6's CSV format: one row for each sample. Each tag of k6 has a column, and the script's own tags share the column `extra_tags`.
+//! k6's CSV format: one row for each sample. Each tag of k6 has a column, and the script's own tags share the
+//! column `extra_tags`.
 
 use std::io::Write as _;
 use std::str::FromStr;

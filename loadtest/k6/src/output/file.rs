@@ -1,7 +1,8 @@
 //! [`File`]: the file of one output, with the thread that writes it.
 //!
-//! The text waits in a queue of a few megabytes. If the disk is slower than the test, the test waits: no sample is dropped, and
-//! the memory does not grow. Each piece ends with a whole line, so a process that is killed leaves no half line.
+//! The text waits in a queue of a few megabytes. If the disk is slower than the test, the test waits: no
+//! sample is dropped, and the memory does not grow. Each piece ends with a whole line, so a process that is
+//! killed leaves no half line.
 
 use std::fs;
 use std::io::{self, Write};

@@ -1,7 +1,7 @@
 //! [`Outputs`]: writes each sample to the files of `--out`, in the formats of k6.
 //!
-//! The thread that records a sample also formats it (`json`, `csv`), and `file` writes the text on another thread. `spec` reads
-//! the value of the flag.
+//! The thread that records a sample also formats it (`json`, `csv`), and `file` writes the text on another
+//! thread. `spec` reads the value of the flag.
 
 mod csv;
 mod file;
@@ -35,7 +35,8 @@ pub(crate) const DEFAULT_TAGS: [&str; 14] = [
 #[derive(Default)]
 pub(crate) struct Outputs {
     files: Vec<(Format, File)>,
-    /// The tags that `systemTags` has switched off, but that the test itself needs. A request leaves out its own.
+    /// The tags that `systemTags` has switched off, but that the test itself needs. A request leaves out its
+    /// own.
     hidden_tags: Vec<&'static str>,
     /// As in k6, times are local.
     offset: Option<FixedOffset>,
@@ -79,8 +80,8 @@ impl Outputs {
         self.files.is_empty()
     }
 
-    /// Writes samples of this moment. If a tag occurs twice, the later value counts. `describe` returns what JSON says about
-    /// the metric with an id, before its first sample.
+    /// Writes samples of this moment. If a tag occurs twice, the later value counts. `describe` returns what
+    /// JSON says about the metric with an id, before its first sample.
     pub(crate) fn write(
         &mut self,
         samples: &[(usize, &str, f64)],

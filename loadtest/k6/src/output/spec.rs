@@ -1,4 +1,5 @@
-//! [`Spec`]: one value of `--out`, such as `json=results.json` or `csv=fileName=results.csv,timeFormat=rfc3339`.
+//! [`Spec`]: one value of `--out`, such as `json=results.json` or
+//! `csv=fileName=results.csv,timeFormat=rfc3339`.
 
 use super::csv::TimeFormat;
 use crate::args::RunArgs;
@@ -23,7 +24,8 @@ impl Spec {
             (DASHBOARD, _) => Err(format!("only --out and K6_OUT can name the output {DASHBOARD}")),
             // The text may have a password.
             _ => Err(format!(
-                "this kind of output is not supported: --out and K6_OUT take json=FILE, csv=FILE or {DASHBOARD}"
+                "this kind of output is not supported: --out and K6_OUT take json=FILE, csv=FILE or \
+                 {DASHBOARD}"
             )),
         }
     }

@@ -48,7 +48,8 @@ pub(super) fn warnings(data: &Value) -> Vec<String> {
 
 const PROVES_NOTHING: &str = "this run proves nothing about a race";
 
-/// If an earlier step takes the seat, only its winner reaches the next meeting point. And `setup` takes the same steps alone.
+/// If an earlier step takes the seat, only its winner reaches the next meeting point. And `setup` takes the
+/// same steps alone.
 fn proves_nothing(data: &Value, point: &Value) -> bool {
     let scenario = &point["scenario"];
     !points(data).any(|other| has_overlap(other) && (scenario.is_null() || other["scenario"] == *scenario))

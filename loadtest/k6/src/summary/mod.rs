@@ -1,4 +1,5 @@
-//! The summary of a test: the data that `handleSummary` receives, and the files and the text that are made from it.
+//! The summary of a test: the data that `handleSummary` receives, and the files and the text that are made
+//! from it.
 
 mod json;
 mod meetings;
@@ -79,8 +80,8 @@ pub(crate) fn data(test: &Test, verdicts: &[Verdict]) -> Value {
     data
 }
 
-/// Writes the files, and returns the text for the standard output. Also returns why files of `handleSummary` are missing, which
-/// does not change the exit status, as in k6.
+/// Writes the files, and returns the text for the standard output. Also returns why files of `handleSummary`
+/// are missing, which does not change the exit status, as in k6.
 pub(crate) fn write(
     test: &Test,
     data: &Value,

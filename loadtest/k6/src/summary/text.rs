@@ -1,6 +1,7 @@
 //! The summary as text, in the layout that users of k6 know.
 //!
-//! It is made from the data of `handleSummary`, because a script may change that data and pass it to `textSummary`.
+//! It is made from the data of `handleSummary`, because a script may change that data and pass it to
+//! `textSummary`.
 
 use serde_json::{Value, json};
 
@@ -92,7 +93,12 @@ fn check_totals(data: &Value, all: &Value) -> String {
     let fails = number(&all["fails"]);
     let count = passes + fails;
     let per_s = count * 1000.0 / number(&data["state"]["testRunDurationMs"]);
-    let share = |part: f64| json!({ "type": "rate", "values": { "rate": part / count, "passes": part, "fails": count - part } });
+    let share = |part: f64| {
+        json!({
+            "type": "rate",
+            "values": { "rate": part / count, "passes": part, "fails": count - part }
+        })
+    };
     let total = json!({ "type": "counter", "values": { "count": count, "rate": per_s } });
     [("checks_total", total), ("checks_succeeded", share(passes)), ("checks_failed", share(fails))]
         .map(|(name, metric)| format!("    {name:.<19}: {}\n", values(data, &metric)))
@@ -116,8 +122,8 @@ fn checks(group: &Value, indent: &str) -> String {
     text
 }
 
-/// Whether a metric with a threshold begins with its verdict. As in k6, it does so only in a summary that has no section
-/// for the thresholds. People's scripts look for lines that begin with the name.
+/// Whether a metric with a threshold begins with its verdict. As in k6, it does so only in a summary that has
+/// no section for the thresholds. People's scripts look for lines that begin with the name.
 #[derive(Clone, Copy, PartialEq)]
 enum Marks {
     Shown,

@@ -1,7 +1,7 @@
 //! [`Transfer`]: one request of a script with its redirects. As in k6, each redirect counts as a request.
 //!
-//! A transfer lives on the thread of its VU, and handles cookies, redirects and metrics. It passes each single request to
-//! the VU's goose user.
+//! A transfer lives on the thread of its VU, and handles cookies, redirects and metrics. It passes each
+//! single request to the VU's goose user.
 
 mod params;
 

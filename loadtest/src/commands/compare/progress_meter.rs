@@ -1,4 +1,5 @@
-//! Shows on the standard error how far a comparison is: one bar in a terminal, and a line per finished round in a log.
+//! Shows on the standard error how far a comparison is: one bar in a terminal, and a line per finished round
+//! in a log.
 
 use std::time::Duration;
 

@@ -1,8 +1,9 @@
 //! Turns an experiment and the flags of `loadtest compare` into the plans of its rounds.
 //!
-//! An experiment has one plan, and *sides* that differ from it in one setting. A lock has three sides, so that each step adds
-//! one thing: `none`, the lock alone (`raft-unfenced`), and the lock with the check of its write (`raft`). The charge strategy
-//! switches the locks of checkout and billing together, but each experiment sends its duplicates to only one of the two.
+//! An experiment has one plan, and *sides* that differ from it in one setting. A lock has three sides, so
+//! that each step adds one thing: `none`, the lock alone (`raft-unfenced`), and the lock with the check of
+//! its write (`raft`). The charge strategy switches the locks of checkout and billing together, but each
+//! experiment sends its duplicates to only one of the two.
 
 use buyers::{Plan, RunId, StormPlan, failover};
 use ticketing_types::billing::Card;

@@ -1,6 +1,7 @@
 //! Runs the rounds of one experiment.
 //!
-//! The sides alternate, and each round starts with another one. So a machine that becomes slower affects all of them.
+//! The sides alternate, and each round starts with another one. So a machine that becomes slower affects all
+//! of them.
 
 use anyhow::bail;
 use buyers::failover::{self, Failover};
@@ -105,7 +106,8 @@ impl Rounds<'_> {
         if self.has_another_protection(&evidence) {
             let wanted = plan.charge_strategy();
             let detail = format!(
-                "the shop has not used the charge strategy {wanted}: it is too old, or a service has no --lock-urls"
+                "the shop has not used the charge strategy {wanted}: it is too old, or a service has no \
+                 --lock-urls"
             );
             bail!(ShopError::StrategyUnavailable { detail });
         }
@@ -113,7 +115,8 @@ impl Rounds<'_> {
         Ok((report, Timeline::of(plan.strategy, &evidence.burst.records)))
     }
 
-    /// Whether the shop has replaced the lock that the experiment compares. Its result would be credited to that lock.
+    /// Whether the shop has replaced the lock that the experiment compares. Its result would be credited to
+    /// that lock.
     fn has_another_protection(&self, evidence: &Evidence) -> bool {
         matches!(self.experiment, Experiment::DoubleClick | Experiment::DeliveredTwice)
             && (evidence.charge_strategy() != evidence.plan.charge_strategy()

@@ -1,7 +1,7 @@
 //! Runs the experiment [`traffic`](crate::measurements::traffic): one round for each rate.
 //!
-//! Both sides sell in the same round, each at its own events. A machine that is slower for some seconds then affects both, which
-//! matters because the lock adds only a few milliseconds.
+//! Both sides sell in the same round, each at its own events. A machine that is slower for some seconds then
+//! affects both, which matters because the lock adds only a few milliseconds.
 
 use std::time::{Duration, Instant};
 

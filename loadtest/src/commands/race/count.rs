@@ -1,8 +1,8 @@
 //! Runs `--count-command` for the script.
 //!
-//! A k6 script cannot start a program, so this module serves the command's output on loopback, under a random path. It reads
-//! nothing from a request, so no text of the shop can reach the command. The command and its errors may contain a password, and
-//! are never printed.
+//! A k6 script cannot start a program, so this module serves the command's output on loopback, under a random
+//! path. It reads nothing from a request, so no text of the shop can reach the command. The command and its
+//! errors may contain a password, and are never printed.
 
 use std::process::Stdio;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! The files of the script: the short one that a user edits, and the folder `race` beside it with the modules that it imports.
+//! The files of the script: the short one that a user edits, and the folder `race` beside it with the modules
+//! that it imports.
 
 use std::fs;
 use std::io::Write as _;
@@ -73,8 +74,8 @@ pub(super) fn check(script: &Path, args: &RaceArgs) -> anyhow::Result<()> {
     }
     if !has_modules || MODULES.iter().any(|(name, text)| differs(&folder.join(name), text)) {
         errln!(
-            "Warning: {name} does not use the rules of this release, so it may pass a shop that they would not. \
-             Run --init in an empty folder, and copy your object `shop` into the new script."
+            "Warning: {name} does not use the rules of this release, so it may pass a shop that they would \
+             not. Run --init in an empty folder, and copy your object `shop` into the new script."
         );
     }
     Ok(())

@@ -1,8 +1,9 @@
 //! `loadtest race`: looks for a race in the user's own shop.
 //!
-//! The script `own-shop.js` sends the buyers and decides the verdict, so k6 and `loadtest run` give the same one. This module
-//! runs it with `loadtest run` in another process. That process has its own environment, because variables such as `BODY` or
-//! `K6_VUS`, and the configuration file of k6, would change the test. With a reset, each round is one such process.
+//! The script `own-shop.js` sends the buyers and decides the verdict, so k6 and `loadtest run` give the same
+//! one. This module runs it with `loadtest run` in another process. That process has its own environment,
+//! because variables such as `BODY` or `K6_VUS`, and the configuration file of k6, would change the test.
+//! With a reset, each round is one such process.
 
 mod count;
 mod files;
@@ -133,7 +134,8 @@ fn command(args: &RaceArgs, script: &Path) -> anyhow::Result<Command> {
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut command = Command::new(env::current_exe()?);
     command.env_clear().envs(certificates).envs(variables::of(args)?);
-    // The logins of all buyers can take long, because hashing a password is slow. So can the comparison of 10,000 answers.
+    // The logins of all buyers can take long, because hashing a password is slow. So can the comparison of
+    // 10,000 answers.
     command.args(["run", "--quiet", "--together-limit=2m", "--busy-limit=2m"]);
     if args.insecure {
         command.arg("--insecure-skip-tls-verify");
@@ -143,7 +145,8 @@ fn command(args: &RaceArgs, script: &Path) -> anyhow::Result<Command> {
     Ok(command)
 }
 
-/// Prints the log, without the warnings that the verdict sums up. Returns the lines that say why `loadtest run` has failed.
+/// Prints the log, without the warnings that the verdict sums up. Returns the lines that say why
+/// `loadtest run` has failed.
 async fn pass_on(log: ChildStderr) -> std::io::Result<Vec<String>> {
     let mut lines = BufReader::new(log).lines();
     let mut failure = Vec::new();

@@ -119,7 +119,8 @@ fn read(path: &str) -> anyhow::Result<String> {
 
 fn headers(args: &RaceArgs, body: Option<&str>) -> anyhow::Result<Vec<String>> {
     let mut headers = args.header.clone();
-    // A browser's headers about its own connection and body are wrong for ours. `Name;` is how curl writes an empty header.
+    // A browser's headers about its own connection and body are wrong for ours. `Name;` is how curl writes an
+    // empty header.
     headers.retain(|line| match line.split_once(':') {
         Some((name, _)) => {
             !["connection", "content-length", "te"].contains(&name.trim().to_lowercase().as_str())

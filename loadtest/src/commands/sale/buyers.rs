@@ -1,7 +1,9 @@
-//! [`Buyers`]: decides which event the next buyer of a sale wants, and lets two buyers meet at each last seat.
+//! [`Buyers`]: decides which event the next buyer of a sale wants, and lets two buyers meet at each last
+//! seat.
 //!
-//! The events take turns. A steady sale would pass most last seats with only one buyer in the shop, and so would test a lock
-//! only by luck. Therefore the buyer of an event's last seat waits for the next buyer, who then wants the same event.
+//! The events take turns. A steady sale would pass most last seats with only one buyer in the shop, and so
+//! would test a lock only by luck. Therefore the buyer of an event's last seat waits for the next buyer, who
+//! then wants the same event.
 
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
@@ -59,7 +61,8 @@ impl Buyers {
         events[at].takers = events[at].takers - 1 + tickets;
     }
 
-    /// Returns the number of a new buyer. The buyer of a last seat also gets the signal that its rival has come.
+    /// Returns the number of a new buyer. The buyer of a last seat also gets the signal that its rival has
+    /// come.
     fn arrive(&self) -> (u32, Option<oneshot::Receiver<()>>) {
         let mut state = self.state();
         let count = state.events.len();

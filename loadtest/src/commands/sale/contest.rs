@@ -1,8 +1,9 @@
 //! Finds out whether a sale has tested the protection of its seats, and that of the money. Pure.
 //!
-//! A shop with seats to spare oversells nothing, and buyers who come one after the other need no lock. So a sale is a test only
-//! if buyers have *competed* for the last seats of an event: at one moment, more of them waited for an answer than seats were left.
-//! In the same way, only two clicks of one buyer that are in the shop at the same moment can be charged twice.
+//! A shop with seats to spare oversells nothing, and buyers who come one after the other need no lock. So a
+//! sale is a test only if buyers have *competed* for the last seats of an event: at one moment, more of them
+//! waited for an answer than seats were left. In the same way, only two clicks of one buyer that are in the
+//! shop at the same moment can be charged twice.
 
 use std::collections::HashMap;
 
@@ -63,7 +64,8 @@ fn is_contested(moments: &[Moment], capacity: u32) -> bool {
     false
 }
 
-/// Returns the number of buyers who have got a ticket, and whose two clicks were in the shop at the same moment.
+/// Returns the number of buyers who have got a ticket, and whose two clicks were in the shop at the same
+/// moment.
 pub(super) fn double_clicks(records: &[Record]) -> usize {
     let mut first_clicks = HashMap::new();
     let mut count = 0;
@@ -79,8 +81,8 @@ pub(super) fn double_clicks(records: &[Record]) -> usize {
 }
 
 impl Advice {
-    /// Returns the advice for a sale with so many served buyers. It has several events, because each last seat is one more
-    /// chance for a short race.
+    /// Returns the advice for a sale with so many served buyers. It has several events, because each last
+    /// seat is one more chance for a short race.
     pub(super) fn of(plan: &Plan, served: i64, users_max: u64, is_throttled: bool) -> Self {
         let seats = i64::from(plan.events) * i64::from(plan.capacity);
         if served > seats || served < 4 || users_max <= 1 || is_throttled {

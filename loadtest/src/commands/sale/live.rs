@@ -1,9 +1,9 @@
-//! [`Live`]: shows a sale on the standard error while it runs. A terminal gets a few lines that change, and a log gets a line
-//! every few seconds.
+//! [`Live`]: shows a sale on the standard error while it runs. A terminal gets a few lines that change, and a
+//! log gets a line every few seconds.
 //!
-//! Between two drawings, the cursor waits on an empty line above the others. It stays there when the terminal is resized,
-//! however the lines below are wrapped, so the next drawing only has to erase the rest of the screen. A warning appears on
-//! that empty line, and stays.
+//! Between two drawings, the cursor waits on an empty line above the others. It stays there when the terminal
+//! is resized, however the lines below are wrapped, so the next drawing only has to erase the rest of the
+//! screen. A warning appears on that empty line, and stays.
 
 use std::time::Duration;
 
@@ -231,7 +231,8 @@ impl Drop for Live<'_> {
     }
 }
 
-/// Draws the tickets, and a mark at the number of seats. The mark moves left if the tickets beyond it need more room.
+/// Draws the tickets, and a mark at the number of seats. The mark moves left if the tickets beyond it need
+/// more room.
 fn bar(tickets: u64, seats: u64, width: usize) -> String {
     const WIDTH_MIN: usize = 10;
     if width < WIDTH_MIN {

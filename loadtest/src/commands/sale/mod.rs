@@ -1,7 +1,9 @@
-//! `loadtest sale`: buyers who arrive steadily and buy tickets of many events, sent by [goose](https://book.goose.rs).
+//! `loadtest sale`: buyers who arrive steadily and buy tickets of many events, sent by
+//! [goose](https://book.goose.rs).
 //!
-//! Each virtual user buys a ticket, pauses, and returns as another buyer. A share of the buyers can click twice. After the sale come the audit of all events and the
-//! conclusion. The reports are written last, so that they have both.
+//! Each virtual user buys a ticket, pauses, and returns as another buyer. A share of the buyers can click
+//! twice. After the sale come the audit of all events and the conclusion. The reports are written last, so
+//! that they have both.
 //!
 //! | module | what it does |
 //! |---|---|
@@ -103,7 +105,8 @@ async fn check_and_sell(args: SaleArgs, begun: Arc<AtomicU32>) -> anyhow::Result
         GooseReports::render_again(goose.clone(), Path::new(source)).await?;
         return Ok(0);
     }
-    // A wrong flag changes no report, and neither does the name of a script that does not exist. An error in a script does.
+    // A wrong flag changes no report, and neither does the name of a script that does not exist. An error in
+    // a script does.
     let (script, readable) = match args.script.as_deref().map(Script::read).transpose() {
         Err(error) if args.script.as_deref().is_some_and(Path::exists) => (None, Err(error)),
         script => (script?, Ok(())),
@@ -236,7 +239,8 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
     Ok(Ended { metrics, figures, audit, profiles, conclusion })
 }
 
-/// Returns the verdict on the shop. Damage and missing evidence always count, but a pass needs a contest for a last seat.
+/// Returns the verdict on the shop. Damage and missing evidence always count, but a pass needs a contest for
+/// a last seat.
 fn judge_audit(report: RoundReport, tickets: &Tickets, advice: &Advice) -> StrategyReport {
     let mut audit = judge::strategy(report.strategy, vec![report]);
     if audit.verdict != StrategyVerdict::RaceNotReproduced {
@@ -330,7 +334,8 @@ fn details(goose: &GooseConfiguration, Ended { metrics, figures, audit, .. }: &E
     format!("{tables}\n{settings}\n{}", report::audit_of_sale(audit))
 }
 
-/// Whether Ctrl-C or a controller has stopped the sale. With `--iterations`, goose calls the regular end "canceling", too.
+/// Whether Ctrl-C or a controller has stopped the sale. With `--iterations`, goose calls the regular end
+/// "canceling", too.
 fn is_cut_short(metrics: &GooseMetrics, planned_buyers: Option<usize>, buyers: usize) -> bool {
     let is_canceled = metrics.history.iter().any(|step| matches!(step.action, TestPlanStepAction::Canceling));
     goose::is_killswitch_triggered() || planned_buyers.map_or(is_canceled, |planned| buyers < planned)

@@ -1,7 +1,7 @@
 //! Decides how many virtual users of a sale buy, and when.
 //!
-//! The schedule comes from `--test-plan`, from the stages of a script, or from `--users` and the times beside it. Without any
-//! of them, 50 users buy for 30 seconds.
+//! The schedule comes from `--test-plan`, from the stages of a script, or from `--users` and the times beside
+//! it. Without any of them, 50 users buy for 30 seconds.
 
 use std::time::Duration;
 
@@ -90,8 +90,8 @@ fn test_plan(config: &GooseConfiguration) -> serde_json::Result<Option<Steps>> {
     serde_json::from_value(serde_json::to_value(config)?["test_plan"]["steps"].take())
 }
 
-/// Completes `--users` and the times beside it. These options of goose count whole seconds: if a time has a fraction,
-/// returns steps that replace them.
+/// Completes `--users` and the times beside it. These options of goose count whole seconds: if a time has a
+/// fraction, returns steps that replace them.
 fn ramp(config: &mut GooseConfiguration) -> anyhow::Result<Option<Steps>> {
     let users = *config.users.get_or_insert(50) as u64;
     if config.iterations.is_none() {

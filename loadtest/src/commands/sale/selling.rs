@@ -180,7 +180,8 @@ pub(super) fn scenario(buy: Transaction) -> Scenario {
     scenario.set_wait_time(PAUSE_MIN, PAUSE_MAX).expect("the shorter pause comes first")
 }
 
-/// Whether the buyer who arrives as number `arrival` clicks twice. Such buyers come at even distances, and the first is one.
+/// Whether the buyer who arrives as number `arrival` clicks twice. Such buyers come at even distances, and
+/// the first is one.
 fn clicks_twice(arrival: u32, percent: u32) -> bool {
     (arrival % 100) * percent % 100 < percent
 }

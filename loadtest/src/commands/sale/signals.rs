@@ -1,7 +1,8 @@
 //! Handles Ctrl-C and SIGTERM for `loadtest sale`.
 //!
-//! goose's own handler is not used, because goose forgets a Ctrl-C that comes while it starts. After the first buyer, Ctrl-C
-//! only stops the buyers, and the audit follows. In all other cases, a signal ends the program.
+//! goose's own handler is not used, because goose forgets a Ctrl-C that comes while it starts. After the
+//! first buyer, Ctrl-C only stops the buyers, and the audit follows. In all other cases, a signal ends the
+//! program.
 
 use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -1,4 +1,5 @@
-//! Says in plain words what a sale has shown: what happened, why, whether that was expected, and what to run next. Pure.
+//! Says in plain words what a sale has shown: what happened, why, whether that was expected, and what to run
+//! next. Pure.
 
 use buyers::{Plan, RoundReport};
 use ticketing_types::{ChargeStrategy, Strategy, plural};
@@ -12,8 +13,8 @@ use crate::measurements::figures::Tickets;
 /// The share of double clicks that an ending suggests, in percent.
 const SUGGESTED_DOUBLE_CLICKS: u32 = 20;
 
-const WHY_OVERSOLD: &str = "Two purchases read the same number of free seats, and both wrote that number minus one. \
-    So two tickets took only one seat.";
+const WHY_OVERSOLD: &str = "Two purchases read the same number of free seats, and both wrote that number \
+    minus one. So two tickets took only one seat.";
 const WHY_CHARGED_TWICE: &str = "Both clicks of a buyer found no earlier purchase, so both were charged.";
 
 /// What is known after the audit of a sale.
@@ -145,7 +146,8 @@ impl Facts<'_> {
         }
         if !self.plan.strategy.never_oversells() {
             let why = format!(
-                "No seat was oversold, but --strategy {} does not promise that. The race did not happen in this sale.",
+                "No seat was oversold, but --strategy {} does not promise that. The race did not happen in \
+                 this sale.",
                 self.plan.strategy
             );
             let line = Advice::more_rivals(false).apply(self.plan, line);
@@ -162,7 +164,8 @@ impl Facts<'_> {
         }
         if !self.charge_strategy().never_charges_twice() {
             why.push(format!(
-                "But the charge strategy {} does not promise one charge. That race did not happen in this sale.",
+                "But the charge strategy {} does not promise one charge. That race did not happen in this \
+                 sale.",
                 self.charge_strategy()
             ));
             return (why, Next::new("To give the race more chances", &line.with("double-clicks", 100)));

@@ -1,4 +1,5 @@
-//! [`Tally`]: counts the tickets, the double charges and the errors of a sale from its answers, one answer after the other.
+//! [`Tally`]: counts the tickets, the double charges and the errors of a sale from its answers, one answer
+//! after the other.
 
 use std::collections::HashSet;
 

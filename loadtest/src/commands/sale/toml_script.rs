@@ -1,5 +1,6 @@
-//! Script files for `loadtest sale`: TOML with the words of [k6](https://k6.io). They have stages of virtual users and
-//! thresholds, and can name the events, their seats and the share of double clicks. `loadtest/scripts` has examples.
+//! Script files for `loadtest sale`: TOML with the words of [k6](https://k6.io). They have stages of virtual
+//! users and thresholds, and can name the events, their seats and the share of double clicks.
+//! `loadtest/scripts` has examples.
 
 use std::fs::File;
 use std::io::Read as _;

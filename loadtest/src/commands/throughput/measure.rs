@@ -1,7 +1,7 @@
 //! One measurement of one strategy in one shop.
 //!
-//! Each measurement has its own events, buyers and keys. Only the answer that it asks for counts towards its speed. All
-//! other answers are figures of their own.
+//! Each measurement has its own events, buyers and keys. Only the answer that it asks for counts towards its
+//! speed. All other answers are figures of their own.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

@@ -1,8 +1,9 @@
-//! `loadtest throughput`: purchases per second of a `last-ticket` program, and of a second one for comparison.
+//! `loadtest throughput`: purchases per second of a `last-ticket` program, and of a second one for
+//! comparison.
 //!
-//! The programs are measured in alternating rounds, so a machine that becomes slower affects both. Two shops of the same program
-//! can differ by a few percent, so each round of a comparison has new ones. The clients only use the
-//! public API, so older versions can be measured as well.
+//! The programs are measured in alternating rounds, so a machine that becomes slower affects both. Two shops
+//! of the same program can differ by a few percent, so each round of a comparison has new ones. The clients
+//! only use the public API, so older versions can be measured as well.
 
 mod measure;
 mod ratio;

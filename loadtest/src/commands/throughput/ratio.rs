@@ -1,7 +1,7 @@
 //! [`Ratio`]: how two programs compare over several rounds, and how exact that is.
 //!
-//! The two values of a round were measured right after each other, so their ratio does not depend on how fast the machine
-//! was in that round. The mean is geometric: twice as fast and half as fast cancel out.
+//! The two values of a round were measured right after each other, so their ratio does not depend on how fast
+//! the machine was in that round. The mean is geometric: twice as fast and half as fast cancel out.
 
 use std::fmt;
 

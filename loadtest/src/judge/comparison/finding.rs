@@ -1,7 +1,7 @@
 //! The question of each experiment, and its answer in plain words.
 //!
-//! An answer is made from the damage of each side. It teaches the lesson of its experiment only if this run has shown it: damage
-//! without the protection, and none with it. Otherwise it lists what each side has done.
+//! An answer is made from the damage of each side. It teaches the lesson of its experiment only if this run
+//! has shown it: damage without the protection, and none with it. Otherwise it lists what each side has done.
 
 use buyers::RoundReport;
 use ticketing_types::{PaymentKey, Strategy, plural};
@@ -44,29 +44,31 @@ impl Experiment {
     pub(crate) fn situation(self) -> &'static str {
         match self {
             Self::LastTickets => {
-                "All buyers click at the same moment. Each purchase reads the number of free seats, and writes a new number."
+                "All buyers click at the same moment. Each purchase reads the number of free seats, and \
+                 writes a new number."
             }
             Self::DoubleClick => "Each buyer sends the same purchase twice at the same moment.",
             Self::DeliveredTwice => {
-                "Each payment request reaches two instances of the billing service at the same moment. If each sends its \
-                 own fresh payment key, the card gateway cannot see that they are the same payment."
+                "Each payment request reaches two instances of the billing service at the same moment. If \
+                 each sends its own fresh payment key, the card gateway cannot see that they are the same \
+                 payment."
             }
             Self::LostReply => {
                 "The card is charged, but the card gateway's reply is lost, so the shop retries. The gateway \
                  recognizes a retry only by the payment key that the shop sends with it."
             }
             Self::PausedHolder => {
-                "A request holds the lock and reads that the last seat is free. It is paused until its lock has \
-                 expired and another buyer has bought the seat. Then it continues, and writes."
+                "A request holds the lock and reads that the last seat is free. It is paused until its lock \
+                 has expired and another buyer has bought the seat. Then it continues, and writes."
             }
             Self::LeaderFails => {
-                "The locks come from a cluster of servers, and one of them leads. While buyers keep arriving, this \
-                 leader is cut off from the others, which must elect a new one. A buyer who gets a ticket or the answer \
-                 \"sold out\" counts as served."
+                "The locks come from a cluster of servers, and one of them leads. While buyers keep \
+                 arriving, this leader is cut off from the others, which must elect a new one. A buyer who \
+                 gets a ticket or the answer \"sold out\" counts as served."
             }
             Self::Traffic => {
-                "Most shops never have a thousand buyers at the same moment. Here they arrive at random times, as real \
-                 ones do, and from one round to the next they come faster."
+                "Most shops never have a thousand buyers at the same moment. Here they arrive at random \
+                 times, as real ones do, and from one round to the next they come faster."
             }
         }
     }
@@ -147,8 +149,8 @@ impl ExperimentReport {
             Experiment::LostReply => (
                 "no lock helps here; a stable payment key does",
                 format!(
-                    "A stable payment key. This is not a race, so no lock helps. With a new key for each try, {}. \
-                     With the same key, not one.",
+                    "A stable payment key. This is not a race, so no lock helps. With a new key for each \
+                     try, {}. With the same key, not one.",
                     damage()?
                 ),
             ),

@@ -24,7 +24,8 @@ impl Comparison {
     }
 
     fn latencies(&self, max_ms: f64) -> Vec<Check> {
-        // The other experiments cause retries on purpose. Their latency counts only in a run without the last tickets.
+        // The other experiments cause retries on purpose. Their latency counts only in a run without the last
+        // tickets.
         let is_timed = |it: &&ExperimentReport| {
             it.name == Experiment::LastTickets || (self.strategies.is_empty() && !it.name.is_staged())
         };

@@ -1,6 +1,8 @@
-//! Says in plain words what a comparison has shown. The figures are in its table, so the sentences repeat none.
+//! Says in plain words what a comparison has shown. The figures are in its table, so the sentences repeat
+//! none.
 //!
-//! A sentence teaches a lesson only if this run has shown it. `traffic_curve` has the story of a run that has only `traffic`.
+//! A sentence teaches a lesson only if this run has shown it. `traffic_curve` has the story of a run that has
+//! only `traffic`.
 
 use buyers::StrategyVerdict;
 

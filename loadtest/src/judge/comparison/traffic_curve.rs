@@ -12,8 +12,9 @@ use crate::measurements::traffic::{Curve, Estimate, Point};
 
 const RULE: &str = "tickets too many ≈ seats × buyers per second × time from read to write";
 
-const WHERE_IT_HOLDS: &str = "The rule is for a write that overwrites the stock, as in \"set free = 41\". A shop that \
-    checks and then subtracts (\"free - 1\"), or counts and then inserts, has its race only at the last seats.";
+const WHERE_IT_HOLDS: &str = "The rule is for a write that overwrites the stock, as in \"set free = 41\". A \
+    shop that checks and then subtracts (\"free - 1\"), or counts and then inserts, has its race only at the \
+    last seats.";
 
 /// The delay that the ending suggests, in milliseconds.
 const SUGGESTED_DELAY_MS: u32 = 20;
@@ -93,8 +94,9 @@ impl Curve {
     fn damage_in_words(&self, point: &Point, in_hall: Estimate) -> String {
         let [from, to] = in_hall.between.map(amount);
         format!(
-            "Without a lock, the shop sold too many tickets at {} per second. At that rate, a hall of {} would sell about {} \
-             too many. This is an estimate, between {from} and {to}. With the lock, it oversold nothing.",
+            "Without a lock, the shop sold too many tickets at {} per second. At that rate, a hall of {} \
+             would sell about {} too many. This is an estimate, between {from} and {to}. With the lock, it \
+             oversold nothing.",
             plural(point.rate, "buyer"),
             plural(grouped(self.hall_seats.into()), "seat"),
             amount(in_hall.mean)
@@ -134,7 +136,8 @@ impl Point {
     fn in_words(&self) -> String {
         let too_many = self.none.too_many_per_1000.map_or(0.0, |it| it.mean);
         format!(
-            "at {} per second, the shop sold {} tickets too many for each 1,000 seats without the lock, and none with it",
+            "at {} per second, the shop sold {} tickets too many for each 1,000 seats without the lock, and \
+             none with it",
             plural(self.rate, "buyer"),
             amount(too_many)
         )
@@ -204,8 +207,8 @@ mod tests {
         let curve = Curve { load: 100, seats: 20, hall_seats: 2000, points: points.into() };
         let story =
             curve.story(&report(StrategyVerdict::Pass, &curve), false, Typed::default().line_of("compare"));
-        let hall = "at 3 buyers per second. At that rate, a hall of 2,000 seats would sell about 9.0 too many. \
-                    This is an estimate, between 4.1 and 17.";
+        let hall = "at 3 buyers per second. At that rate, a hall of 2,000 seats would sell about 9.0 too \
+            many. This is an estimate, between 4.1 and 17.";
         assert!(story.happened.contains(hall), "{}", story.happened);
         let why = story.why.join(" ");
         for words in

@@ -1,6 +1,7 @@
 //! [`Course`]: the users, the requests and the tickets of a run over time.
 //!
-//! The run is divided into equal intervals. Their number has a limit, so a long run needs no more room than a short one.
+//! The run is divided into equal intervals. Their number has a limit, so a long run needs no more room than a
+//! short one.
 
 use serde::{Deserialize, Serialize};
 
@@ -73,8 +74,8 @@ impl Course {
         course
     }
 
-    /// Adds the times of a sale's tickets and of its answers "sold out". Each has the second of its answer, and its
-    /// milliseconds.
+    /// Adds the times of a sale's tickets and of its answers "sold out". Each has the second of its answer,
+    /// and its milliseconds.
     pub(crate) fn add_times_of_sale(
         &mut self,
         tickets: impl Iterator<Item = (f64, f64)>,

@@ -1,7 +1,8 @@
 //! [`Figures`]: what a run of `sale` or `run` has measured.
 //!
-//! The terminal and each report show this one value, and the JSON report has it as the field `figures`. A sale takes its counts
-//! and times from goose, which also judges its thresholds. A k6 script takes them from the requests of its summary.
+//! The terminal and each report show this one value, and the JSON report has it as the field `figures`. A
+//! sale takes its counts and times from goose, which also judges its thresholds. A k6 script takes them from
+//! the requests of its summary.
 
 mod course;
 mod text;
@@ -28,7 +29,8 @@ pub(crate) struct Figures {
     pub(crate) seconds: f64,
     /// Only a sale has these.
     pub(crate) tickets: Option<Tickets>,
-    /// Requests that `--co-mitigation` has added to the counts of goose, because a stalled shop has prevented them.
+    /// Requests that `--co-mitigation` has added to the counts of goose, because a stalled shop has prevented
+    /// them.
     pub(crate) prevented: u64,
     /// All requests together.
     pub(crate) total: Requests,
@@ -55,7 +57,8 @@ pub(crate) struct Tickets {
     pub(crate) double_clicks: usize,
     /// The charges too many, as the audit has counted them. `None` if it could not count.
     pub(crate) double_charged: Option<i64>,
-    /// The times of the answers with a new ticket. "Sold out" needs no payment and often no lock, so it has its own.
+    /// The times of the answers with a new ticket. "Sold out" needs no payment and often no lock, so it has
+    /// its own.
     pub(crate) ticket_ms: Option<Times>,
     pub(crate) sold_out_ms: Option<Times>,
 }
@@ -163,8 +166,8 @@ impl Figures {
         Some(Self { title, ..Self::of_goose(&metrics, seconds) })
     }
 
-    /// Whether the rates can be compared with those of another run. An earlier release, whose report has no course, has
-    /// divided by whole seconds.
+    /// Whether the rates can be compared with those of another run. An earlier release, whose report has no
+    /// course, has divided by whole seconds.
     pub(crate) fn has_exact_rates(&self) -> bool {
         !self.course.intervals.is_empty()
     }

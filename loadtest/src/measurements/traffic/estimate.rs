@@ -1,7 +1,8 @@
 //! Estimates the tickets too many of a large hall from the sales of many small events. Pure.
 //!
-//! Without a lock, a sale can overwrite the write of another one. That ticket is then missing in the stock, so the event sells
-//! one too many in the end. This can happen at any seat, so the damage grows with the number of seats.
+//! Without a lock, a sale can overwrite the write of another one. That ticket is then missing in the stock,
+//! so the event sells one too many in the end. This can happen at any seat, so the damage grows with the
+//! number of seats.
 
 use serde::Serialize;
 use ticketing_types::audit::AuditReport;
@@ -50,7 +51,8 @@ impl Estimate {
     }
 }
 
-/// Returns how many times more the events differ than they would if each ticket too many came by its own chance.
+/// Returns how many times more the events differ than they would if each ticket too many came by its own
+/// chance.
 fn group_size(events: &[Stock], per_seat: f64) -> f64 {
     let expected = |event: &Stock| event.taken as f64 * per_seat;
     let squares: f64 = events.iter().map(|event| (event.too_many as f64 - expected(event)).powi(2)).sum();
@@ -58,14 +60,16 @@ fn group_size(events: &[Stock], per_seat: f64) -> f64 {
     if too_many > 0.0 { (squares / too_many).max(1.0) } else { 1.0 }
 }
 
-/// Returns the range of 95 % for the mean of a count of rare events, by Byar's formula. It has a width also if the count is 0.
+/// Returns the range of 95 % for the mean of a count of rare events, by Byar's formula. It has a width also
+/// if the count is 0.
 fn poisson(count: f64) -> [f64; 2] {
     let end = |count: f64, z: f64| count * (1.0 - 1.0 / (9.0 * count) + z / (3.0 * count.sqrt())).powi(3);
     let from = if count > 0.0 { end(count, -Z).max(0.0) } else { 0.0 };
     [from, end(count + 1.0, Z)]
 }
 
-/// Returns Wilson's interval of 95 % for a share. Unlike the usual formula, it has a width also if the count is 0.
+/// Returns Wilson's interval of 95 % for a share. Unlike the usual formula, it has a width also if the count
+/// is 0.
 pub(super) fn wilson(count: f64, all: f64) -> [f64; 2] {
     let middle = count + Z * Z / 2.0;
     let radius = Z * (count * (all - count) / all + Z * Z / 4.0).sqrt();

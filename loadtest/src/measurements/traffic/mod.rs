@@ -1,10 +1,11 @@
 //! The experiment `traffic`: buyers arrive at random times, at several rates for one event. Pure.
 //!
-//! Only this rate changes. The shop's total load stays the same, because more or fewer events are on sale at once: with a load
-//! of 100 buyers per second, these are 100 events at a rate of 1, and 10 events at a rate of 10.
+//! Only this rate changes. The shop's total load stays the same, because more or fewer events are on sale at
+//! once: with a load of 100 buyers per second, these are 100 events at a rate of 1, and 10 events at a rate
+//! of 10.
 //!
-//! The events are small, so that even a slow one sells out within a round. `estimate` applies their damage to a large hall, and
-//! `race_time` measures the time that explains it.
+//! The events are small, so that even a slow one sells out within a round. `estimate` applies their damage to
+//! a large hall, and `race_time` measures the time that explains it.
 
 mod estimate;
 mod race_time;
@@ -82,7 +83,8 @@ pub struct Measured {
     pub unknown: Option<String>,
     /// Events with more tickets than seats.
     pub oversold_events: Option<u32>,
-    /// The share of oversold events that a much longer run would give, with a confidence of 95 %: from, and to.
+    /// The share of oversold events that a much longer run would give, with a confidence of 95 %: from, and
+    /// to.
     pub share_between: Option<[f64; 2]>,
     /// The median time of the purchases that got a ticket.
     pub purchase_ms: Option<f64>,
@@ -90,23 +92,26 @@ pub struct Measured {
     pub too_many_per_1000: Option<Estimate>,
     /// The tickets too many that a hall must expect at this rate.
     pub too_many_in_hall: Option<Estimate>,
-    /// How close two buyers must arrive for one to read before the other has written. Only the side without a lock has it.
+    /// How close two buyers must arrive for one to read before the other has written. Only the side without a
+    /// lock has it.
     pub race_ms: Option<f64>,
 }
 
 impl Load {
-    /// Chooses a load for a shop that has needed these times for its purchases, while it sold at full speed for a while.
+    /// Chooses a load for a shop that has needed these times for its purchases, while it sold at full speed
+    /// for a while.
     pub(crate) fn of(purchases_ms: Vec<f64>, time: Duration) -> Self {
         let load = (purchases_ms.len() as f64 / time.as_secs_f64() * SHARE_OF_FULL_SPEED) as u32;
         let buyers_per_s = (load - load % LOAD_MIN).clamp(LOAD_MIN, LOAD_MAX);
         Self { buyers_per_s, slow_ms: QUEUED_MS.max(10.0 * median(purchases_ms)) }
     }
 
-    /// Returns when the buyers of each side arrive, in a round of about these seconds. Buyer `n` wants the event `n mod events`.
+    /// Returns when the buyers of each side arrive, in a round of about these seconds. Buyer `n` wants the
+    /// event `n mod events`.
     ///
-    /// The buyers of an event come at independent random times while it is on sale. The events open at equal distances, and the
-    /// sides take turns, with the same random times. A sale that would last beyond the end of the round has its remaining part at
-    /// the beginning, so the load is even.
+    /// The buyers of an event come at independent random times while it is on sale. The events open at equal
+    /// distances, and the sides take turns, with the same random times. A sale that would last beyond the end
+    /// of the round has its remaining part at the beginning, so the load is even.
     pub(crate) fn arrivals(self, rate: u32, seconds: u32, seed: u64) -> [Vec<Duration>; 2] {
         // Each buyer has `BUYERS - 1` others to race with, and these come at the rate.
         let on_sale_s = f64::from(BUYERS - 1) / f64::from(rate);
@@ -175,8 +180,8 @@ impl Load {
     }
 }
 
-/// Returns the length of the round for a rate. A race is rare at a low rate, so that gets most of the time. With the highest
-/// load, one buyer per second gets 2,560 seats on each side.
+/// Returns the length of the round for a rate. A race is rare at a low rate, so that gets most of the time.
+/// With the highest load, one buyer per second gets 2,560 seats on each side.
 pub(crate) fn seconds(rate: u32, is_quick: bool) -> u32 {
     let (at_rate_1, shortest) = if is_quick { (28.0, 4) } else { (64.0, 5) };
     let seconds = at_rate_1 / f64::from(rate).sqrt();

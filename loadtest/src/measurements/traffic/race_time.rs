@@ -1,16 +1,18 @@
-//! Measures the time in the rule: tickets too many ≈ seats × buyers per second × the time from read to write. Pure.
+//! Measures the time in the rule: tickets too many ≈ seats × buyers per second × the time from read to write.
+//! Pure.
 //!
-//! The length of the critical section is too short for this rule. Two buyers who arrive close together wait in the same queues
-//! of the shop, where the second one catches up with the first. So the time that counts is how close two buyers must *arrive*
-//! for their sections to overlap.
+//! The length of the critical section is too short for this rule. Two buyers who arrive close together wait
+//! in the same queues of the shop, where the second one catches up with the first. So the time that counts is
+//! how close two buyers must *arrive* for their sections to overlap.
 //!
-//! The pairs of all events count, although only a pair of one event does damage. So even a run that finds no damage knows this
-//! time, and the damage is an independent check of the rule.
+//! The pairs of all events count, although only a pair of one event does damage. So even a run that finds no
+//! damage knows this time, and the damage is an independent check of the rule.
 
 /// Fewer overlaps would give a time that is mostly chance.
 const OVERLAPS_MIN: usize = 10;
 
-/// One sale without a lock. All times are in milliseconds, but the arrival may be on another clock than the section.
+/// One sale without a lock. All times are in milliseconds, but the arrival may be on another clock than the
+/// section.
 pub(super) struct Sale {
     pub(super) arrived: f64,
     pub(super) entered: f64,
@@ -57,7 +59,8 @@ mod tests {
 
     use super::*;
 
-    /// Returns the sales of one event, with 50 buyers per second. A queue lets them enter only at multiples of `queue_ms`.
+    /// Returns the sales of one event, with 50 buyers per second. A queue lets them enter only at multiples
+    /// of `queue_ms`.
     fn sales(section_ms: f64, queue_ms: f64) -> Vec<Sale> {
         let mut random = StdRng::seed_from_u64(1);
         let arrivals = sorted((0..5000).map(|_| random.random_range(0.0..100_000.0)));
@@ -68,7 +71,8 @@ mod tests {
         arrivals.into_iter().map(sale).collect()
     }
 
-    /// Lets each sale write the number that it has read minus one. Returns the tickets too many for each seat.
+    /// Lets each sale write the number that it has read minus one. Returns the tickets too many for each
+    /// seat.
     fn damage(sales: &[Sale]) -> f64 {
         let mut taken: Vec<f64> = Vec::new();
         for sale in sales {

@@ -39,7 +39,10 @@ impl Chart {
         let bars: Vec<_> = strategies.iter().filter_map(sold).collect();
         Self {
             title: "The last tickets: how many were sold",
-            note: "The worst round of each strategy. raft-unfenced is the lock alone, and raft the lock with its check.".to_owned(),
+            note:
+                "The worst round of each strategy. raft-unfenced is the lock alone, and raft the lock with \
+                 its check."
+                    .to_owned(),
             legend: &["tickets with a seat", "oversold: tickets without a seat"],
             axis: axis("tickets sold", &bars),
             bars,
@@ -67,7 +70,8 @@ impl Chart {
         }
     }
 
-    /// Compares only strategies that do the same work. Beside one that sells ten times the tickets, a lock would look fast.
+    /// Compares only strategies that do the same work. Beside one that sells ten times the tickets, a lock
+    /// would look fast.
     pub(crate) fn waiting(strategies: &[&StrategyReport]) -> Self {
         let (shown, others): (Vec<&StrategyReport>, Vec<_>) = strategies.iter().partition(|strategy| {
             strategy.name.never_oversells() && strategy.rounds.iter().all(|round| round.oversold == 0)
@@ -77,8 +81,8 @@ impl Chart {
         if !others.is_empty() {
             let names: Vec<_> = others.iter().map(|strategy| strategy.name.name()).collect();
             note += &format!(
-                " Strategies that can oversell ({}) are left out, because they do more work. They sell extra tickets, or ask \
-                 the database again, where the others answer \"sold out\" from memory.",
+                " Strategies that can oversell ({}) are left out, because they do more work. They sell extra \
+                 tickets, or ask the database again, where the others answer \"sold out\" from memory.",
                 names.join(", ")
             );
         }
@@ -120,7 +124,8 @@ fn bar(strategy: &StrategyReport, parts: Vec<f64>, words: String) -> Bar {
     Bar { name: strategy.name.name(), parts, words, is_endless: false }
 }
 
-/// Returns the times of all buyers. Those of the served buyers alone would make a shop look fast that turns most away.
+/// Returns the times of all buyers. Those of the served buyers alone would make a shop look fast that turns
+/// most away.
 fn latency(strategy: &StrategyReport) -> Bar {
     let ServedWithin { p50, p95, p99 } = strategy.medians.served_within_ms;
     let times = [p50, p95, p99];

@@ -1,6 +1,8 @@
-//! The charts with lines: the sale during an election, the reads and writes of a race, and the curve of the traffic.
+//! The charts with lines: the sale during an election, the reads and writes of a race, and the curve of the
+//! traffic.
 //!
-//! Positions are in percent, from the left and from the bottom. The page stretches the lines, and its labels keep their size.
+//! Positions are in percent, from the left and from the bottom. The page stretches the lines, and its labels
+//! keep their size.
 
 use buyers::failover::{Failover, SEATS};
 use ticketing_types::strategy::{Check, Isolation, Lock};
@@ -89,7 +91,8 @@ impl Plot {
     }
 }
 
-/// Returns the path through these positions. It has a gap at each `None`, and a single position becomes a dot.
+/// Returns the path through these positions. It has a gap at each `None`, and a single position becomes a
+/// dot.
 pub(crate) fn line(positions: impl Iterator<Item = Option<(f64, f64)>>) -> String {
     let mut path = String::new();
     let mut is_drawing = false;
@@ -110,15 +113,16 @@ impl Timeline {
         let properties = self.strategy.properties();
         match (properties.lock, properties.check) {
             (Lock::NoLock, Check::Condition) => Some(
-                "The lines overlap because atomic takes no lock. That does no harm: its write does not use the number that \
-                 was read. The database compares and subtracts in one step.",
+                "The lines overlap because atomic takes no lock. That does no harm: its write does not use \
+                 the number that was read. The database compares and subtracts in one step.",
             ),
             _ if self.strategy.is_optimistic() => Some(
-                "This strategy takes no lock. Its writes with an old number were refused and repeated; each line is the attempt \
-                 that succeeded.",
+                "This strategy takes no lock. Its writes with an old number were refused and repeated; each \
+                 line is the attempt that succeeded.",
             ),
             (Lock::Transaction(Isolation::ReadCommitted), Check::Nothing) => Some(
-                "At the level read committed, a transaction does not stop another one from reading the same number.",
+                "At the level read committed, a transaction does not stop another one from reading the same \
+                 number.",
             ),
             _ => None,
         }

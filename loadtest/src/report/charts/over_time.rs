@@ -69,7 +69,8 @@ pub(crate) fn load(figures: &Figures) -> Vec<Chart> {
     charts
 }
 
-/// A sale times its tickets and its answers "sold out" separately. A script has only the times of all requests.
+/// A sale times its tickets and its answers "sold out" separately. A script has only the times of all
+/// requests.
 fn response_times(course: &Course) -> [Line; 2] {
     let has_times_of_sale = |it: &Interval| it.ticket_p50_ms.is_some() || it.sold_out_p50_ms.is_some();
     if course.intervals.iter().any(has_times_of_sale) {

@@ -148,7 +148,8 @@ mod tests {
 
     #[test]
     fn the_table_fits_80_columns_and_puts_the_verdict_first() {
-        let why = "this shop has no Redis server: start it with --redis-url redis://127.0.0.1:6379, or leave it out";
+        let why = "this shop has no Redis server: start it with --redis-url redis://127.0.0.1:6379, or leave \
+            it out";
         let strategies =
             [report(Strategy::RaftUnfenced, 12345.0), StrategyReport::skipped(Strategy::Raft, why)];
         let table = table(&strategies);

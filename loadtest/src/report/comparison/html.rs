@@ -1,4 +1,5 @@
-//! `report.html`: a single file without scripts, fonts or requests to other hosts, for a projector and for a phone.
+//! `report.html`: a single file without scripts, fonts or requests to other hosts, for a projector and for a
+//! phone.
 //!
 //! `charts` draws its charts. The folder `templates` has the markup, which escapes all text.
 

@@ -29,9 +29,10 @@ impl Curve {
 
     pub(crate) fn method(&self) -> String {
         format!(
-            "Each event has {} seats, and {BUYERS} buyers who arrive at random times. All events together always get {} buyers \
-             per second. An event that has not sold out counts with the tickets that it has not subtracted from its stock. \
-             Compare the times at the low rates: at the high ones, the shop without a lock also sells more tickets.",
+            "Each event has {} seats, and {BUYERS} buyers who arrive at random times. All events together \
+             always get {} buyers per second. An event that has not sold out counts with the tickets that it \
+             has not subtracted from its stock. Compare the times at the low rates: at the high ones, the \
+             shop without a lock also sells more tickets.",
             self.seats, self.load
         )
     }

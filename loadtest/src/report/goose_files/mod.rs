@@ -1,9 +1,9 @@
 //! [`GooseReports`]: the reports of `sale` and `run` (`--report-file`, `--pdf-print-html`).
 //!
-//! goose writes its reports when its last user stops. That is before the audit, and goose knows no k6 threshold. So goose only
-//! writes its JSON report, into a temporary folder. When the conclusion is known, that report gets it, with our figures and
-//! corrected [`rates`]. The page and the Markdown are our own: goose's page loads its charts from the internet, and both would
-//! have its rates.
+//! goose writes its reports when its last user stops. That is before the audit, and goose knows no k6
+//! threshold. So goose only writes its JSON report, into a temporary folder. When the conclusion is known,
+//! that report gets it, with our figures and corrected [`rates`]. The page and the Markdown are our own:
+//! goose's page loads its charts from the internet, and both would have its rates.
 
 mod rates;
 mod run_folder;
@@ -38,7 +38,8 @@ pub(crate) struct GooseReports {
 }
 
 impl GooseReports {
-    /// Checks the options, and changes them so that goose writes only into a temporary folder. Changes no report.
+    /// Checks the options, and changes them so that goose writes only into a temporary folder. Changes no
+    /// report.
     pub(crate) async fn take_over(config: &mut GooseConfiguration) -> anyhow::Result<Self> {
         let mut files = files(config)?;
         let has_run_folder = run_folder::is_wanted(config);
@@ -119,7 +120,8 @@ impl GooseReports {
     }
 
     fn contents(&self, json: &Value, figures: &Figures, conclusion: &Conclusion) -> Vec<Option<String>> {
-        // For a k6 script, goose's tables would add nothing, and would have other percentiles than the summary.
+        // For a k6 script, goose's tables would add nothing, and would have other percentiles than the
+        // summary.
         let is_script = figures.tickets.is_none() && json.get("figures").is_some();
         let tables = match GooseMetrics::deserialize(&json["raw_metrics"]) {
             Ok(metrics) if !is_script => Some(Tables::of(&metrics, figures.seconds)),
@@ -137,7 +139,8 @@ impl GooseReports {
     }
 }
 
-/// goose gets each request to count it after its answer was judged, and then knows neither its host nor that it was HTTP.
+/// goose gets each request to count it after its answer was judged, and then knows neither its host nor that
+/// it was HTTP.
 fn restore_requests(report: &mut Value, hosts: &[String]) {
     report["raw_metrics"]["hosts"] = json!(hosts);
     for list in ["requests", "errors"] {
@@ -174,7 +177,8 @@ fn files(config: &GooseConfiguration) -> anyhow::Result<Vec<ReportFile>> {
     Ok(files)
 }
 
-/// Lets goose check its options. It has no function for that, but it checks them before it looks for a report to render.
+/// Lets goose check its options. It has no function for that, but it checks them before it looks for a report
+/// to render.
 async fn check_options(
     config: &GooseConfiguration,
     has_run_folder: bool,

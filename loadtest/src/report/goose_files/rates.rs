@@ -1,7 +1,8 @@
 //! Corrects the rates of goose, in its tables and in its JSON report.
 //!
-//! goose divides by whole seconds, which include the time that it needs to stop. So 12 requests in 0.1 seconds would have no
-//! rate, and 100 in 4.5 seconds a rate of 20. The counts are right, so each rate is calculated again from its count.
+//! goose divides by whole seconds, which include the time that it needs to stop. So 12 requests in 0.1
+//! seconds would have no rate, and 100 in 4.5 seconds a rate of 20. The counts are right, so each rate is
+//! calculated again from its count.
 
 use goose::metrics::GooseMetrics;
 use goose::test_plan::TestPlanStepAction;

@@ -1,7 +1,7 @@
 //! The folder of a run, for a `--report-file` without a path.
 //!
-//! goose would choose this folder itself, and not say which one it is. So this module chooses it by the same rules, and gives
-//! each flag without a path its file there.
+//! goose would choose this folder itself, and not say which one it is. So this module chooses it by the same
+//! rules, and gives each flag without a path its file there.
 
 use std::fs;
 use std::io::ErrorKind;

@@ -1,4 +1,5 @@
-//! The report of a sale or of a k6 script as Markdown. Its tables have the titles and the columns of goose's Markdown.
+//! The report of a sale or of a k6 script as Markdown. Its tables have the titles and the columns of goose's
+//! Markdown.
 
 use super::RunReport;
 use crate::measurements::figures::{Column, Requests, count, rate, time};

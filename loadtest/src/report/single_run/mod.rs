@@ -20,7 +20,8 @@ pub(crate) struct RunReport<'a> {
 }
 
 impl RunReport<'_> {
-    /// Returns the main figures, each with its name. A sale has its tickets in its story, unless an earlier release has run it.
+    /// Returns the main figures, each with its name. A sale has its tickets in its story, unless an earlier
+    /// release has run it.
     pub(super) fn lines(&self) -> Vec<(&'static str, String)> {
         let mut lines = self.figures.lines();
         if let Some(tickets) = self.figures.tickets

@@ -13,8 +13,8 @@ use crate::{command, for_each_at_once, loadtest, run};
 
 const GOOSE: [&str; 3] = ["r.html", "r.md", "r.json"];
 
-/// Starts a proxy before a shop. It answers 503 if `is_refused` accepts the path and the body, and it passes each audit
-/// through `change`.
+/// Starts a proxy before a shop. It answers 503 if `is_refused` accepts the path and the body, and it passes
+/// each audit through `change`.
 pub(super) async fn proxy(
     toy: &ToyShop,
     is_refused: impl Fn(&str, &str) -> bool + Clone + Send + Sync + 'static,
@@ -23,7 +23,12 @@ pub(super) async fn proxy(
     let (base, client) = (toy.base(), reqwest::Client::builder().no_proxy().build().unwrap());
     let forward = move |method: Method, uri: Uri, headers: HeaderMap, body: Bytes| async move {
         if is_refused(uri.path(), &String::from_utf8_lossy(&body)) {
-            let problem = serde_json::json!({ "type": "/problems/lock-unavailable", "title": "busy", "status": 503, "detail": "busy" });
+            let problem = serde_json::json!({
+                "type": "/problems/lock-unavailable",
+                "title": "busy",
+                "status": 503,
+                "detail": "busy"
+            });
             return (StatusCode::SERVICE_UNAVAILABLE, [("retry-after", "1")], axum::Json(problem))
                 .into_response();
         }
@@ -142,7 +147,8 @@ async fn a_count_that_the_audit_does_not_know_is_no_pass() {
 
 #[tokio::test]
 async fn a_comparison_whose_buyers_were_too_few_to_oversell_is_no_pass() {
-    // With seats for all, the user has chosen a run that tests nothing. With lost buyers, the evidence is missing.
+    // With seats for all, the user has chosen a run that tests nothing. With lost buyers, the evidence is
+    // missing.
     for_each_at_once([(20, 20, ("untested", Some(0))), (5, 3, ("unknown", Some(2)))], async |case| {
         let (seats, served, result) = case;
         let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());

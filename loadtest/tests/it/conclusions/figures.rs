@@ -1,5 +1,5 @@
-//! Runs sales and scripts with random answers. The test knows how many requests and errors there were, and looks for these
-//! counts and for one rate in the terminal and in every report.
+//! Runs sales and scripts with random answers. The test knows how many requests and errors there were, and
+//! looks for these counts and for one rate in the terminal and in every report.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -20,7 +20,8 @@ fn write_old(folder: &Path, names: &[&str]) {
     names.iter().for_each(|name| std::fs::write(folder.join(name), OLD).unwrap());
 }
 
-/// Returns the address of a server that is not a shop. A run fails there at once, while it waits 20 seconds for a stopped shop.
+/// Returns the address of a server that is not a shop. A run fails there at once, while it waits 20 seconds
+/// for a stopped shop.
 async fn another_server() -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());

@@ -1,5 +1,5 @@
-//! Runs each command with random thresholds, against shops that keep and that break their promise. The test knows the right
-//! verdict of each threshold, and looks for it in the terminal and in every report.
+//! Runs each command with random thresholds, against shops that keep and that break their promise. The test
+//! knows the right verdict of each threshold, and looks for it in the terminal and in every report.
 
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;

@@ -1,4 +1,5 @@
-//! One result for each run: the exit status, the terminal and the reports agree, and no old report looks like a new one.
+//! One result for each run: the exit status, the terminal and the reports agree, and no old report looks like
+//! a new one.
 
 mod examples;
 mod figures;

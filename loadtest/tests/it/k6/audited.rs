@@ -1,4 +1,5 @@
-//! `loadtest compare --script` audits each event of a script, and passes only if the script has really bought.
+//! `loadtest compare --script` audits each event of a script, and passes only if the script has really
+//! bought.
 
 use std::process::Stdio;
 
@@ -12,7 +13,8 @@ use crate::stalls::retrying_proxy;
 use crate::toy::{Defect, ToyShop};
 use crate::{command, for_each_at_once, has_row, loadtest};
 
-/// 30 buyers at once. `body` is the default function. The script reads a response only if `create` must return an id.
+/// 30 buyers at once. `body` is the default function. The script reads a response only if `create` must
+/// return an id.
 fn buyers(body: &str) -> tempfile::TempDir {
     script(&format!(
         "export const options = {{ scenarios: {{ all: {{ executor: 'per-vu-iterations', vus: 30, iterations: 1 }} }},
@@ -90,7 +92,8 @@ async fn purchases_that_are_turned_away_make_a_run_unknown() {
     for (others, note) in [
         (
             "buy(['nowhere'])",
-            "29 of 30 purchases were turned away: 29 × 422 unknown-event (the cart contains the event nowhere",
+            "29 of 30 purchases were turned away: 29 × 422 unknown-event (the cart contains the event \
+             nowhere",
         ),
         ("buy(['gala'], {}, 'no card')", "29 of 30 purchases were turned away: 29 × 400 invalid-request ("),
         (

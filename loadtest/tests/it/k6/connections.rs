@@ -1,4 +1,5 @@
-//! Connections, packed bodies and asynchronous requests, beside the real k6, with a server that writes its own bytes.
+//! Connections, packed bodies and asynchronous requests, beside the real k6, with a server that writes its
+//! own bytes.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -32,8 +33,8 @@ async fn raw_server() -> String {
     url
 }
 
-/// `/nth` answers with the number of the request on its connection. `/close` and `/reset` answer only the first one.
-/// `/after-failure` answers when the client has read the answer of `/failure`.
+/// `/nth` answers with the number of the request on its connection. `/close` and `/reset` answer only the
+/// first one. `/after-failure` answers when the client has read the answer of `/failure`.
 async fn serve(mut stream: BufReader<TcpStream>, shared: Arc<Shared>) -> Option<()> {
     let Shared { hang_ups, failure_was_read } = &*shared;
     for nth in 1.. {
@@ -111,7 +112,8 @@ async fn the_same_bodies_are_unpacked_and_the_same_are_failures() {
 async fn each_vu_has_its_own_connections() {
     let cases = ["", "noVUConnectionReuse: true", "noConnectionReuse: true"];
     for_each_at_once(cases, async |option| {
-        // The VUs take turns, so a shared connection would be free. The right result does not depend on their order.
+        // The VUs take turns, so a shared connection would be free. The right result does not depend on their
+        // order.
         let code = format!(
             "export const options = {{ scenarios: {{ a: {{ executor: 'per-vu-iterations', vus: 3, iterations: 2 }} }}, {option} }};
              const nth = (tags) => http.get(`${{__ENV.BASE_URL}}/nth`, {{ tags }}).body;
@@ -129,8 +131,8 @@ async fn each_vu_has_its_own_connections() {
 
 #[tokio::test]
 async fn an_answered_asynchronous_request_counts_however_its_iteration_ends() {
-    // A second VU waits until the answer has arrived. Then it ends its own iteration, which the first VU can see without
-    // returning to its event loop, or it interrupts the first VU.
+    // A second VU waits until the answer has arrived. Then it ends its own iteration, which the first VU can
+    // see without returning to its event loop, or it interrupts the first VU.
     let cases = [
         ("while (!exec.instance.iterationsCompleted) sleep(0.01); throw 1", "", 0),
         ("while (!exec.instance.iterationsCompleted); throw 1", "", 0),
@@ -186,8 +188,8 @@ async fn a_certificate_needs_a_known_issuer_unless_the_option_accepts_any() {
         command
     };
     let folder = script("export default () => console.log('status', http.get(__ENV.URL).status);");
-    let new = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=shop -keyout key -out cert \
-               -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE";
+    let new = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=shop -keyout key \
+        -out cert -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE";
     let made = openssl(new, folder.path()).output().await.unwrap();
     assert!(made.status.success(), "{made:?}");
     let mut server = openssl("s_server -www -accept 127.0.0.1:0 -key key -cert cert", folder.path());

@@ -1,4 +1,5 @@
-//! What k6 has added since the version whose results are recorded, and its ways to ask for a summary or a page.
+//! What k6 has added since the version whose results are recorded, and its ways to ask for a summary or a
+//! page.
 
 use serde_json::{Value, json};
 
@@ -17,7 +18,10 @@ async fn vus_alone_run_that_many_iterations_but_do_not_replace_scenarios() {
         (scenarios, "s.js -u 5", 2),
     ];
     for_each_at_once(cases, async |(options, line, count)| {
-        let folder = script(&format!("export const options = {{ {options} }}; export default () => console.log('of', exec.instance.vusInitialized);"));
+        let folder = script(&format!(
+            "export const options = {{ {options} }}; export default () => console.log('of', \
+             exec.instance.vusInitialized);"
+        ));
         let (status, printed) = ours(folder.path(), line).await;
         assert_eq!((status, printed.matches(&format!("] of {count}\n")).count()), (Some(0), count), "{line}");
         assert_eq!(printed.contains("the flag for `vus`: `vus` has no effect beside"), options == scenarios);
@@ -95,7 +99,8 @@ async fn texts_are_sorted_as_in_k6() {
 #[tokio::test]
 async fn a_space_in_a_query_is_encoded_with_a_warning_and_query_is_a_method() {
     let folder = script(
-        "export default () => { console.log(http.query(`${__ENV.URL}/?q=a b`, 'x').body); http.get(`${__ENV.URL}/a b?c`); };",
+        "export default () => { console.log(http.query(`${__ENV.URL}/?q=a b`, 'x').body); \
+         http.get(`${__ENV.URL}/a b?c`); };",
     );
     let (_, printed) = ours(folder.path(), &format!("s.js -e URL={}", echo_server().await)).await;
     assert!(printed.contains(r#""method":"QUERY""#) && printed.contains("/?q=a%20b"), "{printed}");
@@ -132,7 +137,8 @@ async fn each_mode_of_the_summary_is_accepted() {
 #[tokio::test]
 async fn the_summary_does_not_show_an_infinite_value_as_0() {
     let folder = script(
-        "import { Trend } from 'k6/metrics'; const own = new Trend('own'); export default () => own.add(1 / 0);",
+        "import { Trend } from 'k6/metrics'; const own = new Trend('own'); export default () => own.add(1 / \
+         0);",
     );
     assert!(ours(folder.path(), "s.js").await.1.contains("max=infinite"));
 }
@@ -151,7 +157,8 @@ async fn the_result_says_if_handle_summary_has_not_written_its_files() {
     let cases = [
         (
             "",
-            "({ a: `${data.metrics.http_req_sending.values.avg + data.metrics.http_req_tls_handshaking.values.max}` })",
+            "({ a: `${data.metrics.http_req_sending.values.avg + \
+             data.metrics.http_req_tls_handshaking.values.max}` })",
             None,
         ),
         (

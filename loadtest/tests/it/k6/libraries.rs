@@ -76,7 +76,8 @@ async fn what_cannot_be_loaded_is_named_with_the_next_step() {
         ),
         (
             format!(
-                "import utils from '{utils}'; console.log(utils.randomItem(['a']), require('{utils}').randomItem(['b']));"
+                "import utils from '{utils}'; console.log(utils.randomItem(['a']), \
+                 require('{utils}').randomItem(['b']));"
             ),
             0,
             "a b".to_owned(),

@@ -28,8 +28,9 @@ use tempfile::TempDir;
 const IMPORTS: &str =
     "import http from 'k6/http'; import { sleep } from 'k6'; import exec from 'k6/execution';";
 
-/// A function for scripts that causes a race in a real shop without a lock. The purchase of VU 1 waits at a breakpoint
-/// behind its read of the stock, until VU 2 has bought. `buy` sends a purchase with further headers.
+/// A function for scripts that causes a race in a real shop without a lock. The purchase of VU 1 waits at a
+/// breakpoint behind its read of the stock, until VU 2 has bought. `buy` sends a purchase with further
+/// headers.
 ///
 /// `retry` repeats a request while the shop answers "not finished" or asks for a retry.
 const OVERTAKE: &str = "
@@ -63,8 +64,8 @@ fn script(code: &str) -> TempDir {
     folder
 }
 
-/// Starts a server that describes each request; `/mirror` returns its body. The query sets the `status`, a delay in `ms`,
-/// and headers.
+/// Starts a server that describes each request; `/mirror` returns its body. The query sets the `status`, a
+/// delay in `ms`, and headers.
 pub(crate) async fn echo_server() -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());

@@ -243,7 +243,8 @@ async fn a_slow_reader_gets_each_sample_from_the_standard_output() {
         command("run s.js -o json --no-summary", folder.path()).stdout(stdout).stderr(log).spawn().unwrap();
     let log = || text(&folder.path().join("log"));
     eventually(DEADLINE, "the start", async || log().contains("default").then_some(())).await;
-    // Ten megabytes do not fit into the queue, so the test cannot end in this time, however fast the machine is.
+    // Ten megabytes do not fit into the queue, so the test cannot end in this time, however fast the machine
+    // is.
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert!(!log().contains("has ended"), "the queue has no limit");
     let mut samples = String::new();

@@ -166,6 +166,7 @@ async fn a_test_ends_early_with_the_same_status() {
             99,
         ),
     ];
-    let teardown = "export function teardown(data) { console.log('>> teardown'); if (data === 'throw') throw 1; sleep(data); }";
+    let teardown = "export function teardown(data) { console.log('>> teardown'); if (data === 'throw') throw \
+        1; sleep(data); }";
     same_code(cases.map(|(code, status)| (format!("{code}\n{teardown}"), "", status))).await;
 }

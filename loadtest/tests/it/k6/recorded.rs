@@ -1,7 +1,8 @@
-//! The results of the real k6, recorded in `recorded.json`, so that a machine without k6 can compare with them.
+//! The results of the real k6, recorded in `recorded.json`, so that a machine without k6 can compare with
+//! them.
 //!
-//! The thorough run also starts k6, and checks that it still gives these results. After you have added or changed a case,
-//! install k6 1.2, delete the file, and record all cases again:
+//! The thorough run also starts k6, and checks that it still gives these results. After you have added or
+//! changed a case, install k6 1.2, delete the file, and record all cases again:
 //!
 //! ```sh
 //! UPDATE_K6_RESULTS=1 THOROUGH=1 cargo test --workspace --test it k6::
@@ -25,7 +26,8 @@ static RESULTS: LazyLock<Mutex<BTreeMap<String, Facts>>> = LazyLock::new(|| {
     Mutex::new(results.unwrap_or_default())
 });
 
-/// Checks that our facts are those of k6. `run_k6` gets the command `k6 run`, and returns the facts of the same case.
+/// Checks that our facts are those of k6. `run_k6` gets the command `k6 run`, and returns the facts of the
+/// same case.
 pub(super) async fn assert_like_k6(case: &str, ours: &Facts, run_k6: impl AsyncFnOnce(Command) -> Facts) {
     let case = without_ports(case);
     let is_update = std::env::var_os("UPDATE_K6_RESULTS").is_some();
@@ -52,7 +54,8 @@ pub(super) async fn assert_like_k6(case: &str, ours: &Facts, run_k6: impl AsyncF
     assert_recorded("loadtest", &portable(ours), &recorded, &case);
 }
 
-/// Describes a case. A script of the repository is known by its name, and one that a test has written by its code.
+/// Describes a case. A script of the repository is known by its name, and one that a test has written by its
+/// code.
 pub(super) fn case(script: &Path, flags: &str, status: i32) -> String {
     let script = match script.strip_prefix(env!("CARGO_MANIFEST_DIR")) {
         Ok(name) => name.display().to_string(),

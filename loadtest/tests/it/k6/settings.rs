@@ -152,8 +152,10 @@ async fn each_supported_option_has_the_flag_of_k6_and_a_switch_may_have_a_value(
             99,
         ),
         (
-            "--no-setup --no-teardown=true --discard-response-bodies --no-connection-reuse --no-vu-connection-reuse",
-            "discardResponseBodies true,noConnectionReuse true,noSetup true,noTeardown true,noVUConnectionReuse true",
+            "--no-setup --no-teardown=true --discard-response-bodies --no-connection-reuse \
+             --no-vu-connection-reuse",
+            "discardResponseBodies true,noConnectionReuse true,noSetup true,noTeardown \
+             true,noVUConnectionReuse true",
             99,
         ),
         (

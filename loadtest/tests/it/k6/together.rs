@@ -149,7 +149,8 @@ async fn a_vu_that_fails_in_each_iteration_blocks_no_other() {
 
 #[tokio::test]
 async fn the_wait_has_a_limit() {
-    let code = "export default () => { if (__VU === 1) sleep(600); send('buy', 'buy'); if (__VU === 2) exec.test.abort(); };";
+    let code = "export default () => { if (__VU === 1) sleep(600); send('buy', 'buy'); if (__VU === 2) \
+        exec.test.abort(); };";
     let folder = script(&format!(
         "export const options = {{ vus: 2, iterations: 2 }};
          const send = (path, together) => http.get('{}/' + path, {{ tags: {{ together }} }}); {code}",
@@ -212,7 +213,8 @@ async fn requests_that_still_wait_when_their_scenario_ends_are_in_the_evidence()
 
 #[tokio::test]
 async fn an_arrival_rate_does_not_wait_for_its_idle_vus() {
-    let scenario = "executor: 'constant-arrival-rate', maxDuration: undefined, rate: 2, duration: '1s', preAllocatedVUs: 9";
+    let scenario = "executor: 'constant-arrival-rate', maxDuration: undefined, rate: 2, duration: '1s', \
+        preAllocatedVUs: 9";
     let run = run(scenario, "export default () => send('buy', 'buy');", 1).await;
     assert_eq!(run.evidence("buy")[1], 3);
 }

@@ -19,7 +19,8 @@ async fn the_result_of_setup_reaches_the_vus_teardown_and_the_summary_in_the_sam
     }
 }
 
-/// k6 1.2 gives the same result, but is not run here: it calls the getter while it stops `setup`, and sometimes crashes.
+/// k6 1.2 gives the same result, but is not run here: it calls the getter while it stops `setup`, and
+/// sometimes crashes.
 #[tokio::test]
 async fn a_getter_in_the_result_of_setup_becomes_its_value() {
     let files = folder(&[(

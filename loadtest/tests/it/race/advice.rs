@@ -8,7 +8,8 @@ use axum::routing::{get, post};
 
 use crate::{command, for_each_at_once, run};
 
-/// Returns the status and the text for a purchase, from its number and its body. The status 0 closes the connection.
+/// Returns the status and the text for a purchase, from its number and its body. The status 0 closes the
+/// connection.
 type Answer = fn(usize, &str) -> (u16, String);
 
 /// Tests a shop that should have four seats. With `--count`, its records have at most four tickets.

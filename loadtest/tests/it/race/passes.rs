@@ -126,7 +126,10 @@ async fn a_run_stops_after_one_retry_if_the_first_purchase_gets_an_error() {
 #[tokio::test]
 async fn a_refused_first_purchase_shows_the_missing_field_and_no_advice_to_count() {
     let (purchases, text) = race_with(|| {
-        let body = json!({ "at": "a line of a stack trace; ".repeat(200), "detail": [{ "loc": ["body", "email"] }] });
+        let body = json!({
+            "at": "a line of a stack trace; ".repeat(200),
+            "detail": [{ "loc": ["body", "email"] }]
+        });
         (StatusCode::UNPROCESSABLE_ENTITY, body.to_string()).into_response()
     })
     .await;

@@ -81,7 +81,8 @@ pub(crate) enum Trouble {
     Crashes,
     /// It answers 500 for exactly the tickets that are too many.
     HidesOversell,
-    /// It answers each order of the rush like a sale, and drops those without a seat later. Its count is one read late.
+    /// It answers each order of the rush like a sale, and drops those without a seat later. Its count is one
+    /// read late.
     Queues,
     /// It answers 500 after each sale.
     FailsAfterSale,
@@ -144,7 +145,8 @@ impl Traits {
         [1, 2, 3].map(|at| word(self.language * 4 + at)).join(" ")
     }
 
-    /// With fewer than five seats, there is no lone purchase, and the first buyer has the number after those of the rush.
+    /// With fewer than five seats, there is no lone purchase, and the first buyer has the number after those
+    /// of the rush.
     fn clicks_twice(self, buyer: usize) -> bool {
         match self.seats {
             2..=4 => buyer == self.buyers() + 2,
@@ -299,7 +301,8 @@ impl Shop {
         }
     }
 
-    /// Returns the place of a buyer in the rush, from 1. It is 0 for a buyer of the crowd, and `None` for a lone one.
+    /// Returns the place of a buyer in the rush, from 1. It is 0 for a buyer of the crowd, and `None` for a
+    /// lone one.
     fn place(&self, buyer: usize) -> Option<usize> {
         let number = buyer.saturating_sub(self.traits.twice());
         let is_in_group = self.round() > 0 && (1..=self.traits.buyers()).contains(&number);

@@ -130,7 +130,8 @@ async fn a_generated_shop_gets_a_true_verdict() {
         let mut traits = generate(seed);
         let (_, text) = race(traits, true).await;
         let is_clear = !text.contains("Unknown") && !text.contains("sold at ");
-        // A count needs answers to agree with. A lost answer can be the only one that tells a sale from a refusal.
+        // A count needs answers to agree with. A lost answer can be the only one that tells a sale from a
+        // refusal.
         let lacks_a_sale = text.contains("No purchase succeeded")
             || (matches!(traits.trouble, Trouble::Crashes | Trouble::LosesAnswers)
                 && text.contains("but 0 sales"));
@@ -141,7 +142,8 @@ async fn a_generated_shop_gets_a_true_verdict() {
         if loses_copies && traits.stock != Stock::Correct {
             traits.stock = Stock::Race;
         }
-        // A limit that docs/your-service.md states: the id of a request looks like that of a ticket if only sales have it.
+        // A limit that docs/your-service.md states: the id of a request looks like that of a ticket if only
+        // sales have it.
         let refuses_without_json =
             matches!(traits.refusal, Refusal::Page | Refusal::Redirect | Refusal::Sentence);
         if refuses_without_json && traits.keys == Keys::ChecksStockFirst {

@@ -6,8 +6,8 @@ use crate::stalls::{BROKEN_PROMISE, run_contested};
 use crate::toy::{Defect, ToyShop};
 use crate::{command, for_each_at_once, loadtest, real_shop, report, run, says};
 
-const SALE: &str = "sale --users 4 --iterations 1 --events 1 --threshold double_charged==0 --threshold error-rate==0 \
-                    --report-file report.json --report-file r.html";
+const SALE: &str = "sale --users 4 --iterations 1 --events 1 --threshold double_charged==0 --threshold \
+    error-rate==0 --report-file report.json --report-file r.html";
 
 #[tokio::test]
 async fn the_threshold_on_double_charges_needs_a_buyer_who_has_bought_with_a_double_click() {
@@ -27,7 +27,8 @@ async fn the_threshold_on_double_charges_needs_a_buyer_who_has_bought_with_a_dou
             forgets,
             "fail",
             1,
-            "charged 2 cards twice. With the lock, the shop sold 6 tickets for 9 seats. This was not expected",
+            "charged 2 cards twice. With the lock, the shop sold 6 tickets for 9 seats. This was not \
+             expected",
         ),
     ];
     for_each_at_once(cases, async |(flags, defect, verdict, status, words)| {
@@ -51,10 +52,13 @@ async fn the_threshold_on_double_charges_needs_a_buyer_who_has_bought_with_a_dou
 async fn only_without_the_lock_on_the_money_are_cards_charged_twice_as_often_as_the_ledger_says() {
     let (target, out) = (real_shop().await, tempfile::tempdir().unwrap());
     let shop = &target.shop;
-    // The delay keeps the first click between its read and its write, so the second one meets it also on a busy machine.
+    // The delay keeps the first click between its read and its write, so the second one meets it also on a
+    // busy machine.
     let fault = shop.http().put(format!("{}/v1/faults/checkout.critical-section", shop.base()));
     fault.json(&json!({ "effect": "delay=500ms" })).send().await.unwrap().error_for_status().unwrap();
-    let script = "capacity = 100\ndouble_clicks = '100%'\nstages = [{ duration = 0, target = 4 }, { duration = 1, target = 4 }]";
+    let script = "capacity = 100\n\
+        double_clicks = '100%'\n\
+        stages = [{ duration = 0, target = 4 }, { duration = 1, target = 4 }]";
     std::fs::write(out.path().join("s.toml"), script).unwrap();
     let words = SALE.replace("--users 4 --iterations 1", "--script s.toml");
     let gateway = &shop.instances("gateway").await.unwrap()[0];

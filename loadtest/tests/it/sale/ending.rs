@@ -46,7 +46,8 @@ async fn a_sale_first_says_what_happened_and_the_command_that_it_suggests_works(
 #[tokio::test]
 async fn tickets_and_refusals_are_timed_apart_and_no_time_has_the_wait_for_a_rival() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
-    // The second buyer comes after 4 seconds, so the first one waits for a rival as long as it may: 1.5 seconds.
+    // The second buyer comes after 4 seconds, so the first one waits for a rival as long as it may: 1.5
+    // seconds.
     let flags =
         "--users 2 --increase-rate 0.25 --iterations 1 --events 1 --capacity 1 --transaction-log t.json";
     let (_, text) =

@@ -15,7 +15,8 @@ use crate::{command, for_each_at_once, loadtest, report};
 
 const ERASE_BELOW: &str = "\r\x1b[J";
 
-/// Runs a sale in a terminal, with a shop that oversells. Presses Ctrl-C when the terminal has got the text, if there is one.
+/// Runs a sale in a terminal, with a shop that oversells. Presses Ctrl-C when the terminal has got the text,
+/// if there is one.
 async fn in_terminal(flags: &str, until: Option<&str>) -> String {
     let terminal = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
     rustix::io::fcntl_setfd(&terminal, rustix::io::FdFlags::CLOEXEC).unwrap();

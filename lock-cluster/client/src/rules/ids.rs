@@ -1,9 +1,10 @@
-//! The ids of one session's attempts: assigned in order, finished in any order, acknowledged up to one number.
+//! The ids of one session's attempts: assigned in order, finished in any order, acknowledged up to one
+//! number.
 //!
-//! The cluster remembers the answer to every id until the client acknowledges it, and at most 1,024 of them per session.
-//! An acknowledgement covers all ids up to one number, so a lock that is held for long keeps all later answers
-//! remembered. A session therefore assigns at most [`Ids::SPAN_MAX`] ids beyond the last acknowledged one. Then the client
-//! continues with a new session.
+//! The cluster remembers the answer to every id until the client acknowledges it, and at most 1,024 of them
+//! per session. An acknowledgement covers all ids up to one number, so a lock that is held for long keeps all
+//! later answers remembered. A session therefore assigns at most [`Ids::SPAN_MAX`] ids beyond the last
+//! acknowledged one. Then the client continues with a new session.
 
 use std::collections::BTreeSet;
 
@@ -36,7 +37,8 @@ impl Ids {
         Some(self.last)
     }
 
-    /// Marks an attempt that holds nothing and waits for nothing any more. `answered`: the cluster knows the id.
+    /// Marks an attempt that holds nothing and waits for nothing any more. `answered`: the cluster knows the
+    /// id.
     pub(super) fn finish(&mut self, id: u64, answered: bool) {
         debug_assert!(id <= self.last && id > 0, "only an assigned id can be finished");
         if answered {

@@ -1,10 +1,12 @@
-//! The decisions of a client, without I/O, clocks or randomness: the caller passes in the time and the random numbers.
+//! The decisions of a client, without I/O, clocks or randomness: the caller passes in the time and the random
+//! numbers.
 //!
-//! * [`Session`]: when to send a keep-alive, from when on the session counts as lost, what an answer means for an attempt.
+//! * [`Session`]: when to send a keep-alive, from when on the session counts as lost, what an answer means
+//!   for an attempt.
 //! * [`Route`]: which member to ask next, and when.
 //!
-//! [`LockClient`](crate::LockClient) runs these rules over real connections. The simulation (`lock-sim`) runs the same
-//! rules against a simulated cluster, with clocks that differ and messages that are lost.
+//! [`LockClient`](crate::LockClient) runs these rules over real connections. The simulation (`lock-sim`) runs
+//! the same rules against a simulated cluster, with clocks that differ and messages that are lost.
 //!
 //! All times are durations since any fixed moment, on a clock that continues while the machine sleeps.
 

@@ -1,11 +1,13 @@
 //! Which member to ask next.
 //!
-//! Every request can be repeated safely, because the client chooses all ids and the cluster remembers its answers. So an
-//! answer that says what happened ends the call. Anything else (a timeout, a closed connection, a member that does not
-//! lead) leaves the outcome unknown, and the same request goes to another member.
+//! Every request can be repeated safely, because the client chooses all ids and the cluster remembers its
+//! answers. So an answer that says what happened ends the call. Anything else (a timeout, a closed
+//! connection, a member that does not lead) leaves the outcome unknown, and the same request goes to another
+//! member.
 //!
-//! A call asks each member once, and then pauses. The member that is proven to lead comes first, then the one that another
-//! member names as the leader. A follower may still name a leader that has failed, so its word is not proof.
+//! A call asks each member once, and then pauses. The member that is proven to lead comes first, then the one
+//! that another member names as the leader. A follower may still name a leader that has failed, so its word
+//! is not proof.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -14,8 +16,8 @@ use std::time::Duration;
 use lock_api::{Problem, Reason};
 use rand::{Rng, RngExt as _};
 
-/// The first and the longest pause. Many clients lose the leader at the same moment, so half of each pause is random. The
-/// longest one is much shorter than an election.
+/// The first and the longest pause. Many clients lose the leader at the same moment, so half of each pause is
+/// random. The longest one is much shorter than an election.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(160);
 
@@ -97,8 +99,8 @@ impl Route {
         self.asked.clear();
     }
 
-    /// Handles the reply of `node`; `None`: it did not reply. Returns the final answer, or how long to pause before the
-    /// next member is asked.
+    /// Handles the reply of `node`; `None`: it did not reply. Returns the final answer, or how long to pause
+    /// before the next member is asked.
     pub fn replied<T>(
         &mut self,
         nodes: &Nodes,

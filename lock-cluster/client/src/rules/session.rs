@@ -8,9 +8,9 @@ use lock_core::{AcquireId, SessionId, TtlMs};
 
 use super::ids::Ids;
 
-/// The cluster measures the time to live on its leader's clock, and the client on its own. Clocks differ by up to 0.5 ‰
-/// while they are being corrected. So a client relies on its session for a little less than the time to live: 2.5 ms of
-/// 5 seconds. The fencing token covers larger differences.
+/// The cluster measures the time to live on its leader's clock, and the client on its own. Clocks differ by
+/// up to 0.5 ‰ while they are being corrected. So a client relies on its session for a little less than the
+/// time to live: 2.5 ms of 5 seconds. The fencing token covers larger differences.
 const CLOCK_MARGIN: u32 = 2_000;
 /// The shortest time between two keep-alives.
 const KEEP_ALIVE_PAUSE: Duration = Duration::from_millis(50);
@@ -99,7 +99,8 @@ impl Session {
         self.is_retired && self.ids.all_are_finished()
     }
 
-    /// When to send the next keep-alive: after a third of the time to live, or soon if it has something to acknowledge.
+    /// When to send the next keep-alive: after a third of the time to live, or soon if it has something to
+    /// acknowledge.
     pub fn keep_alive_at(&self) -> Duration {
         let soon = self.is_finished() || self.ids.are_piling_up();
         self.sent_at + if soon { KEEP_ALIVE_PAUSE } else { self.ttl / 3 }
@@ -118,7 +119,8 @@ impl Session {
             // Too late: callers may have seen the loss already.
             _ if self.is_lost(now) => self.lose(),
             Ok(done) => {
-                // Counts from before the request was sent. The cluster counts from its arrival, which is later.
+                // Counts from before the request was sent. The cluster counts from its arrival, which is
+                // later.
                 self.lost_at = self.lost_at.max(sent_at + relied_on(self.ttl));
                 if let Some(id) = self.acknowledging.take() {
                     self.ids.acknowledge(id);
@@ -147,8 +149,9 @@ impl Session {
         self.broken.contains(&id)
     }
 
-    /// Handles the answer to an acquire. `in_doubt`: an earlier try of the same call has no answer, so it may have been
-    /// carried out. An attempt that has not [finished](Self::has_finished) afterwards must be released.
+    /// Handles the answer to an acquire. `in_doubt`: an earlier try of the same call has no answer, so it may
+    /// have been carried out. An attempt that has not [finished](Self::has_finished) afterwards must be
+    /// released.
     pub fn acquired(&mut self, id: AcquireId, answer: Answer, in_doubt: bool) -> Acquired {
         let problem = match answer {
             Ok(Done::Granted(granted)) => return Acquired::Granted(granted),
@@ -181,8 +184,8 @@ impl Session {
 
     /// Handles the answer to a release. Returns `None` if the release must be sent again after a pause.
     ///
-    /// The cluster also accepts the release of an id that it has never seen. An acquire with this id that arrives later is
-    /// then not granted.
+    /// The cluster also accepts the release of an id that it has never seen. An acquire with this id that
+    /// arrives later is then not granted.
     pub fn released(&mut self, id: AcquireId, answer: Answer) -> Option<Result<(), Problem>> {
         match answer {
             Err(problem) if problem.reason != Reason::NotHeld => {

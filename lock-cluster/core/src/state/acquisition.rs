@@ -33,7 +33,8 @@ pub(super) struct Active {
     pub(super) phase: Phase,
 }
 
-/// A client can send the same request several times. These are the deliveries that are not abandoned: see [`Delivery`].
+/// A client can send the same request several times. These are the deliveries that are not abandoned: see
+/// [`Delivery`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Deliveries {
     Known(Vec<Delivery>),

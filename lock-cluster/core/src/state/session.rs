@@ -109,7 +109,8 @@ impl LockState {
         self.index.session_ends.insert((session.expires_at, session_id));
     }
 
-    /// Replaces an acquisition by the reason of its end, or forgets it if the client has already acknowledged it.
+    /// Replaces an acquisition by the reason of its end, or forgets it if the client has already acknowledged
+    /// it.
     pub(super) fn finish(&mut self, key: AcquisitionKey, reason: EndReason) {
         let session = self.sessions.get_mut(&key.session_id).expect("the session is open");
         let acquisition = session.acquisitions.remove(&key.acquire_id).expect("the acquisition is known");

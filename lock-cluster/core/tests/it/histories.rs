@@ -114,7 +114,9 @@ fn any_step() -> impl Strategy<Value = Timed> {
     ];
     let step = prop_oneof![
         20 => command().prop_map(Step::Apply),
-        6 => (name(), any::<bool>(), action()).prop_map(|(name, holder, action)| Step::Target(name, holder, action)),
+        6 => (name(), any::<bool>(), action()).prop_map(
+            |(name, holder, action)| Step::Target(name, holder, action)
+        ),
         4 => any::<prop::sample::Index>().prop_map(|index| Step::Repeat(index.index(1 << 16))),
         1 => Just(Step::Restore),
     ];

@@ -225,7 +225,8 @@ impl Runner {
         let Counts { sessions, locks, holders, waiters, acquisitions } = self.state.counts();
         self.print(&format!("at {}, last token {}", self.state.now(), self.state.last_token()));
         self.print(&format!(
-            "{sessions} sessions, {locks} locks, {holders} holders, {waiters} waiters, {acquisitions} remembered"
+            "{sessions} sessions, {locks} locks, {holders} holders, {waiters} waiters, {acquisitions} \
+             remembered"
         ));
         if let Some(deadline) = self.state.next_deadline() {
             self.print(&format!("next deadline: {deadline}"));

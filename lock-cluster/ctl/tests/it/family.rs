@@ -1,4 +1,5 @@
-//! No process of a command outlives the lock, and the command has the terminal that it would have without `lockctl`.
+//! No process of a command outlives the lock, and the command has the terminal that it would have without
+//! `lockctl`.
 #![cfg(target_os = "linux")]
 
 use std::fs::{self, File};
@@ -49,7 +50,8 @@ impl Job {
         eventually(DEADLINE, file, read).await
     }
 
-    /// Waits until the keeper has left the job's process group, which it does right after it has started the command.
+    /// Waits until the keeper has left the job's process group, which it does right after it has started the
+    /// command.
     async fn keeper(&self) -> Pid {
         let keeper = pid(&self.read("keeper").await);
         eventually(DEADLINE, "the keeper", async || {

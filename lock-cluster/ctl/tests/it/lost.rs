@@ -59,7 +59,8 @@ async fn forward(url: &str) -> (String, JoinSet<()>) {
     (here, tasks)
 }
 
-/// `lockctl` leaves 100 ms between its SIGKILL and the end of the session, so this needs a machine that reacts within that time.
+/// `lockctl` leaves 100 ms between its SIGKILL and the end of the session, so this needs a machine that
+/// reacts within that time.
 #[cfg_attr(target_os = "linux", thorough::only)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]

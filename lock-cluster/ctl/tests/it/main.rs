@@ -1,7 +1,7 @@
 //! `lockctl` as a shell runs it, against a real node.
 //!
-//! What it runs here ends with its standard input, whose other end the test holds: so it ends with the test, however
-//! that ends. (`exec 3<&0`: a shell gives what it starts in the background another input.)
+//! What it runs here ends with its standard input, whose other end the test holds: so it ends with the test,
+//! however that ends. (`exec 3<&0`: a shell gives what it starts in the background another input.)
 
 mod backup;
 mod clock_jumps;
@@ -91,7 +91,8 @@ impl Shell {
     }
 }
 
-/// Starts a command that says `held` when it holds its lock. Its input is taken from it: to wait for it would close that.
+/// Starts a command that says `held` when it holds its lock. Its input is taken from it: to wait for it would
+/// close that.
 async fn held(mut command: Command) -> (Child, ChildStdin) {
     let mut holder = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it runs");
     let stdout = holder.stdout.take().expect("a pipe");

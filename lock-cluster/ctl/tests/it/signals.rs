@@ -25,8 +25,8 @@ async fn a_signal_to_lockctl_reaches_the_command_and_the_lock_is_given_back() {
         let status = tokio::time::timeout(DEADLINE, holder.wait()).await;
         let status = status.expect("it ends in time").expect("it ends");
         assert_eq!(status.code(), Some(3), "SIG{signal}");
-        // A slow node can finish the release after `lockctl` has exited. The session lasts longer than this test waits,
-        // so only a release can free the lock.
+        // A slow node can finish the release after `lockctl` has exited. The session lasts longer than this
+        // test waits, so only a release can free the lock.
         let is_free = async || (shell.json(&["list"]).await["locks"] == serde_json::json!([])).then_some(());
         eventually(BEFORE_EXPIRY, &format!("no lock after SIG{signal}"), is_free).await;
     });

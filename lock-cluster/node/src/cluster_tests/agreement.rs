@@ -87,7 +87,8 @@ async fn a_lagging_and_a_new_node_are_given_the_snapshot() {
     cluster.remove(lost).await.unwrap();
     cluster.in_step().await;
 
-    // Only the two nodes that have received a snapshot are left. They must answer like those that have applied the log.
+    // Only the two nodes that have received a snapshot are left. They must answer like those that have
+    // applied the log.
     cluster.stop(leader).await;
     let again = cluster.acquire_now(session_id, 1, "gate").await;
     assert_eq!(again, first, "remembered answers travel in snapshots");

@@ -35,7 +35,8 @@ async fn an_acquire_of_a_held_lock_is_dropped_at_each_await() {
         let id = AcquireId::new(polls as u64 + 1);
         acquire_now(&service, holder, id.get(), "gate").await;
         let acquire = service.acquire(session_id, id, names(&["gate"]), wait(60_000));
-        // The lock is handed over as soon as the acquire waits, so it is also dropped between the grant and its answer.
+        // The lock is handed over as soon as the acquire waits, so it is also dropped between the grant and
+        // its answer.
         let hand_over = async {
             eventually(DEADLINE, "it waits", async || (service.status().waiters == 1).then_some(())).await;
             release(&service, holder, id).await;
@@ -77,7 +78,8 @@ async fn a_client_that_hangs_up_after_an_election_leaves_no_waiter() {
     cluster.allow_elections();
     assert!(waiter.await.unwrap().is_err(), "another node has to be asked");
 
-    // It does not repeat the acquire, which is abandoned after a while. So a release grants the lock to no vanished client.
+    // It does not repeat the acquire, which is abandoned after a while. So a release grants the lock to no
+    // vanished client.
     let service = cluster.lead().await;
     eventually(BEFORE_EXPIRY, "it is abandoned", async || (service.status().waiters == 0).then_some(()))
         .await;

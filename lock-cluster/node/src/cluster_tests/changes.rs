@@ -12,7 +12,8 @@ async fn a_change_whose_leader_died_half_way_is_finished_by_the_next_one() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.pin_leader().await;
     cluster.in_step().await;
-    // Removing two voters takes two entries. The voter that stays is stopped, so the change cannot get beyond the first.
+    // Removing two voters takes two entries. The voter that stays is stopped, so the change cannot get beyond
+    // the first.
     let (next, stopped) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.stop(stopped).await;
     let stays = BTreeSet::from([stopped as u64 + 1]);
@@ -122,7 +123,10 @@ async fn a_removed_node_learns_of_it_and_grants_nothing() {
         .await;
         let acquired = service.acquire(session_id, AcquireId::new(1), names(&["gate"]), WaitMs::ZERO).await;
         assert!(
-            matches!(&acquired, Err(problem) if matches!(problem.reason, Reason::NotLeader | Reason::NoLeader)),
+            matches!(
+                &acquired,
+                Err(problem) if matches!(problem.reason, Reason::NotLeader | Reason::NoLeader)
+            ),
             "{acquired:?}"
         );
     }

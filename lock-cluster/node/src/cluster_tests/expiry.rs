@@ -1,5 +1,5 @@
-//! The promise that a session ends within a second after its time to live. The clock is paused and the disk answers at
-//! once, so the times do not depend on the machine.
+//! The promise that a session ends within a second after its time to live. The clock is paused and the disk
+//! answers at once, so the times do not depend on the machine.
 
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};

@@ -65,8 +65,8 @@ async fn a_cluster_is_founded_when_all_members_answer_and_each_writes_down_its_i
     identity_of(&cluster, new, name).await;
 }
 
-/// Two of three have lost their disks, and the third, which has the only copy, is down. The two are a majority, and must not
-/// found another cluster.
+/// Two of three have lost their disks, and the third, which has the only copy, is down. The two are a
+/// majority, and must not found another cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_majority_of_empty_disks_founds_no_second_cluster_while_the_third_may_have_the_first() {
     let mut cluster = Cluster::start(3).await;

@@ -37,7 +37,8 @@ fn large_state() -> LockState {
     state
 }
 
-/// Also returns the processor time that this thread has used for the work. Other programs on the machine do not add to it.
+/// Also returns the processor time that this thread has used for the work. Other programs on the machine do
+/// not add to it.
 async fn on_this_thread<T>(work: impl Future<Output = T>) -> (T, Duration) {
     let used = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
     let before = used();
@@ -63,6 +64,7 @@ async fn a_large_snapshot_delays_no_other_task() {
     let (built, building) =
         on_this_thread(RaftSnapshotBuilder::<Cfg<crate::Tokio>>::build_snapshot(&mut builder)).await;
     built.unwrap();
-    // If this thread decoded or encoded the state itself, it would need about as long as it did above, or longer.
+    // If this thread decoded or encoded the state itself, it would need about as long as it did above, or
+    // longer.
     assert!(installing.max(building) < encoding / 2, "{installing:?} and {building:?}, against {encoding:?}");
 }

@@ -1,8 +1,9 @@
 //! Several nodes in one process, with real sockets and real files, through failures of one or all of them.
 //!
-//! These tests are inside the crate because they need what clients cannot reach: a snapshot every few entries, a node's disk,
-//! its fault points. The tests over HTTP are in `tests/it`. `testkit::LockCluster` does not fit here: its nodes are
-//! those of a second copy of this crate, whose private parts these tests cannot reach.
+//! These tests are inside the crate because they need what clients cannot reach: a snapshot every few
+//! entries, a node's disk, its fault points. The tests over HTTP are in `tests/it`. `testkit::LockCluster`
+//! does not fit here: its nodes are those of a second copy of this crate, whose private parts these tests
+//! cannot reach.
 
 mod agreement;
 mod bounds;

@@ -45,7 +45,10 @@ async fn a_leader_that_is_cut_off_is_replaced_and_reports_an_unknown_outcome() {
     let acquired =
         cluster.service(old).acquire(session_id, AcquireId::new(3), names(&["yard"]), WaitMs::ZERO).await;
     assert!(
-        matches!(&acquired, Err(problem) if matches!(problem.reason, Reason::OutcomeUnknown | Reason::NoLeader)),
+        matches!(
+            &acquired,
+            Err(problem) if matches!(problem.reason, Reason::OutcomeUnknown | Reason::NoLeader)
+        ),
         "{acquired:?}"
     );
     let waited =

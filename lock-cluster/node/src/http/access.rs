@@ -1,7 +1,8 @@
 //! Which requests are answered: those of clients, and of administrators.
 //!
-//! Both are recognised by a bearer token. Without a client token, all requests are clients'. Without an administrator's token,
-//! none is an administrator's, not even from the same machine: a reverse proxy would send them all from there.
+//! Both are recognised by a bearer token. Without a client token, all requests are clients'. Without an
+//! administrator's token, none is an administrator's, not even from the same machine: a reverse proxy would
+//! send them all from there.
 
 use axum::extract::{FromRequestParts, Request, State};
 use axum::http::request::Parts;
@@ -19,8 +20,8 @@ pub(crate) struct Tokens {
     pub(crate) admin: Option<Secret>,
 }
 
-/// Answers only clients and administrators. It runs before a body is read and before a connection is upgraded. Health,
-/// metrics and the API's description stay open: they contain nothing about locks.
+/// Answers only clients and administrators. It runs before a body is read and before a connection is
+/// upgraded. Health, metrics and the API's description stay open: they contain nothing about locks.
 pub(super) async fn clients_only(State(api): State<Api>, request: Request, next: Next) -> Response {
     let Tokens { client, admin } = &*api.tokens;
     let shows = |token| bearer::shows(request.headers(), token);

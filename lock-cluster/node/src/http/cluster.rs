@@ -30,7 +30,8 @@ pub(crate) struct LogQuery {
 
 /// Show the end of the log
 ///
-/// This member's own log: the last 16 applied entries that have an action, and up to 8 entries that are not applied yet.
+/// This member's own log: the last 16 applied entries that have an action, and up to 8 entries that are not
+/// applied yet.
 #[utoipa::path(
     get, path = "/v1/cluster/log", tag = "cluster", params(LogQuery),
     responses(
@@ -47,8 +48,8 @@ pub(crate) async fn log(
 
 /// Add a member
 ///
-/// The member must be running. It receives the log first; with `voter` it votes once it has all of it. Repeating the
-/// request is safe.
+/// The member must be running. It receives the log first; with `voter` it votes once it has all of it.
+/// Repeating the request is safe.
 #[utoipa::path(
     post, path = "/v1/cluster/members", tag = "cluster", request_body = AddMember, security(("admin" = [])),
     responses(
@@ -83,7 +84,10 @@ pub(crate) async fn add_member(
     responses(
         (status = 200, body = ClusterStatus), (status = 401, description = "unauthorized"),
         (status = 403, description = "admin-disabled"), (status = 409, description = "membership-refused"),
-        (status = 421, description = "not-leader"), (status = 503, description = "no-leader, membership-pending and others"),
+        (status = 421, description = "not-leader"), (
+            status = 503,
+            description = "no-leader, membership-pending and others"
+        ),
     )
 )]
 pub(crate) async fn promote_member(
@@ -97,15 +101,22 @@ pub(crate) async fn promote_member(
 
 /// Remove a member
 ///
-/// Voter or not, running or not. The leader may remove itself, and hands over then. Refused if too few of the others
-/// answer. If one of them fails at that moment, the answer says for which member the change waits, and the leader
-/// completes it. Repeating the request is safe.
+/// Voter or not, running or not. The leader may remove itself, and hands over then. Refused if too few of the
+/// others answer. If one of them fails at that moment, the answer says for which member the change waits, and
+/// the leader completes it. Repeating the request is safe.
 #[utoipa::path(
-    delete, path = "/v1/cluster/members/{id}", tag = "cluster", params(("id" = u64, Path)), security(("admin" = [])),
+    delete, path = "/v1/cluster/members/{id}", tag = "cluster", params(("id" = u64, Path)),
+    security(("admin" = [])),
     responses(
         (status = 200, body = ClusterStatus), (status = 401, description = "unauthorized"),
-        (status = 403, description = "admin-disabled"), (status = 409, description = "last-member, membership-refused"),
-        (status = 421, description = "not-leader"), (status = 503, description = "no-leader, membership-pending and others"),
+        (status = 403, description = "admin-disabled"), (
+            status = 409,
+            description = "last-member, membership-refused"
+        ),
+        (status = 421, description = "not-leader"), (
+            status = 503,
+            description = "no-leader, membership-pending and others"
+        ),
     )
 )]
 pub(crate) async fn remove_member(
@@ -136,15 +147,16 @@ pub(crate) async fn backup(State(api): State<Api>, _admin: Admin) -> Result<Json
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct RestoreQuery {
-    /// All later tokens are higher than this one, which is at least the backup's [default: the backup's plus 2^32].
+    /// All later tokens are higher than this one, which is at least the backup's [default: the backup's plus
+    /// 2^32].
     token_floor: Option<u64>,
 }
 
 /// Restore a backup
 ///
-/// Makes all later fencing tokens higher than those of the lost cluster, also than those that it granted after the
-/// backup. The sessions and locks of this cluster stay as they are. Repeating the request is safe, and so is a restore
-/// into a cluster that was in use: tokens only ever go up.
+/// Makes all later fencing tokens higher than those of the lost cluster, also than those that it granted
+/// after the backup. The sessions and locks of this cluster stay as they are. Repeating the request is safe,
+/// and so is a restore into a cluster that was in use: tokens only ever go up.
 #[utoipa::path(
     post, path = "/v1/cluster/restore", tag = "cluster", security(("admin" = [])), params(RestoreQuery),
     request_body = Backup,

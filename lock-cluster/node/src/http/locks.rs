@@ -1,8 +1,8 @@
 //! Shows locks, and breaks them.
 //!
-//! The name of a lock is everything after `/v1/locks/`, percent-decoded once: `a/../b` is not `b`, and `%2F` is a slash
-//! like any other. To break the lock `a`, send a POST to `a/break`. This slash must not be encoded: `a%2Fbreak` is the name of
-//! a lock.
+//! The name of a lock is everything after `/v1/locks/`, percent-decoded once: `a/../b` is not `b`, and `%2F`
+//! is a slash like any other. To break the lock `a`, send a POST to `a/break`. This slash must not be
+//! encoded: `a%2Fbreak` is the name of a lock.
 //!
 //! URL libraries resolve `.` and `..` in a path before they send it. So these two names are given as a query:
 //! `GET /v1/locks?name=..`, `POST /v1/locks/break?name=..`.
@@ -22,8 +22,8 @@ use crate::service::refused;
 
 const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 1_000;
-/// Waiters in the list of each lock. A thousand locks may have four thousand waiters each, and the state cannot change
-/// while it is read.
+/// Waiters in the list of each lock. A thousand locks may have four thousand waiters each, and the state
+/// cannot change while it is read.
 const WAITERS_MAX: usize = 100;
 /// Waiters in one answer, which is therefore about a megabyte at most.
 const WAITERS_TOTAL_MAX: usize = 1_000;
@@ -105,9 +105,9 @@ pub(crate) async fn show(
 
 /// Break a lock
 ///
-/// Takes the lock away from the holder with this token, with all locks that were granted together with it. The next
-/// waiters get them. The old holder learns of it with its next keep-alive, and databases that have seen a higher token refuse
-/// its writes.
+/// Takes the lock away from the holder with this token, with all locks that were granted together with it.
+/// The next waiters get them. The old holder learns of it with its next keep-alive, and databases that have
+/// seen a higher token refuse its writes.
 #[utoipa::path(
     post, path = "/v1/locks/{name}/break", tag = "locks", params(("name" = String, Path), BreakQuery),
     request_body = Break, security(("admin" = [])),

@@ -1,7 +1,7 @@
 //! The client port: JSON over HTTP, and the binary pipe.
 //!
-//! Handlers read a request, pass it to the [`LockService`], and turn the answer into a status and a body. Every error is
-//! a problem document (RFC 9457), also the errors of the framework.
+//! Handlers read a request, pass it to the [`LockService`], and turn the answer into a status and a body.
+//! Every error is a problem document (RFC 9457), also the errors of the framework.
 //!
 //! | method, path | answer |
 //! |---|---|
@@ -17,7 +17,8 @@
 //! | `POST /v1/cluster/members`, `POST /v1/cluster/members/{id}/promote`, `DELETE /v1/cluster/members/{id}` | 200 (administrators) |
 //! | `GET /v1/cluster/backup`, `POST /v1/cluster/restore` | 200 (administrators) |
 //!
-//! When a client disconnects, the server drops the handler. That drops the service's future, which gives an acquire up.
+//! When a client disconnects, the server drops the handler. That drops the service's future, which gives an
+//! acquire up.
 
 mod access;
 mod cluster;
@@ -133,7 +134,8 @@ fn routes(api: Api) -> Router {
         .route("/v1/sessions/{session_id}/acquisitions/{acquire_id}", delete(sessions::release))
         .route(lock_api::PATH, get(pipe::open))
         .route("/v1/locks", get(locks::list))
-        // A wildcard matches at least one character. Without this route, the empty name would be an unknown path.
+        // A wildcard matches at least one character. Without this route, the empty name would be an unknown
+        // path.
         .route("/v1/locks/", get(locks::empty_name).post(locks::empty_name))
         // Nothing can follow a wildcard, so `break_lock` itself checks that the path ends with `/break`.
         .route("/v1/locks/{*name}", get(locks::show).post(locks::break_lock))
@@ -153,12 +155,13 @@ fn routes(api: Api) -> Router {
 #[openapi(
     info(
         title = "Lock cluster",
-        description = "Named locks with fencing tokens, replicated by Raft. Commands and linearizable reads are answered \
-                       by the leader; every other member answers 421 and names it. Errors are RFC 9457 problems; `type` is \
-                       `/problems/<slug>`, and the responses below name the slugs."
+        description = "Named locks with fencing tokens, replicated by Raft. Commands and linearizable reads \
+            are answered by the leader; every other member answers 421 and names it. Errors are RFC 9457 \
+            problems; `type` is `/problems/<slug>`, and the responses below name the slugs."
     ),
     paths(
-        sessions::open, sessions::keep_alive, sessions::close, sessions::acquire, sessions::release, pipe::open,
+        sessions::open, sessions::keep_alive, sessions::close, sessions::acquire,
+        sessions::release, pipe::open,
         locks::list, locks::show, locks::break_lock,
         cluster::status, cluster::log, cluster::add_member, cluster::promote_member, cluster::remove_member,
         cluster::backup, cluster::restore,

@@ -27,9 +27,19 @@ pub(crate) struct OwnSession {
     put, path = "/v1/sessions/{session_id}", tag = "sessions",
     params(("session_id" = uuid::Uuid, Path)), request_body = OpenSession,
     responses(
-        (status = 201, body = OwnSession), (status = 200, body = OwnSession, description = "it was open before"),
-        (status = 400, description = "invalid-request"), (status = 421, description = "not-leader, with `leader`"),
-        (status = 429, description = "too-many-sessions"), (status = 503, description = "no-leader and others, with Retry-After"),
+        (status = 201, body = OwnSession), (
+            status = 200,
+            body = OwnSession,
+            description = "it was open before"
+        ),
+        (status = 400, description = "invalid-request"), (
+            status = 421,
+            description = "not-leader, with `leader`"
+        ),
+        (status = 429, description = "too-many-sessions"), (
+            status = 503,
+            description = "no-leader and others, with Retry-After"
+        ),
     )
 )]
 pub(crate) async fn open(
@@ -53,7 +63,10 @@ pub(crate) async fn open(
     post, path = "/v1/sessions/{session_id}/keep-alive", tag = "sessions",
     params(("session_id" = uuid::Uuid, Path)), request_body = KeepAlive,
     responses(
-        (status = 200, body = KeptAlive), (status = 409, description = "never-answered: it acknowledges an id that was never answered"),
+        (status = 200, body = KeptAlive), (
+            status = 409,
+            description = "never-answered: it acknowledges an id that was never answered"
+        ),
         (status = 410, description = "session-expired"),
         (status = 421, description = "not-leader"), (status = 503, description = "no-leader and others"),
     )
@@ -94,14 +107,19 @@ pub(crate) async fn close(
 
 /// Acquire locks
 ///
-/// Grants all of the locks or none, and answers when the wait is over. A client that disconnects gives up its request. The same
-/// `acquire_id` gets the same answer again, from any member that leads, until the client acknowledges it.
+/// Grants all of the locks or none, and answers when the wait is over. A client that disconnects gives up its
+/// request. The same `acquire_id` gets the same answer again, from any member that leads, until the client
+/// acknowledges it.
 #[utoipa::path(
     post, path = "/v1/sessions/{session_id}/acquisitions", tag = "sessions",
     params(("session_id" = uuid::Uuid, Path)), request_body = Acquire,
     responses(
         (status = 201, body = Granted),
-        (status = 409, description = "lock-held (wait_ms 0), already-released with `reason`, already-acknowledged, names-differ"),
+        (
+            status = 409,
+            description = "lock-held (wait_ms 0), already-released with `reason`, already-acknowledged, \
+                names-differ"
+        ),
         (status = 410, description = "session-expired"), (status = 421, description = "not-leader"),
         (status = 429, description = "too-many-unacknowledged, too-many-waiters, …"),
         (status = 503, description = "lock-wait-timeout, no-leader and others"),
@@ -136,8 +154,8 @@ pub(crate) async fn acquire(
 
 /// Release
 ///
-/// Releases the locks of the acquisition, or removes it from the queue. If the id is new, it is closed, so that an
-/// acquire that arrives late cannot be granted.
+/// Releases the locks of the acquisition, or removes it from the queue. If the id is new, it is closed, so
+/// that an acquire that arrives late cannot be granted.
 #[utoipa::path(
     delete, path = "/v1/sessions/{session_id}/acquisitions/{acquire_id}", tag = "sessions",
     params(("session_id" = uuid::Uuid, Path), ("acquire_id" = u64, Path)),

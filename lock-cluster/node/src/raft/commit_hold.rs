@@ -1,12 +1,13 @@
 //! Delays a commit that is not sent with entries.
 //!
-//! When an entry is committed, the library tells each follower in a separate request. On a busy cluster the next entries
-//! follow within milliseconds and say the same, so these requests double the messages of an entry (a fifth of the processor
-//! time on a contended lock). So such a request is held back for a moment. It is dropped if entries follow
-//! that make it unnecessary, and sent otherwise.
+//! When an entry is committed, the library tells each follower in a separate request. On a busy cluster the
+//! next entries follow within milliseconds and say the same, so these requests double the messages of an
+//! entry (a fifth of the processor time on a contended lock). So such a request is held back for a moment. It
+//! is dropped if entries follow that make it unnecessary, and sent otherwise.
 //!
-//! Nothing waits for it: the leader answers clients, and a read uses the stream of heartbeats, which ends after one request
-//! and is therefore not delayed. Only the state that a follower shows may be older by [`COMMIT_HELD`].
+//! Nothing waits for it: the leader answers clients, and a read uses the stream of heartbeats, which ends
+//! after one request and is therefore not delayed. Only the state that a follower shows may be older by
+//! [`COMMIT_HELD`].
 
 use std::ops::Add;
 use std::time::Duration;

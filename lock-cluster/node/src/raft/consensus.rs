@@ -1,7 +1,8 @@
 //! The handle on the consensus library that the rest of the crate uses: propose entries, read, report.
 //!
-//! It turns the library's errors into [`Problem`]s that say what a caller can do. An entry whose fate is not known may still
-//! be committed (openraft issue 2095), so its outcome is reported as unknown unless the entry was certainly not appended.
+//! It turns the library's errors into [`Problem`]s that say what a caller can do. An entry whose fate is not
+//! known may still be committed (openraft issue 2095), so its outcome is reported as unknown unless the entry
+//! was certainly not appended.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,8 +31,8 @@ use crate::timing::Timing;
 const READ_DEADLINE: Duration = Duration::from_secs(2);
 /// How often [`Consensus::stopped`] checks.
 const STOPPED_CHECK: Duration = Duration::from_millis(200);
-/// After so long without an answer from a majority, a leader should assume that it is cut off; and so should a follower
-/// that has heard from no leader.
+/// After so long without an answer from a majority, a leader should assume that it is cut off; and so should
+/// a follower that has heard from no leader.
 const OUT_OF_TOUCH: Duration = Duration::from_millis(1_800);
 
 /// A proposed entry whose outcome is to come.
@@ -83,8 +84,8 @@ impl<R: ServiceRt> Clone for Consensus<R> {
 }
 
 impl<R: ServiceRt> Consensus<R> {
-    /// Sets how to find out for how long no leader has sent anything. The library does not know: it names the last leader
-    /// for ever.
+    /// Sets how to find out for how long no leader has sent anything. The library does not know: it names the
+    /// last leader for ever.
     pub(crate) fn with_silence(mut self, silence: impl Fn() -> Duration + Send + Sync + 'static) -> Self {
         self.silence = Arc::new(silence);
         self
@@ -101,14 +102,19 @@ impl<R: ServiceRt> Consensus<R> {
         Ok(has_lowest_id && !self.raft.is_initialized().await?)
     }
 
-    /// Founds `cluster` with the configured members and their disks. The caller has made sure that there is no other one.
+    /// Founds `cluster` with the configured members and their disks. The caller has made sure that there is
+    /// no other one.
     pub async fn found(&self, cluster: ClusterId, disks: &BTreeMap<u64, DiskId>) -> anyhow::Result<()> {
         let mut members = (*self.configured).clone();
         for (id, node) in &mut members {
             node.disk = disks.get(id).copied();
             node.cluster = Some(cluster);
         }
-        tracing::info!(cluster.id = %cluster, members = ?members.keys().collect::<Vec<_>>(), "founding the cluster");
+        tracing::info!(
+            cluster.id = %cluster,
+            members = ?members.keys().collect::<Vec<_>>(),
+            "founding the cluster"
+        );
         self.raft.initialize(members).await?;
         Ok(())
     }
@@ -144,7 +150,8 @@ impl<R: ServiceRt> Consensus<R> {
         (self.silence)() > self.timing.scale(OUT_OF_TOUCH)
     }
 
-    /// Gives an entry to the library. It is appended in this order and in `term`, whose clock it carries, or not at all.
+    /// Gives an entry to the library. It is appended in this order and in `term`, whose clock it carries, or
+    /// not at all.
     pub(crate) async fn submit(&self, term: u64, batch: Batch) -> Result<Pending<R>, Problem> {
         let (responder, outcome) = OneshotResponder::new_pair();
         match self.raft.write(batch).with_leader(term).responder(responder).await {
@@ -170,8 +177,9 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
-    /// Waits until this member has applied everything that was committed before the call, and a majority has confirmed that it
-    /// still leads. A lease would be faster, and wrong on a member that was stopped for a while.
+    /// Waits until this member has applied everything that was committed before the call, and a majority has
+    /// confirmed that it still leads. A lease would be faster, and wrong on a member that was stopped for a
+    /// while.
     pub(crate) async fn read_index(&self) -> Result<(), Problem> {
         // A read sends heartbeats, which would keep the followers from replacing this leader.
         if self.is_out_of_touch() {
@@ -190,15 +198,16 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
-    /// Waits until the library has stopped by itself, and returns the reason: its disk failed, or the state panicked.
+    /// Waits until the library has stopped by itself, and returns the reason: its disk failed, or the state
+    /// panicked.
     pub async fn stopped(&self) -> String {
         let mut metrics = self.raft.metrics();
         loop {
             if let Err(reason) = &metrics.borrow_watched().running_state {
                 return reason.to_string();
             }
-            // The metrics change several times with every entry. Waking this task each time would cost more than the rest
-            // of a lone commit.
+            // The metrics change several times with every entry. Waking this task each time would cost more
+            // than the rest of a lone commit.
             R::sleep(STOPPED_CHECK).await;
             if metrics.changed().await.is_err() {
                 return "the consensus library has ended".to_owned();
@@ -229,7 +238,8 @@ impl<R: ServiceRt> Consensus<R> {
                 let client_url = node.map(|node| node.client_url).unwrap_or_default();
                 Problem::not_leader(Leader { id, client_url })
             }
-            // If it is this member, it has lost its lease or is handing over: there is no leader until that is done.
+            // If it is this member, it has lost its lease or is handing over: there is no leader until that
+            // is done.
             _ => Reason::NoLeader.into(),
         }
     }

@@ -1,5 +1,6 @@
-//! Nothing is committed before it is durable: a lone node (its own disk is the majority), and a new leader whose vote
-//! completes the majority, on a device that holds the flushes of entries back for as long as the test likes.
+//! Nothing is committed before it is durable: a lone node (its own disk is the majority), and a new leader
+//! whose vote completes the majority, on a device that holds the flushes of entries back for as long as the
+//! test likes.
 
 use std::io;
 use std::ops::Range;
@@ -193,8 +194,8 @@ async fn a_disk_that_fails_stops_the_node_and_says_why() {
     assert!(service.propose(Command::Expire).await.is_err());
 }
 
-/// A new leader may have entries that it took over as a follower and that are not on its disk yet. They do not count as
-/// its own voice for them (openraft issue 2118 was a way in which they did).
+/// A new leader may have entries that it took over as a follower and that are not on its disk yet. They do
+/// not count as its own voice for them (openraft issue 2118 was a way in which they did).
 ///
 /// Of two members, the one that cannot be reached is elected, because the other one gets no vote.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -16,14 +16,15 @@ use super::consensus::Consensus;
 use super::types::Cfg;
 use crate::runtime::ServiceRt;
 
-/// The unit tests run on a real clock, and a busy machine must not end their hand-over. The simulation tests the real limits.
+/// The unit tests run on a real clock, and a busy machine must not end their hand-over. The simulation tests
+/// the real limits.
 const TIME_FACTOR: u64 = if cfg!(test) { 60 } else { 1 };
 /// How long a leader delays its stop. The usual election would not take much longer.
 const HAND_OVER_MAX: Duration = Duration::from_secs(TIME_FACTOR);
 /// A follower that has not answered for so long has probably stopped, too.
 const SILENT_MS_MAX: u64 = 500 * TIME_FACTOR;
-/// How long the leader waits before it asks the next follower. If it asked all at once, they would split the votes.
-/// The first one must have time to write its vote to a slow disk.
+/// How long the leader waits before it asks the next follower. If it asked all at once, they would split the
+/// votes. The first one must have time to write its vote to a slow disk.
 const TRY_MAX: Duration = Duration::from_millis(400);
 
 impl<R: ServiceRt> Consensus<R> {

@@ -45,8 +45,8 @@ pub(super) enum Trouble {
     #[error("no majority of the members answers its heartbeats in time")]
     Unanswered,
     #[error(
-        "its heartbeats are answered, but its entries are not committed. The network may drop large packets (check \
-         the MTU of a VPN or tunnel). Or disks are slow, or the other members are still catching up"
+        "its heartbeats are answered, but its entries are not committed. The network may drop large packets \
+         (check the MTU of a VPN or tunnel). Or disks are slow, or the other members are still catching up"
     )]
     Uncommitted,
 }
@@ -104,7 +104,8 @@ mod tests {
         Log { last: Some(last), committed: Some(committed) }
     }
 
-    /// Returns a letter for the middle of each of twelve seconds: `.` healthy, `s` silent, `h` in trouble with heartbeats.
+    /// Returns a letter for the middle of each of twelve seconds: `.` healthy, `s` silent, `h` in trouble
+    /// with heartbeats.
     fn seconds(mut at: impl FnMut(u64) -> (Option<Duration>, Log)) -> String {
         let mut health = Health::new(Timing::default(), Duration::from_millis(100));
         let steps = (0..120).map(|step| {

@@ -1,13 +1,13 @@
 //! The file `identity` in a member's data directory: which disk this is, and to which cluster it belongs.
 //!
-//! **The disk.** Raft relies on what a member has voted and written down. A member that comes back under its old id with an
-//! empty disk has forgotten that, and could help to elect a leader that lacks committed entries. So each data directory gets
-//! an id when it is first used, the log records the id for each member, and a member that shows another one is refused
-//! (`peer/hello.rs`, decision 0016).
+//! **The disk.** Raft relies on what a member has voted and written down. A member that comes back under its
+//! old id with an empty disk has forgotten that, and could help to elect a leader that lacks committed
+//! entries. So each data directory gets an id when it is first used, the log records the id for each member,
+//! and a member that shows another one is refused (`peer/hello.rs`, decision 0016).
 //!
-//! **The cluster.** The founder of a cluster creates a random id for it, which is in the log from the first entry on. A
-//! member joins the cluster that first sends it entries or a snapshot or asks for its vote, and stays in it: members of
-//! different clusters refuse each other.
+//! **The cluster.** The founder of a cluster creates a random id for it, which is in the log from the first
+//! entry on. A member joins the cluster that first sends it entries or a snapshot or asks for its vote, and
+//! stays in it: members of different clusters refuse each other.
 //!
 //! ```text
 //! lock-node 4
@@ -80,7 +80,8 @@ impl Identity {
     /// Reads the identity in `dir`, or writes a new one if the directory is empty.
     ///
     /// # Errors
-    /// The directory belongs to another member, was written by another version, or lacks its log or its identity.
+    /// The directory belongs to another member, was written by another version, or lacks its log or its
+    /// identity.
     pub(crate) fn of_directory(dir: &Path, member: u64) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
         let identity = |disk, cluster: Option<ClusterId>| Self {
@@ -94,8 +95,9 @@ impl Identity {
                 let (disk, log_begun, cluster) = parse(&text, member)?;
                 if log_begun && !Self::has_log(dir) {
                     return Err(wrong(&format!(
-                        "its log is gone, and with it what this member voted and acknowledged. If the log still exists, put it back. \
-                         Otherwise remove the member, and add it again with an empty directory: see {LOST_DATA_HELP}",
+                        "its log is gone, and with it what this member voted and acknowledged. If the log \
+                         still exists, put it back. Otherwise remove the member, and add it again with an \
+                         empty directory: see {LOST_DATA_HELP}",
                     )));
                 }
                 Ok(identity(disk, cluster))
@@ -103,8 +105,10 @@ impl Identity {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 if dir.join(LOG).exists() || dir.join("snapshots").exists() {
                     return Err(wrong(&format!(
-                        "it has a log and no identity: an earlier version wrote it, or a part of it is lost. If the \
-                         file identity still exists, put it back. Otherwise start with an empty directory; in a cluster that continues, remove the member first: see {LOST_DATA_HELP}",
+                        "it has a log and no identity: an earlier version wrote it, or a part of it is lost. \
+                         If the file identity still exists, put it back. Otherwise start with an empty \
+                         directory; in a cluster that continues, remove the member first: see \
+                         {LOST_DATA_HELP}",
                     )));
                 }
                 let new = identity(DiskId::new(), None);
@@ -177,8 +181,8 @@ impl Identity {
         self.joined().is_some_and(|joined| joined.cluster == cluster && joined.is_written)
     }
 
-    /// Notes that this member founds a cluster. The file says so only when the log does ([`Identity::join`]): after a crash
-    /// in between, the member belongs to no cluster, and can found one.
+    /// Notes that this member founds a cluster. The file says so only when the log does ([`Identity::join`]):
+    /// after a crash in between, the member belongs to no cluster, and can found one.
     pub(crate) fn found(&self, new: ClusterId) -> Result<(), OtherCluster> {
         let mut joined = self.joined();
         match *joined {
@@ -233,8 +237,8 @@ fn parse(text: &str, member: u64) -> io::Result<(DiskId, bool, Option<ClusterId>
         Some(FORMAT | FORMAT_2) => {}
         Some(other) if other.starts_with("lock-node ") => {
             return Err(wrong(&format!(
-                "another version of this program wrote it ({other}; this one writes {FORMAT}), and its log cannot be read. \
-                 It was not changed: start that version",
+                "another version of this program wrote it ({other}; this one writes {FORMAT}), and its log \
+                 cannot be read. It was not changed: start that version",
             )));
         }
         _ => return Err(damaged()),

@@ -1,8 +1,8 @@
 //! What the log says about the members, their disks and the cluster.
 //!
-//! A removed node learns of its removal from its own log, or from another member that has the entry (`peer/founding.rs`). It
-//! believes the other member until its own log has a newer membership. Meanwhile it does not ask for votes, because it
-//! could not be elected.
+//! A removed node learns of its removal from its own log, or from another member that has the entry
+//! (`peer/founding.rs`). It believes the other member until its own log has a newer membership. Meanwhile it
+//! does not ask for votes, because it could not be elected.
 
 use std::collections::BTreeMap;
 use std::sync::PoisonError;
@@ -76,8 +76,8 @@ impl<R: ServiceRt> Consensus<R> {
         cluster_of(&self.raft.metrics().borrow_watched())
     }
 
-    /// The disk that a member must show. `None` if this node has no record of it, or an outdated one: because the member
-    /// knows a newer membership, or because this node was removed and receives no changes.
+    /// The disk that a member must show. `None` if this node has no record of it, or an outdated one: because
+    /// the member knows a newer membership, or because this node was removed and receives no changes.
     pub(crate) fn recorded_disk(&self, member: u64, its_membership: Option<Position>) -> Option<DiskId> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();

@@ -1,16 +1,16 @@
 //! Changes the members of a cluster while it works.
 //!
-//! Adding or removing one voter takes one log entry. A larger change takes two (Raft's joint consensus): after the first,
-//! the old and the new majority both have to agree; the second leaves only the new one. The library does that. This
-//! module adds:
+//! Adding or removing one voter takes one log entry. A larger change takes two (Raft's joint consensus):
+//! after the first, the old and the new majority both have to agree; the second leaves only the new one. The
+//! library does that. This module adds:
 //!
-//! * **One change at a time.** What to change is decided while a lock is held, and given to the library as a difference. So
-//!   two administrators who each add a member do not undo each other's work.
-//! * **No change that would stop the cluster.** A voter is removed only when a majority of the others has answered since the
-//!   request. `promotion.rs` decides when a member may become a voter.
+//! * **One change at a time.** What to change is decided while a lock is held, and given to the library as a
+//!   difference. So two administrators who each add a member do not undo each other's work.
+//! * **No change that would stop the cluster.** A voter is removed only when a majority of the others has
+//!   answered since the request. `promotion.rs` decides when a member may become a voter.
 //! * **A change that has to wait says for which members.** A voter can still fail right after that check.
-//! * **A change that was begun is completed.** When a leader dies between the two entries, the next one writes the second
-//!   ([`Consensus::finish_change`]).
+//! * **A change that was begun is completed.** When a leader dies between the two entries, the next one
+//!   writes the second ([`Consensus::finish_change`]).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -83,7 +83,8 @@ impl<R: ServiceRt> Consensus<R> {
         .await
     }
 
-    /// Makes exactly these members the voters. Each must be a member already; a voter that is left out is removed.
+    /// Makes exactly these members the voters. Each must be a member already; a voter that is left out is
+    /// removed.
     pub(crate) async fn change_members(&self, voters: BTreeSet<u64>) -> Result<(), Problem> {
         self.change(|_| Ok(Some(Change::ReplaceAllVoters(voters)))).await
     }
@@ -150,7 +151,8 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
-    /// Waits until this member's report contains the change at `position`. The caller and the next change read that report.
+    /// Waits until this member's report contains the change at `position`. The caller and the next change
+    /// read that report.
     async fn wait_for_report(&self, position: Position) {
         let has_it = |metrics: &RaftMetrics<Cfg<R>>| {
             *metrics.membership_config.log_id() >= Some(position)

@@ -1,7 +1,7 @@
 //! Replicates the log: everything that uses the consensus library (openraft).
 //!
-//! The library does elections, replication, the commit rule, changes of members and linearizable reads. It decides when a
-//! follower needs a snapshot. It needs from us:
+//! The library does elections, replication, the commit rule, changes of members and linearizable reads. It
+//! decides when a follower needs a snapshot. It needs from us:
 //!
 //! | what | where |
 //! |---|---|
@@ -12,9 +12,10 @@
 //! | settings | `settings` |
 //! | the times of heartbeats and elections | `timers`, and `health` for a leader that must give way |
 //!
-//! `consensus` is the handle that the service uses, and `start` makes it. `membership` and `promotion` change the members.
-//! `members` and `identity` make sure that a member keeps its disk and its cluster. `addresses` knows where the
-//! members are. `status` and `tail` report. `hand_over` finds a successor for a leader that stops.
+//! `consensus` is the handle that the service uses, and `start` makes it. `membership` and `promotion` change
+//! the members. `members` and `identity` make sure that a member keeps its disk and its cluster. `addresses`
+//! knows where the members are. `status` and `tail` report. `hand_over` finds a successor for a leader that
+//! stops.
 
 mod addresses;
 mod commit_hold;

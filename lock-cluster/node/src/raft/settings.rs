@@ -24,8 +24,9 @@ pub(crate) fn settings(snapshot_every: u64, timing: Timing) -> Config {
         election_timeout_min: timeout_ms - 1,
         // How long after a heartbeat its leader accepts commands, and its follower refuses to vote.
         election_timeout_max: timeout_ms,
-        // Unsafe with a log that flushes asynchronously: a leader that crashes before its fsync would come back as leader of
-        // the same term, and write another entry under a log id that its followers already have.
+        // Unsafe with a log that flushes asynchronously: a leader that crashes before its fsync would come
+        // back as leader of the same term, and write another entry under a log id that its followers already
+        // have.
         enable_leader_restore: Some(false),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_every),
         max_in_snapshot_log_to_keep: LOG_KEPT.min(snapshot_every),

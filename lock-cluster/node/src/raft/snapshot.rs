@@ -1,14 +1,15 @@
 //! Snapshots on disk: the whole state as of one log index, after which the log before it can be removed.
 //!
-//! The file `snapshot` has the newest one. A new one is written to another file, flushed, and renamed, so that there is a
-//! whole snapshot after a crash at any moment:
+//! The file `snapshot` has the newest one. A new one is written to another file, flushed, and renamed, so
+//! that there is a whole snapshot after a crash at any moment:
 //!
 //! ```text
 //! magic (8 bytes) · length of the header · checksum of the header · header · state
 //! ```
 //!
-//! **It is only replaced by a newer one.** A snapshot can be finished after a newer one was received from the leader. If the
-//! older one replaced it, the log between the two would be missing, and the member could not start again.
+//! **It is only replaced by a newer one.** A snapshot can be finished after a newer one was received from the
+//! leader. If the older one replaced it, the log between the two would be missing, and the member could not
+//! start again.
 //!
 //! A damaged snapshot stops the member at its start. Continuing without it would forget acknowledged locks.
 
@@ -102,7 +103,8 @@ impl SnapshotStore for SnapshotDir {
     }
 }
 
-/// Copies the snapshot of version 0.1, if there is one. Its state began with a term, which is not needed any more.
+/// Copies the snapshot of version 0.1, if there is one. Its state began with a term, which is not needed any
+/// more.
 pub(crate) fn convert_format_2(from: &Path, to: &Path) -> io::Result<()> {
     let Some(Snapshot { meta, snapshot }) = read(from)? else { return Ok(()) };
     let (_term, state) = postcard::take_from_bytes::<u64>(&snapshot).map_err(io::Error::other)?;

@@ -20,8 +20,8 @@ use crate::runtime::ServiceRt;
 use crate::timing::Timing;
 
 impl<R: ServiceRt> Consensus<R> {
-    /// Starts from what is on the disk: installs the snapshot, and applies the log behind it as far as it is known to be
-    /// committed.
+    /// Starts from what is on the disk: installs the snapshot, and applies the log behind it as far as it is
+    /// known to be committed.
     pub async fn start<N>(
         id: u64,
         members: &[Member],
@@ -52,7 +52,8 @@ impl<R: ServiceRt> Consensus<R> {
     {
         let raft =
             Raft::new(id, Arc::new(settings(snapshot_every, timing)), network, log.clone(), machine).await?;
-        // Waits for the library's first report. Before it, the log looks empty, and its record of disks as well.
+        // Waits for the library's first report. Before it, the log looks empty, and its record of disks as
+        // well.
         raft.with_raft_state(|_| ()).await?;
         let consensus = Self {
             id,

@@ -1,7 +1,7 @@
 //! Applies committed entries to the replica, and makes snapshots of it.
 //!
-//! Nothing here is on disk. After a restart the library installs the stored snapshot and applies the log behind it again,
-//! which leads to the same state.
+//! Nothing here is on disk. After a restart the library installs the stored snapshot and applies the log
+//! behind it again, which leads to the same state.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -21,8 +21,8 @@ use super::types::{Cfg, Membership, Meta, Position, Snapshot};
 use crate::replica::{BatchContent, ClusterClock, Replica};
 use crate::runtime::ServiceRt;
 
-/// After so long, applying entries lets other tasks run. A member that catches up applies thousands of entries, and has to
-/// answer heartbeats meanwhile.
+/// After so long, applying entries lets other tasks run. A member that catches up applies thousands of
+/// entries, and has to answer heartbeats meanwhile.
 const APPLY_TIME_MAX: Duration = Duration::from_millis(10);
 
 /// Connects one member's replica to the consensus library.
@@ -46,8 +46,8 @@ impl<R: ServiceRt> StateMachine<R> {
 }
 
 impl<R: ServiceRt> StateMachine<R> {
-    /// A state that breaks its own rules panics. That would end one task of the library, and leave a member that looks alive and
-    /// applies nothing. An error stops the member.
+    /// A state that breaks its own rules panics. That would end one task of the library, and leave a member
+    /// that looks alive and applies nothing. An error stops the member.
     fn apply_batch(&self, index: u64, term: u64, content: BatchContent) -> io::Result<Vec<Reply>> {
         let apply = AssertUnwindSafe(|| self.replica.apply(index, term, content));
         catch_unwind(apply).map_err(|panic| {

@@ -1,4 +1,5 @@
-//! How this member sees the cluster, from the consensus library's last report, which is at most a heartbeat old.
+//! How this member sees the cluster, from the consensus library's last report, which is at most a heartbeat
+//! old.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::PoisonError;

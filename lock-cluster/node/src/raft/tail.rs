@@ -1,7 +1,7 @@
 //! The end of this member's log, for people to read.
 //!
-//! The replica remembers what the last applied entries did. The entries behind them are read from the log: they are not
-//! applied yet, and on a leader that is cut off they never will be.
+//! The replica remembers what the last applied entries did. The entries behind them are read from the log:
+//! they are not applied yet, and on a leader that is cut off they never will be.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,9 +20,11 @@ const ENTRIES_MAX: u64 = 8;
 const BYTES_MAX: usize = 64 << 10;
 
 impl<R: ServiceRt> Consensus<R> {
-    /// Returns the last applied entries with actions, the next entries to apply, and some entries from the index `from` on.
+    /// Returns the last applied entries with actions, the next entries to apply, and some entries from the
+    /// index `from` on.
     pub(crate) fn tail(&self, replica: &Replica, from: Option<u64>) -> io::Result<LogTail> {
-        // Before the log is read: an entry up to this index is never replaced, so none is wrongly shown as committed.
+        // Before the log is read: an entry up to this index is never replaced, so none is wrongly shown as
+        // committed.
         let (applied, last_index) = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();

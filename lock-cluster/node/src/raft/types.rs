@@ -1,9 +1,11 @@
 //! The types with which the consensus library is used.
 //!
-//! Leader ids are the textbook ones (`leader_id_std`): a term has one leader at most, and a log id is `(term, index)`.
+//! Leader ids are the textbook ones (`leader_id_std`): a term has one leader at most, and a log id is
+//! `(term, index)`.
 //!
-//! One log entry is one [`Batch`]. The leader encodes its commands **once**; the same bytes go into its log, to the followers
-//! and into their logs, and are decoded when the entry is applied. The processor limits a busy lock cluster, not the disk.
+//! One log entry is one [`Batch`]. The leader encodes its commands **once**; the same bytes go into its log,
+//! to the followers and into their logs, and are decoded when the entry is applied. The processor limits a
+//! busy lock cluster, not the disk.
 
 use std::fmt;
 use std::marker::PhantomData;

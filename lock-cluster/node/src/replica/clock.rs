@@ -1,15 +1,18 @@
 //! Cluster time: the clock by which sessions and waits end.
 //!
-//! All replicas must agree on the time, and wall clocks jump and differ. So the leader of a term puts into each batch
+//! All replicas must agree on the time, and wall clocks jump and differ. So the leader of a term puts into
+//! each batch
 //!
 //! > the cluster time at which the first entry of its term was applied
 //! > + the time that has passed since then on its own monotonic clock
 //!
-//! and applying the batch keeps the later of that and the time in the state. Therefore time never goes back. During an
-//! election it stands still, which makes sessions live longer and never shorter. A leader that was stopped and continues
-//! cannot end sessions: the other members have a higher term by then and refuse its entries.
+//! and applying the batch keeps the later of that and the time in the state. Therefore time never goes back.
+//! During an election it stands still, which makes sessions live longer and never shorter. A leader that was
+//! stopped and continues cannot end sessions: the other members have a higher term by then and refuse its
+//! entries.
 //!
-//! Before its first entry is applied, a new leader does not know the time. Its batches carry zero, "no time has passed".
+//! Before its first entry is applied, a new leader does not know the time. Its batches carry zero, "no time
+//! has passed".
 
 use std::sync::{Mutex, PoisonError};
 

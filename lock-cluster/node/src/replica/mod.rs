@@ -1,10 +1,11 @@
 //! One member's copy of the replicated state, and the requests that wait for a change of it.
 //!
-//! One mutex protects both. It is held while one log entry is applied, and never across an `.await`. After that the same
-//! thread wakes the requests whose locks were granted, so that a contended lock is handed over at once.
+//! One mutex protects both. It is held while one log entry is applied, and never across an `.await`. After
+//! that the same thread wakes the requests whose locks were granted, so that a contended lock is handed over
+//! at once.
 //!
-//! A panic here means that the state broke its own rules. The mutex stays poisoned, and every later use of the replica
-//! panics as well: such a member must not answer any more.
+//! A panic here means that the state broke its own rules. The mutex stays poisoned, and every later use of
+//! the replica panics as well: such a member must not answer any more.
 
 mod clock;
 mod recent;
@@ -41,8 +42,8 @@ pub struct Replica {
     observer: Option<Box<dyn Observer>>,
 }
 
-/// Sees every change of a replica. The simulation compares all replicas with it. It is called while the replica is
-/// locked, and must not use the replica.
+/// Sees every change of a replica. The simulation compares all replicas with it. It is called while the
+/// replica is locked, and must not use the replica.
 pub trait Observer: Send + Sync + 'static {
     /// The commands of the entry at `index` were applied, with these events.
     fn applied(&self, index: u64, events: &[Event], state: &LockState);
@@ -111,8 +112,8 @@ impl Replica {
         self.lock().recent.entries()
     }
 
-    /// Replaces the state by that of a snapshot, and returns the old one. Only followers receive snapshots, so all waits
-    /// on this member end.
+    /// Replaces the state by that of a snapshot, and returns the old one. Only followers receive snapshots,
+    /// so all waits on this member end.
     pub(crate) fn replace(&self, state: LockState, index: Option<u64>) -> LockState {
         let mut inner = self.lock();
         inner.waiters.end_before(u64::MAX);
@@ -148,8 +149,8 @@ impl Replica {
         self.lock().waiters.forget((session_id, acquire_id), delivery);
     }
 
-    /// Commands that abandon all queued acquires for which no request waits on this member. A new leader uses them. A client
-    /// that repeats its acquire in time has a new delivery, and keeps its place.
+    /// Commands that abandon all queued acquires for which no request waits on this member. A new leader uses
+    /// them. A client that repeats its acquire in time has a new delivery, and keeps its place.
     pub(crate) fn unattended(&self) -> Vec<Command> {
         let inner = self.lock();
         let mut abandons = Vec::new();

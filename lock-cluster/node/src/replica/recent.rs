@@ -1,8 +1,8 @@
 //! What the last applied entries did, for `GET /v1/cluster/log`.
 //!
-//! The log alone cannot say: a fencing token is the result of applying a command. And most entries of an idle cluster are
-//! keep-alives, so the last grant may be thousands of entries ago. A summary allocates nothing; this is on the path of
-//! every commit.
+//! The log alone cannot say: a fencing token is the result of applying a command. And most entries of an idle
+//! cluster are keep-alives, so the last grant may be thousands of entries ago. A summary allocates nothing;
+//! this is on the path of every commit.
 
 use std::collections::VecDeque;
 

@@ -1,20 +1,20 @@
 //! The requests that wait on this member for a lock, and how each gets its answer.
 //!
-//! A request is registered **before** its acquire is proposed, or the grant could be applied before anything waits for
-//! it. It is found by `(session, acquire id)`, which events carry. A client that repeats an acquire over a second
-//! connection has two requests under the same ids, and both are answered.
+//! A request is registered **before** its acquire is proposed, or the grant could be applied before anything
+//! waits for it. It is found by `(session, acquire id)`, which events carry. A client that repeats an acquire
+//! over a second connection has two requests under the same ids, and both are answered.
 //!
-//! **Only the leader of a term answers with the grants of that term.** The first entry of a new term ends all waits that
-//! began in earlier ones. Their clients repeat the acquire at the new leader, which therefore knows the acquires that
-//! still have a client. It abandons the others (`service/expiry.rs`).
+//! **Only the leader of a term answers with the grants of that term.** The first entry of a new term ends all
+//! waits that began in earlier ones. Their clients repeat the acquire at the new leader, which therefore
+//! knows the acquires that still have a client. It abandons the others (`service/expiry.rs`).
 
 use std::collections::BTreeMap;
 
 use lock_core::{AcquireAnswer, AcquireId, Delivery, Event, SessionId};
 use tokio::sync::oneshot;
 
-/// Requests that may wait. A member works on 16,384 requests at once; the rest is for those that keep sessions alive and
-/// release locks.
+/// Requests that may wait. A member works on 16,384 requests at once; the rest is for those that keep
+/// sessions alive and release locks.
 pub(super) const WAITERS_MAX: usize = 12_288;
 
 type Attempt = (SessionId, AcquireId);

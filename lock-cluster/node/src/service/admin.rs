@@ -1,8 +1,9 @@
 //! What tools and administrators ask for: the status, changes of members, and the counter of fencing tokens.
 //!
-//! Databases refuse writes with a lower fencing token than the highest that they have seen. A cluster that has lost its data
-//! must therefore continue above its old tokens. It learns of them from a backup, and from clients that remember the highest
-//! token they have seen. The counter can only be raised: doing so twice, or by mistake, is safe.
+//! Databases refuse writes with a lower fencing token than the highest that they have seen. A cluster that
+//! has lost its data must therefore continue above its old tokens. It learns of them from a backup, and from
+//! clients that remember the highest token they have seen. The counter can only be raised: doing so twice, or
+//! by mistake, is safe.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,8 +19,8 @@ use crate::raft::Consensus;
 use crate::runtime::ServiceRt;
 use crate::timing::Timing;
 
-/// How far a restore goes above the backup's counter: more than a cluster grants in days at full speed. The lost cluster
-/// has granted an unknown number of tokens after the backup was made.
+/// How far a restore goes above the backup's counter: more than a cluster grants in days at full speed. The
+/// lost cluster has granted an unknown number of tokens after the backup was made.
 const RESTORE_MARGIN: u64 = 1 << 32;
 
 /// How often the member looks for unfinished changes of members.
@@ -68,7 +69,8 @@ impl<R: ServiceRt> LockService<R> {
         self.inner.consensus.remove(id).await
     }
 
-    /// Makes exactly these members the voters. Each must be a member already; a voter that is left out is removed.
+    /// Makes exactly these members the voters. Each must be a member already; a voter that is left out is
+    /// removed.
     pub async fn change_members(&self, voters: BTreeSet<u64>) -> Result<(), Problem> {
         self.inner.consensus.change_members(voters).await
     }
@@ -78,8 +80,8 @@ impl<R: ServiceRt> LockService<R> {
         self.read(LockState::last_token).await
     }
 
-    /// Makes all later tokens higher than those of a lost cluster, whose backup ends at `last`. Returns the new floor.
-    /// Without `floor`, it is far above `last`.
+    /// Makes all later tokens higher than those of a lost cluster, whose backup ends at `last`. Returns the
+    /// new floor. Without `floor`, it is far above `last`.
     pub async fn restore_tokens(&self, last: u64, floor: Option<u64>) -> Result<FencingToken, Problem> {
         let floor = floor.unwrap_or(last.saturating_add(RESTORE_MARGIN));
         if floor < last {
@@ -89,8 +91,8 @@ impl<R: ServiceRt> LockService<R> {
         self.raise_token_floor(FencingToken::new(floor)).await
     }
 
-    /// Makes all later tokens higher than one that a client has seen. This has an effect only on a cluster that has lost
-    /// its data. A token above [`CLIENT_TOKEN_FLOOR_MAX`] is lowered to it.
+    /// Makes all later tokens higher than one that a client has seen. This has an effect only on a cluster
+    /// that has lost its data. A token above [`CLIENT_TOKEN_FLOOR_MAX`] is lowered to it.
     pub(super) async fn continue_above(&self, seen: FencingToken) -> Result<(), Problem> {
         let floor = seen.min(FencingToken::new(CLIENT_TOKEN_FLOOR_MAX));
         if floor <= self.inner.replica.look(LockState::last_token) {
@@ -113,8 +115,8 @@ impl<R: ServiceRt> LockService<R> {
     }
 }
 
-/// Completes a change of members whose leader has died half-way. Until then the cluster needs the majorities of both the
-/// old and the new members for everything.
+/// Completes a change of members whose leader has died half-way. Until then the cluster needs the majorities
+/// of both the old and the new members for everything.
 pub(super) async fn maintain_membership<R: ServiceRt>(consensus: Consensus<R>, stopped: CancellationToken) {
     while !stopped.is_cancelled() {
         consensus.finish_change().await;

@@ -1,13 +1,13 @@
 //! Ends sessions and waits whose deadline has passed.
 //!
-//! The replicated state has no clock: its time passes when a command with a later timestamp is applied. This task
-//! runs on every member and acts only on the leader. It proposes `Expire`, and applying that ends what is due. A
-//! keep-alive that is ordered before the `Expire` therefore wins on every replica. A leader that was replaced without
-//! noticing cannot end anything, because its proposal is never committed.
+//! The replicated state has no clock: its time passes when a command with a later timestamp is applied. This
+//! task runs on every member and acts only on the leader. It proposes `Expire`, and applying that ends what
+//! is due. A keep-alive that is ordered before the `Expire` therefore wins on every replica. A leader that
+//! was replaced without noticing cannot end anything, because its proposal is never committed.
 //!
-//! It proposes `Expire` when a deadline has passed, and also when no command has carried the time for [`TICK_MS`] while
-//! sessions are open. Otherwise an election would restart the time from the last command, and the sessions of vanished
-//! clients would live longer.
+//! It proposes `Expire` when a deadline has passed, and also when no command has carried the time for
+//! [`TICK_MS`] while sessions are open. Otherwise an election would restart the time from the last command,
+//! and the sessions of vanished clients would live longer.
 //!
 //! On a new leader it also abandons the acquires whose clients do not repeat them here.
 
@@ -25,8 +25,8 @@ use crate::runtime::ServiceRt;
 
 /// How often the deadlines are checked. Part of the promise "gone within the time to live and one second".
 const CHECK_EVERY: Duration = Duration::from_millis(100);
-/// The longest time that cluster time stands still while sessions are open. An election loses as much of it at most, so
-/// this is part of the promise, too.
+/// The longest time that cluster time stands still while sessions are open. An election loses as much of it
+/// at most, so this is part of the promise, too.
 const TICK_MS: u64 = 500;
 /// Commands that are queued at once: a quarter of the queue's reserve.
 const BATCH: usize = 1_024;
@@ -80,14 +80,16 @@ impl<R: ServiceRt> Expiry<R> {
         if !needed && self.queue.failed.commands().is_empty() {
             return;
         }
-        // Waiting for the outcome limits this to one proposal at a time. After an error the next check tries again.
+        // Waiting for the outcome limits this to one proposal at a time. After an error the next check tries
+        // again.
         if let Ok(proposed) = self.queue.ask_from_reserve(Command::Expire) {
             let _ = proposed.await;
         }
     }
 }
 
-/// Runs on a new leader: abandons the acquires of earlier leaders' clients that are not repeated here in time.
+/// Runs on a new leader: abandons the acquires of earlier leaders' clients that are not repeated here in
+/// time.
 async fn abandon_unattended<R: ServiceRt>(replica: Arc<Replica>, queue: Arc<Queue>, within: Duration) {
     let unattended = replica.unattended();
     R::sleep(within).await;

@@ -9,11 +9,11 @@
 //!            Expiry (leader only) ◄─────────────────┘ proposes `Expire` when a deadline has passed
 //! ```
 //!
-//! * **Nothing is decided here.** Applying a command decides who gets a lock and which session has ended, on every member
-//!   alike.
+//! * **Nothing is decided here.** Applying a command decides who gets a lock and which session has ended, on
+//!   every member alike.
 //! * **The outcome of a proposed command is unknown until it is applied.** It is never reported as failed.
-//! * **A dropped request leaves nothing behind.** Dropping an acquire removes it from the queue, or releases a grant
-//!   that was not answered.
+//! * **A dropped request leaves nothing behind.** Dropping an acquire removes it from the queue, or releases
+//!   a grant that was not answered.
 //!
 //! The service is generic over the runtime, so that the simulation runs the same code (see [`ServiceRt`]).
 
@@ -50,13 +50,13 @@ use crate::runtime::{ServiceRt, Tokio};
 
 /// How long a command may take, in the queue and in Raft together.
 const PROPOSE_DEADLINE: Duration = Duration::from_secs(10);
-/// How long after the end of a wait its end must have been applied: longer than an election. After that the outcome is
-/// reported as unknown.
+/// How long after the end of a wait its end must have been applied: longer than an election. After that the
+/// outcome is reported as unknown.
 const WAIT_GRACE: Duration = Duration::from_secs(5);
 /// How often a waiting request checks whether this member still reaches a majority.
 const CONTACT_CHECK: Duration = Duration::from_secs(1);
-/// How long a client may take to repeat an acquire after an unknown outcome or a change of leader. The Rust client needs two
-/// seconds at most.
+/// How long a client may take to repeat an acquire after an unknown outcome or a change of leader. The Rust
+/// client needs two seconds at most.
 const REPEAT_WITHIN: Duration = Duration::from_secs(5);
 
 /// The lock service of one member. Clones share it.
@@ -172,8 +172,9 @@ impl<R: ServiceRt> LockService<R> {
         }
     }
 
-    /// Acquires all of `names`, and waits up to `wait` in the queue. Dropping the future gives the acquire up. After an
-    /// error the acquire keeps its place for some seconds, and the caller should repeat it with the same id.
+    /// Acquires all of `names`, and waits up to `wait` in the queue. Dropping the future gives the acquire
+    /// up. After an error the acquire keeps its place for some seconds, and the caller should repeat it with
+    /// the same id.
     pub async fn acquire(
         &self,
         session_id: SessionId,
@@ -254,10 +255,10 @@ impl<R: ServiceRt> LockService<R> {
 
 /// Abandons an acquire when it is dropped, unless it was disarmed.
 ///
-/// A client that disconnects, a cancelled handler and a timeout around the call all drop the acquire's future. At that
-/// moment the command may not be proposed yet, wait in the queue, or have been granted already. A [`Command::Abandon`] behind
-/// it in the same queue covers all cases. It names the *delivery*, so that it has no effect on a client that has only changed
-/// connections and repeated the acquire.
+/// A client that disconnects, a cancelled handler and a timeout around the call all drop the acquire's
+/// future. At that moment the command may not be proposed yet, wait in the queue, or have been granted
+/// already. A [`Command::Abandon`] behind it in the same queue covers all cases. It names the *delivery*, so
+/// that it has no effect on a client that has only changed connections and repeated the acquire.
 pub(crate) struct AbandonOnDrop {
     replica: Arc<Replica>,
     queue: Arc<Queue>,

@@ -1,15 +1,15 @@
 //! The commands that wait for the next log entry, and when that entry is complete.
 //!
-//! An entry costs an fsync on a majority and a round trip, whether it holds one command or a thousand. So commands wait in a
-//! [`Queue`], and the [`Collector`] takes all that are there for one entry. They keep their order: a keep-alive that arrived
-//! before an `Expire` wins. What makes the entries fewer:
+//! An entry costs an fsync on a majority and a round trip, whether it holds one command or a thousand. So
+//! commands wait in a [`Queue`], and the [`Collector`] takes all that are there for one entry. They keep
+//! their order: a keep-alive that arrived before an `Expire` wins. What makes the entries fewer:
 //!
-//! * Before it takes the commands, the collector lets the member's other tasks run a few times ([`TURNS_MIN`]). So calls that have
-//!   arrived on a socket become part of this entry.
-//! * A keep-alive may be delayed until another command comes, because no client waits for it. So may an acquire that has to
-//!   wait for the lock anyway: it goes with the release that it waits for.
-//! * A client can allow a batching delay. Its release may then be delayed while no request waits for that lock, and its acquire
-//!   while the cluster is busy (decision 0028).
+//! * Before it takes the commands, the collector lets the member's other tasks run a few times
+//!   ([`TURNS_MIN`]). So calls that have arrived on a socket become part of this entry.
+//! * A keep-alive may be delayed until another command comes, because no client waits for it. So may an
+//!   acquire that has to wait for the lock anyway: it goes with the release that it waits for.
+//! * A client can allow a batching delay. Its release may then be delayed while no request waits for that
+//!   lock, and its acquire while the cluster is busy (decision 0028).
 //!
 //! A command whose reply is not needed has no caller that could repeat it. So if its entry fails, it
 //! becomes the beginning of a later one.
@@ -32,7 +32,8 @@ use crate::runtime::ServiceRt;
 
 /// The most commands of one entry.
 pub(super) const BATCH_COMMANDS_MAX: usize = 1_024;
-/// The size of one entry, roughly. It limits the frames between members, and how long one entry delays the next.
+/// The size of one entry, roughly. It limits the frames between members, and how long one entry delays the
+/// next.
 const BATCH_BYTES_MAX: usize = 256 << 10;
 /// How long a keep-alive may be delayed: a small part of the shortest time to live (500 ms).
 const KEEP_ALIVE_DELAY: Duration = Duration::from_millis(50);
@@ -40,10 +41,12 @@ const KEEP_ALIVE_DELAY: Duration = Duration::from_millis(50);
 const WAITING_DELAY: Duration = Duration::from_millis(2);
 /// How long an acquire may be delayed if its client allows that.
 const ACQUIRE_DELAY: Duration = Duration::from_millis(5);
-/// How long a release may be delayed if its client allows that: longer than a busy cluster needs for its next command.
+/// How long a release may be delayed if its client allows that: longer than a busy cluster needs for its next
+/// command.
 const RELEASE_DELAY: Duration = Duration::from_millis(20);
-/// How often the other tasks may run before the commands are taken. The first time reads what has arrived, the second puts
-/// it into the queue. Each command of the last entry adds a turn, because its client may soon send the next one.
+/// How often the other tasks may run before the commands are taken. The first time reads what has arrived,
+/// the second puts it into the queue. Each command of the last entry adds a turn, because its client may soon
+/// send the next one.
 const TURNS_MIN: usize = 2;
 const TURNS_MAX: usize = 24;
 /// Commands of clients that may wait.
@@ -155,8 +158,8 @@ pub(super) struct Collector {
 }
 
 impl Collector {
-    /// Waits for a command, and takes all that are there. As long as all of them may be delayed, waits for more. `None` if
-    /// the queue is closed.
+    /// Waits for a command, and takes all that are there. As long as all of them may be delayed, waits for
+    /// more. `None` if the queue is closed.
     pub(super) async fn fill<R: ServiceRt>(&mut self, next: &mut NextEntry) -> Option<()> {
         let first = self.queue.recv().await?;
         // These come first: a release must not pass the lock to a waiter whose client has gone.
@@ -190,8 +193,9 @@ impl Collector {
         Some(())
     }
 
-    /// Whether a request may wait for one of the releases among `commands`. The state does not know the requests that are not
-    /// applied yet. If one of them has to wait for any lock, it counts as waiting for these.
+    /// Whether a request may wait for one of the releases among `commands`. The state does not know the
+    /// requests that are not applied yet. If one of them has to wait for any lock, it counts as waiting for
+    /// these.
     fn has_awaited_release(&self, commands: &[Command]) -> bool {
         self.replica.look(|state| {
             let has_waiter = |commands: &[Command]| commands.iter().any(|it| has_to_wait(state, it));
@@ -254,14 +258,16 @@ fn delay_max(state: &LockState, command: &Command, batching: Batching) -> Durati
     match (command, batching) {
         (Command::KeepAlive { .. }, _) => KEEP_ALIVE_DELAY,
         _ if has_to_wait(state, command) => WAITING_DELAY,
-        // A lock with waiters limits the speed. When it is released, the delayed commands go with that release.
+        // A lock with waiters limits the speed. When it is released, the delayed commands go with that
+        // release.
         (Command::Acquire { .. }, Batching::Delayed) if state.counts().waiters > 0 => ACQUIRE_DELAY,
         (Command::Release { .. }, Batching::Delayed) => RELEASE_DELAY,
         _ => Duration::ZERO,
     }
 }
 
-/// Whether the command is an acquire that has to wait for another one, as far as this member has applied the log.
+/// Whether the command is an acquire that has to wait for another one, as far as this member has applied the
+/// log.
 fn has_to_wait(state: &LockState, command: &Command) -> bool {
     match command {
         Command::Acquire { session_id, acquire_id, names, wait, .. } if *wait > WaitMs::ZERO => {

@@ -1,5 +1,6 @@
-//! An acquire of the Rust client that is dropped at any of its await points, whose replies are lost, or whose process
-//! dies: nothing of it is left, at once when the client lives, and after its time to live when it does not.
+//! An acquire of the Rust client that is dropped at any of its await points, whose replies are lost, or whose
+//! process dies: nothing of it is left, at once when the client lives, and after its time to live when it
+//! does not.
 
 use std::time::Duration;
 
@@ -20,7 +21,8 @@ fn gate() -> [String; 1] {
     ["gate".to_owned()]
 }
 
-/// Cuts acquires after 0, 1, 2, … polls, until one is granted. Each leaves nothing, although the session lives on.
+/// Cuts acquires after 0, 1, 2, … polls, until one is granted. Each leaves nothing, although the session
+/// lives on.
 async fn cut_at_each_await(cluster: &Cluster, client: &LockClient) {
     for polls in 0..POLLS_MAX {
         if let Some(granted) = cut_after(polls, client.acquire(&gate(), WAIT)).await {
@@ -73,7 +75,8 @@ async fn a_client_that_dies_at_any_await_leaves_nothing_behind_its_time_to_live(
     let urls = cluster.urls();
     let dying = (0..CLIENTS).map(|polls| {
         let urls = urls.clone();
-        // Each client has a separate runtime, which ends like a killed process: its tasks stop where they are.
+        // Each client has a separate runtime, which ends like a killed process: its tasks stop where they
+        // are.
         tokio::task::spawn_blocking(move || {
             let process = Builder::new_current_thread().enable_all().build().expect("a runtime");
             process.block_on(async {

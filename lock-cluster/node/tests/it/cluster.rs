@@ -1,4 +1,5 @@
-//! The test cluster of `testkit`, with what only the tests of the node need: an administrator, sessions and fault points.
+//! The test cluster of `testkit`, with what only the tests of the node need: an administrator, sessions and
+//! fault points.
 
 use std::ffi::OsString;
 use std::ops::{Deref, DerefMut};
@@ -122,7 +123,8 @@ impl Cluster {
         ClusterClient::new(config).expect("a client")
     }
 
-    /// Releases ids that were never acquired, so that the cluster has to remember them. This is much faster than over HTTP.
+    /// Releases ids that were never acquired, so that the cluster has to remember them. This is much faster
+    /// than over HTTP.
     pub(crate) async fn use_up(&self, session: &Session, ids: impl Iterator<Item = u64>) {
         let (service, session_id) = (self.node(self.leader().await).service(), SessionId::new(session.id));
         let release = |id| service.propose(Command::Release { session_id, acquire_id: AcquireId::new(id) });
@@ -162,7 +164,8 @@ impl Cluster {
     }
 }
 
-/// Returns the flags with which the program `lock-node` founds a cluster as the member `at`. Its files are in `dirs/<id>`.
+/// Returns the flags with which the program `lock-node` founds a cluster as the member `at`. Its files are in
+/// `dirs/<id>`.
 pub(crate) fn founder_flags(members: &[Member], at: usize, dirs: &Path) -> Vec<OsString> {
     let id = members[at].id.to_string();
     let mut flags = Vec::from(["--id", &id, "--bootstrap", "--data-dir"].map(OsString::from));

@@ -11,7 +11,8 @@ use tokio::task::JoinHandle;
 
 use crate::cluster::Cluster;
 
-/// Short enough that sessions need keep-alives during the changes, and long enough for elections on a busy machine.
+/// Short enough that sessions need keep-alives during the changes, and long enough for elections on a busy
+/// machine.
 const TTL: Duration = Duration::from_secs(20);
 const NAMES: usize = 4;
 const WORKERS: usize = if thorough::enabled!() { 8 } else { 5 };
@@ -80,7 +81,8 @@ impl Load {
         .await;
     }
 
-    /// Ends it, and asserts that no session was lost, no two workers were inside together, and tokens only grew.
+    /// Ends it, and asserts that no session was lost, no two workers were inside together, and tokens only
+    /// grew.
     pub(crate) async fn ends_well(self) -> u64 {
         self.stop.store(true, Ordering::Relaxed);
         for worker in self.workers {

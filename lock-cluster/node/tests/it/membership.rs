@@ -161,7 +161,8 @@ fn refused(answer: Result<ClusterStatus, LockError>, expected: &str) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_that_would_stop_the_cluster_is_refused() {
     let mut cluster = Cluster::start(3).await;
-    // One of three members is dead. The dead one can be removed, but not one of the other two: the cluster would stop.
+    // One of three members is dead. The dead one can be removed, but not one of the other two: the cluster
+    // would stop.
     let dead = cluster.follower().await;
     cluster.stop(dead).await;
     let alive = cluster.follower().await as u64 + 1;

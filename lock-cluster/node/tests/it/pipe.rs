@@ -282,7 +282,8 @@ async fn one_acquire_too_many_is_told_to_come_back_and_sessions_are_kept_alive()
     let refused = pipe.next().await.expect("an answer");
     let problem = refused.answer.expect_err("a refusal");
     assert_eq!((refused.id, problem.reason), (0, Reason::Overloaded));
-    // Calls that do not wait have a separate limit. Otherwise, a client with many waiting calls would lose its sessions.
+    // Calls that do not wait have a separate limit. Otherwise, a client with many waiting calls would lose
+    // its sessions.
     let keep_alive = Call::KeepAlive(id(&holder), KeepAlive::default());
     pipe.call(0, keep_alive).await;
     let answered = pipe.next().await.expect("an answer");
@@ -299,7 +300,8 @@ async fn one_acquire_too_many_is_told_to_come_back_and_sessions_are_kept_alive()
     assert!(answered.answer.is_ok(), "{answered:?}");
 }
 
-/// Waits for a real deadline. `WriteDeadline` and `http::pipe::connection` test the rules with a paused clock.
+/// Waits for a real deadline. `WriteDeadline` and `http::pipe::connection` test the rules with a paused
+/// clock.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_that_does_not_read_is_not_read_from_and_then_hung_up_on() {
@@ -312,7 +314,8 @@ async fn a_client_that_does_not_read_is_not_read_from_and_then_hung_up_on() {
     let mut pipe = RawPipe::on(stream.expect("the node listens"), addr).await;
     let pings = vec![0; 64 << 10];
     let mut bytes = 0_usize;
-    // Only the time without progress counts. Without the node's deadline, the kernel closes the connection after 30 s.
+    // Only the time without progress counts. Without the node's deadline, the kernel closes the connection
+    // after 30 s.
     while timeout(Duration::from_secs(25), pipe.raw(&pings)).await.expect("it hangs up").is_ok() {
         bytes += pings.len();
         assert!(bytes < 256 << 20, "a node takes in without end what it cannot answer");

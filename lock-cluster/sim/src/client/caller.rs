@@ -55,7 +55,8 @@ impl Caller {
         Self { network, me, inner: Mutex::new((Nodes::new(urls), SmallRng::seed_from_u64(seed))) }
     }
 
-    /// Makes a call, repeated until there is an answer or `give_up` returns true. After `time`, the next node is asked.
+    /// Makes a call, repeated until there is an answer or `give_up` returns true. After `time`, the next node
+    /// is asked.
     pub(crate) async fn call(
         &self,
         call: &Call,

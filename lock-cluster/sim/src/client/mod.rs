@@ -1,7 +1,8 @@
 //! Simulated clients. They follow the real client's rules, but behave like careless programs.
 //!
-//! A client opens a session and keeps it alive. Two workers acquire, hold and release locks, ask again for answers that
-//! they have, and stop waiting at any moment. Everything that a client sees is recorded in the history.
+//! A client opens a session and keeps it alive. Two workers acquire, hold and release locks, ask again for
+//! answers that they have, and stop waiting at any moment. Everything that a client sees is recorded in the
+//! history.
 
 mod caller;
 mod session;

@@ -50,8 +50,8 @@ impl Session {
         let inner = Mutex::new(inner);
         let changed = Notify::new();
         let session = Arc::new(Self { id, caller, recorder, acknowledges, inner, changed });
-        // A task of the world: a paused client also stops relying on its session, because it reads its clock before it
-        // does anything else.
+        // A task of the world: a paused client also stops relying on its session, because it reads its clock
+        // before it does anything else.
         drop(Scope::spawn(None, session.clone().watch_clock()));
         Some(session)
     }

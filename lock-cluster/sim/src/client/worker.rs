@@ -14,7 +14,8 @@ use super::session::Session;
 use crate::history::{Attempt, Observation, Verdict};
 use crate::runtime::{SimRt, local_time};
 
-/// How long after its wait one node may take to answer an acquire, and how long the client waits for any answer.
+/// How long after its wait one node may take to answer an acquire, and how long the client waits for any
+/// answer.
 const ANSWER_GRACE: Duration = Duration::from_secs(1);
 const WAIT_GRACE: Duration = Duration::from_secs(4);
 const CALL_MAX: Duration = Duration::from_millis(800);

@@ -1,7 +1,9 @@
-//! Checks that all replicas are equal: every node must get the same state and the same events from a log entry.
+//! Checks that all replicas are equal: every node must get the same state and the same events from a log
+//! entry.
 //!
-//! The first node that applies an entry defines its result. All others are compared with it, also the same node after a
-//! restart, and the state in a snapshot. An entry that was applied and then lost shows up as two different results.
+//! The first node that applies an entry defines its result. All others are compared with it, also the same
+//! node after a restart, and the state in a snapshot. An entry that was applied and then lost shows up as two
+//! different results.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -105,7 +107,8 @@ impl Observer for Witness {
         inner.trace.note(&[node, index.unwrap_or_default(), hash, 0x5a], || {
             format!("{} installed the snapshot of {index:?}", name(node))
         });
-        // The entry itself may be a change of members, which is not reported. The state is then that of the one before.
+        // The entry itself may be a change of members, which is not reported. The state is then that of the
+        // one before.
         let known = index.and_then(|index| inner.entries.range(..=index).next_back());
         if let Some((known_index, known)) = known
             && known.state_hash != hash

@@ -1,8 +1,9 @@
 //! The consensus library's connections to other nodes, on the simulated network.
 //!
-//! Log entries are sent either over a stream, as between real nodes, or (in a third of the runs) as single requests. Those can
-//! be late, repeated or out of order. That never happens within a TCP connection, but safety must not depend on it. In
-//! both cases, a request without an answer ends its connection, so the next one needs another.
+//! Log entries are sent either over a stream, as between real nodes, or (in a third of the runs) as single
+//! requests. Those can be late, repeated or out of order. That never happens within a TCP connection, but
+//! safety must not depend on it. In both cases, a request without an answer ends its connection, so the next
+//! one needs another.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! A stream of log entries to another node, as real nodes use it.
 //!
-//! Requests follow each other without waiting for answers, and arrive in order. A lost message ends the connection, and the
-//! sender notices that only because no answers come.
+//! Requests follow each other without waiting for answers, and arrive in order. A lost message ends the
+//! connection, and the sender notices that only because no answers come.
 
 use std::time::Duration;
 

@@ -1,14 +1,15 @@
 //! Checks that one lock can have given all answers that were seen (linearizability).
 //!
-//! A history is linearizable if each operation can be assigned one moment between its call and its return, such that a
-//! lock that carries them out one after another at these moments gives the same answers. The specification of that lock is
-//! in `lock.rs`. The search is the algorithm of Wing and Gong with Lowe's improvement, from the crate `todc-utils`.
+//! A history is linearizable if each operation can be assigned one moment between its call and its return,
+//! such that a lock that carries them out one after another at these moments gives the same answers. The
+//! specification of that lock is in `lock.rs`. The search is the algorithm of Wing and Gong with Lowe's
+//! improvement, from the crate `todc-utils`.
 //!
-//! * Each lock is checked alone, which is sufficient (Herlihy and Wing 1990). An acquire of several names is one operation
-//!   on each.
-//! * The time of the search is exponential in the number of operations that are open at the same moment. So the history is
-//!   cut into windows of [`KNOWN_MAX`] operations. A later window begins with an unknown holder: it may miss a violation,
-//!   but never reports a false one.
+//! * Each lock is checked alone, which is sufficient (Herlihy and Wing 1990). An acquire of several names is
+//!   one operation on each.
+//! * The time of the search is exponential in the number of operations that are open at the same moment. So
+//!   the history is cut into windows of [`KNOWN_MAX`] operations. A later window begins with an unknown
+//!   holder: it may miss a violation, but never reports a false one.
 //! * A window with more than [`OPEN_MAX`] operations of unknown outcome is skipped, and counted.
 
 use std::collections::BTreeSet;
@@ -70,11 +71,12 @@ fn check_lock(name: &LockName, operations: &[Operation], found: &mut Found) {
     }
 }
 
-/// Returns the operations that return after the position `after` and not later than `end`, and what is known at `end` of
-/// those that return later.
+/// Returns the operations that return after the position `after` and not later than `end`, and what is known
+/// at `end` of those that return later.
 fn window(operations: &[Operation], after: Option<usize>, end: usize) -> Vec<Operation> {
     let is_before = |step: usize| after.is_some_and(|after| step <= after);
-    // The highest token that was known before the window. All holders with lower tokens had ended when it was granted.
+    // The highest token that was known before the window. All holders with lower tokens had ended when it was
+    // granted.
     let acquired = operations.iter().filter(|operation| operation.returned.is_some_and(is_before));
     let token = acquired
         .filter_map(|operation| match operation.outcome {

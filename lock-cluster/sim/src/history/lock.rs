@@ -1,7 +1,7 @@
 //! The specification of one lock with fencing tokens, used by one client at a time.
 //!
-//! The search in [`linear`](super::linear) carries out operations one after another on this lock, and asks after each
-//! whether the lock can have given the answer that was seen.
+//! The search in [`linear`](super::linear) carries out operations one after another on this lock, and asks
+//! after each whether the lock can have given the answer that was seen.
 
 use std::collections::BTreeSet;
 
@@ -20,13 +20,15 @@ pub(super) enum Outcome {
     FoundHeld,
     /// The holder released the lock, and that was confirmed.
     Released(Attempt, u64),
-    /// The release of an attempt whose answer is unknown was confirmed: it does not hold the lock now or later.
+    /// The release of an attempt whose answer is unknown was confirmed: it does not hold the lock now or
+    /// later.
     Closed(Attempt),
     /// The attempt may have lost the lock, for example with its session.
     MayHaveEnded(Attempt, Option<u64>),
     /// An administrator may have broken the lock that was held under this token.
     MayHaveBroken(u64),
-    /// A read showed the holder's token. The attempt is known if the token was granted to a client that received it.
+    /// A read showed the holder's token. The attempt is known if the token was granted to a client that
+    /// received it.
     SeenHeld(Option<Attempt>, u64),
     /// A read showed that the lock is free.
     SeenFree,

@@ -1,15 +1,17 @@
 //! What the clients of a run saw, and whether a correct lock service can have shown it to them.
 //!
-//! The clients write the [`History`] themselves: when they made a request, what they were answered, and from when on they
-//! no longer relied on a lock. The nodes add nothing to it, so the checks do not have to trust them. An answer that a
-//! client did not receive stays open: no check concludes anything from a missing answer.
+//! The clients write the [`History`] themselves: when they made a request, what they were answered, and from
+//! when on they no longer relied on a lock. The nodes add nothing to it, so the checks do not have to trust
+//! them. An answer that a client did not receive stays open: no check concludes anything from a missing
+//! answer.
 //!
 //! | check | what it knows |
 //! |---|---|
 //! | [`check()`] | the rules of the service, one by one, in order of time |
 //! | [`linear`] | no rules: it searches an order of the operations that one lock could have carried out |
 //!
-//! The state machine alone decides the order of waiting requests, so the tests of `lock-core` check that order.
+//! The state machine alone decides the order of waiting requests, so the tests of `lock-core` check that
+//! order.
 
 mod check;
 pub(crate) mod linear;
@@ -70,7 +72,8 @@ pub(crate) enum Observation {
     Released(Attempt),
     /// The cluster has answered a release: this attempt never held its locks.
     NotHeld(Attempt),
-    /// A client no longer relies on its session: its time has passed, the client closes it, or the client was killed.
+    /// A client no longer relies on its session: its time has passed, the client closes it, or the client was
+    /// killed.
     Lost(SessionId),
     /// The cluster has answered that the session has expired.
     Expired(SessionId),

@@ -1,7 +1,7 @@
 //! The clocks of the simulated machines.
 //!
-//! There is one true time, the virtual nanoseconds of the runtime. Nodes and clients cannot read it. Each of them has its own
-//! clock, which runs a little faster or slower, and its timers follow that clock.
+//! There is one true time, the virtual nanoseconds of the runtime. Nodes and clients cannot read it. Each of
+//! them has its own clock, which runs a little faster or slower, and its timers follow that clock.
 
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::time::Duration;
@@ -29,7 +29,8 @@ impl LocalInstant {
     }
 }
 
-/// Converts a duration on the current machine's clock into true time. Rounded up, because a timer must not fire early.
+/// Converts a duration on the current machine's clock into true time. Rounded up, because a timer must not
+/// fire early.
 pub(super) fn true_span(span: Duration) -> Duration {
     let rate = rate();
     if rate == MILLION {

@@ -1,7 +1,8 @@
 //! The runtime of the simulation: one thread, virtual time, and machines that can fail.
 //!
-//! [`SimRt`] adds two things to the `executor`: a [`Scope`] for each task, which is the machine that it belongs to, and a
-//! clock for each machine. The lock service is generic over its runtime, so the same code runs here and on real machines.
+//! [`SimRt`] adds two things to the `executor`: a [`Scope`] for each task, which is the machine that it
+//! belongs to, and a clock for each machine. The lock service is generic over its runtime, so the same code
+//! runs here and on real machines.
 
 mod clock;
 mod executor;

@@ -1,8 +1,8 @@
 //! Assigns every task to a machine.
 //!
-//! The runtime knows only tasks, but crashes, pauses and clocks belong to machines. So each task is wrapped in one that
-//! knows its scope, and sets it as the current scope while it runs. New tasks inherit it. In a crash, all tasks of a scope are
-//! dropped. In a pause, they are not polled.
+//! The runtime knows only tasks, but crashes, pauses and clocks belong to machines. So each task is wrapped
+//! in one that knows its scope, and sets it as the current scope while it runs. New tasks inherit it. In a
+//! crash, all tasks of a scope are dropped. In a pause, they are not polled.
 
 use std::any::Any;
 use std::cell::RefCell;

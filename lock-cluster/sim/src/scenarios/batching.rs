@@ -11,8 +11,8 @@ use crate::runtime::{SimRt, true_ns};
 
 const TTL: Duration = Duration::from_secs(60);
 
-/// Two clients pass one lock to each other `count` times; each waits for it again before the other releases it. Returns the
-/// number of log entries.
+/// Two clients pass one lock to each other `count` times; each waits for it again before the other releases
+/// it. Returns the number of log entries.
 pub fn hand_overs(seed: u64, count: u64) -> u64 {
     SimRt::with_seed(seed).block_on(async {
         let (world, leader) = start_nodes(seed, 3).await;
@@ -41,8 +41,8 @@ async fn acquire(service: LockService<SimRt>, (session_id, acquire_id): (Session
     assert!(matches!(acquired, Ok(AcquireAnswer::Granted { .. })), "{acquired:?}");
 }
 
-/// Sixty keep-alives arrive, one per millisecond. Returns the number of log entries, and the median time of another command
-/// that arrives after a keep-alive.
+/// Sixty keep-alives arrive, one per millisecond. Returns the number of log entries, and the median time of
+/// another command that arrives after a keep-alive.
 pub fn keep_alives(seed: u64) -> (u64, Duration) {
     SimRt::with_seed(seed).block_on(async {
         let (world, leader) = start_nodes(seed, 3).await;

@@ -1,7 +1,7 @@
 //! An election every half time to live, for ten times to live.
 //!
-//! Each leader is killed, disconnected or paused. Cluster time stops while there is no leader, so a dead session could
-//! live too long. Keep-alives are late, so a live session could expire.
+//! Each leader is killed, disconnected or paused. Cluster time stops while there is no leader, so a dead
+//! session could live too long. Keep-alives are late, so a live session could expire.
 
 use std::time::Duration;
 
@@ -21,8 +21,8 @@ const ELECTIONS: u32 = 20;
 const LIVE_SESSIONS: u64 = 5;
 /// A dead session is gone after this time with a leader.
 const EXPIRY_MAX: Duration = Duration::from_secs(7);
-/// The time that the cluster forgets in an election: it continues from the last log entry with a time, and there is one
-/// every half second at least.
+/// The time that the cluster forgets in an election: it continues from the last log entry with a time, and
+/// there is one every half second at least.
 const FORGOTTEN_MAX: Duration = Duration::from_millis(700);
 
 /// The result of the scenario.

@@ -1,5 +1,5 @@
-//! Seeds that once found an error. The events of a seed change with the program, so the code that was fixed also has tests
-//! for these errors.
+//! Seeds that once found an error. The events of a seed change with the program, so the code that was fixed
+//! also has tests for these errors.
 
 use lock_sim::{Plan, run};
 
@@ -15,8 +15,8 @@ fn assert_no_violations(seed: u64, nodes: u64) {
     );
 }
 
-/// Two changes of members at the same time, one of which removed the leader, caused a panic in the consensus library. Now
-/// they are made one after the other.
+/// Two changes of members at the same time, one of which removed the leader, caused a panic in the consensus
+/// library. Now they are made one after the other.
 #[thorough::only]
 #[test]
 fn changes_of_members_are_made_one_after_the_other() {
@@ -25,8 +25,8 @@ fn changes_of_members_are_made_one_after_the_other() {
     }
 }
 
-/// The leader crashed during a change of members, and the next leader was a learner, which rejected the change back. A
-/// learner that leads now makes changes like any other leader.
+/// The leader crashed during a change of members, and the next leader was a learner, which rejected the
+/// change back. A learner that leads now makes changes like any other leader.
 #[thorough::only]
 #[test]
 fn a_learner_that_leads_can_be_made_a_voter() {

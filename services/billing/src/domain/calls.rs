@@ -74,8 +74,8 @@ impl Request {
             Err(Failure::AuthorizationVoided) => {
                 self.record_failure(row, Status::Voided, PaymentError::Voided).await
             }
-            // Also if the gateway does not find the authorization. Its database may only be behind, and giving up
-            // would revoke sold tickets.
+            // Also if the gateway does not find the authorization. Its database may only be behind, and
+            // giving up would revoke sold tickets.
             Err(other) => self.record_failure(row, Status::Capturing, other.undecided(&self.id)).await,
         };
         injected?;

@@ -42,7 +42,8 @@ impl Payments {
         }
         let claimed: Vec<_> = rows.iter().map(|row| row.payment_id.clone()).collect();
 
-        // 2. Call the gateway. If that fails, the claims run out by themselves, and the captures are repeated.
+        // 2. Call the gateway. If that fails, the claims run out by themselves, and the captures are
+        //    repeated.
         let body =
             || Captures { captures: rows.iter().filter_map(|row| capture_body(row, payment_key)).collect() };
         let answer = self.post("/v1/captures/many", context, &claimed, body).await;

@@ -66,13 +66,18 @@ impl From<CallError> for Failure {
 }
 
 impl Failure {
-    /// Returns the error for a failure that decides nothing, so that the call is repeated later. The caller learns of
-    /// a refusal, because it may last until a person acts: for example, the gateway has lost its authorization.
+    /// Returns the error for a failure that decides nothing, so that the call is repeated later. The caller
+    /// learns of a refusal, because it may last until a person acts: for example, the gateway has lost its
+    /// authorization.
     pub(super) fn undecided(self, id: &PaymentId) -> PaymentError {
         match self {
             Self::Unknown => PaymentError::Unknown,
             refusal => {
-                tracing::warn!(payment.id = %id, %refusal, "the card gateway has refused a call, which is repeated");
+                tracing::warn!(
+                    payment.id = %id,
+                    %refusal,
+                    "the card gateway has refused a call, which is repeated"
+                );
                 PaymentError::GatewayRefused(refusal.to_string())
             }
         }

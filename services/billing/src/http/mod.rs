@@ -1,7 +1,7 @@
 //! Billing's routes: parses requests and answers them.
 //!
-//! Authorize, capture and void differ only in their [`Operation`], and share [`AppState::run`]. `error.rs` turns errors into
-//! responses.
+//! Authorize, capture and void differ only in their [`Operation`], and share [`AppState::run`]. `error.rs`
+//! turns errors into responses.
 
 #[cfg(test)]
 mod documented;
@@ -86,7 +86,11 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
     put, path = "/v1/payments/{id}", tag = "billing", request_body = AuthorizePayment,
     params(
         ("id" = PaymentId, Path, description = "Chosen by the client"),
-        ("Charge-Strategy" = Option<String>, Header, description = "How the payment is protected. The same header of the answer names what was used"),
+        (
+            "Charge-Strategy" = Option<String>,
+            Header,
+            description = "How the payment is protected. The same header of the answer names what was used"
+        ),
     ),
     responses(
         (status = 201, body = PaymentView, description = "The money is reserved"),
@@ -95,8 +99,11 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
         (status = 402, description = "`payment-declined`, also for a retry"),
         (status = 409, description = "`payment-voided`"),
         (status = 422, description = "`payment-mismatch`: same id, other body"),
-        (status = 503, description = "`payment-unknown`, `outcome-unknown`, `payment-in-progress`, `database-busy`, \
-                                      `lock-unavailable`, `lock-wait-timeout`: send it again with the same id"),
+        (
+            status = 503,
+            description = "`payment-unknown`, `outcome-unknown`, `payment-in-progress`, `database-busy`, \
+                `lock-unavailable`, `lock-wait-timeout`: send it again with the same id"
+        ),
     )
 )]
 async fn authorize(
@@ -143,7 +150,8 @@ async fn capture(
     state.run(context, id, Operation::Capture).await
 }
 
-/// Capture many payments at once. The answer has those that are captured now. For the others, a request for each one says why not.
+/// Capture many payments at once. The answer has those that are captured now. For the others, a request for
+/// each one says why not.
 #[utoipa::path(
     post, path = "/v1/captures", tag = "billing", request_body = PaymentIds,
     responses(
@@ -190,8 +198,15 @@ async fn void(
         (status = 200, body = RefundView, description = "Refunded before, or nothing is left to refund"),
         (status = 400, description = "`invalid-request`"),
         (status = 404, description = "`payment-not-found`"),
-        (status = 422, description = "`over-refund` with `refundable`, `refund-mismatch`, `currency-mismatch`"),
-        (status = 503, description = "`payment-unknown`, `payment-in-progress`, `outcome-unknown`: send it again with the same id"),
+        (
+            status = 422,
+            description = "`over-refund` with `refundable`, `refund-mismatch`, `currency-mismatch`"
+        ),
+        (
+            status = 503,
+            description = "`payment-unknown`, `payment-in-progress`, `outcome-unknown`: send it again with \
+                the same id"
+        ),
     )
 )]
 async fn refund(

@@ -21,7 +21,8 @@ const PAYMENTS: &str = "
     select payment_id, attempt_id, buyer, card, amount_minor, currency, status, authorization_id, captured_minor,
         refunded_minor, version, claimed_until, created_at, (select f.owner from fence f where f.name = p.payment_id) as owner
     from payment p where true";
-/// Leaves out a payment that was voided before it was requested. It has no money, and its cart may name an unknown event.
+/// Leaves out a payment that was voided before it was requested. It has no money, and its cart may name an
+/// unknown event.
 const PAYMENT_IDS: &str = "
     select payment_id from payment where buyer is not null or captured_minor > 0
     union select payment_id from refund
@@ -141,7 +142,8 @@ fn record(payment: Payment, refunds: Vec<RefundRow>) -> PaymentRecord {
     }
 }
 
-/// Returns the request of a payment, unless its buyer is not valid: the front door could not read that record.
+/// Returns the request of a payment, unless its buyer is not valid: the front door could not read that
+/// record.
 fn request(payment: &Payment) -> Option<AuthorizePayment> {
     payment.request().filter(|request| Buyer::parse(request.buyer.as_str()).is_ok())
 }

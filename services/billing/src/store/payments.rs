@@ -76,20 +76,24 @@ impl Store {
     /// Ends captures that the gateway has executed.
     pub(crate) async fn end_captures(&self, payment_ids: &[PaymentId]) -> sqlx::Result<()> {
         with_writer!(self.db, c => {
-            let mut sql = QueryBuilder::new("update payment set status = 'captured', captured_minor = amount_minor, \
-                claimed_until = null, version = version + 1, updated_at = ");
+            let mut sql = QueryBuilder::new(
+                "update payment set status = 'captured', captured_minor = amount_minor, \
+                claimed_until = null, version = version + 1, updated_at = ",
+            );
             sql.push_bind(Utc::now()).push(" where status = 'capturing'");
             push_ids(&mut sql, payment_ids);
             sql.build().execute(c).await.map(|_| ())
         })
     }
 
-    /// Writes the status of a row and what the gateway has answered. `None` if the row has changed since it was read.
+    /// Writes the status of a row and what the gateway has answered. `None` if the row has changed since it
+    /// was read.
     pub(crate) async fn update(&self, row: Payment) -> sqlx::Result<Option<Payment>> {
         self.updates.write(row).await
     }
 
-    /// Returns rows whose outcome is unknown, and that were not written in the `recent` time: their request has stopped.
+    /// Returns rows whose outcome is unknown, and that were not written in the `recent` time: their request
+    /// has stopped.
     pub(crate) async fn unfinished_payments(
         &self,
         recent: &Range<DateTime<Utc>>,
@@ -98,13 +102,16 @@ impl Store {
         const SQL: &str = "select * from payment \
             where (status = 'authorizing' or status = 'capturing' or status = 'voiding') \
             and updated_at not between $1 and $2 order by updated_at limit $3";
-        with_reader!(self.db, c => sqlx::query_as(SQL).bind(recent.start).bind(recent.end).bind(limit).fetch_all(c).await)
+        with_reader!(self.db, c => {
+            sqlx::query_as(SQL).bind(recent.start).bind(recent.end).bind(limit).fetch_all(c).await
+        })
     }
 }
 
 /// Writes the new statuses of rows. `None` for a row that has changed since it was read.
 pub(super) async fn update(db: &Db, rows: &[Payment]) -> sqlx::Result<Vec<Option<Payment>>> {
-    const CHANGES: &str = "with change (id, new_status, new_authorization_id, new_captured_minor, new_claim, changed_at, version_read) as (";
+    const CHANGES: &str = "with change (id, new_status, new_authorization_id, new_captured_minor, new_claim, \
+        changed_at, version_read) as (";
     const UPDATE: &str = "
         update payment
         set status = new_status, authorization_id = new_authorization_id, captured_minor = new_captured_minor,
@@ -128,7 +135,8 @@ pub(super) async fn update(db: &Db, rows: &[Payment]) -> sqlx::Result<Vec<Option
                 .push_bind(now)
                 .push_bind(row.version);
         });
-        // The ids again. With the join alone, a plan that PostgreSQL has made for a small table reads the whole table.
+        // The ids again. With the join alone, a plan that PostgreSQL has made for a small table reads the
+        // whole table.
         let mut ids = sql.push(")").push(UPDATE).push(" and attempt_id in (").separated(", ");
         for row in once {
             ids.push_bind(&row.attempt_id);
@@ -168,7 +176,10 @@ mod tests {
             let db = Db::connect(db.url(), MIGRATIONS).await.expect("a database");
             let old = row(Status::Authorizing);
             Store::new(db.clone()).insert(WriteRule::Conditional, &old).await.expect("an insert");
-            let new = update(&db, std::slice::from_ref(&old)).await.expect("an update").remove(0).expect("a row");
+            let new = update(
+                &db,
+                std::slice::from_ref(&old)
+            ).await.expect("an update").remove(0).expect("a row");
             let updated = update(&db, &[old, new]).await.expect("an update");
             let versions: Vec<_> = updated.iter().map(|row| row.as_ref().map(|row| row.version)).collect();
             assert_eq!(versions, [None, Some(2)]);
@@ -185,7 +196,8 @@ mod tests {
         with_writer!(db, c => sqlx::query("analyze payment").execute(c).await.map(drop)).unwrap();
         assert_eq!(update(&db, &rows).await.unwrap().iter().flatten().count(), 20);
         let plan: Vec<String> = with_writer!(db, c => {
-            let explain: String = sqlx::query_scalar(EXPLAIN_PREPARED).bind("with change").fetch_one(&mut *c).await?;
+            let explain: String =
+                sqlx::query_scalar(EXPLAIN_PREPARED).bind("with change").fetch_one(&mut *c).await?;
             sqlx::query_scalar(sqlx::AssertSqlSafe(explain)).fetch_all(c).await
         })
         .unwrap();

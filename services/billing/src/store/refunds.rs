@@ -1,7 +1,8 @@
 //! The statements for the table `refund`.
 //!
-//! The sum of all refunds must not exceed the captured amount. The transaction that writes a refund first updates the
-//! payment's row, which locks it. So a second transaction waits, and compares with what the first one has left.
+//! The sum of all refunds must not exceed the captured amount. The transaction that writes a refund first
+//! updates the payment's row, which locks it. So a second transaction waits, and compares with what the first
+//! one has left.
 
 use std::ops::Range;
 
@@ -31,7 +32,8 @@ pub(crate) struct Refund {
     pub(crate) attempt_id: String,
     #[sqlx(flatten)]
     pub(crate) amount: Money,
-    /// What can be refunded after this refund. Stored, because it is part of the answer, which is the same for a retry.
+    /// What can be refunded after this refund. Stored, because it is part of the answer, which is the same
+    /// for a retry.
     pub(crate) refundable_minor: i64,
     pub(crate) status: RefundStatus,
     /// How often the settling worker has called the gateway without an answer.
@@ -47,8 +49,9 @@ pub(crate) enum NotReserved {
 }
 
 impl Store {
-    /// Writes a refund and reserves its amount; without an amount, all that can be refunded. Returns an earlier refund with
-    /// this id as it is, unless the gateway has refused it and this request has no amount.
+    /// Writes a refund and reserves its amount; without an amount, all that can be refunded. Returns an
+    /// earlier refund with this id as it is, unless the gateway has refused it and this request has no
+    /// amount.
     pub(crate) async fn reserve_refund(
         &self,
         payment: &Payment,
@@ -67,14 +70,21 @@ impl Store {
                 // The gateway has no entry with its key, so the id can serve for what is left now.
                 Some(refund) if refund.status == RefundStatus::Refused && request.amount.is_none() => {
                     with_tx!(tx, c => {
-                        sqlx::query(DELETE).bind(&payment.payment_id).bind(&request.id).execute(c).await.map(|_| ())
+                        sqlx::query(DELETE)
+                            .bind(&payment.payment_id)
+                            .bind(&request.id)
+                            .execute(c)
+                            .await
+                            .map(|_| ())
                     })?
                 }
                 Some(refund) => return Ok(tx.rollback(Ok(refund))),
                 None => {}
             }
             if request.amount.is_none() {
-                let pending: i64 = with_tx!(tx, c => sqlx::query_scalar(PENDING).bind(&payment.payment_id).fetch_one(c).await)?;
+                let pending: i64 = with_tx!(tx, c => {
+                    sqlx::query_scalar(PENDING).bind(&payment.payment_id).fetch_one(c).await
+                })?;
                 if pending > 0 {
                     return Ok(tx.rollback(Err(NotReserved::OthersPending)));
                 }
@@ -136,7 +146,8 @@ impl Store {
         self.db.write(copy).await
     }
 
-    /// Ends a pending refund: done, with the gateway's entry; or refused, and its amount can be refunded again.
+    /// Ends a pending refund: done, with the gateway's entry; or refused, and its amount can be refunded
+    /// again.
     pub(crate) async fn end_refund(
         &self,
         refund: &Refund,
@@ -145,8 +156,9 @@ impl Store {
         // The id may have a lower amount by now, see `reserve_refund`.
         const END: &str = "update refund set status = $3, gateway_entry_id = $4, updated_at = $5 \
             where payment_id = $1 and refund_id = $2 and status = 'pending' and amount_minor = $6";
-        const RETURN: &str = "update payment set refunded_minor = refunded_minor - $2, version = version + 1, \
-            updated_at = $3 where attempt_id = $1";
+        const RETURN: &str = "update payment \
+            set refunded_minor = refunded_minor - $2, version = version + 1, updated_at = $3 \
+            where attempt_id = $1";
         let status = if gateway_entry_id.is_some() { RefundStatus::Done } else { RefundStatus::Refused };
         let end = |mut tx: Tx| async move {
             let ended = with_tx!(tx, c => sqlx::query(END)
@@ -183,8 +195,9 @@ impl Store {
         postponed: &Range<DateTime<Utc>>,
         limit: i64,
     ) -> sqlx::Result<Vec<Refund>> {
-        const SQL: &str = "select * from refund where status = 'pending' and updated_at not between $1 and $2 \
-            and (next_try_at is null or next_try_at not between $3 and $4) order by coalesce(next_try_at, updated_at) limit $5";
+        const SQL: &str = "select * from refund where status = 'pending' and updated_at not between $1 \
+            and $2 and (next_try_at is null or next_try_at not between $3 and $4) \
+            order by coalesce(next_try_at, updated_at) limit $5";
         with_reader!(self.db, c => {
             let refunds = sqlx::query_as(SQL).bind(recent.start).bind(recent.end);
             refunds.bind(postponed.start).bind(postponed.end).bind(limit).fetch_all(c).await
@@ -222,10 +235,13 @@ async fn lock(tx: &mut Tx, attempt_id: &str) -> sqlx::Result<Payment> {
 async fn insert(tx: &mut Tx, refund: &Refund, gateway_entry_id: Option<&str>) -> sqlx::Result<()> {
     const TAKE: &str = "update payment set refunded_minor = refunded_minor + $2 where attempt_id = $1";
     const INSERT: &str = "insert into refund (payment_id, refund_id, attempt_id, amount_minor, currency, \
-        refundable_minor, status, gateway_entry_id, created_at, updated_at) values ($1, $2, $3, $4, $5, $6, $7, $8, $9, $9)";
+        refundable_minor, status, gateway_entry_id, created_at, updated_at) \
+        values ($1, $2, $3, $4, $5, $6, $7, $8, $9, $9)";
     let amount_minor = refund.amount.amount_minor();
     let currency = refund.amount.currency();
-    with_tx!(tx, c => sqlx::query(TAKE).bind(&refund.attempt_id).bind(amount_minor).execute(c).await.map(|_| ()))?;
+    with_tx!(tx, c => {
+        sqlx::query(TAKE).bind(&refund.attempt_id).bind(amount_minor).execute(c).await.map(|_| ())
+    })?;
     with_tx!(tx, c => sqlx::query(INSERT)
         .bind(&refund.payment_id)
         .bind(&refund.refund_id)

@@ -1,10 +1,11 @@
-//! Settles payments and refunds whose outcome has been unknown for too long: repeats the call to the card gateway.
+//! Settles payments and refunds whose outcome has been unknown for too long: repeats the call to the card
+//! gateway.
 //!
-//! The worker always uses the stable payment key. After fresh keys this is one more new key to the gateway, so a payment can be
-//! charged once more: the bug of fresh keys does not end with the request.
+//! The worker always uses the stable payment key. After fresh keys this is one more new key to the gateway,
+//! so a payment can be charged once more: the bug of fresh keys does not end with the request.
 //!
-//! A call without an answer must not delay the others. A payment moves to the end of the queue, because its row is written
-//! again. A refund gets a time for its next try, each time twice as far away.
+//! A call without an answer must not delay the others. A payment moves to the end of the queue, because its
+//! row is written again. A refund gets a time for its next try, each time twice as far away.
 
 use std::ops::Range;
 use std::time::Duration;

@@ -15,8 +15,9 @@ testkit::for_each_engine! {
         let cases = STRATEGIES.into_iter().flat_map(|strategy| cards.map(|card| (strategy, card)));
         futures::future::join_all(cases.map(async |(strategy, card)| {
             let id = format!("{strategy}-{}", card.replace('_', "-"));
-            let headers =
-                |call: reqwest::RequestBuilder| call.header("lock-strategy", strategy).header("payment-key", "stable");
+            let headers = |call: reqwest::RequestBuilder| {
+                call.header("lock-strategy", strategy).header("payment-key", "stable")
+            };
             let authorized = headers(world.put(&id, card)).answer().await;
             assert_eq!(authorized.status, 201, "{id}: {authorized:?}");
             assert_eq!(authorized.state(), "authorized");
@@ -51,7 +52,8 @@ testkit::for_each_engine! {
         for strategy in STRATEGIES {
             let id = format!("{strategy}-declined");
             for _ in 0..2 {
-                let declined = world.put(&id, "card_declined").header("lock-strategy", strategy).answer().await;
+                let declined =
+                    world.put(&id, "card_declined").header("lock-strategy", strategy).answer().await;
                 assert_eq!(declined.outcome(), (402, "payment-declined"), "{strategy}");
             }
             let captured = world.capture(&id).header("lock-strategy", strategy).answer().await;
@@ -64,11 +66,13 @@ testkit::for_each_engine! {
 
     async fn a_lost_reply_with_fresh_keys_charges_twice_whatever_the_guard(db: TestDb) {
         // A call that times out on a busy machine would charge a third time.
-        let world = World::start_with(&db, |config| config.gateway_timeout = Some(Duration::from_secs(5))).await;
+        let world =
+            World::start_with(&db, |config| config.gateway_timeout = Some(Duration::from_secs(5))).await;
         for strategy in STRATEGIES {
             let id = format!("{strategy}-fresh");
-            let headers =
-                |call: reqwest::RequestBuilder| call.header("lock-strategy", strategy).header("payment-key", "fresh");
+            let headers = |call: reqwest::RequestBuilder| {
+                call.header("lock-strategy", strategy).header("payment-key", "fresh")
+            };
             assert_eq!(headers(world.put(&id, "card_lost_reply")).answer().await.status, 201);
             assert_eq!(headers(world.capture(&id)).answer().await.status, 200);
             let twice = Totals { authorizations: 2, captures: 2, captured_minor: 1000, refunded_minor: 0 };

@@ -31,7 +31,8 @@ testkit::for_each_engine! {
         assert_eq!(world.void("p-void").header("lock-strategy", "atomic").answer().await.status, 200);
         let ids = json!({"payment_ids": ["p-1", "p-2", "p-void", "p-unknown"]});
         let capture = async || world.call(Method::POST, "/v1/captures").json(&ids).answer().await.body;
-        let mut captured: Vec<String> = serde_json::from_value(capture().await["payment_ids"].take()).expect("ids");
+        let mut captured: Vec<String> =
+            serde_json::from_value(capture().await["payment_ids"].take()).expect("ids");
         captured.sort();
         assert_eq!(captured, ["p-1", "p-2"]);
         assert_eq!(capture().await, json!({"payment_ids": []}), "they are captured already");
@@ -49,7 +50,8 @@ testkit::for_each_engine! {
         let world = World::start(&db).await;
         assert_eq!(world.put("p-3", "card_ok").header("lock-strategy", "atomic").answer().await.status, 201);
         world.gateway_fault("gateway.after-charge", Some("drop-reply")).await;
-        let lost = world.call(Method::POST, "/v1/captures").json(&json!({"payment_ids": ["p-3"]})).answer().await;
+        let lost =
+            world.call(Method::POST, "/v1/captures").json(&json!({"payment_ids": ["p-3"]})).answer().await;
         assert_eq!(lost.outcome(), (503, "payment-unknown"));
         world.gateway_fault("gateway.after-charge", None).await;
         let captured = world.capture("p-3").header("lock-strategy", "atomic").final_answer().await;
@@ -127,7 +129,13 @@ testkit::for_each_engine! {
             "refunds": [{"entry_id": ledger[2]["id"], "amount": euros(200)}],
         });
         let expected = json!({
-            "payments": [{"id": "p-1", "status": "captured", "captured_minor": 500, "refunded_minor": 200, "details": details}],
+            "payments": [{
+                "id": "p-1",
+                "status": "captured",
+                "captured_minor": 500,
+                "refunded_minor": 200,
+                "details": details
+            }],
         });
         assert_eq!(records.body, expected);
         world.stop().await;

@@ -14,8 +14,8 @@ const SECTION: &str = "billing.critical-section";
 /// 30 parallel authorizations of one payment over both instances, then 30 parallel captures; every caller
 /// patiently asks again after a 503.
 ///
-/// With *fresh* keys: with stable ones the gateway would recognise every second charge by its key, and a guard
-/// that guards nothing would pass. The window between look and write is widened for the same reason.
+/// With *fresh* keys: with stable ones the gateway would recognise every second charge by its key, and a
+/// guard that guards nothing would pass. The window between look and write is widened for the same reason.
 async fn thirty_of_each(world: &World, id: &str, strategies: &[&str]) {
     let call = |at: usize, call: RequestBuilder| {
         let strategy = strategies[at % strategies.len()];
@@ -34,7 +34,8 @@ async fn thirty_of_each(world: &World, id: &str, strategies: &[&str]) {
 testkit::for_each_engine! {
     async fn thirty_at_once_are_one_charge_under_every_guarded_strategy(db: TestDb) {
         // With fresh keys, a call that times out on a busy machine would charge again.
-        let world = World::start_with(&db, |config| config.gateway_timeout = Some(Duration::from_secs(5))).await;
+        let world =
+            World::start_with(&db, |config| config.gateway_timeout = Some(Duration::from_secs(5))).await;
         for strategy in ["raft", "raft-unfenced", "atomic", "optimistic"] {
             thirty_of_each(&world, &format!("p-{strategy}"), &[strategy]).await;
         }
@@ -45,10 +46,12 @@ testkit::for_each_engine! {
     }
 
     async fn thirty_at_once_charge_more_than_once_without_a_guard(db: TestDb) {
-        let world = World::start_with(&db, |config| config.gateway_timeout = Some(Duration::from_secs(5))).await;
+        let world =
+            World::start_with(&db, |config| config.gateway_timeout = Some(Duration::from_secs(5))).await;
         for strategy in ["none", "process"] {
             // Fresh keys, so that the gateway does not recognise the second charge.
-            let call = |call: RequestBuilder| call.header("lock-strategy", strategy).header("payment-key", "fresh");
+            let call =
+                |call: RequestBuilder| call.header("lock-strategy", strategy).header("payment-key", "fresh");
             let puts = thirty_with_two_inside(&world, || call(world.put(strategy, "card_ok"))).await;
             assert!(puts.iter().all(|answer| answer.is_success()), "{puts:?}");
             let captures = thirty_with_two_inside(&world, || call(world.capture(strategy))).await;
@@ -75,7 +78,8 @@ testkit::for_each_engine! {
             for strategy in ["atomic", "optimistic"] {
                 let id = format!("p-{strategy}-{round}");
                 let call = |call: RequestBuilder| call.header("lock-strategy", strategy).final_answer();
-                let (authorized, voided) = futures::join!(call(world.put(&id, "card_ok")), call(world.void(&id)));
+                let (authorized, voided) =
+                    futures::join!(call(world.put(&id, "card_ok")), call(world.void(&id)));
                 assert_eq!(voided.status, 200, "{voided:?}");
                 assert!([201, 409].contains(&authorized.status), "{authorized:?}");
                 assert_eq!(call(world.capture(&id)).await.outcome(), (409, "payment-voided"));

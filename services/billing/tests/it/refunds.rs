@@ -81,7 +81,9 @@ testkit::for_each_engine! {
 
     async fn all_that_is_left_waits_for_a_pending_refund_and_is_not_an_earlier_part(db: TestDb) {
         let world = World::start(&db).await;
-        let rest = |refund_id: &str| world.call(Method::POST, "/v1/payments/p-1/refunds").json(&json!({ "id": refund_id }));
+        let rest = |refund_id: &str| {
+            world.call(Method::POST, "/v1/payments/p-1/refunds").json(&json!({ "id": refund_id }))
+        };
         world.captured("p-1").await;
         let unanswered = world.refund("p-1", "r-1", 200).header("fault", "gateway.before-charge=error=503");
         assert_eq!(unanswered.answer().await.outcome(), (503, "payment-unknown"));
@@ -108,7 +110,9 @@ testkit::for_each_engine! {
         assert_eq!((nothing.status, &nothing.body["amount"]), (200, &eur(0)));
         assert_eq!(world.ledger("p-1").await.refunded_minor, 500);
 
-        let free = world.put("free", "card_ok").json(&json!({"buyer": "alice", "amount": eur(0), "card": "card_ok"}));
+        let free = world
+            .put("free", "card_ok")
+            .json(&json!({"buyer": "alice", "amount": eur(0), "card": "card_ok"}));
         assert_eq!(free.header("lock-strategy", "atomic").answer().await.status, 201);
         assert_eq!(rest("free", "r-1").answer().await.outcome(), (422, "over-refund"), "not captured yet");
         assert_eq!(world.capture("free").header("lock-strategy", "atomic").answer().await.status, 200);

@@ -95,14 +95,17 @@ testkit::for_each_engine! {
             world.captured(id).await;
         }
         world.gateway_fault("gateway.before-charge", Some("error=503")).await;
-        for (payment, refund) in [("p-stuck", "r-1"), ("p-stuck", "r-2"), ("p-ref", "r-1"), ("p-later", "r-1")] {
+        for (payment, refund) in
+            [("p-stuck", "r-1"), ("p-stuck", "r-2"), ("p-ref", "r-1"), ("p-later", "r-1")]
+        {
             assert_eq!(world.refund(payment, refund, 200).answer().await.status, 503);
         }
         // From here on it answers for all but the oldest.
         world.gateway_refuses("p-stuck").await;
         for id in ["p-ref", "p-later"] {
             let refunded = async || (world.ledger(id).await.refunded_minor == 200).then_some(());
-            testkit::eventually(DEADLINE, &format!("the refund of {id} behind one that is stuck"), refunded).await;
+            testkit::eventually(DEADLINE, &format!("the refund of {id} behind one that is stuck"), refunded)
+                .await;
         }
         assert_eq!(world.ledger("p-stuck").await.refunded_minor, 0);
 
@@ -114,8 +117,8 @@ testkit::for_each_engine! {
 
     async fn refunds_go_through_beside_a_payment_that_does_not(db: TestDb) {
         let world = World::start_with(&db, |config| {
-            // The payment is due again as soon as the gateway has not answered, and there is one worker only: a second
-            // one would find the payment claimed, and continue.
+            // The payment is due again as soon as the gateway has not answered, and there is one worker only:
+            // a second one would find the payment claimed, and continue.
             config.settle_after = Duration::ZERO;
             let one = config.service.instance == "billing-1";
             config.settle_every = if one { Duration::from_millis(20) } else { Duration::from_secs(600) };
@@ -155,9 +158,11 @@ testkit::for_each_engine! {
         // What a race can leave: the gateway has the capture, and this row does not know it.
         let lines = world.http.get(format!("{}/v1/ledger/p-1", world.gateway_url)).answer().await.body;
         let capture = serde_json::json!({
-            "key": "p-1:capture", "reference": "p-1", "authorization_id": lines[0]["id"], "amount": lines[0]["amount"]
+            "key": "p-1:capture", "reference": "p-1", "authorization_id": lines[0]["id"],
+            "amount": lines[0]["amount"]
         });
-        let captured = world.http.post(format!("{}/v1/captures", world.gateway_url)).json(&capture).answer().await;
+        let captured =
+            world.http.post(format!("{}/v1/captures", world.gateway_url)).json(&capture).answer().await;
         assert_eq!(captured.status, 201);
         assert_eq!(world.void("p-1").answer().await.outcome(), (409, "payment-captured"));
         let captured = async || (world.get("p-1").await.state() == "captured").then_some(());

@@ -1,10 +1,12 @@
 //! [`Cache`]: limits the work that scrapes of `/metrics` can cause.
 //!
-//! Every client may scrape, and a count reads whole tables. So only one count runs at a time, and a pause follows it. During the
-//! pause, all scrapes get its result. A count that has failed has no result, and is followed by a pause, too.
+//! Every client may scrape, and a count reads whole tables. So only one count runs at a time, and a pause
+//! follows it. During the pause, all scrapes get its result. A count that has failed has no result, and is
+//! followed by a pause, too.
 //!
-//! A slow count ends after the scrape that has started it, and its pause may end before the next scrape. So its result is also
-//! returned while the next count is late. The result of a quick count is not: if that shop is suddenly silent, it may be down.
+//! A slow count ends after the scrape that has started it, and its pause may end before the next scrape. So
+//! its result is also returned while the next count is late. The result of a quick count is not: if that shop
+//! is suddenly silent, it may be down.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +17,12 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-/// How long a scrape waits for a count. The Prometheus of Docker Compose waits 5 seconds for the whole answer.
+/// How long a scrape waits for a count. The Prometheus of Docker Compose waits 5 seconds for the whole
+/// answer.
 const SCRAPE_WAIT: Duration = Duration::from_secs(3);
 pub(super) const COUNT_TIMEOUT: Duration = Duration::from_secs(30);
-/// No older result is returned. This allows one scrape in five minutes, after which Prometheus itself treats a value as absent.
+/// No older result is returned. This allows one scrape in five minutes, after which Prometheus itself treats
+/// a value as absent.
 const AGE_MAX: Duration = Duration::from_secs(6 * 60);
 /// The pause is this many times as long as the count, within the next two limits.
 const PAUSE_FACTOR: u32 = 20;
@@ -56,7 +60,8 @@ impl Cache {
         Self { last: Arc::new(Mutex::new(last)), late: watch::Sender::default(), shutdown }
     }
 
-    /// Runs `count` if the pause is over, and returns the newest result. Returns `None` if the numbers are not known.
+    /// Runs `count` if the pause is over, and returns the newest result. Returns `None` if the numbers are
+    /// not known.
     pub(super) async fn get(&self, count: impl Count) -> Option<Counted> {
         let deadline = Instant::now() + SCRAPE_WAIT;
         match timeout_at(deadline, self.wait_for(count, deadline)).await {
@@ -70,7 +75,8 @@ impl Cache {
         if Instant::now() < last.pause_ends {
             return last.result.clone();
         }
-        // The count has its own task. Otherwise a client that disconnects would end it, and no pause would follow.
+        // The count has its own task. Otherwise a client that disconnects would end it, and no pause would
+        // follow.
         let late = self.late.clone();
         let shutdown = self.shutdown.clone();
         let task = tokio::spawn(async move {

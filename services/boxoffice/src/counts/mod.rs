@@ -1,8 +1,8 @@
 //! The metrics of the whole shop: sold and oversold seats, double charges, and pending purchases.
 //!
-//! An instance that oversells does not notice it, so it cannot count it. The front door therefore asks the services to count in
-//! their databases when its `/metrics` is read (decision 0033). `cache.rs` limits how often this happens, and `domain/counts.rs`
-//! turns the answers into metrics.
+//! An instance that oversells does not notice it, so it cannot count it. The front door therefore asks the
+//! services to count in their databases when its `/metrics` is read (decision 0033). `cache.rs` limits how
+//! often this happens, and `domain/counts.rs` turns the answers into metrics.
 
 mod cache;
 
@@ -23,7 +23,8 @@ use crate::state::AppState;
 /// Ids in one lookup. This many fit into a request, also if each has the greatest length.
 const IDS_AT_ONCE: usize = 500;
 
-/// Three counts that do not depend on each other, so that a service that is down hides only its own numbers. Cheap to clone.
+/// Three counts that do not depend on each other, so that a service that is down hides only its own numbers.
+/// Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Counts {
     state: AppState,
@@ -70,7 +71,8 @@ async fn count_pending(state: AppState) -> Result<Vec<Sample>, CallError> {
 async fn count_double_charges(state: AppState) -> Result<Vec<Sample>, CallError> {
     let [checkout, _, _, gateway] = state.services.each_ref().map(|service| &service.peer);
 
-    // 1. A buyer pays twice only if checkout has repeated a purchase, or the card gateway has repeated a charge.
+    // 1. A buyer pays twice only if checkout has repeated a purchase, or the card gateway has repeated a
+    //    charge.
     let mut repeated = BTreeSet::new();
     for service in [gateway, checkout] {
         repeated.extend(read::<Vec<PaymentId>>(service.get("/v1/counts/repeated")).await?);

@@ -107,8 +107,8 @@ fn double_charges(
 
 /// Returns which of the strategies in use has caused an error, or `None` if several may have.
 ///
-/// If `none` has written a wrong stock, `raft` can sell the seat that is too many. So a correct strategy is the cause only if no
-/// wrong one was used.
+/// If `none` has written a wrong stock, `raft` can sell the seat that is too many. So a correct strategy is
+/// the cause only if no wrong one was used.
 fn cause<S: Copy + Ord>(used: &[S], is_correct: fn(S) -> bool) -> Option<S> {
     let (correct, wrong): (BTreeSet<S>, BTreeSet<S>) = used.iter().copied().partition(|&it| is_correct(it));
     let possible = if wrong.is_empty() { correct } else { wrong };

@@ -1,7 +1,7 @@
 //! The presenter's link: an address with a code, which the page exchanges for the presenter's token.
 //!
-//! The program prints the link, so it ends up in logs and on projectors. That is why it does not contain the token, and why
-//! its code works only once and only for a while.
+//! The program prints the link, so it ends up in logs and on projectors. That is why it does not contain the
+//! token, and why its code works only once and only for a while.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! Explains the errors of the shop and of the lock cluster. The texts are the rows of the tables in `problems.md`.
+//! Explains the errors of the shop and of the lock cluster. The texts are the rows of the tables in
+//! `problems.md`.
 
 const TABLES: &str = include_str!("problems.md");
 

@@ -1,8 +1,9 @@
 //! The public port: every route of the front door, and its callers.
 //!
-//! Other machines may reach this port, so the table is an allow-list: a route that is not in it is for the presenter only.
-//! Holds, payments, the card gateway and all changes to the lock cluster have no route here; they are called on their own
-//! ports. Health, metrics and `/openapi.json` are open, as in every service. So are the redirects to `/buy`.
+//! Other machines may reach this port, so the table is an allow-list: a route that is not in it is for the
+//! presenter only. Holds, payments, the card gateway and all changes to the lock cluster have no route here;
+//! they are called on their own ports. Health, metrics and `/openapi.json` are open, as in every service. So
+//! are the redirects to `/buy`.
 
 use axum::http::{HeaderMap, Method};
 use ticketing_types::header::{BREAKPOINTS, CHARGE_STRATEGY, FAULT, LOCK_STRATEGY, PAYMENT_KEY};

@@ -61,8 +61,8 @@ pub(crate) struct NodeView {
     /// Missing if the member does not respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) status: Option<ClusterStatus>,
-    /// The instance that hosts the member, or `last-ticket` if the whole shop is one process. Missing if the member is a
-    /// program of its own, or has never responded.
+    /// The instance that hosts the member, or `last-ticket` if the whole shop is one process. Missing if the
+    /// member is a program of its own, or has never responded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) hosted_by: Option<String>,
 }
@@ -82,7 +82,8 @@ pub(crate) struct ClusterView {
     pub(crate) term: u64,
     /// The leader and the voters that answer it. Without a leader, the voters that are not known to be down.
     pub(crate) connected: usize,
-    /// The ids of the leader and of the voters that answer it. Empty if no member of the highest term says that it leads.
+    /// The ids of the leader and of the voters that answer it. Empty if no member of the highest term says
+    /// that it leads.
     #[serde(default)]
     pub(crate) connected_ids: Vec<u64>,
     /// The members that vote.

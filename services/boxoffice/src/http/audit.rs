@@ -1,4 +1,5 @@
-//! `GET /v1/audit/{event_id}` and `GET /v1/audit`: reads the records of all services; `domain/audit` judges them.
+//! `GET /v1/audit/{event_id}` and `GET /v1/audit`: reads the records of all services; `domain/audit` judges
+//! them.
 
 use std::time::Duration;
 
@@ -27,21 +28,26 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct AuditQuery {
-    /// Waits this long, at most `2m`, until nothing is `unknown`. The money of a sale is captured after its answer.
+    /// Waits this long, at most `2m`, until nothing is `unknown`. The money of a sale is captured after its
+    /// answer.
     #[param(example = "5s")]
     wait: Option<Wait>,
 }
 
 /// Audit an event: read the records of every service and the card gateway's ledger, and judge each promise.
 ///
-/// `docs/curl.md` lists the promises. The services are read one after the other, so a purchase that changes meanwhile
-/// counts as pending. A service has 10 seconds for each answer. The audit searches the carts of all purchases, so it
-/// takes longer in a full shop.
+/// `docs/curl.md` lists the promises. The services are read one after the other, so a purchase that changes
+/// meanwhile counts as pending. A service has 10 seconds for each answer. The audit searches the carts of all
+/// purchases, so it takes longer in a full shop.
 #[utoipa::path(
     get, path = "/v1/audit/{event_id}", tag = "audit", operation_id = "audit_event",
     params(("event_id" = EventId, Path, example = "example-gala"), AuditQuery),
     responses(
-        (status = 200, body = AuditReport, description = "The verdict; what is in progress or could not be read is `unknown`"),
+        (
+            status = 200,
+            body = AuditReport,
+            description = "The verdict; what is in progress or could not be read is `unknown`"
+        ),
         (status = 404, description = "`event-not-found`: inventory knows no such event"),
         (status = 503, description = "`too-many-audits`"),
     )
@@ -54,14 +60,19 @@ pub(super) async fn show(
     repeat(&state, wait, || audit(&state, &event_id), is_complete).await.map(Json)
 }
 
-/// Audit the whole shop: every event, and the records that belong to no event, such as a payment without a purchase.
+/// Audit the whole shop: every event, and the records that belong to no event, such as a payment without a
+/// purchase.
 ///
-/// It begins no further event after 5 minutes; what it has not read is `unknown`. An event that an experiment has
-/// oversold makes it fail, and so does a payment that was made on billing's own port.
+/// It begins no further event after 5 minutes; what it has not read is `unknown`. An event that an experiment
+/// has oversold makes it fail, and so does a payment that was made on billing's own port.
 #[utoipa::path(
     get, path = "/v1/audit", tag = "audit", operation_id = "audit_shop", params(AuditQuery),
     responses(
-        (status = 200, body = ShopReport, description = "The verdict; what is in progress or could not be read is `unknown`"),
+        (
+            status = 200,
+            body = ShopReport,
+            description = "The verdict; what is in progress or could not be read is `unknown`"
+        ),
         (status = 503, description = "`too-many-audits`"),
     )
 )]

@@ -1,6 +1,7 @@
 //! Breakpoints for a purchase that the presenter sends: passes the orders on to all instances of one service.
 //!
-//! A scene does the same for the page. This route lets `loadtest compare` pause a lock holder without taking the page over.
+//! A scene does the same for the page. This route lets `loadtest compare` pause a lock holder without taking
+//! the page over.
 
 use std::time::Duration;
 
@@ -20,17 +21,26 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Say where a purchase with the header `Breakpoints: <name>` waits.
 ///
-/// Send the orders before the purchase. They are valid for 15 seconds; send them again to keep the purchase waiting.
-/// Send `{}` to release it. Breakpoints exist only where faults are enabled.
+/// Send the orders before the purchase. They are valid for 15 seconds; send them again to keep the purchase
+/// waiting. Send `{}` to release it. Breakpoints exist only where faults are enabled.
 ///
-/// While inventory has breakpoints, a cart with several events waits at most 250 ms for its locks, and then gets 503
-/// `lock-wait-timeout`. Otherwise a stopped purchase could block the buyers of other events.
+/// While inventory has breakpoints, a cart with several events waits at most 250 ms for its locks, and then
+/// gets 503 `lock-wait-timeout`. Otherwise a stopped purchase could block the buyers of other events.
 #[utoipa::path(
     put, path = "/v1/breakpoints/{name}", tag = "faults", operation_id = "set_breakpoints",
-    params(("name" = String, Path, example = "inventory.ana", description = "A service, a dot, and a name of your choice")),
+    params((
+        "name" = String,
+        Path,
+        example = "inventory.ana",
+        description = "A service, a dot, and a name of your choice"
+    )),
     request_body(content = Orders, example = json!({"wait_at": ["read"], "pause": true})),
     responses(
-        (status = 200, body = Option<Step>, description = "The step behind which the purchase waits, or null"),
+        (
+            status = 200,
+            body = Option<Step>,
+            description = "The step behind which the purchase waits, or null"
+        ),
         (status = 403, description = "`faults-disabled`"),
         (status = 404, description = "`not-found`: the name does not begin with a service"),
     )

@@ -1,4 +1,5 @@
-//! The documentation of the API and of its errors. The files are part of this program, so it works without a network.
+//! The documentation of the API and of its errors. The files are part of this program, so it works without a
+//! network.
 
 use axum::Router;
 use axum::extract::State;

@@ -14,11 +14,19 @@ use crate::{example, upstream};
 ///
 /// If there are more, the answer has `next`. Send it as `after`, with the same `prefix`.
 ///
-/// Pages neither skip nor repeat an event, also while others are created. An `after` that names no event gets 400.
+/// Pages neither skip nor repeat an event, also while others are created. An `after` that names no event
+/// gets 400.
 #[utoipa::path(
     get, path = "/v1/events", tag = "events", operation_id = "list_events",
     params(
-        ("limit" = Option<u32>, Query, minimum = 1, maximum = 500, example = 100, description = "At most this many (default: 100)"),
+        (
+            "limit" = Option<u32>,
+            Query,
+            minimum = 1,
+            maximum = 500,
+            example = 100,
+            description = "At most this many (default: 100)"
+        ),
         ("after" = Option<String>, Query, nullable = false, pattern = r"^([a-z0-9-]{1,64})?$", example = "",
          description = "Begins behind this event: `next` of the page before. Empty for the first page"),
         ("prefix" = Option<String>, Query, nullable = false, pattern = r"^([a-z0-9-]{1,64})?$", example = "",

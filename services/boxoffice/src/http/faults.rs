@@ -100,7 +100,15 @@ pub(super) async fn list(State(state): State<AppState>) -> Json<FaultsView> {
 /// Arm a fault point on every instance that has it.
 #[utoipa::path(
     put, path = "/v1/faults/{*point}", tag = "faults",
-    params(("point" = String, Path, example = "inventory.critical-section", description = "From `GET /v1/faults`"), ForPage),
+    params(
+        (
+            "point" = String,
+            Path,
+            example = "inventory.critical-section",
+            description = "From `GET /v1/faults`"
+        ),
+        ForPage
+    ),
     request_body(content = Rule, example = json!({"effect": "delay=500ms", "scope": "example-gala"})),
     responses(
         (status = 200, body = FaultsView, description = "Armed; the points of one instance"),
@@ -121,7 +129,12 @@ pub(super) async fn arm(
 /// Disarm a fault point on every instance that has it.
 #[utoipa::path(
     delete, path = "/v1/faults/{*point}", tag = "faults",
-    params(("point" = String, Path, example = "inventory.critical-section", description = "From `GET /v1/faults`")),
+    params((
+        "point" = String,
+        Path,
+        example = "inventory.critical-section",
+        description = "From `GET /v1/faults`"
+    )),
     responses(
         (status = 204, description = "Disarmed"),
         (status = 403, description = "`faults-disabled`"),
@@ -137,8 +150,8 @@ pub(super) async fn disarm(
     send_to_all(state, stage, point, None, request).await
 }
 
-/// Sends the request to every instance of the service that the name of the point begins with. Returns a refusal if there
-/// is one, and 503 with the names of instances that did not respond.
+/// Sends the request to every instance of the service that the name of the point begins with. Returns a
+/// refusal if there is one, and 503 with the names of instances that did not respond.
 async fn send_to_all(
     State(state): State<AppState>,
     State(stage): State<Stage>,
@@ -158,7 +171,8 @@ async fn send_to_all(
     };
     let request = upstream::copy(request).await?;
     let mut owners = stage.fault_owners().await;
-    // Noted first: if the page closes now, this handler is dropped, and some instances may already have the rule.
+    // Noted first: if the page closes now, this handler is dropped, and some instances may already have the
+    // rule.
     let is_for_page = owner.is_some();
     let earlier_owner = owner.and_then(|owner| owners.insert(point.clone(), owner));
     let instances = upstream.backends();

@@ -1,10 +1,11 @@
 //! Names the parts of a request that the shop ignores, in the response header `Ignored-Input`.
 //!
-//! A client that sends `?cursor=` in place of `?after=` would otherwise never learn of its mistake. The request is not
-//! refused, because earlier releases have accepted it.
+//! A client that sends `?cursor=` in place of `?after=` would otherwise never learn of its mistake. The
+//! request is not refused, because earlier releases have accepted it.
 //!
-//! The OpenAPI document says which query parameters a route reads, and whether it reads a body. It does not list the other
-//! spellings of a field. So a handler whose body may have unknown fields finds them while it parses: see [`Parsed`].
+//! The OpenAPI document says which query parameters a route reads, and whether it reads a body. It does not
+//! list the other spellings of a field. So a handler whose body may have unknown fields finds them while it
+//! parses: see [`Parsed`].
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -31,7 +32,8 @@ const MORE: &str = "...";
 const ENCODED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'?').remove(b'/').remove(b'_').remove(b'-').remove(b'.').remove(b'~');
 
-/// The ignored parts of one request: `?name` for a query parameter, `/name` for a field, `body` for the whole body.
+/// The ignored parts of one request: `?name` for a query parameter, `/name` for a field, `body` for the whole
+/// body.
 #[derive(Clone, Default)]
 pub(super) struct Ignored(Vec<String>);
 
@@ -79,7 +81,8 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Parsed<T> {
     }
 }
 
-/// What the routes of the API read, by their path. The pages are not among them: their scripts read the query.
+/// What the routes of the API read, by their path. The pages are not among them: their scripts read the
+/// query.
 pub(crate) struct KnownInput(HashMap<String, Vec<Route>>);
 
 struct Route {

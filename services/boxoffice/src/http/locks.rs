@@ -1,7 +1,7 @@
 //! Shows the lock cluster and its locks. Everything that changes them is on the members' own ports.
 //!
-//! Everyone may read these routes. Billing's locks are named after purchases, and the id of a purchase is enough to cancel
-//! it. So a list shows only the end of such a name, and cannot be searched by its beginning.
+//! Everyone may read these routes. Billing's locks are named after purchases, and the id of a purchase is
+//! enough to cancel it. So a list shows only the end of such a name, and cannot be searched by its beginning.
 
 use std::time::Duration;
 
@@ -64,8 +64,8 @@ pub(super) async fn cluster(
 
 /// List the locks that are held or waited for.
 ///
-/// The id of a purchase is enough to cancel it. So the list shows only the last six characters of the id in billing's
-/// locks, which are named `payment/<purchase id>`.
+/// The id of a purchase is enough to cancel it. So the list shows only the last six characters of the id in
+/// billing's locks, which are named `payment/<purchase id>`.
 #[utoipa::path(
     get, path = "/v1/locks", tag = "locks", operation_id = "list_locks",
     params(
@@ -73,7 +73,14 @@ pub(super) async fn cluster(
          description = "Only names that begin with this; nothing may follow `payment/`"),
         ("name" = Option<String>, Query, min_length = 1, max_length = 256, example = "event/example-gala",
          description = "Only the lock with this name"),
-        ("limit" = Option<u32>, Query, minimum = 1, maximum = 1000, example = 100, description = "At most this many (default: 100)"),
+        (
+            "limit" = Option<u32>,
+            Query,
+            minimum = 1,
+            maximum = 1000,
+            example = 100,
+            description = "At most this many (default: 100)"
+        ),
     ),
     responses((status = 200, body = LockList, description = "The locks; the ids of payments are shortened"))
 )]
@@ -101,14 +108,18 @@ pub(super) async fn list(
             example = "event/example-gala", description = "1 to 256 bytes; slashes need no encoding")),
     responses(
         (status = 200, body = Lock, description = "The lock; a free one has neither holder nor waiters"),
-        (status = 404, description = "`not-found`: a name with `.` or `..` between slashes needs `/v1/locks?name=`"),
+        (
+            status = 404,
+            description = "`not-found`: a name with `.` or `..` between slashes needs `/v1/locks?name=`"
+        ),
     )
 )]
 pub(super) async fn show(State(state): State<AppState>, request: Request) -> Result<Json<Lock>, Problem> {
     read(&state, request).await.map(Json)
 }
 
-/// Sends the request to the healthiest members, the last known leader first. Only the fields of `T` reach the client.
+/// Sends the request to the healthiest members, the last known leader first. Only the fields of `T` reach the
+/// client.
 async fn read<T: DeserializeOwned>(state: &AppState, request: Request) -> Result<T, Problem> {
     let mut request = upstream::copy(request).await?;
     // The answer to `HEAD` would have no body to read.

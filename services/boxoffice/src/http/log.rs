@@ -33,8 +33,8 @@ pub(super) struct Logs {
 
 /// Show the end of the log of each member of the lock cluster.
 ///
-/// These are its last 16 entries that change a lock, the leader or the members, and up to 8 that it has not applied
-/// yet. An entry shows only one of its actions, so you may not see the release of a lock.
+/// These are its last 16 entries that change a lock, the leader or the members, and up to 8 that it has not
+/// applied yet. An entry shows only one of its actions, so you may not see the release of a lock.
 #[utoipa::path(
     get, path = "/v1/cluster/log", tag = "locks", operation_id = "show_logs", params(LogQuery),
     responses((status = 200, body = Logs, description = "The logs; ids in the names of locks are shortened"))

@@ -21,20 +21,24 @@ const PRESENTER: &str = "presenter";
 #[openapi(
     info(
         title = "Last Ticket",
-        description = "The front door of the shop. Execute the examples from the top: create the event, buy a ticket, then \
-                       read the audit. If the shop has a presenter's token, enter it under **Authorize** first.\n\n\
-                       If a request has a query parameter or a field that the shop ignores, the response names it in \
-                       the header `Ignored-Input`, as in `?cursor, /items/0/seat`. `body` means that the route takes no \
-                       body. The header has up to 10 percent-encoded names of up to 64 bytes, and `...` for the rest. It \
-                       may lack fields if the body is invalid or has not reached its service. Only a new event or \
-                       purchase may have unknown fields; other routes refuse them with 400.\n\n\
-                       The services behind the front door have [their own documents](/docs/services/)."
+        description = "The front door of the shop. Execute the examples from the top: create the event, buy \
+            a ticket, then read the audit. If the shop has a presenter's token, enter it under **Authorize** \
+            first.\n\n\
+            If a request has a query parameter or a field that the shop ignores, the response names it in \
+            the header `Ignored-Input`, as in `?cursor, /items/0/seat`. `body` means that the route takes no \
+            body. The header has up to 10 percent-encoded names of up to 64 bytes, and `...` for the rest. \
+            It may lack fields if the body is invalid or has not reached its service. Only a new event or \
+            purchase may have unknown fields; other routes refuse them with 400.\n\n\
+            The services behind the front door have [their own documents](/docs/services/)."
     ),
     tags(
         (name = "events", description = "What is for sale"),
         (name = "purchases", description = "Buy and cancel"),
         (name = "audit", description = "Was a seat sold twice, or a card charged twice?"),
-        (name = "locks", description = "The lock cluster, to read. To take a lock, use the port of a member."),
+        (
+            name = "locks",
+            description = "The lock cluster, to read. To take a lock, use the port of a member."
+        ),
         (name = "rounds", description = "Many buyers at once, with a verdict"),
         (name = "faults", description = "Delays, errors and crashes on purpose"),
         (name = "scene", description = "Two purchases, step by step"),
@@ -92,7 +96,8 @@ pub(super) fn complete(mut document: OpenApi, has_token: bool) -> OpenApi {
             }
             add_errors(operation);
         }
-        // OpenAPI has no wildcards. Its clients encode the slashes of a value, which these routes also accept.
+        // OpenAPI has no wildcards. Its clients encode the slashes of a value, which these routes also
+        // accept.
         document.paths.paths.insert(path.replace("{*", "{"), item);
     }
     add_health(&mut document);
@@ -100,7 +105,8 @@ pub(super) fn complete(mut document: OpenApi, has_token: bool) -> OpenApi {
     document
 }
 
-/// Gives the paths the order in which their examples work. Swagger UI sorts by tag itself, but Postman does not.
+/// Gives the paths the order in which their examples work. Swagger UI sorts by tag itself, but Postman does
+/// not.
 fn sort_by_tag(document: &mut OpenApi) {
     let tags = document.tags.as_deref().unwrap_or_default();
     document.paths.paths.sort_by_cached_key(|path, item| {

@@ -1,5 +1,5 @@
-//! The address by which a client has reached the front door. The examples in errors and in the API document begin
-//! with it, so they also work behind a tunnel or with another port of Docker.
+//! The address by which a client has reached the front door. The examples in errors and in the API document
+//! begin with it, so they also work behind a tunnel or with another port of Docker.
 
 use axum::Router;
 use axum::body::{Body, Bytes, to_bytes};
@@ -21,8 +21,8 @@ pub(super) fn origin(host: &HeaderValue, public_url: Option<&str>) -> Option<Str
     Some(public_url.filter(is_public).map_or_else(|| format!("http://{}{port}", host.host()), str::to_owned))
 }
 
-/// Names the server in `/openapi.json`, where a program that imports the document sends its requests. That is the
-/// public URL if there is one, because a proxy may replace the header `Host`.
+/// Names the server in `/openapi.json`, where a program that imports the document sends its requests. That is
+/// the public URL if there is one, because a proxy may replace the header `Host`.
 pub(crate) fn add_origin_to_document(routes: Router, public_url: Option<&str>) -> Router {
     let public_url = public_url.map(str::to_owned);
     routes.layer(around(move |request| {

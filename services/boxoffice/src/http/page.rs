@@ -18,8 +18,8 @@ use ticketing_types::{Currency, Strategy};
 use crate::page_files::PageFiles;
 use crate::public_url::{PublicUrl, is_loopback};
 
-/// No inline script, no inline style, nothing from another origin. The page shows names that strangers typed; it inserts
-/// them as text, and this policy protects it if that is forgotten once.
+/// No inline script, no inline style, nothing from another origin. The page shows names that strangers typed;
+/// it inserts them as text, and this policy protects it if that is forgotten once.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     font-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
@@ -31,7 +31,8 @@ static CURRENCIES: LazyLock<String> = LazyLock::new(|| {
     format!("export const DIGITS = {};\n", json!(digits))
 });
 
-/// All strategies, for the menus. A script and not an answer of inventory, so the page has its menus while inventory is down.
+/// All strategies, for the menus. A script and not an answer of inventory, so the page has its menus while
+/// inventory is down.
 static STRATEGIES: LazyLock<String> = LazyLock::new(|| {
     let mut strategies = Strategy::ALL.to_vec();
     strategies.sort_by_key(|strategy| strategy.properties().menu);
@@ -75,11 +76,13 @@ pub(super) fn typed_addresses() -> Router {
 
 #[derive(Deserialize)]
 struct QrQuery {
-    /// Scheme, host and port in the browser's address bar. Behind a proxy, `Host` may name an address that only the proxy reaches.
+    /// Scheme, host and port in the browser's address bar. Behind a proxy, `Host` may name an address that
+    /// only the proxy reaches.
     origin: Option<String>,
 }
 
-/// Returns the address of `/buy` as a QR code. It is under the public URL, unless the page names another one that phones can use.
+/// Returns the address of `/buy` as a QR code. It is under the public URL, unless the page names another one
+/// that phones can use.
 async fn qr(
     State(public_url): State<PublicUrl>,
     headers: HeaderMap,

@@ -17,11 +17,13 @@ use service_kit::{Secret, bearer};
 use crate::domain::route::{Caller, caller};
 use crate::state::AppState;
 
-const WHERE_THE_TOKEN_IS: &str = "Under Docker Compose, `docker compose exec boxoffice cat /secrets/presenter` prints the \
-    token. On Kubernetes, `helm status` shows how to get it. Otherwise it is that of PRESENTER_TOKEN or \
-    --presenter-token-file; without these, the start message of the shop says where it is";
+const WHERE_THE_TOKEN_IS: &str = "Under Docker Compose, `docker compose exec boxoffice cat \
+    /secrets/presenter` prints the token. On Kubernetes, `helm status` shows how to get it. Otherwise it is \
+    that of PRESENTER_TOKEN or --presenter-token-file; without these, the start message of the shop says \
+    where it is";
 
-/// Responds 401 to a presenter's request without the token. A front door that has no token admits every request.
+/// Responds 401 to a presenter's request without the token. A front door that has no token admits every
+/// request.
 pub(super) async fn admit(State(token): State<Option<Secret>>, request: Request, next: Next) -> Response {
     if token.is_none() {
         warn_of_proxy(request.headers());
@@ -37,15 +39,15 @@ pub(super) async fn admit(State(token): State<Option<Secret>>, request: Request,
     ))
 }
 
-/// Warns once if a request came through a proxy. Some tunnels replace the host name with `localhost`, so no error tells the
-/// presenter that the shop needs a setting.
+/// Warns once if a request came through a proxy. Some tunnels replace the host name with `localhost`, so no
+/// error tells the presenter that the shop needs a setting.
 fn warn_of_proxy(headers: &HeaderMap) {
     static WARNING: Once = Once::new();
     if ["forwarded", "x-forwarded-for", "x-forwarded-host"].iter().any(|name| headers.contains_key(*name)) {
         WARNING.call_once(|| {
             tracing::warn!(
-                "a request came through a tunnel or proxy, and everyone who reaches that can act as the presenter. To \
-                 require the presenter's token, start the shop with --public-url"
+                "a request came through a tunnel or proxy, and everyone who reaches that can act as the \
+                 presenter. To require the presenter's token, start the shop with --public-url"
             );
         });
     }
@@ -80,7 +82,8 @@ struct SignedIn {
 pub(super) async fn sign_in(State(state): State<AppState>, headers: HeaderMap) -> Response {
     let Some(token) = state.link.as_ref().and_then(|link| link.redeem(&headers, Instant::now())) else {
         return bearer::unauthorized(&format!(
-            "this link is used, older than an hour, or from an earlier start; use the presenter's token. {WHERE_THE_TOKEN_IS}"
+            "this link is used, older than an hour, or from an earlier start; use the presenter's token. \
+             {WHERE_THE_TOKEN_IS}"
         ));
     };
     ([(header::CACHE_CONTROL, "no-store")], Json(SignedIn { token: token.expose().to_owned() }))

@@ -23,37 +23,72 @@ const SALE_LEN_MAX: usize = 1024 * 1024;
 
 /// Buy all tickets of a cart, or none.
 ///
-/// A request with the same buyer and key is the same purchase: change the key to buy again. A fault, and each setting
-/// that can oversell or charge twice, is for the presenter only.
+/// A request with the same buyer and key is the same purchase: change the key to buy again. A fault, and each
+/// setting that can oversell or charge twice, is for the presenter only.
 ///
-/// The example events need no preparation, because the first purchase that names one creates it. `example-gala` has
-/// 100 seats. `example-last-ticket` has one, and so has the numbered event in the start message.
+/// The example events need no preparation, because the first purchase that names one creates it.
+/// `example-gala` has 100 seats. `example-last-ticket` has one, and so has the numbered event in the start
+/// message.
 #[utoipa::path(
-    post, path = "/v1/purchases", tag = "purchases", operation_id = "buy_tickets", security((), ("presenter" = [])),
+    post, path = "/v1/purchases", tag = "purchases", operation_id = "buy_tickets",
+    security((), ("presenter" = [])),
     request_body(content = BuyTickets, example = json!({
         "buyer": "alice", "items": [{"event_id": "example-gala", "quantity": 1}], "card": "card_ok"
     })),
     params(
         ("Idempotency-Key" = String, Header, example = "example-key-1",
          pattern = r#"^([!#-+\--\[\]-~]{1,255}|"[!#-+\--\[\]-~]{1,255}")$"#,
-         description = "1 to 255 visible ASCII characters without commas or backslashes; random for each purchase, the same for its retries"),
-        ("Lock-Strategy" = Option<Strategy>, Header, nullable = false, example = "raft", description = "How the seats are protected"),
+         description = "1 to 255 visible ASCII characters without commas or backslashes; random for each \
+             purchase, the same for its retries"),
+        (
+            "Lock-Strategy" = Option<Strategy>,
+            Header,
+            nullable = false,
+            example = "raft",
+            description = "How the seats are protected"
+        ),
         ("Charge-Strategy" = Option<ChargeStrategy>, Header, nullable = false, example = "raft",
          description = "How the money is protected"),
-        ("Payment-Key" = Option<PaymentKey>, Header, nullable = false, example = "stable", description = "How billing makes its keys"),
+        (
+            "Payment-Key" = Option<PaymentKey>,
+            Header,
+            nullable = false,
+            example = "stable",
+            description = "How billing makes its keys"
+        ),
         ("Fault" = Option<String>, Header, nullable = false, example = "",
-         description = "A fault for this request alone, such as `inventory.critical-section=delay=1s`; empty for none"),
+         description = "A fault for this request alone, such as `inventory.critical-section=delay=1s`; empty \
+             for none"),
     ),
     responses(
-        (status = 201, body = PurchaseView, description = "Bought; the money is reserved, and captured soon", headers(
+        (status = 201, body = PurchaseView,
+            description = "Bought; the money is reserved, and captured soon", headers(
             ("Location" = String, description = "The address of the purchase"),
-            ("Idempotent-Replayed" = String, description = "`true` if this is the stored answer to an earlier request"),
+            (
+                "Idempotent-Replayed" = String,
+                description = "`true` if this is the stored answer to an earlier request"
+            ),
         )),
-        (status = 202, body = PurchaseView, description = "Not known yet. The purchase continues: look at `Location`"),
-        (status = 400, description = "`invalid-request`, `idempotency-key-missing`, `idempotency-key-invalid`, `unknown-strategy`"),
+        (
+            status = 202,
+            body = PurchaseView,
+            description = "Not known yet. The purchase continues: look at `Location`"
+        ),
+        (
+            status = 400,
+            description = "`invalid-request`, `idempotency-key-missing`, `idempotency-key-invalid`, \
+                `unknown-strategy`"
+        ),
         (status = 402, description = "`payment-declined`"),
-        (status = 409, description = "`sold-out`, `hold-expired`, `purchase-cancelled`, `purchase-in-progress`"),
-        (status = 422, description = "`idempotency-key-reused`, `limit-reached`, `unknown-event`, `mixed-currencies`, `purchase-refused`"),
+        (
+            status = 409,
+            description = "`sold-out`, `hold-expired`, `purchase-cancelled`, `purchase-in-progress`"
+        ),
+        (
+            status = 422,
+            description = "`idempotency-key-reused`, `limit-reached`, `unknown-event`, `mixed-currencies`, \
+                `purchase-refused`"
+        ),
     )
 )]
 pub(super) async fn buy(
@@ -63,10 +98,10 @@ pub(super) async fn buy(
 ) -> Result<Response, Problem> {
     let mut request = upstream::copy(request).await?;
 
-    // 1. Refuse an event that the presenter is selling step by step, create an example event if the cart names one, and add the
-    //    strategies of a room (the sale for phones).
-    //    An invalid body is sent as it is, and checkout explains the error. Unknown fields, such as a misspelled one, are
-    //    no error: `ignored` collects them, and step 2 names them to the buyer in the response header `Ignored-Input`.
+    // 1. Refuse an event that the presenter is selling step by step, create an example event if the cart
+    //    names one, and add the strategies of a room (the sale for phones). An invalid body is sent as it is,
+    //    and checkout explains the error. Unknown fields, such as a misspelled one, are no error: `ignored`
+    //    collects them, and step 2 names them to the buyer in the response header `Ignored-Input`.
     let mut ignored = Ignored::default();
     if let Ok(Parsed(BuyTickets { items: cart, .. }, unknown_fields)) = extract::parse(&request.body) {
         stage.admit(&cart)?;
@@ -77,7 +112,8 @@ pub(super) async fn buy(
         ignored = unknown_fields;
     }
 
-    // 2. Send the request to checkout. It may be sent twice only with a key, by which checkout recognizes the copy.
+    // 2. Send the request to checkout. It may be sent twice only with a key, by which checkout recognizes the
+    //    copy.
     let is_repeatable = request.headers.contains_key(IDEMPOTENCY_KEY);
     let response = ignored.attach_to(state.checkout().send(&request, is_repeatable).await?);
 
@@ -90,7 +126,12 @@ pub(super) async fn buy(
 /// Show a purchase.
 #[utoipa::path(
     get, path = "/v1/purchases/{id}", tag = "purchases", operation_id = "show_purchase",
-    params(("id" = PurchaseId, Path, example = "id-of-your-purchase", description = "From the answer to `POST /v1/purchases`")),
+    params((
+        "id" = PurchaseId,
+        Path,
+        example = "id-of-your-purchase",
+        description = "From the answer to `POST /v1/purchases`"
+    )),
     responses(
         (status = 200, body = PurchaseView, description = "The purchase"),
         (status = 404, description = "`purchase-not-found`"),
@@ -102,11 +143,16 @@ pub(super) async fn show(State(state): State<AppState>, request: Request) -> Res
 
 /// Cancel a purchase.
 ///
-/// Before the tickets exist it is undone. Afterwards it is refunded in full, and its tickets are invalid. Only an event
-/// with `resell_cancelled` sells their seats again.
+/// Before the tickets exist it is undone. Afterwards it is refunded in full, and its tickets are invalid.
+/// Only an event with `resell_cancelled` sells their seats again.
 #[utoipa::path(
     post, path = "/v1/purchases/{id}/cancel", tag = "purchases", operation_id = "cancel_purchase",
-    params(("id" = PurchaseId, Path, example = "id-of-your-purchase", description = "From the answer to `POST /v1/purchases`")),
+    params((
+        "id" = PurchaseId,
+        Path,
+        example = "id-of-your-purchase",
+        description = "From the answer to `POST /v1/purchases`"
+    )),
     responses(
         (status = 200, body = PurchaseView, description = "It is `cancelled`, or was `rejected` before"),
         (status = 202, body = PurchaseView, description = "It will be cancelled: look at `Location`"),

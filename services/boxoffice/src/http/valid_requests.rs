@@ -1,7 +1,7 @@
 //! Adds a complete valid request to each error about a request, as a curl command in the member `example`.
 //!
-//! An error names only the first mistake. Without an example, a newcomer would find the headers and fields one error at a time.
-//! The examples are those of the OpenAPI document.
+//! An error names only the first mistake. Without an example, a newcomer would find the headers and fields
+//! one error at a time. The examples are those of the OpenAPI document.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -82,7 +82,8 @@ impl ValidRequests {
     }
 }
 
-/// Returns the rest of a command that begins with `curl 'http://HOST`. Returns `None` if a required value has no example.
+/// Returns the rest of a command that begins with `curl 'http://HOST`. Returns `None` if a required value has
+/// no example.
 fn curl_arguments(method: &Method, path: &str, operation: &Value) -> Option<String> {
     let mut path = path.to_owned();
     let mut flags = String::new();
@@ -106,8 +107,8 @@ fn curl_arguments(method: &Method, path: &str, operation: &Value) -> Option<Stri
         }
     }
     if let Some(body) = operation.get("requestBody") {
-        // In the error's JSON, each " appears as \". Inside $'…', bash and zsh read both as ", so the command also works if it is
-        // copied straight from curl's output.
+        // In the error's JSON, each " appears as \". Inside $'…', bash and zsh read both as ", so the command
+        // also works if it is copied straight from curl's output.
         let body = body["content"]["application/json"].get("example")?;
         flags += &format!(" -H 'Content-Type: application/json' -d $'{body}'");
     }
@@ -116,7 +117,8 @@ fn curl_arguments(method: &Method, path: &str, operation: &Value) -> Option<Stri
 
 fn with_example(body: Bytes, command: String) -> Bytes {
     let Ok(Value::Object(mut problem)) = serde_json::from_slice(&body) else { return body };
-    // With the status 422, the request had the right form. An example helps only a client that knows no event yet.
+    // With the status 422, the request had the right form. An example helps only a client that knows no event
+    // yet.
     if problem.get("status") == Some(&422.into())
         && problem.get("type") != Some(&"/problems/unknown-event".into())
     {

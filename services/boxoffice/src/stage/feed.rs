@@ -1,4 +1,5 @@
-//! Writes the messages that all pages get, four times per second. Each message is written once, however many pages are open.
+//! Writes the messages that all pages get, four times per second. Each message is written once, however many
+//! pages are open.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -32,7 +33,8 @@ pub(crate) async fn run(stage: Stage) {
         if stage.feed.receiver_count() > 0 {
             let events = changes(stage, &mut *sent.lock().await);
             if !events.is_empty() {
-                // All at once, so that each stream writes to its connection once. It fails if the last page was closed just now.
+                // All at once, so that each stream writes to its connection once. It fails if the last page
+                // was closed just now.
                 let _ = stage.feed.send(events);
             }
         }

@@ -1,4 +1,5 @@
-//! What passes the front door: the parts of a client's request that a service gets, and the headers that the client gets back.
+//! What passes the front door: the parts of a client's request that a service gets, and the headers that the
+//! client gets back.
 
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName};

@@ -1,10 +1,10 @@
 //! Asks all instances whether they are ready, and keeps the topology that the page shows.
 //!
-//! The checks are those of [`service_kit::instances`], which all callers use. While a page is open, the prober also reads the
-//! list of locks.
+//! The checks are those of [`service_kit::instances`], which all callers use. While a page is open, the
+//! prober also reads the list of locks.
 //!
-//! Without a majority, these checks take seconds. The status of each lock node needs no majority, so it is read again
-//! meanwhile: that is when the page must be up to date.
+//! Without a majority, these checks take seconds. The status of each lock node needs no majority, so it is
+//! read again meanwhile: that is when the page must be up to date.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -63,7 +63,8 @@ async fn probe_all(state: &AppState, every: Duration) -> Result<(), Infallible> 
     Ok(())
 }
 
-/// Returns a lock node as the topology shows it. `answer` is what it has said when it was asked for its status.
+/// Returns a lock node as the topology shows it. `answer` is what it has said when it was asked for its
+/// status.
 fn view_of_node(node: &Backend, answer: Option<StatusCode>) -> InstanceView {
     if answer != Some(StatusCode::UNAUTHORIZED) {
         return node.view();

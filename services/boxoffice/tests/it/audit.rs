@@ -19,7 +19,8 @@ fn price() -> Value {
 
 /// The one purchase that the stubs agree about.
 fn purchase(status: &str) -> Value {
-    let details = json!({"card": "card_ok", "currency": "EUR", "charge_strategy": "raft", "ticket_ids": ["t-1"],
+    let details = json!({"card": "card_ok", "currency": "EUR", "charge_strategy": "raft",
+        "ticket_ids": ["t-1"],
         "key_owner": "p-1"});
     let now = chrono::Utc::now();
     json!({"id": "p-1", "buyer": "alice", "idempotency_key": "k", "status": status, "reason": null,
@@ -28,7 +29,10 @@ fn purchase(status: &str) -> Value {
 }
 
 fn inventory() -> Stub {
-    let event = json!({"id": "gala", "name": "Gala", "capacity": 1, "price": {"amount_minor": 5000, "currency": "EUR"},
+    let event = json!({"id": "gala", "name": "Gala", "capacity": 1, "price": {
+        "amount_minor": 5000,
+        "currency": "EUR"
+    },
         "available": 0, "held": 0, "sold": 1, "oversold": 0, "availability": "sold_out", "created_at": THEN});
     let hold = json!({"id": "p-1", "status": "confirmed", "quantity": 1, "tickets": 1, "expires_at": THEN,
         "strategy": "raft", "fencing_token": 7,
@@ -69,7 +73,13 @@ fn gateway(captures: i64) -> Stub {
         }
         assert_eq!(lookup["references"], json!(["p-1"]), "a purchase and its hold are asked for once");
         let entries = json!([{"id": "e-1", "kind": "authorize", "amount": price(), "card": "card_ok"},
-            {"id": "e-2", "kind": "capture", "amount": price(), "card": "card_ok", "authorization_id": "e-1"}]);
+        {
+            "id": "e-2",
+            "kind": "capture",
+            "amount": price(),
+            "card": "card_ok",
+            "authorization_id": "e-1"
+        }]);
         Json(json!({"totals": [{"reference": "p-1", "authorizations": captures, "captures": captures,
             "captured_minor": 5000 * captures, "refunded_minor": 0, "entries": entries}]}))
     };
@@ -143,8 +153,10 @@ async fn an_event_that_nobody_knows_is_404() {
 #[tokio::test]
 async fn payments_are_looked_up_a_thousand_at_a_time() {
     let purchase = |n: u32| {
-        json!({"id": format!("p-{n}"), "buyer": "alice", "idempotency_key": n.to_string(), "status": "rejected",
-            "reason": "payment-declined", "amount_minor": 5000, "quantity": 1, "quantity_all": 1, "strategy": "raft",
+        json!({"id": format!("p-{n}"), "buyer": "alice", "idempotency_key": n.to_string(),
+            "status": "rejected",
+            "reason": "payment-declined", "amount_minor": 5000, "quantity": 1,
+            "quantity_all": 1, "strategy": "raft",
             "payment_key": "stable", "created_at": THEN, "updated_at": THEN})
     };
     let records = json!({"purchases": (0..2500).map(purchase).collect::<Vec<_>>()});

@@ -117,7 +117,8 @@ async fn the_page_gets_each_strategy_with_its_label_and_whether_it_is_safe() {
         assert_eq!(list[place(strategy)]["isSafe"], strategy.never_oversells(), "{strategy}");
     }
     assert_eq!(list[0], json!({ "name": "none", "label": "none: no protection", "isSafe": false }));
-    let menu = "none process raft raft-unfenced atomic optimistic row advisory redis etcd consul raft-early raft-global";
+    let menu = "none process raft raft-unfenced atomic optimistic row advisory redis etcd consul raft-early \
+        raft-global";
     assert!(menu.split(' ').map(|name| place(name.parse().expect("a strategy"))).is_sorted(), "{script}");
 }
 

@@ -1,4 +1,5 @@
-//! `/problems/<name>` explains every error. The names come from the source code, so a new error fails this test.
+//! `/problems/<name>` explains every error. The names come from the source code, so a new error fails this
+//! test.
 
 use std::collections::BTreeSet;
 use std::fs;

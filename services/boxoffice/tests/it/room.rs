@@ -30,7 +30,13 @@ fn purchase(at: usize) -> Value {
     let timings =
         json!({"total_ms": 1, "lock_wait_ms": 0, "section_ms": 1, "payment_ms": 0, "available_read": read});
     let items = json!([{"event_id": "room-none-1", "quantity": quantity}]);
-    json!({"id": format!("secret-{at}"), "status": status, "buyer": "ana", "items": items, "timings": timings})
+    json!({
+        "id": format!("secret-{at}"),
+        "status": status,
+        "buyer": "ana",
+        "items": items,
+        "timings": timings
+    })
 }
 
 /// Reads the room like a phone, which retries after a 503.
@@ -41,7 +47,8 @@ async fn read_room(door: &Door) -> Value {
 
 #[tokio::test]
 async fn all_phones_share_one_count_of_each_seat_until_the_stage_is_cleared() {
-    let event = json!({"id": "room-none-1", "name": "Room", "capacity": 5, "available": 1, "held": 1, "sold": 6,
+    let event = json!({"id": "room-none-1", "name": "Room", "capacity": 5, "available": 1,
+        "held": 1, "sold": 6,
         "oversold": 1, "availability": "available", "price": {"amount_minor": 1, "currency": "EUR"},
         "created_at": "2020-01-01T00:00:00Z"});
     let records = json!({"purchases": (0..PURCHASES.len()).map(purchase).collect::<Vec<_>>()});
@@ -79,8 +86,12 @@ async fn all_phones_share_one_count_of_each_seat_until_the_stage_is_cleared() {
 
 #[tokio::test]
 async fn no_seat_is_counted_after_one_has_returned() {
-    let event = json!({"id": "room-none-1", "name": "Room", "capacity": 5, "available": 0, "held": 0, "sold": 5,
-        "returned": 1, "oversold": 0, "availability": "sold_out", "price": {"amount_minor": 1, "currency": "EUR"},
+    let event = json!({"id": "room-none-1", "name": "Room", "capacity": 5, "available": 0,
+        "held": 0, "sold": 5,
+        "returned": 1, "oversold": 0, "availability": "sold_out", "price": {
+            "amount_minor": 1,
+            "currency": "EUR"
+        },
         "created_at": "2020-01-01T00:00:00Z"});
     let services =
         Stub::with(Router::new().route("/v1/events", get(async move || Json(json!({"events": [event]})))));

@@ -236,8 +236,8 @@ async fn the_instance_with_fewer_open_requests_gets_the_next() {
     assert!(a + b == 100 && a.abs_diff(b) < 20, "{a} and {b}");
 }
 
-/// Sends requests to two instances, and returns how many each received. The instances answer when all requests have arrived,
-/// so a queue in the front door would block them forever.
+/// Sends requests to two instances, and returns how many each received. The instances answer when all
+/// requests have arrived, so a queue in the front door would block them forever.
 async fn wait_side_by_side(requests: usize) -> (usize, usize) {
     let all_here = Arc::new(Barrier::new(requests));
     let routes = || {

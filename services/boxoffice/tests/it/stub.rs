@@ -133,7 +133,8 @@ async fn echo(name: &'static str, request: Request) -> Response {
 /// A lock node that leads.
 pub(crate) fn leading_node(id: u64) -> Router {
     let status = json!({"id": id, "role": "leader", "term": 3, "leader": id, "sessions": 1, "locks": 1,
-        "waiters": 2, "applied_index": 10, "last_log_index": 10, "holders": 1, "members": [], "replication": [],
+        "waiters": 2, "applied_index": 10, "last_log_index": 10, "holders": 1,
+        "members": [], "replication": [],
         "changing_members": false, "cluster_time_ms": 0, "requests_waiting": 0, "commands_queued": 0});
     let locks = json!({"locks": [{"name": "event/gala",
         "holder": {"label": "inventory-1", "fencing_token": 7, "held_ms": 3},

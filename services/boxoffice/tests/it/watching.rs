@@ -54,11 +54,11 @@ async fn the_status_of_a_lock_node_is_read_again_while_a_check_waits_for_a_major
         std::future::pending::<()>().await;
     };
     let status = async move || {
-        Json(
-            json!({"id": 1, "role": "leader", "term": readings.fetch_add(1, SeqCst), "members": [], "replication": [],
-            "changing_members": false, "sessions": 0, "locks": 0, "holders": 0, "waiters": 0, "cluster_time_ms": 0,
-            "requests_waiting": 0, "commands_queued": 0}),
-        )
+        Json(json!({"id": 1, "role": "leader", "term": readings.fetch_add(1, SeqCst),
+                "members": [], "replication": [],
+            "changing_members": false, "sessions": 0, "locks": 0, "holders": 0,
+            "waiters": 0, "cluster_time_ms": 0,
+            "requests_waiting": 0, "commands_queued": 0}))
     };
     let routes = Router::new().route("/v1/cluster", get(status)).route("/readyz", get(ready));
     let listener = service_kit::bind(([127, 0, 0, 1], 0).into()).expect("a port");
@@ -111,12 +111,22 @@ async fn the_stream_tells_what_changes_and_ends_with_the_front_door() {
 async fn a_sale_to_a_phone_is_on_the_stream_and_has_the_strategy_of_its_event() {
     let sell = async |Json(order): Json<Value>| {
         let ticket = json!({"id": "t", "event_id": order["items"][0]["event_id"]});
-        let sold = json!({"id": "p", "status": "completed", "buyer": order["buyer"], "items": order["items"], "tickets": [ticket]});
+        let sold = json!({
+            "id": "p",
+            "status": "completed",
+            "buyer": order["buyer"],
+            "items": order["items"],
+            "tickets": [ticket]
+        });
         (StatusCode::CREATED, Json(sold))
     };
     let checkout = Stub::with(Router::new().route("/v1/purchases", post(sell)));
     let door = Door::open(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
-    let order = json!({"buyer": "ana", "items": [{"event_id": "room-raft-early-1", "quantity": 1}], "card": "card_ok"});
+    let order = json!({
+        "buyer": "ana",
+        "items": [{"event_id": "room-raft-early-1", "quantity": 1}],
+        "card": "card_ok"
+    });
     let sold = door.http.post(door.url("/v1/purchases")).json(&order).send().await.expect("an answer");
     assert_eq!(sold.json::<Value>().await.expect("JSON")["buyer"], "ana");
     let hits = checkout.hits();

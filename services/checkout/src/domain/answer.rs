@@ -43,8 +43,8 @@ pub(crate) fn answer_of(purchase: &Purchase) -> Option<(u16, String)> {
     };
     // A retry gets the same bytes, perhaps after the cause has gone. So the note must be true then, too.
     let note = format!(
-        "This Idempotency-Key got this answer when it was first used, at {}. Each later request with it gets the \
-         earlier answer again, even if the cause has gone. To try again, use a new key.",
+        "This Idempotency-Key got this answer when it was first used, at {}. Each later request with it gets \
+         the earlier answer again, even if the cause has gone. To try again, use a new key.",
         purchase.created_at.format("%F %T UTC")
     );
     let problem = problem.with("note", note).instance(path(&purchase.id)).with("purchase_id", &purchase.id);

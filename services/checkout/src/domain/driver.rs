@@ -115,7 +115,11 @@ impl<'a> Driver<'a> {
             } else if is_decided {
                 attempts = self.attempts();
             } else if self.checkout.shutdown.is_cancelled() || !attempts.again().await {
-                tracing::info!(purchase.id = %self.purchase.id, step = ?before, "a purchase stays unfinished for now");
+                tracing::info!(
+                    purchase.id = %self.purchase.id,
+                    step = ?before,
+                    "a purchase stays unfinished for now"
+                );
                 return Steps::Stuck;
             }
         }

@@ -181,7 +181,12 @@ fn failed(purchase: &mut Purchase, error: CallError) -> Outcome {
         // Any other one, such as a 404 from a wrong URL, does not say whether an earlier try has
         // succeeded. Undoing the purchase could then be wrong, so the step is repeated.
         (step, Some(_)) => {
-            tracing::error!(%error, ?step, purchase.id = %purchase.id, "a step was refused that cannot be refused");
+            tracing::error!(
+                %error,
+                ?step,
+                purchase.id = %purchase.id,
+                "a step was refused that cannot be refused"
+            );
             let why = format!("the shop cannot continue until its operator acts: {error}");
             purchase.saga.record_obstacle(why);
             Outcome::Unknown

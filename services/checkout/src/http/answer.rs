@@ -1,7 +1,8 @@
 //! Writes what a buyer gets: the answer at the end of a purchase, and errors.
 //!
-//! The answer of a purchase is made once (`domain/answer.rs`) and saved with it. The first request and each retry then send the saved
-//! bytes ([`stored`]). A rejection is such an answer, too. A `CheckoutError` is not saved.
+//! The answer of a purchase is made once (`domain/answer.rs`) and saved with it. The first request and each
+//! retry then send the saved bytes ([`stored`]). A rejection is such an answer, too. A `CheckoutError` is not
+//! saved.
 
 use std::time::Duration;
 

@@ -13,13 +13,23 @@ use crate::domain::Checkout;
 const IDS_MAX: usize = 1000;
 
 /// Count the purchases that have not ended.
-#[utoipa::path(get, path = "/v1/counts/pending", tag = "audit", responses((status = 200, body = PendingCounts)))]
+#[utoipa::path(
+    get,
+    path = "/v1/counts/pending",
+    tag = "audit",
+    responses((status = 200, body = PendingCounts))
+)]
 pub(super) async fn pending(State(checkout): State<Checkout>) -> Result<Json<PendingCounts>, Problem> {
     checkout.store.count_pending().await.map(Json).map_err(|error| problem(&error))
 }
 
 /// List the ids of the purchases that have the same buyer and key as another one.
-#[utoipa::path(get, path = "/v1/counts/repeated", tag = "audit", responses((status = 200, body = Vec<String>)))]
+#[utoipa::path(
+    get,
+    path = "/v1/counts/repeated",
+    tag = "audit",
+    responses((status = 200, body = Vec<String>))
+)]
 pub(super) async fn repeated(State(checkout): State<Checkout>) -> Result<Json<Vec<String>>, Problem> {
     checkout.store.repeated_purchases().await.map(Json).map_err(|error| problem(&error))
 }

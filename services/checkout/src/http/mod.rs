@@ -17,8 +17,8 @@ use crate::domain::Checkout;
 #[derive(OpenApi)]
 #[openapi(info(
     title = "checkout",
-    description = "Buys tickets: holds the seats, reserves the money, confirms, captures. A purchase that has \
-                   begun is completed or undone, also without its client."
+    description = "Buys tickets: holds the seats, reserves the money, confirms, captures. A purchase that \
+        has begun is completed or undone, also without its client."
 ))]
 struct ApiDoc;
 

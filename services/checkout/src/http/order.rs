@@ -18,7 +18,8 @@ pub(super) async fn read(checkout: &Checkout, body: &[u8], key: &IdempotencyKey)
     let buyer = refuse_headers_in(body)
         .and_then(|()| request.items.check_size().map_err(|why| Problem::invalid("/items", why.0)))
         .and_then(|()| request.buyer.normalized().map_err(|why| Problem::invalid("/buyer", why.0)));
-    // Version 0.1 stored each request as it was sent. Its retry must not become an error, or a second purchase.
+    // Version 0.1 stored each request as it was sent. Its retry must not become an error, or a second
+    // purchase.
     if buyer.as_ref() == Ok(&request.buyer)
         || checkout.store.find(&as_sent).await.map_err(CheckoutError::from)?.is_some()
     {
@@ -27,7 +28,8 @@ pub(super) async fn read(checkout: &Checkout, body: &[u8], key: &IdempotencyKey)
     Ok(Order::new(BuyTickets { buyer: buyer?, ..request }, key))
 }
 
-/// Unknown fields are ignored. But with one of these, the client would believe that it has chosen an experiment.
+/// Unknown fields are ignored. But with one of these, the client would believe that it has chosen an
+/// experiment.
 fn refuse_headers_in(body: &[u8]) -> Result<(), Problem> {
     for field in parse::<BTreeMap<String, IgnoredAny>>(body)?.keys() {
         let header = match field.to_ascii_lowercase().replace(['-', '_'], "").as_str() {

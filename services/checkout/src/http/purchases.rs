@@ -24,21 +24,43 @@ const LIST_LIMIT_DEFAULT: u32 = 20;
 #[utoipa::path(
     post, path = "/v1/purchases", tag = "checkout", request_body = BuyTickets,
     params(
-        ("Idempotency-Key" = String, Header, description = "1 to 255 visible ASCII characters, quoted or bare; new and random for each purchase, the same for its retries"),
+        (
+            "Idempotency-Key" = String,
+            Header,
+            description = "1 to 255 visible ASCII characters, quoted or bare; new and random for each \
+                purchase, the same for its retries"
+        ),
         ("Lock-Strategy" = Option<String>, Header, description = "How the seats are protected"),
-        ("Charge-Strategy" = Option<String>, Header, description = "How the money is protected: `none`, `process`, `raft`, `raft-unfenced` or `unique`"),
+        (
+            "Charge-Strategy" = Option<String>,
+            Header,
+            description = "How the money is protected: `none`, `process`, `raft`, `raft-unfenced` or `unique`"
+        ),
         ("Payment-Key" = Option<String>, Header, description = "`stable` or `fresh`"),
     ),
     responses(
         (status = 201, body = PurchaseView, description = "Bought; the money is reserved, and captured soon"),
-        (status = 202, body = PurchaseView, description = "Not known yet. The purchase continues: look at `Location`"),
-        (status = 400, description = "`invalid-request`, `idempotency-key-missing`, `idempotency-key-invalid`, `unknown-strategy`"),
+        (
+            status = 202,
+            body = PurchaseView,
+            description = "Not known yet. The purchase continues: look at `Location`"
+        ),
+        (
+            status = 400,
+            description = "`invalid-request`, `idempotency-key-missing`, `idempotency-key-invalid`, \
+                `unknown-strategy`"
+        ),
         (status = 402, description = "`payment-declined`"),
-        (status = 409, description = "`sold-out` with `lines`; `hold-expired`; `purchase-cancelled`; `purchase-in-progress`: send the same request again later"),
-        (status = 422, description = "`idempotency-key-reused`, `limit-reached`, `unknown-event`, `mixed-currencies`; `purchase-refused`: for another reason"),
+        (status = 409, description = "`sold-out` with `lines`; `hold-expired`; `purchase-cancelled`; \
+            `purchase-in-progress`: send the same request again later"),
+        (
+            status = 422,
+            description = "`idempotency-key-reused`, `limit-reached`, `unknown-event`, `mixed-currencies`; \
+                `purchase-refused`: for another reason"
+        ),
         (status = 503, description = "`busy`, `database-busy`, `lock-wait-timeout`, `lock-unavailable`, \
-                                      `strategy-unavailable` or `contended`: nothing was done, send the same request again; \
-                                      `outcome-unknown`: it may be in progress, send the same request again"),
+            `strategy-unavailable` or `contended`: nothing was done, send the same request again; \
+            `outcome-unknown`: it may be in progress, send the same request again"),
     )
 )]
 pub(super) async fn buy(
@@ -72,8 +94,8 @@ pub(super) struct ListQuery {
 
 /// List the newest purchases.
 ///
-/// Each listed id stays valid. So a listed purchase that does not get its seats in time continues, and its buyer gets 202
-/// in place of 503.
+/// Each listed id stays valid. So a listed purchase that does not get its seats in time continues, and its
+/// buyer gets 202 in place of 503.
 #[utoipa::path(
     get, path = "/v1/purchases", tag = "checkout", params(ListQuery),
     responses((status = 200, body = PurchaseList), (status = 400, description = "`invalid-request`"))
@@ -105,7 +127,8 @@ pub(super) async fn get(
     Ok(Json(purchase.ok_or(CheckoutError::NotFound)?.view()))
 }
 
-/// Cancel a purchase. Before the tickets exist it is undone; afterwards the rest of its charge is refunded, and its tickets are invalid.
+/// Cancel a purchase. Before the tickets exist it is undone; afterwards the rest of its charge is refunded,
+/// and its tickets are invalid.
 #[utoipa::path(
     post, path = "/v1/purchases/{id}/cancel", tag = "checkout",
     params(("id" = PurchaseId, Path, description = "The purchase")),

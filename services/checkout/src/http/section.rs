@@ -19,7 +19,10 @@ use crate::domain::purchase::Order;
     params(("Idempotency-Key" = String, Header, description = "The key of the purchase")),
     responses(
         (status = 200, body = GuardedRow, description = "The row and the name of its lock"),
-        (status = 400, description = "`invalid-request`, `idempotency-key-missing`, `idempotency-key-invalid`"),
+        (
+            status = 400,
+            description = "`invalid-request`, `idempotency-key-missing`, `idempotency-key-invalid`"
+        ),
     )
 )]
 pub(super) async fn row(

@@ -1,7 +1,8 @@
 //! What the audit reads about the purchases of an event, and the comparison of each row with itself.
 //!
-//! A row says three times how its purchase has ended: in the saga, in the columns for queries, and in the stored answer. The
-//! buyer sees the first and the last, and the audit judges by the columns. So all three must agree.
+//! A row says three times how its purchase has ended: in the saga, in the columns for queries, and in the
+//! stored answer. The buyer sees the first and the last, and the audit judges by the columns. So all three
+//! must agree.
 
 use std::collections::VecDeque;
 
@@ -41,15 +42,17 @@ const LISTED: &str = select_row!(
     "from purchase_of_event e left join purchase p on p.purchase_id = e.purchase_id where e.event_id = $1"
 );
 
-/// The other direction: the purchases whose cart has the event, and that are not listed. This reads all carts of the shop.
-/// Not `not exists`: with old statistics, PostgreSQL could read the whole list for each purchase.
+/// The other direction: the purchases whose cart has the event, and that are not listed. This reads all carts
+/// of the shop. Not `not exists`: with old statistics, PostgreSQL could read the whole list for each
+/// purchase.
 macro_rules! select_unlisted {
     ($cart_has_event:literal) => {
         select_row!(
             "p.purchase_id, false as is_listed",
             "from purchase p where ",
             $cart_has_event,
-            " and (select 1 from purchase_of_event e where e.event_id = $1 and e.purchase_id = p.purchase_id) is null"
+            " and (select 1 from purchase_of_event e where e.event_id = $1 \
+             and e.purchase_id = p.purchase_id) is null"
         )
     };
 }
@@ -59,8 +62,9 @@ const UNLISTED_ON_POSTGRES: &str =
 const UNLISTED_ON_SQLITE: &str =
     select_unlisted!(r#"instr(replace(p.items, ' ', ''), ':"' || $1 || '"') > 0"#);
 
-/// A purchase gets its price when inventory holds its seats. Any other purchase may name an event that never existed.
-/// No audit of an event reads such a row, so it also counts if only its answer or its saga speaks of a sale.
+/// A purchase gets its price when inventory holds its seats. Any other purchase may name an event that never
+/// existed. No audit of an event reads such a row, so it also counts if only its answer or its saga speaks of
+/// a sale.
 const PURCHASES_WITH_SEATS: &str = r#"
     select purchase_id from purchase
     where amount_minor is not null or answer_status = 201 or replace(cast(saga as text), ' ', '') like '%"tickets":[{%'"#;
@@ -68,8 +72,8 @@ const EVENTS_WITH_SEATS: &str = "
     select distinct e.event_id from purchase_of_event e
     where (select p.amount_minor from purchase p where p.purchase_id = e.purchase_id) is not null";
 
-/// Few, because the audit on SQLite took more processor time with a thousand. Not one, because taking a row can wake the
-/// database's thread.
+/// Few, because the audit on SQLite took more processor time with a thousand. Not one, because taking a row
+/// can wake the database's thread.
 const ROWS_AT_ONCE: usize = 64;
 /// Chunks that are decoded while the next one is fetched.
 const CHUNKS_AT_ONCE: usize = 2;
@@ -127,7 +131,8 @@ impl Store {
         };
         with_snapshot!(self.db, c => {
             for sql in [LISTED, unlisted] {
-                let mut chunks = sqlx::query(sql).bind(event_id).bind("\n").fetch(&mut *c).try_chunks(ROWS_AT_ONCE);
+                let mut chunks =
+                    sqlx::query(sql).bind(event_id).bind("\n").fetch(&mut *c).try_chunks(ROWS_AT_ONCE);
                 while let Some(rows) = chunks.try_next().await.map_err(|error| error.1)? {
                     // On other threads, so that purchases do not wait for the audit.
                     let event_id = event_id.clone();
@@ -229,7 +234,8 @@ impl Row {
                     && (Some(refusal.status), &refusal.purchase_id) == (*answer_status, id)
             });
         }
-        // The first answer stays, also after a cancellation. The answers of version 0.1 lack the charge strategy.
+        // The first answer stays, also after a cancellation. The answers of version 0.1 lack the charge
+        // strategy.
         let is_cancelled = self.status == PurchaseStatus::Cancelled || self.purchase.cancel_requested;
         *answer_status == Some(SOLD)
             && serde_json::from_str(body).is_ok_and(|sold: PurchaseView| {

@@ -10,7 +10,8 @@ use crate::domain::purchase::{Purchase, now};
 macro_rules! claim {
     ($set:literal, $condition:literal) => {
         concat!(
-            "update purchase set claimed_by = $2, claimed_until = $3, claim_no = claim_no + 1, updated_at = $4",
+            "update purchase \
+             set claimed_by = $2, claimed_until = $3, claim_no = claim_no + 1, updated_at = $4",
             $set,
             " where purchase_id = $1 and ",
             $condition,
@@ -26,8 +27,9 @@ impl Store {
         self.claim_with(CLAIM, id).await
     }
 
-    /// Marks a purchase as cancelled and claims it; `None` if it has ended, or was cancelled before and has a driver. The first
-    /// cancellation takes the purchase over from its driver, a later one only if there is no driver.
+    /// Marks a purchase as cancelled and claims it; `None` if it has ended, or was cancelled before and has a
+    /// driver. The first cancellation takes the purchase over from its driver, a later one only if there is
+    /// no driver.
     pub async fn cancel(&self, id: &PurchaseId) -> sqlx::Result<Option<Purchase>> {
         const CANCEL: &str = claim!(
             ", cancel_requested = true",
@@ -54,13 +56,16 @@ impl Store {
     pub async fn stale(&self, limit: u32) -> sqlx::Result<Vec<PurchaseId>> {
         const SQL: &str = "select purchase_id from purchase where (status = 'pending' or cancel_requested) \
             and claimed_until <= $1 order by claimed_until limit $2";
-        with_reader!(self.db, c => sqlx::query_scalar(SQL).bind(now()).bind(i64::from(limit)).fetch_all(c).await)
+        with_reader!(self.db, c => {
+            sqlx::query_scalar(SQL).bind(now()).bind(i64::from(limit)).fetch_all(c).await
+        })
     }
 
     /// Renews every claim of this process. Returns how many there are.
     pub async fn renew(&self) -> sqlx::Result<u64> {
-        const SQL: &str = "update purchase set claimed_until = $1 where purchase_id in (select purchase_id from purchase \
-            where claimed_by = $2 and (status = 'pending' or cancel_requested) and updated_at > $3";
+        const SQL: &str = "update purchase set claimed_until = $1 where purchase_id in (select purchase_id \
+            from purchase where claimed_by = $2 and (status = 'pending' or cancel_requested) \
+            and updated_at > $3";
         let end = self.end_without_waiting();
         let at = now();
         with_writer!(self.db, c => sqlx::query(AssertSqlSafe(format!("{SQL}{end}")))
@@ -73,11 +78,11 @@ impl Store {
         )
     }
 
-    /// Shortens the claims and pauses that end later than a claim or pause of this moment could: the clock was set back since.
-    /// A driver that is alive renews its claim, and keeps it. Returns how many there are.
+    /// Shortens the claims and pauses that end later than a claim or pause of this moment could: the clock
+    /// was set back since. A driver that is alive renews its claim, and keeps it. Returns how many there are.
     pub(crate) async fn shorten_claims(&self) -> sqlx::Result<u64> {
-        const SQL: &str = "update purchase set claimed_until = $1 where purchase_id in (select purchase_id from purchase \
-            where (status = 'pending' or cancel_requested) and claimed_until > $2 \
+        const SQL: &str = "update purchase set claimed_until = $1 where purchase_id in (select purchase_id \
+            from purchase where (status = 'pending' or cancel_requested) and claimed_until > $2 \
             and (claimed_by is not null or claimed_until > $3)";
         let end = self.end_without_waiting();
         let ttl = self.driving.claim_ttl;
@@ -92,8 +97,8 @@ impl Store {
         )
     }
 
-    /// Returns the end of a subquery that skips locked rows. Such a row is just being saved, which renews its claim. Waiting
-    /// for it could end in a deadlock with a batch.
+    /// Returns the end of a subquery that skips locked rows. Such a row is just being saved, which renews its
+    /// claim. Waiting for it could end in a deadlock with a batch.
     fn end_without_waiting(&self) -> &'static str {
         match self.db.engine() {
             Engine::Sqlite => ")",
@@ -101,7 +106,8 @@ impl Store {
         }
     }
 
-    /// Notes that this process still drives the purchase, so that [`Store::renew`] continues to renew its claim.
+    /// Notes that this process still drives the purchase, so that [`Store::renew`] continues to renew its
+    /// claim.
     pub(crate) async fn touch(&self, id: &PurchaseId) -> sqlx::Result<()> {
         const SQL: &str = "update purchase set updated_at = $3 where purchase_id = $1 and claimed_by = $2";
         with_writer!(self.db, c => {
@@ -112,14 +118,17 @@ impl Store {
     /// Notes that a buyer gets the id of this purchase, so it must not be deleted. `false` if it is gone.
     pub(crate) async fn announce(&self, id: &PurchaseId) -> sqlx::Result<bool> {
         const SQL: &str = "update purchase set is_announced = true where purchase_id = $1";
-        with_writer!(self.db, c => sqlx::query(SQL).bind(id).execute(c).await.map(|done| done.rows_affected() == 1))
+        with_writer!(self.db, c => {
+            sqlx::query(SQL).bind(id).execute(c).await.map(|done| done.rows_affected() == 1)
+        })
     }
 
     /// Returns the newest purchases, of one buyer or of all.
     pub async fn list(&self, buyer: Option<&Buyer>, limit: u32) -> sqlx::Result<Vec<Purchase>> {
         // An id begins with the time, so the primary key has the right order.
         const OF_ALL: &str = "select * from purchase order by purchase_id desc limit $1";
-        const OF_BUYER: &str = "select * from purchase where buyer in ($2, $3) order by created_at desc, purchase_id desc limit $1";
+        const OF_BUYER: &str = "select * from purchase where buyer in ($2, $3) \
+            order by created_at desc, purchase_id desc limit $1";
         let limit = i64::from(limit);
         with_reader!(self.db, c => match buyer {
             Some(buyer) => sqlx::query_as(OF_BUYER).bind(limit).bind(buyer).bind(buyer.normalized().ok()),

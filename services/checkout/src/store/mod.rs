@@ -1,4 +1,5 @@
-//! Checkout's database. Every write is one statement, and every write of a driver has the number of its claim as a condition.
+//! Checkout's database. Every write is one statement, and every write of a driver has the number of its claim
+//! as a condition.
 //!
 //! This file finds and inserts purchases. `progress.rs` has the writes of a driver, `drivers.rs` the
 //! statements that continue, cancel and list purchases, and `audit.rs` what the audit reads.
@@ -54,8 +55,8 @@ impl Store {
         Ok(Self { db, driving, updates })
     }
 
-    /// Finds the purchase with the buyer and the key of this order. After a race there can be several: then the
-    /// first one counts.
+    /// Finds the purchase with the buyer and the key of this order. After a race there can be several: then
+    /// the first one counts.
     pub async fn find(&self, order: &Order) -> sqlx::Result<Option<Purchase>> {
         const SQL: &str = "select * from purchase where buyer = $1 and idempotency_key = $2 \
             order by created_at, purchase_id limit 1";
@@ -69,7 +70,8 @@ impl Store {
         with_reader!(self.db, c => sqlx::query_as(SQL).bind(id).fetch_optional(c).await)
     }
 
-    /// Inserts a new purchase without a lock. `false` if its charge strategy allows one purchase per key, and there is one.
+    /// Inserts a new purchase without a lock. `false` if its charge strategy allows one purchase per key, and
+    /// there is one.
     pub async fn insert(&self, purchase: &Purchase) -> sqlx::Result<bool> {
         let rule = if purchase.terms.charge_strategy.never_charges_twice() {
             WriteRule::Conditional

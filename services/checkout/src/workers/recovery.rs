@@ -1,8 +1,8 @@
 //! Continues purchases whose driver has crashed or run out of time.
 //!
-//! The worker looks for unfinished purchases whose claim has run out, claims them one by one, and drives each as its request
-//! would have. The workers of all instances may find the same purchases; the claim decides. The steps since the last save are
-//! repeated, with the same ids.
+//! The worker looks for unfinished purchases whose claim has run out, claims them one by one, and drives each
+//! as its request would have. The workers of all instances may find the same purchases; the claim decides.
+//! The steps since the last save are repeated, with the same ids.
 //!
 //! A step without an answer ends the drive. The purchase is then left alone, each time twice as long.
 
@@ -52,7 +52,8 @@ impl Recovery {
         _ = tokio::time::timeout(service_kit::server::DRAIN, self.drives.join_all()).await;
     }
 
-    /// Looks until nothing is left to continue, and waits for the drives. Returns how many there were. For tests.
+    /// Looks until nothing is left to continue, and waits for the drives. Returns how many there were. For
+    /// tests.
     pub async fn run_once(&mut self) -> sqlx::Result<usize> {
         let mut continued = 0;
         loop {
@@ -76,7 +77,11 @@ impl Recovery {
                 self.drives.join_next().await;
             }
             let Some(purchase) = self.checkout.store.claim(&id).await? else { continue };
-            tracing::info!(purchase.id = %id, step = ?purchase.saga.state(), "continues an unfinished purchase");
+            tracing::info!(
+                purchase.id = %id,
+                step = ?purchase.saga.state(),
+                "continues an unfinished purchase"
+            );
             let checkout = self.checkout.clone();
             let trace_id = purchase.terms.traceparent.as_deref().and_then(traces::trace_id);
             let span =

@@ -67,7 +67,8 @@ for_each_engine! {
         let long = "x".repeat(256);
         let missing = post(&shop, GOOD, &[JSON]).await;
         assert_eq!(missing.outcome(), (400, "idempotency-key-missing"));
-        let bad_keys: [&[u8]; 6] = [b"", b"\"\"", long.as_bytes(), b"a,b", "schl\u{fc}ssel".as_bytes(), b"two words"];
+        let bad_keys: [&[u8]; 6] =
+            [b"", b"\"\"", long.as_bytes(), b"a,b", "schl\u{fc}ssel".as_bytes(), b"two words"];
         for key in bad_keys {
             let answer = post(&shop, GOOD, &[JSON, ("idempotency-key", key)]).await;
             assert_eq!(answer.outcome(), (400, "idempotency-key-invalid"), "{key:?}");

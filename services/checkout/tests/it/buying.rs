@@ -72,21 +72,25 @@ for_each_engine! {
         shop.rest().await;
         // It is remembered for a second: a slow machine may need several tries.
         let mut turn = 0;
-        let (told, remembered, again) = testkit::eventually(DEADLINE, "refusals without a call", async || {
-            turn += 1;
-            let told = shop.buy(&format!("told-{turn}"), &order("ann", 1)).await;
-            let (key, calls) = (format!("remembered-{turn}"), shop.world.seen().len());
-            let remembered = shop.buy(&key, &order("ann", 1)).await;
-            // Those who have a ticket get their answer again.
-            let again = shop.buy("first", &order("ann", 1)).await;
-            (shop.world.seen().len() == calls).then_some((told, remembered, again))
-        })
-        .await;
+        let (told, remembered, again) =
+            testkit::eventually(DEADLINE, "refusals without a call", async || {
+                turn += 1;
+                let told = shop.buy(&format!("told-{turn}"), &order("ann", 1)).await;
+                let (key, calls) = (format!("remembered-{turn}"), shop.world.seen().len());
+                let remembered = shop.buy(&key, &order("ann", 1)).await;
+                // Those who have a ticket get their answer again.
+                let again = shop.buy("first", &order("ann", 1)).await;
+                (shop.world.seen().len() == calls).then_some((told, remembered, again))
+            })
+            .await;
         assert_eq!(remembered.outcome(), told.outcome());
         assert_eq!(remembered.body["lines"], told.body["lines"]);
         assert_eq!((again.replayed(), again.text), (true, bought.text));
         let records = shop.get("/v1/audit-records/gala").await.body;
-        assert!(records["purchases"].as_array().unwrap().len() <= 1 + turn, "the remembered refusal is not saved");
+        assert!(
+            records["purchases"].as_array().unwrap().len() <= 1 + turn,
+            "the remembered refusal is not saved"
+        );
     }
 
     async fn lost_replies_are_asked_for_again_and_nothing_is_done_twice(db: TestDb) {
@@ -272,7 +276,10 @@ for_each_engine! {
         assert_eq!(purchases.len(), 2);
         assert_eq!((&purchases[0]["quantity"], &purchases[0]["quantity_all"]), (&json!(2), &json!(3)));
         assert_eq!(purchases[0]["amount_minor"], 3 * PRICE_MINOR);
-        assert_eq!((&purchases[1]["status"], &purchases[1]["reason"]), (&json!("rejected"), &json!("sold-out")));
+        assert_eq!(
+            (&purchases[1]["status"], &purchases[1]["reason"]),
+            (&json!("rejected"), &json!("sold-out"))
+        );
         let none = shop.get("/v1/audit-records/nothing").await.body;
         assert_eq!(none["purchases"], json!([]));
     }
@@ -280,7 +287,8 @@ for_each_engine! {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_connections_for_writes_are_open_before_the_first_buyer() {
-    const OTHERS: &str = "select count(*) from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid()";
+    const OTHERS: &str = "select count(*) from pg_stat_activity where datname = current_database() \
+        and pid <> pg_backend_pid()";
     let Some(db) = testkit::postgres().await else { return };
     let url = db.url().to_owned();
     let shop = Shop::open(db, 1).await;

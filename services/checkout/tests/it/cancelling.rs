@@ -93,11 +93,13 @@ for_each_engine! {
 
     async fn a_refund_that_does_not_come_through_goes_on_without_the_client(db: TestDb) {
         let shop = Shop::open_with(db, 5, 2, |config| {
-            (config.lock_wait, config.budget, config.call_timeout) = (Duration::ZERO, Duration::from_secs(3), LONG_LIMIT);
+            (config.lock_wait, config.budget, config.call_timeout) =
+                (Duration::ZERO, Duration::from_secs(3), LONG_LIMIT);
         })
         .await;
         // On a slow machine, the first answers say that the purchase is in progress.
-        let bought = async || Some(shop.buy("k-1", &order("ann", 1)).await).filter(|answer| answer.status == 201);
+        let bought =
+            async || Some(shop.buy("k-1", &order("ann", 1)).await).filter(|answer| answer.status == 201);
         let id = testkit::eventually(DEADLINE, "a ticket", bought).await.id();
         shop.world.next(Call::Refund, Trouble::Stuck);
         let cancelled = shop.cancel(&id).await;
@@ -113,12 +115,12 @@ for_each_engine! {
     async fn ten_at_once_refund_once(db: TestDb) {
         let shop = Shop::open_with(db, 5, 2, |_| {}).await;
         let id = shop.buy("k-1", &order("ann", 1)).await.id();
-        let answers: Vec<Reply> =
-            futures::future::join_all((0..10).map(|_| shop.cancel(&id))).await;
+        let answers: Vec<Reply> = futures::future::join_all((0..10).map(|_| shop.cancel(&id))).await;
         assert!(answers.iter().all(|answer| matches!(answer.status, 200 | 202)));
         shop.wait_for_status(&id, "cancelled").await;
         assert_eq!((shop.world.paid_minor(&id), refunds(&shop.world)), (0, 1));
-        testkit::eventually(DEADLINE, "200", async || (shop.cancel(&id).await.status == 200).then_some(())).await;
+        testkit::eventually(DEADLINE, "200", async || (shop.cancel(&id).await.status == 200).then_some(()))
+            .await;
     }
 }
 

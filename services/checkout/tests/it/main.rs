@@ -1,8 +1,8 @@
 //! Checkout as a whole, on a fresh database of each engine and a free port.
 //!
-//! Inventory and billing are played by one small server inside the test ([`world`]), because these tests are about
-//! what happens when they are slow, unsure, busy or gone at a chosen moment, and about counting what they did.
-//! [`real`] runs against the real ones.
+//! Inventory and billing are played by one small server inside the test ([`world`]), because these tests are
+//! about what happens when they are slow, unsure, busy or gone at a chosen moment, and about counting what
+//! they did. [`real`] runs against the real ones.
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
 
 mod announcing;

@@ -99,7 +99,8 @@ impl Shop {
         send(http_client().get(url)).await.body["sold"].as_i64().unwrap()
     }
 
-    /// What the gateway's ledger says of a purchase once its money is captured: captures, captured − refunded.
+    /// What the gateway's ledger says of a purchase once its money is captured: captures, captured −
+    /// refunded.
     async fn charged(&self, id: &str) -> (i64, i64) {
         eventually(DEADLINE, "the end of the payment", async || {
             let payment = send(http_client().get(format!("{}/v1/payments/{id}", self.billing))).await;
@@ -214,7 +215,8 @@ for_each_engine! {
         shop.event("dear", 100, dear).await;
         let cart = |lines: &[(&str, i64)]| {
             let mut wish = order("ann", 1);
-            let lines = lines.iter().map(|(event, quantity)| json!({ "event_id": event, "quantity": quantity }));
+            let lines =
+                lines.iter().map(|(event, quantity)| json!({ "event_id": event, "quantity": quantity }));
             wish["items"] = lines.collect();
             wish
         };
@@ -257,7 +259,8 @@ for_each_engine! {
             assert_eq!(more.slug(), "limit-reached");
 
             for checkout in urls(&shop.checkout) {
-                let cancelled = send(http_client().post(format!("{checkout}/v1/purchases/{id}/cancel"))).await;
+                let cancelled =
+                    send(http_client().post(format!("{checkout}/v1/purchases/{id}/cancel"))).await;
                 assert_eq!((cancelled.status, cancelled.state()), (200, "cancelled"), "{event}");
             }
             assert_eq!(shop.charged(&id).await, (1, 0));

@@ -83,7 +83,8 @@ for_each_engine! {
             abandoned.push(abandon(&store, &db, &world, &format!("k-{n}"), n % 4).await);
         }
         let calls = world.seen().len();
-        // Nothing renews the claims here. If one ran out, the other worker would be right to repeat its steps.
+        // Nothing renews the claims here. If one ran out, the other worker would be right to repeat its
+        // steps.
         let mut patient = config(&db, &world);
         patient.recovery_stale = LONG_LIMIT;
         let shutdown = CancellationToken::new();
@@ -134,7 +135,9 @@ for_each_engine! {
         world.assert_at_rest();
     }
 
-    async fn a_cancelled_purchase_found_after_a_crash_is_undone_before_the_pivot_and_refunded_after_it(db: TestDb) {
+    async fn a_cancelled_purchase_found_after_a_crash_is_undone_before_the_pivot_and_refunded_after_it(
+        db: TestDb,
+    ) {
         for steps_taken in 0..=4 {
             let world = World::with_stock(5).await;
             let store = open(&db).await;
@@ -147,7 +150,11 @@ for_each_engine! {
                 _ => (PurchaseStatus::Cancelled, 1),
             };
             assert_eq!((status(&store, &abandoned).await, world.sold()), (expected, sold), "{steps_taken}");
-            assert_eq!((world.captures(), world.paid_minor(abandoned.id.as_str())), (sold, 0), "{steps_taken}");
+            assert_eq!(
+                (world.captures(), world.paid_minor(abandoned.id.as_str())),
+                (sold, 0),
+                "{steps_taken}"
+            );
             world.assert_at_rest();
         }
     }

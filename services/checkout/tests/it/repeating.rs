@@ -1,4 +1,5 @@
-//! Requests with the same key: while the first is in progress, after it, from another buyer, for another order.
+//! Requests with the same key: while the first is in progress, after it, from another buyer, for another
+//! order.
 
 use std::time::Duration;
 
@@ -90,11 +91,12 @@ for_each_engine! {
         // The pause only gives a wrong instance time to drop the purchase.
         tokio::time::sleep(Duration::from_millis(200)).await;
         stop.release().await;
-        let listed = testkit::eventually(COMPLETED_WITHIN, "the purchase to be completed by itself", async || {
-            let list = shop.get("/v1/purchases?buyer=ann").await.body;
-            (list["purchases"][0]["status"] == "completed").then_some(list)
-        })
-        .await;
+        let listed =
+            testkit::eventually(COMPLETED_WITHIN, "the purchase to be completed by itself", async || {
+                let list = shop.get("/v1/purchases?buyer=ann").await.body;
+                (list["purchases"][0]["status"] == "completed").then_some(list)
+            })
+            .await;
         let replay = shop.buy("k-1", &wish).await;
         assert_eq!((replay.status, replay.replayed()), (201, true), "{}", replay.text);
         assert_eq!(listed["purchases"][0]["id"], replay.id());
@@ -124,9 +126,7 @@ for_each_engine! {
         let shop = Shop::open_with(db, 100, 2, |_| {}).await;
         for strategy in ["atomic", "optimistic", "raft"] {
             let wish = order(strategy, 1);
-            let storm = (0..30).map(|_| {
-                send(shop.buying("k-1", &wish).header("lock-strategy", strategy))
-            });
+            let storm = (0..30).map(|_| send(shop.buying("k-1", &wish).header("lock-strategy", strategy)));
             let answers = join_all(storm).await;
             let first = answers.iter().filter(|answer| answer.status == 201 && !answer.replayed()).count();
             assert_eq!(first, 1, "{strategy}");
@@ -155,7 +155,8 @@ for_each_engine! {
         let shop = Shop::open_with(db, 100, 2, |_| {}).await;
         let wish = order("ann", 1);
         let stop = shop.breakpoint().await;
-        let clicks = [(); 2].map(|()| send(stop.holds(shop.buying("k-1", &wish)).header("lock-strategy", "none")));
+        let clicks =
+            [(); 2].map(|()| send(stop.holds(shop.buying("k-1", &wish)).header("lock-strategy", "none")));
         let (answers, ()) = tokio::join!(join_all(clicks), async {
             stop.reached_by(2).await;
             stop.release().await;

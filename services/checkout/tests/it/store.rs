@@ -123,12 +123,15 @@ for_each_engine! {
         // A driver that has not written for too long is not believed to be alive.
         driving.silence_max = Duration::ZERO;
         let impatient = Store::open(db.url(), driving).await.unwrap();
-        testkit::eventually(DEADLINE, "silence", async || (impatient.renew().await.unwrap() == 0).then_some(()))
-            .await;
+        testkit::eventually(DEADLINE, "silence", async || {
+            (impatient.renew().await.unwrap() == 0).then_some(())
+        })
+        .await;
     }
 }
 
-/// Otherwise a batch of saves and the renewal, which lock the same rows in different orders, could end in a deadlock.
+/// Otherwise a batch of saves and the renewal, which lock the same rows in different orders, could end in a
+/// deadlock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn renewing_claims_does_not_wait_for_a_purchase_that_is_being_saved() {
     let Some(db) = testkit::postgres().await else { return };
@@ -168,7 +171,8 @@ async fn a_plan_that_was_made_for_few_purchases_does_not_read_all_to_save_a_batc
     let saved = join_all(purchases.iter().map(async |it| store.update(it, now()).await.unwrap())).await;
     assert_eq!(saved, [Done; 20]);
     let plan: Vec<String> = with_writer!(store.db, c => {
-        let explain: String = sqlx::query_scalar(EXPLAIN_PREPARED).bind("with saved").fetch_one(&mut *c).await?;
+        let explain: String =
+            sqlx::query_scalar(EXPLAIN_PREPARED).bind("with saved").fetch_one(&mut *c).await?;
         sqlx::query_scalar(sqlx::AssertSqlSafe(explain)).fetch_all(c).await
     })
     .unwrap();

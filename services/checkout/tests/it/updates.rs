@@ -68,7 +68,8 @@ for_each_engine! {
         assert_eq!(update(&store, &purchase, at).await, sold);
 
         purchase.saga.record(done());
-        let captured = Columns { status: "completed".into(), claimed_by: None, claimed_until: at, ..sold.clone() };
+        let captured =
+            Columns { status: "completed".into(), claimed_by: None, claimed_until: at, ..sold.clone() };
         assert_eq!(update(&store, &purchase, at).await, captured);
 
         purchase.cancel_requested = true;

@@ -1,7 +1,7 @@
 //! The test cards. Each has one problem that real card gateways have.
 //!
-//! The behaviour of a card depends only on the history of the reference, which is in the database. So it is the same after a
-//! restart, and references do not influence each other.
+//! The behaviour of a card depends only on the history of the reference, which is in the database. So it is
+//! the same after a restart, and references do not influence each other.
 
 use ticketing_types::billing::Card;
 
@@ -27,7 +27,8 @@ pub(crate) enum OnAuthorize {
     Fail,
 }
 
-/// `failed` and `charged` are the numbers of earlier authorizations of the reference that failed and succeeded.
+/// `failed` and `charged` are the numbers of earlier authorizations of the reference that failed and
+/// succeeded.
 pub(crate) fn on_authorize(card: Card, failed: usize, charged: usize) -> OnAuthorize {
     let first_charge = charged == 0;
     match card {

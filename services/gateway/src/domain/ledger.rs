@@ -3,9 +3,9 @@
 //! The *ledger* is the gateway's record of the calls that it has executed.
 //! A *reference* is billing's id of a payment.
 //!
-//! This takes no lock. The lines of a reference are numbered, and a new line gets the next number. If another call has appended
-//! a line since the read, that number is taken: the database refuses the line, and the call reads again. The idempotency key
-//! is part of the line, so a retry always finds it.
+//! This takes no lock. The lines of a reference are numbered, and a new line gets the next number. If another
+//! call has appended a line since the read, that number is taken: the database refuses the line, and the call
+//! reads again. The idempotency key is part of the line, so a retry always finds it.
 
 use chrono::Utc;
 use ticketing_types::gateway::{Capture, EntryKind};
@@ -48,8 +48,8 @@ pub(crate) enum LedgerError {
 impl Ledger {
     /// Executes a call, or finds its line if it is a retry.
     pub(crate) async fn execute(&self, call: &Call) -> Result<Written, LedgerError> {
-        // 1. Read. An authorization is usually the first call of its reference, so it assumes that there are no lines. If
-        //    there are, step 3 notices it.
+        // 1. Read. An authorization is usually the first call of its reference, so it assumes that there are
+        //    no lines. If there are, step 3 notices it.
         let mut found = match call {
             Call::Authorize(_) => Found::default(),
             _ => self.store.find(call.reference(), call.key()).await?,
@@ -77,8 +77,8 @@ impl Ledger {
         Err(LedgerError::Contended)
     }
 
-    /// Executes captures with one read and one write, and returns their lines. Leaves out each capture that needs more than
-    /// that: it is refused, its test card answers late or never, or its line has a conflict.
+    /// Executes captures with one read and one write, and returns their lines. Leaves out each capture that
+    /// needs more than that: it is refused, its test card answers late or never, or its line has a conflict.
     pub(crate) async fn capture_many(&self, captures: Vec<Capture>) -> sqlx::Result<Vec<Line>> {
         // 1. Read.
         let references: Vec<_> = captures.iter().map(|capture| capture.reference.clone()).collect();

@@ -1,8 +1,9 @@
 //! Decides on a call: a new ledger line, or a refusal. Pure: no clock, no database, no network.
 //!
-//! A card gateway does not know purchases, only keys. A call with a known key is a retry and gets the same line. A call with a
-//! new key moves money again, even if everything else is the same. So two captures of one authorization with two keys charge
-//! the buyer twice. Many real card gateways allow that, and this project counts it.
+//! A card gateway does not know purchases, only keys. A call with a known key is a retry and gets the same
+//! line. A call with a new key moves money again, even if everything else is the same. So two captures of one
+//! authorization with two keys charge the buyer twice. Many real card gateways allow that, and this project
+//! counts it.
 
 use ticketing_types::billing::Card;
 use ticketing_types::gateway::{Authorize, Capture, EntryKind, Refund, Void};
@@ -11,7 +12,8 @@ use ticketing_types::{Currency, Money, PaymentId};
 use super::card::{self, Manner, OnAuthorize};
 use super::history::{History, Line};
 
-/// A call of a merchant. Its *key* is the idempotency key, and its *reference* is the merchant's id of the payment.
+/// A call of a merchant. Its *key* is the idempotency key, and its *reference* is the merchant's id of the
+/// payment.
 #[derive(Debug, Clone)]
 pub(crate) enum Call {
     Authorize(Authorize),

@@ -1,7 +1,7 @@
 //! The routes of the card gateway: five that move money, and four that read the ledger.
 //!
-//! Authorize, capture, void and refund differ only in their [`Call`], and share [`execute`]. `error.rs` turns refusals into
-//! responses.
+//! Authorize, capture, void and refund differ only in their [`Call`], and share [`execute`]. `error.rs` turns
+//! refusals into responses.
 
 mod counts;
 #[cfg(test)]
@@ -79,7 +79,11 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
         (status = 402, description = "`card-declined`"),
         (status = 409, description = "`reference-closed`: the reference was voided"),
         (status = 422, description = "`key-reused`: the key came with another body before"),
-        (status = 503, description = "`processor-unavailable`, `database-busy`: nothing was charged; `outcome-unknown`: retry with the same key"),
+        (
+            status = 503,
+            description = "`processor-unavailable`, `database-busy`: nothing was charged; `outcome-unknown`: \
+                retry with the same key"
+        ),
     )
 )]
 async fn authorize(
@@ -99,7 +103,10 @@ async fn authorize(
         (status = 404, description = "`authorization-not-found`"),
         (status = 409, description = "`authorization-voided`"),
         (status = 422, description = "`key-reused`, `currency-mismatch`, `exceeds-authorization`"),
-        (status = 503, description = "`database-busy`: nothing was done; `outcome-unknown`: retry with the same key"),
+        (
+            status = 503,
+            description = "`database-busy`: nothing was done; `outcome-unknown`: retry with the same key"
+        ),
     )
 )]
 async fn capture(
@@ -110,7 +117,8 @@ async fn capture(
     execute(&state, &context, Call::Capture(call)).await
 }
 
-/// Charge reserved money of many authorizations. The answer leaves out what was not charged: a single call says why.
+/// Charge reserved money of many authorizations. The answer leaves out what was not charged: a single call
+/// says why.
 #[utoipa::path(
     post, path = "/v1/captures/many", tag = "gateway", request_body = Captures,
     responses(
@@ -135,7 +143,8 @@ async fn capture_many(
     Ok(Json(lines.into_iter().map(LedgerEntry::from).collect()))
 }
 
-/// Release reserved money. Without an authorization id it releases all of the reference, and closes the reference.
+/// Release reserved money. Without an authorization id it releases all of the reference, and closes the
+/// reference.
 #[utoipa::path(
     post, path = "/v1/voids", tag = "gateway", request_body = Void,
     responses(
@@ -144,7 +153,10 @@ async fn capture_many(
         (status = 404, description = "`authorization-not-found`"),
         (status = 409, description = "`already-captured`: refund it instead"),
         (status = 422, description = "`key-reused`"),
-        (status = 503, description = "`database-busy`: nothing was done; `outcome-unknown`: retry with the same key"),
+        (
+            status = 503,
+            description = "`database-busy`: nothing was done; `outcome-unknown`: retry with the same key"
+        ),
     )
 )]
 async fn void(
@@ -162,7 +174,10 @@ async fn void(
         (status = 201, body = LedgerEntry, description = "Refunded"),
         (status = 200, body = LedgerEntry, description = "This key was used before: the same line"),
         (status = 422, description = "`key-reused`, `currency-mismatch`, `over-refund` with `refundable`"),
-        (status = 503, description = "`database-busy`: nothing was done; `outcome-unknown`: retry with the same key"),
+        (
+            status = 503,
+            description = "`database-busy`: nothing was done; `outcome-unknown`: retry with the same key"
+        ),
     )
 )]
 async fn refund(

@@ -1,6 +1,7 @@
 //! Decides whether a cart can be held, and adds up its price.
 //!
-//! This is step 3 of the critical section (`last_ticket_race.rs`). It is pure: it uses only what the section has read.
+//! This is step 3 of the critical section (`last_ticket_race.rs`). It is pure: it uses only what the section
+//! has read.
 
 use ticketing_types::inventory::ShortLine;
 use ticketing_types::{EventId, Money};

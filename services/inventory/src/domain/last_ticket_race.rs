@@ -4,8 +4,8 @@
 //! ticket. That is the race.
 //!
 //! The code below is the *critical section*, with four steps: lock, read, decide and write. A *strategy*
-//! chooses the lock, and what the write checks (`store/section.rs` has that SQL). With `none`, step 1 takes no
-//! lock, and step 4 checks nothing. With `raft`, the lock comes from the lock cluster.
+//! chooses the lock, and what the write checks (`store/section.rs` has that SQL). With `none`, step 1 takes
+//! no lock, and step 4 checks nothing. With `raft`, the lock comes from the lock cluster.
 //!
 //! A process that is paused for too long loses its lock. So each lock comes with a *token*, a number that
 //! grows, and the database can refuse a write with an old token.

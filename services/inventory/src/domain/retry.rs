@@ -1,8 +1,8 @@
 //! Answers a request for a hold: with a new hold, or with the earlier one if the request is a retry.
 //!
-//! Checkout chooses the id of a hold, and sends the same request again if it gets no answer. Most
-//! requests are new, so each one first tries to place its hold (`last_ticket_race.rs`). Only if the id turns out
-//! to be in use is the request compared with the stored hold.
+//! Checkout chooses the id of a hold, and sends the same request again if it gets no answer. Most requests
+//! are new, so each one first tries to place its hold (`last_ticket_race.rs`). Only if the id turns out to be
+//! in use is the request compared with the stored hold.
 
 use std::sync::Arc;
 

@@ -26,8 +26,8 @@ pub(crate) struct AppState {
 #[derive(OpenApi)]
 #[openapi(info(
     title = "inventory",
-    description = "Events with their stock, holds and tickets. \
-                   Headers: `Lock-Strategy` names how the critical section is guarded, `Fault` makes something go wrong."
+    description = "Events with their stock, holds and tickets. Headers: `Lock-Strategy` names how the \
+        critical section is guarded, `Fault` makes something go wrong."
 ))]
 struct ApiDoc;
 

@@ -15,7 +15,8 @@ use ticketing_types::{Buyer, EventId, HoldId, Money, Strategy};
 use super::events::EVENT;
 use super::{Store, now};
 
-/// The holds of the event `$1`, each with its seats and tickets of this event, and with what its whole cart costs.
+/// The holds of the event `$1`, each with its seats and tickets of this event, and with what its whole cart
+/// costs.
 pub(super) const HOLDS: &str = "
     select i.hold_id, h.status, h.expires_at, h.strategy, h.fencing_token, h.buyer, h.amount_minor, h.currency,
         h.cancelled_at, i.quantity,
@@ -81,14 +82,16 @@ impl Store {
     pub(crate) async fn records(&self, id: &EventId) -> sqlx::Result<Option<InventoryRecords>> {
         let mut conflicts = Vec::new();
         with_snapshot!(self.db, c => {
-            let event: Option<Checked<EventView>> = sqlx::query_as(EVENT).bind(id).fetch_optional(&mut *c).await?;
+            let event: Option<Checked<EventView>> =
+                sqlx::query_as(EVENT).bind(id).fetch_optional(&mut *c).await?;
             let Some(event) = event else { return Ok(None) };
             let event = match event.or_note("event", &mut conflicts) {
                 Some(event) => event,
                 None => sqlx::query_as(numbers_of_event()).bind(id).bind(now()).fetch_one(&mut *c).await?,
             };
 
-            let (version, token, stale_tokens_rejected) = sqlx::query_as(COUNTERS).bind(id).fetch_one(&mut *c).await?;
+            let (version, token, stale_tokens_rejected) =
+                sqlx::query_as(COUNTERS).bind(id).fetch_one(&mut *c).await?;
             let accepted: Vec<(i64, i64)> = sqlx::query_as(ACCEPTED).bind(id).fetch_all(&mut *c).await?;
             conflicts.extend(conflict_of_event((version, token), &accepted));
             let accepted_tokens: Vec<i64> = accepted.into_iter().map(|(_, token)| token).collect();
@@ -96,15 +99,19 @@ impl Store {
             let rows = sqlx::query_as(HOLDS).bind(id).fetch_all(&mut *c).await?;
             let holds = holds(rows, &accepted_tokens, &mut conflicts);
             if holds.iter().map(|hold| hold.tickets).sum::<i64>() != event.sold + event.returned {
-                let ids: Vec<String> = sqlx::query_scalar(TICKETS_WITHOUT_HOLD).bind(id).fetch_all(&mut *c).await?;
-                conflicts.extend(ids.iter().map(|id| format!("{id} has a ticket, but no seat in the table hold_item")));
+                let ids: Vec<String> =
+                    sqlx::query_scalar(TICKETS_WITHOUT_HOLD).bind(id).fetch_all(&mut *c).await?;
+                conflicts.extend(
+                    ids.iter().map(|id| format!("{id} has a ticket, but no seat in the table hold_item")),
+                );
             }
             Ok(Some(InventoryRecords { event, holds, stale_tokens_rejected, accepted_tokens, conflicts }))
         })
     }
 }
 
-/// Returns [`EVENT`] with stand-ins for the two texts that can be damaged, so that the audit still gets the numbers.
+/// Returns [`EVENT`] with stand-ins for the two texts that can be damaged, so that the audit still gets the
+/// numbers.
 fn numbers_of_event() -> AssertSqlSafe<String> {
     AssertSqlSafe(format!(
         "select event_id, name, capacity, amount_minor, 'XXX' as currency, max_per_buyer, resell_cancelled, available, held,
@@ -112,11 +119,13 @@ fn numbers_of_event() -> AssertSqlSafe<String> {
     ))
 }
 
-/// With a lower token the row would accept a paused holder. With a lower version no write with a token could be saved.
+/// With a lower token the row would accept a paused holder. With a lower version no write with a token could
+/// be saved.
 fn conflict_of_event((version, token): (i64, i64), accepted: &[(i64, i64)]) -> Option<String> {
     let (newer_version, newer_token) = accepted.iter().find(|write| write.0 > version || write.1 > token)?;
     Some(format!(
-        "the event has version {version} and token {token}, but accepted_token has version {newer_version} and token {newer_token}"
+        "the event has version {version} and token {token}, but accepted_token has version {newer_version} \
+         and token {newer_token}"
     ))
 }
 

@@ -1,6 +1,7 @@
 //! Cancels the tickets of a hold, and returns their seats to the events that sell them again (decision 0010).
 //!
-//! Only one transaction can set `cancelled_at`, and the same one returns the seats. So they return exactly once.
+//! Only one transaction can set `cancelled_at`, and the same one returns the seats. So they return exactly
+//! once.
 
 use chrono::{DateTime, Utc};
 use service_db::with_tx;
@@ -20,7 +21,8 @@ const SEATS_TO_RETURN: &str = "
 impl Store {
     /// Cancels the tickets of a confirmed hold, unless they are cancelled. `false` if it has none.
     pub(crate) async fn cancel_tickets(&self, id: &HoldId, now: DateTime<Utc>) -> sqlx::Result<bool> {
-        // First, because a hold that is confirmed stays confirmed. So the update can only miss a hold that is cancelled.
+        // First, because a hold that is confirmed stays confirmed. So the update can only miss a hold that is
+        // cancelled.
         if self.find_hold(id).await?.is_none_or(|hold| hold.status != HoldStatus::Confirmed) {
             return Ok(false);
         }
@@ -31,10 +33,13 @@ impl Store {
             if cancelled == 1 {
                 let mut seats: Vec<(EventId, i64)> =
                     with_tx!(tx, c => sqlx::query_as(SEATS_TO_RETURN).bind(id).fetch_all(c).await)?;
-                // In the order of the event ids, as the section writes them, so that they cannot block each other.
+                // In the order of the event ids, as the section writes them, so that they cannot block each
+                // other.
                 seats.sort_unstable();
                 for (event_id, quantity) in &seats {
-                    with_tx!(tx, c => sqlx::query(RETURN).bind(event_id).bind(quantity).execute(c).await.map(drop))?;
+                    with_tx!(tx, c => {
+                        sqlx::query(RETURN).bind(event_id).bind(quantity).execute(c).await.map(drop)
+                    })?;
                 }
             }
             Ok(tx.commit(true))

@@ -1,7 +1,7 @@
 //! Counts the tickets of all events, for the metrics.
 //!
-//! The statements use subqueries in place of joins. With a join, a plan that PostgreSQL has made for small tables can read all
-//! holds for each ticket.
+//! The statements use subqueries in place of joins. With a join, a plan that PostgreSQL has made for small
+//! tables can read all holds for each ticket.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +38,8 @@ impl Store {
             let mut oversold_events = Vec::new();
             for EventRow { event_id, oversold } in events {
                 if oversold > 0 {
-                    let strategies = sqlx::query_scalar(STRATEGIES_OF_EVENT).bind(&event_id).fetch_all(&mut *c).await?;
+                    let strategies =
+                        sqlx::query_scalar(STRATEGIES_OF_EVENT).bind(&event_id).fetch_all(&mut *c).await?;
                     oversold_events.push(OversoldEvent { oversold, strategies });
                 }
             }

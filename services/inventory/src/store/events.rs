@@ -33,7 +33,8 @@ macro_rules! select_event {
 
 /// The event `$1`.
 pub(super) const EVENT: &str = select_event!("where e.event_id = $1");
-/// The events that have more tickets than seats. They are oversold, unless enough of the tickets were returned.
+/// The events that have more tickets than seats. They are oversold, unless enough of the tickets were
+/// returned.
 pub(super) const EVENTS_OVER_CAPACITY: &str =
     select_event!("where e.capacity < (select count(*) from ticket t where t.event_id = e.event_id)");
 
@@ -71,8 +72,9 @@ impl Store {
         with_reader!(self.db, c => sqlx::query_as(EVENT).bind(id).fetch_optional(c).await)
     }
 
-    /// Returns the newest events whose ids begin with `prefix`, behind the event `after`. An event is never deleted and keeps
-    /// its place in this order, so pages neither skip nor repeat one while others are created.
+    /// Returns the newest events whose ids begin with `prefix`, behind the event `after`. An event is never
+    /// deleted and keeps its place in this order, so pages neither skip nor repeat one while others are
+    /// created.
     pub(crate) async fn events(
         &self,
         prefix: &str,

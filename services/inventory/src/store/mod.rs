@@ -1,4 +1,5 @@
-//! Inventory's database. Nothing here decides: a write reports what it has found, and the domain knows what that means.
+//! Inventory's database. Nothing here decides: a write reports what it has found, and the domain knows what
+//! that means.
 //!
 //! | file | statements |
 //! |---|---|

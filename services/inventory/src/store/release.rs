@@ -1,10 +1,10 @@
 //! Ends holds without a sale, and returns their seats: a hold is released by its client, or expires.
 //!
-//! Only a hold that is `placed` can end, and the same transaction returns its seats. So if two transactions end the same hold,
-//! the second one finds another status, and the seats return exactly once.
+//! Only a hold that is `placed` can end, and the same transaction returns its seats. So if two transactions
+//! end the same hold, the second one finds another status, and the seats return exactly once.
 //!
-//! Returning seats takes no lock. It adds to the stored number and raises the version, so a critical section that has read the
-//! row before reads again (decision 0005).
+//! Returning seats takes no lock. It adds to the stored number and raises the version, so a critical section
+//! that has read the row before reads again (decision 0005).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +28,8 @@ const RELEASE: PerEngine = PerEngine {
         )
         select i.hold_id, i.event_id, i.quantity
         from released join hold_item i on i.hold_id = released.hold_id",
-    // SQLite has no `update` inside `with`. It has only one writer, so two statements with the same condition find the same hold.
+    // SQLite has no `update` inside `with`. It has only one writer, so two statements with the same condition
+    // find the same hold.
     sqlite: "
         select i.hold_id, i.event_id, i.quantity from hold h join hold_item i on i.hold_id = h.hold_id
         where h.hold_id = $1 and h.status = 'placed';
@@ -60,7 +61,8 @@ const EXPIRE: PerEngine = PerEngine {
         where hold_id in (select key from json_each($1)) and status = 'placed' and expires_at <= $2",
 };
 
-/// Uses up the id `$1` if no hold has it. A delayed request can then not place a hold that was already released.
+/// Uses up the id `$1` if no hold has it. A delayed request can then not place a hold that was already
+/// released.
 const CLOSE: &str = "
     insert into hold (hold_id, status, strategy, created_at, expires_at, ended_at)
     values ($1, 'closed', $2, $3, $3, $3)
@@ -79,7 +81,8 @@ struct EndedLine {
 }
 
 impl Store {
-    /// Releases a placed hold, or closes an id that was never used. Returns `false` if the hold has ended before.
+    /// Releases a placed hold, or closes an id that was never used. Returns `false` if the hold has ended
+    /// before.
     pub(crate) async fn release(
         &self,
         id: &HoldId,
@@ -97,8 +100,8 @@ impl Store {
             if closed == 1 {
                 return Ok(tx.commit(true));
             }
-            // The id is in use. The hold may have been placed since the first statement: PostgreSQL shows each statement only
-            // what was committed when that statement began.
+            // The id is in use. The hold may have been placed since the first statement: PostgreSQL shows
+            // each statement only what was committed when that statement began.
             let is_released = self.release_if_placed(&mut tx, id, now).await?;
             Ok(tx.commit(is_released))
         });
@@ -127,7 +130,9 @@ impl Store {
         })?;
         for (id, created_at, expires_at) in &holds {
             let expires_at = now + (*expires_at - created_at);
-            with_writer!(self.db, c => sqlx::query(RESTART).bind(id).bind(now).bind(expires_at).execute(c).await.map(drop))?;
+            with_writer!(self.db, c => {
+                sqlx::query(RESTART).bind(id).bind(now).bind(expires_at).execute(c).await.map(drop)
+            })?;
         }
         Ok(())
     }
@@ -143,10 +148,13 @@ impl Store {
         // In the order of the ids, so that two instances that end the same holds cannot block each other.
         const DUE: &str =
             "select hold_id from hold where status = 'placed' and expires_at <= $1 order by hold_id limit $2";
-        with_reader!(self.db, c => sqlx::query_scalar(DUE).bind(now).bind(i64::from(limit)).fetch_all(c).await)
+        with_reader!(self.db, c => {
+            sqlx::query_scalar(DUE).bind(now).bind(i64::from(limit)).fetch_all(c).await
+        })
     }
 
-    /// Ends those of the holds that no other request has ended since they were found. Returns how many there were.
+    /// Ends those of the holds that no other request has ended since they were found. Returns how many there
+    /// were.
     pub(super) async fn expire_if_placed(&self, due: &[HoldId], now: DateTime<Utc>) -> sqlx::Result<usize> {
         let due: &BTreeMap<_, _> = &due.iter().map(|id| (id, "")).collect();
         let expire = self.db.write(|mut tx| async move {
@@ -163,7 +171,8 @@ impl Store {
 
 /// Returns the seats of these lines to their events.
 async fn return_seats(tx: &mut Tx, lines: &[EndedLine]) -> sqlx::Result<()> {
-    // In the order of the event ids, as the critical section writes them. Another order could end in a deadlock.
+    // In the order of the event ids, as the critical section writes them. Another order could end in a
+    // deadlock.
     let mut seats = BTreeMap::new();
     for line in lines {
         *seats.entry(&line.event_id).or_insert(0) += line.quantity;

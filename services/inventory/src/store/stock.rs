@@ -55,7 +55,13 @@ impl Store {
                 in_time(read.fetch_optional(c)).await
             }),
             None => with_reader!(self.db, c => {
-                sqlx::query_as(READ).bind(event_id).bind(buyer).bind(hold_id).bind(quantity).fetch_optional(c).await
+                sqlx::query_as(READ)
+                    .bind(event_id)
+                    .bind(buyer)
+                    .bind(hold_id)
+                    .bind(quantity)
+                    .fetch_optional(c)
+                    .await
             }),
         }
     }

@@ -74,7 +74,10 @@ testkit::for_each_engine! {
         assert_eq!(fixture.place("h1", WriteRule::Fenced(7)).await, HoldWrite::Written);
         assert_eq!(fixture.place("h2", WriteRule::Fenced(7)).await, HoldWrite::Written);
         // Token 6 was paused between its read and this write.
-        assert_eq!(fixture.place("h3", WriteRule::Fenced(6)).await, HoldWrite::StaleToken(fixture.event.clone()));
+        assert_eq!(
+            fixture.place("h3", WriteRule::Fenced(6)).await,
+            HoldWrite::StaleToken(fixture.event.clone())
+        );
         let h3 = HoldId::parse("h3").expect("an id");
         assert_eq!(fixture.store.find_hold(&h3).await.expect("a look"), None);
         fixture.store.count_refused_token(&fixture.event).await.expect("counted");
@@ -95,16 +98,26 @@ testkit::for_each_engine! {
         };
         for rule in [WriteRule::Fenced(5), WriteRule::CompareVersion] {
             // A holder with an older token writes too, as long as no newer one has written.
-            for other in [WriteRule::Fenced(4), WriteRule::CompareVersion, WriteRule::Conditional, WriteRule::Plain] {
+            for other in
+                [WriteRule::Fenced(4), WriteRule::CompareVersion, WriteRule::Conditional, WriteRule::Plain]
+            {
                 let read = fixture.read().await;
                 let between = id();
                 assert_eq!(fixture.place(&between, other).await, HoldWrite::Written, "{other:?}");
-                assert_eq!(fixture.place_having_read(&id(), rule, read).await, HoldWrite::StockChanged, "{rule:?} after {other:?}");
+                assert_eq!(
+                    fixture.place_having_read(&id(), rule, read).await,
+                    HoldWrite::StockChanged,
+                    "{rule:?} after {other:?}"
+                );
 
                 let read = fixture.read().await;
                 let between = HoldId::parse(between).expect("an id");
                 assert!(fixture.store.release(&between, Strategy::Atomic, now()).await.expect("a release"));
-                assert_eq!(fixture.place_having_read(&id(), rule, read).await, HoldWrite::StockChanged, "{rule:?} after a release");
+                assert_eq!(
+                    fixture.place_having_read(&id(), rule, read).await,
+                    HoldWrite::StockChanged,
+                    "{rule:?} after a release"
+                );
             }
         }
         let event = fixture.store.event(&fixture.event).await.expect("a look").expect("an event");
@@ -114,13 +127,19 @@ testkit::for_each_engine! {
 
     async fn after_an_outdated_read_no_rule_with_a_check_takes_more_seats_than_are_left(db: TestDb) {
         let fixture = Fixture::new(&db, 9).await;
-        for (number, rule) in [WriteRule::Fenced(1), WriteRule::CompareVersion, WriteRule::Conditional].into_iter().enumerate() {
+        for (number, rule) in
+            [WriteRule::Fenced(1), WriteRule::CompareVersion, WriteRule::Conditional].into_iter().enumerate()
+        {
             let read = fixture.read().await;
             assert_eq!(fixture.place_seats(&format!("h{number}"), 2, rule, read).await, HoldWrite::Written);
             let left = fixture.read().await.available;
             assert_eq!(left, read.available - 2, "{rule:?}");
             let too_many = u32::try_from(left + 1).expect("a quantity");
-            assert_eq!(fixture.place_seats("late", too_many, rule, read).await, HoldWrite::StockChanged, "{rule:?}");
+            assert_eq!(
+                fixture.place_seats("late", too_many, rule, read).await,
+                HoldWrite::StockChanged,
+                "{rule:?}"
+            );
         }
         fixture.store.db.close().await;
     }
@@ -129,7 +148,10 @@ testkit::for_each_engine! {
         let fixture = Fixture::new(&db, 5).await;
         let read = fixture.read().await;
         assert_eq!(fixture.place_having_read("h1", WriteRule::Plain, read).await, HoldWrite::Written);
-        assert_eq!(fixture.place_having_read("h2", WriteRule::CompareVersion, read).await, HoldWrite::StockChanged);
+        assert_eq!(
+            fixture.place_having_read("h2", WriteRule::CompareVersion, read).await,
+            HoldWrite::StockChanged
+        );
         // The second writer wrote what the first had already taken: two are held, one is gone.
         assert_eq!(fixture.place_having_read("h3", WriteRule::Plain, read).await, HoldWrite::Written);
         let event = fixture.store.event(&fixture.event).await.expect("a look").expect("an event");
@@ -181,7 +203,8 @@ testkit::for_each_engine! {
                     const WAITING: &str = "select count(*) from pg_stat_activity
                         where datname = current_database() and wait_event_type = 'Lock'";
                     let waiting: i64 =
-                        with_reader!(fixture.store.db, c => sqlx::query_scalar(WAITING).fetch_one(c).await).expect("a look");
+                        with_reader!(fixture.store.db, c => {
+sqlx::query_scalar(WAITING).fetch_one(c).await}).expect("a look");
                     (waiting == 1).then_some(())
                 })
                 .await;

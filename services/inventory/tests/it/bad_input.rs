@@ -37,17 +37,27 @@ testkit::for_each_engine! {
     async fn every_bad_body_is_refused_where_it_is_wrong_and_holds_nothing(db: TestDb) {
         let shop = Shop::open(&db, 1).await;
         shop.event("e", 10).await;
-        shop.event_with(json!({ "id": "usd", "capacity": 10, "price": { "amount_minor": 1, "currency": "USD" } })).await;
-        shop.event_with(json!({ "id": "dear", "capacity": 10, "price": { "amount_minor": i64::MAX, "currency": "EUR" } })).await;
+        shop.event_with(
+            json!({ "id": "usd", "capacity": 10, "price": { "amount_minor": 1, "currency": "USD" } }),
+        )
+        .await;
+        shop.event_with(
+            json!({ "id": "dear", "capacity": 10, "price": { "amount_minor": i64::MAX, "currency": "EUR" } }),
+        )
+        .await;
 
         let two_to_the_31 = (1_u64 << 31).to_string();
         let two_to_the_63 = (1_u64 << 63).to_string();
         let ten_to_the_30 = format!("1{}", "0".repeat(30));
         let megabyte = format!(r#"{{"buyer": "{}", "items": []}}"#, "b".repeat(1024 * 1024));
-        let two = |a: &str, b: &str| format!(
-            r#"{{"buyer": "b", "items": [{{"event_id": "{a}", "quantity": 1}}, {{"event_id": "{b}", "quantity": 1}}]}}"#
-        );
-        let ttl = |ttl: &str| format!(r#"{{"buyer": "b", "items": [{{"event_id": "e", "quantity": 1}}], "ttl_ms": {ttl}}}"#);
+        let two = |a: &str, b: &str| {
+            format!(
+                r#"{{"buyer": "b", "items": [{{"event_id": "{a}", "quantity": 1}}, {{"event_id": "{b}", "quantity": 1}}]}}"#
+            )
+        };
+        let ttl = |ttl: &str| {
+            format!(r#"{{"buyer": "b", "items": [{{"event_id": "e", "quantity": 1}}], "ttl_ms": {ttl}}}"#)
+        };
         let hold = "/v1/holds/bad";
         let quantity = Some("/items/0/quantity");
 
@@ -62,7 +72,15 @@ testkit::for_each_engine! {
             (Method::PUT, hold, JSON, with_lines(0), 400, "invalid-request", Some("/items")),
             (Method::PUT, hold, JSON, with_lines(11), 400, "invalid-request", Some("/items")),
             (Method::PUT, hold, JSON, r#"{"items": []}"#.into(), 400, "invalid-request", None),
-            (Method::PUT, hold, JSON, r#"{"buyer": "", "items": []}"#.into(), 400, "invalid-request", Some("/buyer")),
+            (
+                Method::PUT,
+                hold,
+                JSON,
+                r#"{"buyer": "", "items": []}"#.into(),
+                400,
+                "invalid-request",
+                Some("/buyer"),
+            ),
             (Method::PUT, hold, JSON, "{".into(), 400, "invalid-request", Some("")),
             (Method::PUT, hold, JSON, String::new(), 400, "invalid-request", Some("")),
             (Method::PUT, hold, "text/plain", with_lines(1), 415, "unsupported-media-type", None),
@@ -75,15 +93,79 @@ testkit::for_each_engine! {
             (Method::PUT, "/v1/holds/a%20b", JSON, with_lines(1), 400, "invalid-request", Some("/id")),
             (Method::POST, hold, JSON, with_lines(1), 405, "method-not-allowed", None),
             (Method::POST, "/v1/nowhere", JSON, with_lines(1), 404, "not-found", None),
-            (Method::POST, "/v1/events", JSON, event_with("capacity", "0"), 400, "invalid-request", Some("/capacity")),
-            (Method::POST, "/v1/events", JSON, event_with("capacity", "1000000000"), 400, "invalid-request", Some("/capacity")),
-            (Method::POST, "/v1/events", JSON, event_with("max_per_buyer", "0"), 400, "invalid-request", Some("/max_per_buyer")),
-            (Method::POST, "/v1/events", JSON, event_with("name", "\"\""), 400, "invalid-request", Some("/name")),
-            (Method::POST, "/v1/events", JSON, event_with("id", "\"No Good\""), 400, "invalid-request", Some("/id")),
-            (Method::POST, "/v1/events", JSON, event_with("name", "\" \""), 400, "invalid-request", Some("/name")),
+            (
+                Method::POST,
+                "/v1/events",
+                JSON,
+                event_with("capacity", "0"),
+                400,
+                "invalid-request",
+                Some("/capacity"),
+            ),
+            (
+                Method::POST,
+                "/v1/events",
+                JSON,
+                event_with("capacity", "1000000000"),
+                400,
+                "invalid-request",
+                Some("/capacity"),
+            ),
+            (
+                Method::POST,
+                "/v1/events",
+                JSON,
+                event_with("max_per_buyer", "0"),
+                400,
+                "invalid-request",
+                Some("/max_per_buyer"),
+            ),
+            (
+                Method::POST,
+                "/v1/events",
+                JSON,
+                event_with("name", "\"\""),
+                400,
+                "invalid-request",
+                Some("/name"),
+            ),
+            (
+                Method::POST,
+                "/v1/events",
+                JSON,
+                event_with("id", "\"No Good\""),
+                400,
+                "invalid-request",
+                Some("/id"),
+            ),
+            (
+                Method::POST,
+                "/v1/events",
+                JSON,
+                event_with("name", "\" \""),
+                400,
+                "invalid-request",
+                Some("/name"),
+            ),
             (Method::POST, "/v1/events", JSON, event_with("id", "7"), 400, "invalid-request", Some("/id")),
-            (Method::POST, "/v1/events", JSON, event_with("price", r#"{"amount_minor": -1, "currency": "EUR"}"#), 400, "invalid-request", Some("/price")),
-            (Method::POST, "/v1/events", JSON, event_with("price", r#"{"amount_minor": 1, "currency": "XYZ1"}"#), 400, "invalid-request", Some("/price/currency")),
+            (
+                Method::POST,
+                "/v1/events",
+                JSON,
+                event_with("price", r#"{"amount_minor": -1, "currency": "EUR"}"#),
+                400,
+                "invalid-request",
+                Some("/price"),
+            ),
+            (
+                Method::POST,
+                "/v1/events",
+                JSON,
+                event_with("price", r#"{"amount_minor": 1, "currency": "XYZ1"}"#),
+                400,
+                "invalid-request",
+                Some("/price/currency"),
+            ),
         ]);
         for (method, path, content_type, body, status, slug, pointer) in table {
             let case = format!("{method} {path} {}", &body[..body.len().min(100)]);
@@ -108,7 +190,8 @@ testkit::for_each_engine! {
         let shop = Shop::open(&db, 1).await;
         shop.event("e", 10).await;
         let cart = crate::shop::cart("b", &[("e", 1)]);
-        let unknown = shop.send(0, Method::PUT, "/v1/holds/h", &[("lock-strategy", "mutex")], Some(&cart)).await;
+        let unknown =
+            shop.send(0, Method::PUT, "/v1/holds/h", &[("lock-strategy", "mutex")], Some(&cart)).await;
         let unknown = unknown.problem(400, "unknown-strategy");
         assert!(unknown.body["known"].as_array().is_some_and(|known| known.contains(&json!("raft"))));
         let reply = shop.send(0, Method::PUT, "/v1/holds/h", &[("lock-strategy", "raft")], Some(&cart)).await;

@@ -35,7 +35,11 @@ testkit::for_each_engine! {
         ids.dedup();
         assert_eq!(ids.len(), 4);
 
-        assert_eq!(shop.confirm(1, "h").await.is(200).body["tickets"].as_array(), Some(&tickets), "the same again");
+        assert_eq!(
+            shop.confirm(1, "h").await.is(200).body["tickets"].as_array(),
+            Some(&tickets),
+            "the same again"
+        );
         shop.release(0, "h").await.problem(409, "hold-confirmed");
         let stock = shop.stock("a").await;
         assert_eq!((stock.available, stock.held, stock.sold), (2, 0, 3));

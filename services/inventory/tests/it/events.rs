@@ -43,14 +43,17 @@ testkit::for_each_engine! {
 
     async fn of_many_who_create_one_event_at_once_one_has_created_it(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
-        let body = |n: usize| json!({
-            "id": "rush", "name": "Rush", "capacity": 1 + n % 2,
-            "price": { "amount_minor": 1, "currency": "EUR" },
-        });
+        let body = |n: usize| {
+            json!({
+                "id": "rush", "name": "Rush", "capacity": 1 + n % 2,
+                "price": { "amount_minor": 1, "currency": "EUR" },
+            })
+        };
         let replies = join_all((0..20).map(|n| {
             let (shop, body) = (&shop, body(n));
             async move { shop.send(n / 2, Method::POST, "/v1/events", &[], Some(&body)).await }
-        })).await;
+        }))
+        .await;
         let count = |status| replies.iter().filter(|reply| reply.status == status).count();
         assert_eq!((count(201), count(200), count(409)), (1, 9, 10));
         shop.close().await;
@@ -58,7 +61,8 @@ testkit::for_each_engine! {
 
     async fn pages_have_each_event_once_while_others_are_created(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
-        let list = async |query: &str| shop.send(1, Method::GET, &format!("/v1/events?{query}"), &[], None).await;
+        let list =
+            async |query: &str| shop.send(1, Method::GET, &format!("/v1/events?{query}"), &[], None).await;
         let ids: Vec<_> = (0..104).map(|n| format!("{}-{n}", ["old", "other"][n % 2])).collect();
         // At once, so that several have the same time.
         for some in ids.chunks(26) {
@@ -68,7 +72,9 @@ testkit::for_each_engine! {
         assert_eq!(first["events"].as_array().map(Vec::len), Some(100));
         assert_eq!(first["next"], first["events"][99]["id"]);
 
-        for (limit, prefix, count) in [(7, "&prefix=o", 104), (13, "&prefix=old-", 52), (1, "&prefix=old-10", 3), (50, "", 0)] {
+        for (limit, prefix, count) in
+            [(7, "&prefix=o", 104), (13, "&prefix=old-", 52), (1, "&prefix=old-10", 3), (50, "", 0)]
+        {
             let all = list(&format!("limit=500{prefix}")).await.is(200).body;
             let (mut seen, mut after) = (Vec::new(), String::new());
             loop {

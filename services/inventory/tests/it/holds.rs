@@ -28,7 +28,8 @@ testkit::for_each_engine! {
             assert_eq!(short.body["lines"], expected, "{strategy}");
             assert_eq!(shop.stock(&a).await.available, 5, "{strategy}: nothing of the cart is held");
 
-            let placed = shop.place(0, &hold("h2"), &cart("ann", &[(&a, 2), (&b, 1), (&a, 1)]), strategy).await;
+            let placed =
+                shop.place(0, &hold("h2"), &cart("ann", &[(&a, 2), (&b, 1), (&a, 1)]), strategy).await;
             let body = placed.is(201).body;
             assert_eq!(body["amount"], json!({ "amount_minor": 10_000, "currency": "EUR" }));
             assert_eq!(body["items"].as_array().map(Vec::len), Some(3), "the lines as they were sent");
@@ -63,13 +64,21 @@ testkit::for_each_engine! {
             again["timings"] = first["timings"].clone();
             assert_eq!(again, first, "{strategy}");
 
-            for other in [cart("bob", &[(&event, 2)]), cart("ann", &[(&event, 1)]), cart_for(500, "ann", &[(&event, 2)])] {
+            for other in [
+                cart("bob", &[(&event, 2)]),
+                cart("ann", &[(&event, 1)]),
+                cart_for(500, "ann", &[(&event, 2)]),
+            ] {
                 shop.place(0, &id, &other, strategy).await.problem(409, "hold-mismatch");
             }
             shop.confirm(0, &id).await.is(200);
             shop.place(0, &id, &wish, strategy).await.is(200);
             let stock = shop.stock(&event).await;
-            assert_eq!((stock.available, stock.held, stock.sold), (0, 0, 2), "{strategy}: held and sold once");
+            assert_eq!(
+                (stock.available, stock.held, stock.sold),
+                (0, 0, 2),
+                "{strategy}: held and sold once"
+            );
         }
         shop.close().await;
     }
@@ -110,7 +119,8 @@ testkit::for_each_engine! {
             shop.event_with(json!({ "id": event, "capacity": 100, "max_per_buyer": 2 })).await;
             let ids: Vec<_> = (0..30).map(|n| format!("h-{strategy}-{n}")).collect();
             let wish = cart("ann", &[(&event, 1)]);
-            let replies = join_all(ids.iter().enumerate().map(|(at, id)| shop.place(at, id, &wish, strategy))).await;
+            let replies =
+                join_all(ids.iter().enumerate().map(|(at, id)| shop.place(at, id, &wish, strategy))).await;
             let counts = outcomes(&replies);
             assert_eq!(counts.get("201"), Some(&2), "{strategy}: {counts:?}");
             assert_eq!(counts.get("422 limit-reached"), Some(&28), "{strategy}: {counts:?}");
@@ -171,7 +181,8 @@ testkit::for_each_engine! {
         assert_eq!(shop.stock("e").await.held, 1);
         shop.place(0, "h1", &wish, Strategy::Atomic).await.is(200);
 
-        let lost = shop.client
+        let lost = shop
+            .client
             .post(format!("{}/v1/holds/h1/confirm", shop.urls[0]))
             .header("fault", "inventory.after-confirm=drop-reply")
             .send()

@@ -1,5 +1,5 @@
-//! Holders that are paused for longer than their lock lives, while another instance sells the last ticket. Only a checked write
-//! prevents that the ticket is sold twice.
+//! Holders that are paused for longer than their lock lives, while another instance sells the last ticket.
+//! Only a checked write prevents that the ticket is sold twice.
 
 use std::time::Duration;
 
@@ -12,8 +12,8 @@ use crate::shop::{SECTION, Shop, cart};
 
 const EVENTS: u64 = 5;
 
-/// Pauses the holders of five events until another instance has sold the ticket of each. Returns the answers to the holders,
-/// and how many tickets were sold twice.
+/// Pauses the holders of five events until another instance has sold the ticket of each. Returns the answers
+/// to the holders, and how many tickets were sold twice.
 async fn holders_are_paused(shop: Shop, strategy: Strategy) -> (Vec<Reply>, i64) {
     let events: Vec<_> = (0..EVENTS).map(|number| format!("{strategy}-{number}")).collect();
     for event in &events {

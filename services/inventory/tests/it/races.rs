@@ -52,7 +52,8 @@ testkit::for_each_engine! {
             // One buyer at each instance reads the same stock, so that at least one write is lost.
             let stop = Breakpoint::at(&shop.urls, SECTION).await;
             let ids = [0, 1].map(|at| format!("{event}-early-{at}"));
-            let early = [0, 1].map(|at| shop.place_behind(&stop, at, &ids[at], &cart("ann", &[(&event, 1)]), strategy));
+            let early = [0, 1]
+                .map(|at| shop.place_behind(&stop, at, &ids[at], &cart("ann", &[(&event, 1)]), strategy));
             stop.reached_by(2).await;
             stop.release().await;
             for (id, reply) in ids.iter().zip(join_all(early).await) {

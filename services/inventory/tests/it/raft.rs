@@ -42,8 +42,8 @@ fn tokens(records: &Value) -> Vec<i64> {
     tokens.iter().map(|token| token.as_i64().expect("a number")).collect()
 }
 
-/// Lets instance 0 stop between its read and its write for longer than its session lives, while instance 1 sells
-/// the one ticket there is. Returns the answer to the stopped request.
+/// Lets instance 0 stop between its read and its write for longer than its session lives, while instance 1
+/// sells the one ticket there is. Returns the answer to the stopped request.
 async fn a_holder_is_paused(shop: &Shop, event: &str, strategy: Strategy) -> Reply {
     shop.event(event, 1).await;
     let stop = Breakpoint::pausing_at(&shop.urls[..1], SECTION).await;
@@ -116,7 +116,10 @@ testkit::for_each_engine! {
         stop.reached_by(1).await;
         let others = join(shop.burst("e", 60, Strategy::Raft), shop.place(0, "ann", &wish, Strategy::Raft));
         let sells = async {
-            eventually(DEADLINE, "all requests to wait", async || (shop.open_requests().await >= 62).then_some(())).await;
+            eventually(DEADLINE, "all requests to wait", async || {
+                (shop.open_requests().await >= 62).then_some(())
+            })
+            .await;
             stop.release().await;
             first.await.expect("no panic")
         };
@@ -168,7 +171,10 @@ testkit::for_each_engine! {
             stock.adds_up();
             assert_eq!(stock.sold, 20, "{strategy}");
             let waited = |reply: &&Reply| reply.body["timings"]["lock_wait_ms"].as_f64() > Some(0.0);
-            assert!(replies.iter().filter(|reply| reply.status == 201).all(|reply| waited(&reply)), "{strategy}");
+            assert!(
+                replies.iter().filter(|reply| reply.status == 201).all(|reply| waited(&reply)),
+                "{strategy}"
+            );
         }
         let tokens = tokens(&shop.records("e-raft").await);
         assert_eq!(tokens.len(), 20);
@@ -226,9 +232,11 @@ testkit::for_each_engine! {
     async fn strategies_that_promise_keep_their_promise_together(db: TestDb) {
         let mut cluster = LockCluster::start(3).await;
         let shop = open_shop(&cluster, &db).await;
-        let mixed = |at: usize| [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic][(at / 3 + at % 2) % 3];
+        let mixed =
+            |at: usize| [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic][(at / 3 + at % 2) % 3];
         for round in 0..if thorough::enabled!() { 3 } else { 1 } {
-            // Every fourth hold is released again and every buyer comes with three requests for a limit of two.
+            // Every fourth hold is released again and every buyer comes with three requests for a limit of
+            // two.
             let event = format!("e{round}");
             shop.event_with(json!({ "id": event, "capacity": 90, "max_per_buyer": 2 })).await;
             let sold = join_all((0..150).map(|at| {
@@ -264,7 +272,9 @@ testkit::for_each_engine! {
         let replies = join_all((0..60).map(|at| {
             let shop = &shop;
             let items = if at % 2 == 0 { [("a", 1), ("b", 1)] } else { [("b", 1), ("a", 1)] };
-            async move { shop.place(at, &format!("h{at}"), &cart(&format!("buyer-{at}"), &items), Strategy::Raft).await }
+            async move {
+                shop.place(at, &format!("h{at}"), &cart(&format!("buyer-{at}"), &items), Strategy::Raft).await
+            }
         }))
         .await;
         assert_eq!(outcomes(&replies).get("201"), Some(&60));
@@ -272,7 +282,8 @@ testkit::for_each_engine! {
         // The limit stands inside the same section.
         let wish = cart("ann", &[("a", 1)]);
         let ids: Vec<_> = (0..30).map(|at| format!("limit-{at}")).collect();
-        let replies = join_all(ids.iter().enumerate().map(|(at, id)| shop.place(at, id, &wish, Strategy::Raft))).await;
+        let replies =
+            join_all(ids.iter().enumerate().map(|(at, id)| shop.place(at, id, &wish, Strategy::Raft))).await;
         let counts = outcomes(&replies);
         assert_eq!(counts.get("201"), Some(&2), "{counts:?}");
         assert_eq!(counts.get("422 limit-reached"), Some(&28), "{counts:?}");

@@ -156,8 +156,8 @@ impl Shop {
         reply.is(200).body
     }
 
-    /// Lets `buyers` buyers want one ticket each, all at once, spread over the instances; those who get a hold
-    /// confirm it. Answers what the holds were answered.
+    /// Lets `buyers` buyers want one ticket each, all at once, spread over the instances; those who get a
+    /// hold confirm it. Answers what the holds were answered.
     pub(crate) async fn burst(&self, event: &str, buyers: usize, strategy: Strategy) -> Vec<Reply> {
         join_all((0..buyers).map(|number| async move {
             let id = format!("{event}-{number}");

@@ -12,7 +12,8 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::shop::{Shop, cart};
 
-/// Returns a URL of the same database. In a transaction that locks, the server falls silent at the statement with `words`.
+/// Returns a URL of the same database. In a transaction that locks, the server falls silent at the statement
+/// with `words`.
 async fn vanishing_at(words: &'static str, url: &str) -> io::Result<String> {
     let mut url = Url::parse(url).expect("a URL");
     let (server, listener) = (url.socket_addrs(|| Some(5432))?, TcpListener::bind("127.0.0.1:0").await?);

@@ -100,8 +100,8 @@ fn parameters(operation: &Value) -> impl Iterator<Item = &Value> {
     operation["parameters"].as_array().into_iter().flatten()
 }
 
-/// Returns the request that Postman sends after an import: with each parameter, also if it is optional or empty. It has
-/// the token only if the operation asks for it.
+/// Returns the request that Postman sends after an import: with each parameter, also if it is optional or
+/// empty. It has the token only if the operation asks for it.
 fn example(door: &Door, path: &str, method: &str, operation: &Value, newest_id: &str) -> RequestBuilder {
     let (mut path, mut query, mut headers) = (path.to_owned(), Vec::new(), Vec::new());
     for parameter in parameters(operation) {

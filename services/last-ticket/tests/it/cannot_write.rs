@@ -85,7 +85,8 @@ async fn on_a_standby_and_on_a_read_only_server_nothing_is_done_and_no_part_is_r
     shop.stop().await;
 }
 
-/// Runs a script that may mount a file system, with `$0` as its folder. The mount is visible only to that process.
+/// Runs a script that may mount a file system, with `$0` as its folder. The mount is visible only to that
+/// process.
 fn with_a_small_disk(folder: &Path, script: &str) -> Command {
     let mut command = testkit::command("unshare");
     let script = format!("mount -t tmpfs -o size=16m none \"$0\" && {script}");

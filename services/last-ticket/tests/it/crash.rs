@@ -1,6 +1,6 @@
-//! The whole shop is killed with `kill -9`: in the middle of a burst, and when its disk is full. The databases then have
-//! purchases in every state, holds without a client, payments that were not captured, and locks of dead sessions. The next start
-//! must finish all of them.
+//! The whole shop is killed with `kill -9`: in the middle of a burst, and when its disk is full. The
+//! databases then have purchases in every state, holds without a client, payments that were not captured, and
+//! locks of dead sessions. The next start must finish all of them.
 
 use std::time::{Duration, Instant};
 
@@ -23,10 +23,11 @@ const SALES: u64 = if thorough::enabled!() { 15 } else { 5 };
 const FIRST_SALES: usize = 3;
 /// How long the shop holds the seats of a purchase.
 const HOLD_TTL: Duration = Duration::from_secs(60);
-/// How long the shop may take to finish everything. Less than [`HOLD_TTL`], so that it cannot just wait for the holds to expire.
+/// How long the shop may take to finish everything. Less than [`HOLD_TTL`], so that it cannot just wait for
+/// the holds to expire.
 const IN_ORDER_WITHIN: Duration = Duration::from_secs(50);
-/// A full disk leaves nearly all purchases unfinished, and a busy machine finishes only a few each second. A shorter limit
-/// would prove nothing here, because the holds are almost [`HOLD_TTL`] old at the restart.
+/// A full disk leaves nearly all purchases unfinished, and a busy machine finishes only a few each second. A
+/// shorter limit would prove nothing here, because the holds are almost [`HOLD_TTL`] old at the restart.
 const AFTER_FULL_DISK_WITHIN: Duration = Duration::from_secs(300);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -99,7 +100,8 @@ async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
     assert_kept(&door.at_rest(&event, AFTER_FULL_DISK_WITHIN).await);
     assert_every_sale_stands(&door, &seen, FIRST_SALES as u64).await;
     let mut again = Crowd::release(&door.shop, orders, Manner::UntilKnown).records().await;
-    // On a slow machine, the disk is full for longer than a hold lasts. Such a purchase is rejected, and its buyer begins a new one.
+    // On a slow machine, the disk is full for longer than a hold lasts. Such a purchase is rejected, and its
+    // buyer begins a new one.
     let expired = again.iter().filter(|record| record.answer.slug.as_deref() == Some("hold-expired"));
     let anew: Vec<_> =
         expired.map(|record| order(Strategy::Atomic, "anew", record.index, &[(&event, 1)])).collect();
@@ -120,8 +122,8 @@ async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
     assert!(program.terminate(DEADLINE).await.success());
 }
 
-/// The tests above leave time for a busy machine. Of the promised 30 seconds, the waits with a setting may use 20. The rest is
-/// for billing's claim of a payment, and for the work.
+/// The tests above leave time for a busy machine. Of the promised 30 seconds, the waits with a setting may
+/// use 20. The rest is for billing's claim of a payment, and for the work.
 #[test]
 fn the_default_waits_after_a_crash_fit_into_the_promised_time() {
     let (shop, checkout, billing): (ShopConfig, checkout::Config, billing::Config) =

@@ -1,5 +1,5 @@
-//! A lock cluster that requires a token from its clients: services with the token work, services without it say why they do
-//! not, and no response shows the token.
+//! A lock cluster that requires a token from its clients: services with the token work, services without it
+//! say why they do not, and no response shows the token.
 
 use guard::GuardArgs;
 use reqwest::{Method, RequestBuilder};

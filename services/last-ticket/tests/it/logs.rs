@@ -1,4 +1,5 @@
-//! With default settings, a warning says which request it is about. A wrong setting of logs or traces is reported.
+//! With default settings, a warning says which request it is about. A wrong setting of logs or traces is
+//! reported.
 
 use serde_json::Value;
 
@@ -13,7 +14,8 @@ async fn line_with(shop: &mut Started, words: &str) -> Value {
     serde_json::from_str(shop.warnings_until(words).await.lines().last().unwrap()).unwrap()
 }
 
-/// Causes a warning in inventory: for a buyer with a trace, for one without, and for one with an invalid header.
+/// Causes a warning in inventory: for a buyer with a trace, for one without, and for one with an invalid
+/// header.
 async fn assert_warnings_name_their_requests(shop: &mut Started, door: &Door) {
     door.event("logged", 10).await;
     let own = format!("00-{TRACE_ID}-00f067aa0ba902b7-01");

@@ -1,5 +1,5 @@
-//! Buyers with different strategies in one crowd, on one event: the strategies that promise to sell each seat once keep
-//! that promise together. `MIXED_ROUNDS=20` repeats it that often.
+//! Buyers with different strategies in one crowd, on one event: the strategies that promise to sell each seat
+//! once keep that promise together. `MIXED_ROUNDS=20` repeats it that often.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +38,8 @@ async fn sells_every_seat_once(shop: AllInOne) {
         let event = shop.door.event(&format!("mixed-{round}"), SEATS).await;
         let orders = (0..BUYERS).map(|index| {
             let order = order(strategy(index), "mixed", index, &[(&event, 1)]);
-            // Without a pause the others, which wait for no lock, are finished before the first lock is granted.
+            // Without a pause the others, which wait for no lock, are finished before the first lock is
+            // granted.
             let pause = format!("inventory.critical-section=delay={}ms", 5 * index);
             let fault = (order.strategy != Strategy::Raft).then(|| pause.parse().unwrap());
             buyers::Order { idempotency_key: format!("{event}-{index}"), fault, ..order }

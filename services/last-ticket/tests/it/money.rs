@@ -1,4 +1,5 @@
-//! Whatever the card gateway or a service answers, a purchase ends with tickets that are paid, or with nothing open.
+//! Whatever the card gateway or a service answers, a purchase ends with tickets that are paid, or with
+//! nothing open.
 
 use futures::future::join_all;
 use reqwest::{Method, RequestBuilder};

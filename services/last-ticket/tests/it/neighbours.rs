@@ -1,4 +1,5 @@
-//! One buyer does not harm the others, and leaves nothing behind. `mixed.rs` has buyers with different strategies.
+//! One buyer does not harm the others, and leaves nothing behind. `mixed.rs` has buyers with different
+//! strategies.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -32,7 +33,9 @@ testkit::for_each_engine! {
         let shop = AllInOne::in_database(db).await;
         shop.door.event("gala", 20).await;
         shop.door.event("opera", 20).await;
-        for strategy in ["raft", "row", "advisory"].into_iter().filter(|&name| has_row_locks || name == "raft") {
+        for strategy in
+            ["raft", "row", "advisory"].into_iter().filter(|&name| has_row_locks || name == "raft")
+        {
             let scenario = async || gala_sells_while_opera_is_at_a_breakpoint(&shop.door, strategy).await;
             repeat_until("a lock that lasts at its breakpoint", scenario).await;
         }
@@ -74,7 +77,8 @@ async fn gala_sells_while_opera_is_at_a_breakpoint(door: &Door, strategy: &str) 
     Some(())
 }
 
-/// The front door's `votes.rs` tests the rule itself. Only a full vote shows that the rule gets the connection of each voter.
+/// The front door's `votes.rs` tests the rule itself. Only a full vote shows that the rule gets the
+/// connection of each voter.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_votes_of_one_client_neither_close_the_vote_nor_replace_those_of_others() {
@@ -151,9 +155,14 @@ testkit::for_each_engine! {
         let door = &shop.door;
         let gala = door.event("gala", 10).await;
         let buy = |key: &str| door.purchase(key, &cart("ann", "card_ok", &["gala"]));
-        let payment = json!({ "buyer": "ann", "amount": { "amount_minor": 100, "currency": "EUR" }, "card": "card_ok" });
+        let payment = json!({
+            "buyer": "ann",
+            "amount": { "amount_minor": 100, "currency": "EUR" },
+            "card": "card_ok"
+        });
         for strategy in ["raft", "none", "unique"] {
-            let pay = door.request_on(door.ports().billing[0], Method::PUT, &format!("/v1/payments/{strategy}"));
+            let pay =
+                door.request_on(door.ports().billing[0], Method::PUT, &format!("/v1/payments/{strategy}"));
             for refused in [
                 buy(&format!("no-server-{strategy}")).header("lock-strategy", "etcd"),
                 buy(&format!("error-{strategy}")).header("fault", "checkout.critical-section=error=503"),
@@ -163,7 +172,8 @@ testkit::for_each_engine! {
             }
         }
         for url in &urls {
-            eventually(DEADLINE, "an empty fence", async || fence_rows(url).await.is_empty().then_some(())).await;
+            eventually(DEADLINE, "an empty fence", async || fence_rows(url).await.is_empty().then_some(()))
+                .await;
         }
         send(buy("no-server-raft")).await.is(201);
         assert_kept(&door.at_rest(&gala, DEADLINE).await);

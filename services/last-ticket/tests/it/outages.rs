@@ -1,5 +1,5 @@
-//! A server that a strategy needs fails in the middle of a round. Buyers get 503 with `Retry-After` while it lasts, never a 500.
-//! Then the sales continue, and the audit passes.
+//! A server that a strategy needs fails in the middle of a round. Buyers get 503 with `Retry-After` while it
+//! lasts, never a 500. Then the sales continue, and the audit passes.
 
 use std::time::Duration;
 

@@ -20,8 +20,8 @@ async fn raft_atomic_and_optimistic_sell_every_seat_once() {
     shop.stop().await;
 }
 
-/// Two buyers that are held after their read always oversell. In the burst nothing is held or delayed, so its damage depends
-/// on the machine. Whatever it is, the report must agree with the answers that the buyers got.
+/// Two buyers that are held after their read always oversell. In the burst nothing is held or delayed, so its
+/// damage depends on the machine. Whatever it is, the report must agree with the answers that the buyers got.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_lock_buyers_that_meet_oversell_and_the_report_counts_it() {
     let shop = AllInOne::on_sqlite().await;

@@ -1,6 +1,6 @@
-//! Why fencing tokens exist. An inventory holds the lock, has read that one seat is free, and is paused (SIGSTOP, like a long
-//! garbage collection) for longer than its session lives. The cluster grants the lock to the other instance, which sells the
-//! seat. Then the first instance continues, and is about to write.
+//! Why fencing tokens exist. An inventory holds the lock, has read that one seat is free, and is paused
+//! (SIGSTOP, like a long garbage collection) for longer than its session lives. The cluster grants the lock
+//! to the other instance, which sells the seat. Then the first instance continues, and is about to write.
 
 use reqwest::Method;
 use serde_json::json;
@@ -45,8 +45,8 @@ async fn a_paused_holder_is_refused_by_its_stale_token_and_without_fencing_it_se
     assert_eq!(at_rest(&door, &event).await.oversold, 1);
 }
 
-/// Sends the request to the inventory that will be paused, pauses it inside its critical section, buys at the other one, and
-/// resumes it. Returns the answers to both buyers.
+/// Sends the request to the inventory that will be paused, pauses it inside its critical section, buys at the
+/// other one, and resumes it. Returns the answers to both buyers.
 async fn across_a_pause(
     programs: &Programs,
     event: &EventId,

@@ -1,4 +1,5 @@
-//! The same tests on PostgreSQL, where transactions run in parallel, and each instance has a pool of connections.
+//! The same tests on PostgreSQL, where transactions run in parallel, and each instance has a pool of
+//! connections.
 
 use buyers::StormPlan;
 use testkit::{DEADLINE, Program};

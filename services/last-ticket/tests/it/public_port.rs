@@ -172,7 +172,8 @@ impl PublicPort {
         (answer.status().as_u16(), by.to_owned())
     }
 
-    /// Asks until an answer shows the callers of a route. An error of the front door, such as "not ready", does not.
+    /// Asks until an answer shows the callers of a route. An error of the front door, such as "not ready",
+    /// does not.
     async fn caller(&self, service: &str, method: &str, path: &str) -> Caller {
         let path: String = path
             .split('/')
@@ -237,7 +238,8 @@ async fn phones_reach_the_front_door_only() {
     let presenter = PresenterArgs { presenter_token: Secret::new(TOKEN) };
     let shop = AllInOne::with(|config| (config.phones, config.presenter) = (true, presenter)).await;
     let ports = shop.door.ports().clone();
-    // Parts that listen on 127.0.0.1 cannot be reached under the other addresses of this machine, such as this one.
+    // Parts that listen on 127.0.0.1 cannot be reached under the other addresses of this machine, such as
+    // this one.
     let can_connect = |port| std::net::TcpStream::connect(("127.0.0.2", port)).is_ok();
     assert!(can_connect(ports.front_door));
     let inside = [ports.checkout, ports.inventory, ports.billing].concat();
@@ -355,8 +357,14 @@ async fn play_the_stranger(url: String, paths: Vec<String>, seen: Seen, until: I
                 // One body with the fields of all services.
                 let body = json!({
                     "buyer": "stranger", "items": [{ "event_id": "gala", "quantity": 1 }], "card": "card_ok",
-                    "id": seen.any(), "name": "Mine", "capacity": 1, "price": { "amount_minor": 1, "currency": "EUR" },
-                    "amount": { "amount_minor": 5000, "currency": "EUR" }, "reference": seen.any(), "ttl_ms": 5000,
+                    "id": seen.any(), "name": "Mine", "capacity": 1, "price": {
+                        "amount_minor": 1,
+                        "currency": "EUR"
+                    },
+                    "amount": {
+                        "amount_minor": 5000,
+                        "currency": "EUR"
+                    }, "reference": seen.any(), "ttl_ms": 5000,
                     "acquire_id": 1, "names": ["event/gala"], "wait_ms": 0, "fencing_token": 1,
                 });
                 let request = http.request(method, format!("{url}{}", path.join("/"))).json(&body);

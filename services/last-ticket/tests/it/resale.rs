@@ -27,7 +27,9 @@ testkit::for_each_engine! {
         other["resell_cancelled"] = false.into();
         door.post("/v1/events", &other).await.problem(409, "event-exists");
 
-        let buy = async |buyer: &str, card: &str, events: &[&str]| send(door.purchase(events[0], &cart(buyer, card, events))).await;
+        let buy = async |buyer: &str, card: &str, events: &[&str]| {
+            send(door.purchase(events[0], &cart(buyer, card, events))).await
+        };
         let sold = buy("ann", "card_ok", &["again", "once"]).await.is(201).body;
         assert_eq!(sold["tickets"][0]["invalid"], Value::Null);
         // Both instances of checkout learn that the event is sold out, and must not remember it.
@@ -36,8 +38,14 @@ testkit::for_each_engine! {
         }
         for _ in 0..2 {
             let cancelled = door.cancel(&sold["id"]).await.is(200).body;
-            assert_eq!([&cancelled["tickets"][0]["invalid"], &cancelled["tickets"][1]["invalid"]], [true, true]);
-            assert_eq!([numbers(door, "again").await, numbers(door, "once").await], [json!([1, 0, 1]), json!([0, 1, 0])]);
+            assert_eq!(
+                [&cancelled["tickets"][0]["invalid"], &cancelled["tickets"][1]["invalid"]],
+                [true, true]
+            );
+            assert_eq!(
+                [numbers(door, "again").await, numbers(door, "once").await],
+                [json!([1, 0, 1]), json!([0, 1, 0])]
+            );
         }
 
         // A ticket that cannot be paid returns its seat, too.
@@ -59,7 +67,10 @@ testkit::for_each_engine! {
         let event = door.event_with("again", json!({ "capacity": 1, "resell_cancelled": true })).await;
         let request = || door.purchase("k", &cart("ann", "card_ok", &["again"]));
         let first = tokio::spawn(try_send(request().header("fault", "checkout.after-confirm=delay=300s")));
-        eventually(DEADLINE, "the tickets", async || (door.fired("checkout.after-confirm").await > 0).then_some(())).await;
+        eventually(DEADLINE, "the tickets", async || {
+            (door.fired("checkout.after-confirm").await > 0).then_some(())
+        })
+        .await;
         door.cancel(&door.purchase_of("ann").await.unwrap()["id"]).await.is(200);
         assert_eq!(send(request()).await.is(201).body["tickets"][0]["invalid"], true);
         let audit = door.at_rest(&event, DEADLINE).await;
@@ -80,7 +91,8 @@ testkit::for_each_engine! {
     }
 }
 
-/// Sells all seats. Then each purchase is cancelled three times at once, while as many buyers try until they have a seat.
+/// Sells all seats. Then each purchase is cancelled three times at once, while as many buyers try until they
+/// have a seat.
 async fn cancellations_race_with_buyers(door: &Door, strategy: Strategy) {
     let event =
         door.event_with(strategy.name(), json!({ "capacity": SEATS, "resell_cancelled": true })).await;

@@ -1,5 +1,5 @@
-//! The retry storm: buyers who click three times, and buyers whose card loses the card gateway's reply and who retry. The ledger
-//! of the gateway shows what was charged.
+//! The retry storm: buyers who click three times, and buyers whose card loses the card gateway's reply and
+//! who retry. The ledger of the gateway shows what was charged.
 
 use std::collections::BTreeMap;
 
@@ -68,7 +68,8 @@ pub(crate) async fn charges_once(shop: &AllInOne, size: StormPlan) {
     }
 }
 
-/// With `none`, the clicks of one buyer become several purchases. No reply is lost, so the payment key cannot be the cause.
+/// With `none`, the clicks of one buyer become several purchases. No reply is lost, so the payment key cannot
+/// be the cause.
 pub(crate) async fn charges_each_click(door: &Door, buyers: u32) {
     let (event, clicks) = (door.event("clicks", 3 * buyers).await, 3 * u64::from(buyers));
     let stop = door.breakpoint("checkout.critical-section").await;

@@ -1,5 +1,5 @@
-//! Two purchases that the presenter runs step by step. `npm test` plays the scenes of the demo in a browser; these
-//! tests have the other orders, and services in separate processes.
+//! Two purchases that the presenter runs step by step. `npm test` plays the scenes of the demo in a browser;
+//! these tests have the other orders, and services in separate processes.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -25,7 +25,8 @@ async fn scene_when(door: &Door, what: &str, is: impl Fn(&Value) -> bool) -> Val
         .await
 }
 
-/// Clicks, and waits for the effect of each click: `a` and `b` step, `x` lets the lock expire, `l` loses the reply.
+/// Clicks, and waits for the effect of each click: `a` and `b` step, `x` lets the lock expire, `l` loses the
+/// reply.
 pub(crate) async fn click(door: &Door, clicks: &str) {
     let is_still = |column: &Value| {
         let has_arrived = column["started"] == column["steps"].as_array().unwrap().len();
@@ -113,7 +114,8 @@ async fn the_steps_work_across_processes() {
     }
 }
 
-/// Each order of two reads and two writes. The first step of each buyer takes no lock, so its place does not matter.
+/// Each order of two reads and two writes. The first step of each buyer takes no lock, so its place does not
+/// matter.
 const ORDERS: [&str; 6] = ["aabbba", "ababab", "aaabbb", "bbaaab", "bababa", "abbbaa"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -129,7 +131,8 @@ async fn a_transaction_sells_twice_in_each_order_with_an_outdated_read_unless_it
 
             let last = usize::from(order.ends_with('b'));
             let [early, late] = [1 - last, last].map(|at| &scene["columns"][at]);
-            // If the last two clicks are one buyer's, that read comes after the other's commit, and no write follows.
+            // If the last two clicks are one buyer's, that read comes after the other's commit, and no write
+            // follows.
             let write = (!order.ends_with("aa") && !order.ends_with("bb")).then_some(late_write);
             let (sold, answer) = if write == Some("written") { (2, "ticket") } else { (1, "sold-out") };
             assert_eq!(

@@ -15,7 +15,11 @@ async fn sells_with(strategy: &str, variables: &[(&str, &str)]) {
     let mut program = Program::spawn("last-ticket", command).unwrap();
     program.ready(DEADLINE).await;
     let door = Door::at(&ports);
-    let order = json!({ "buyer": "ana", "items": [{ "event_id": door.event("e", 1).await, "quantity": 1 }], "card": "card_ok" });
+    let order = json!({
+        "buyer": "ana",
+        "items": [{ "event_id": door.event("e", 1).await, "quantity": 1 }],
+        "card": "card_ok"
+    });
     send(door.purchase("k", &order).header("lock-strategy", strategy)).await.is(201);
 }
 

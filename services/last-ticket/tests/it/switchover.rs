@@ -1,4 +1,5 @@
-//! PostgreSQL's primary and standby change their roles during a sale. The old primary stays up, and is read-only.
+//! PostgreSQL's primary and standby change their roles during a sale. The old primary stays up, and is
+//! read-only.
 //!
 //! The variable `SWITCHOVERS` says how often. The default is once.
 

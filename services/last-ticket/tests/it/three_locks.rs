@@ -1,5 +1,5 @@
-//! Checkout, inventory and billing each depend on their lock. Requests go to both instances of one service. The gateway's
-//! ledger, or the stock, then says how often the thing happened that must happen once.
+//! Checkout, inventory and billing each depend on their lock. Requests go to both instances of one service.
+//! The gateway's ledger, or the stock, then says how often the thing happened that must happen once.
 
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ use crate::support::door::{assert_kept, cart, on, send, send_once};
 use crate::support::{AllInOne, Door, StallWatch};
 
 const SERVICES: [&str; 3] = ["checkout", "inventory", "billing"];
-/// For a test that waits until a lock expires. Shorter sessions also expire when a busy machine stalls for a second.
+/// For a test that waits until a lock expires. Shorter sessions also expire when a busy machine stalls for a
+/// second.
 const SHORT_SESSIONS: Duration = Duration::from_secs(3);
 const LONG_SESSIONS: Duration = Duration::from_secs(30);
 
@@ -66,11 +67,16 @@ impl<'a> Race<'a> {
             "inventory" => request(Method::PUT, &format!("/v1/holds/{id}-{instance}"))
                 .header("lock-strategy", strategy)
                 .json(&json!({ "buyer": "ana", "items": items })),
-            // With stable keys the gateway would recognise the second charge, and a lock that does nothing would pass.
+            // With stable keys the gateway would recognise the second charge, and a lock that does nothing
+            // would pass.
             _ => request(Method::PUT, &format!("/v1/payments/{id}"))
                 .header("payment-key", "fresh")
                 .header("charge-strategy", strategy)
-                .json(&json!({ "buyer": "ana", "amount": { "amount_minor": 500, "currency": "EUR" }, "card": "card_ok" })),
+                .json(&json!({
+                    "buyer": "ana",
+                    "amount": { "amount_minor": 500, "currency": "EUR" },
+                    "card": "card_ok"
+                })),
         }
     }
 
@@ -113,8 +119,8 @@ enum First {
     Successor,
 }
 
-/// In each service, pauses a holder behind its read until its lock has expired and its successor has read, too. Then lets
-/// both write. Returns how often the thing has happened in each service.
+/// In each service, pauses a holder behind its read until its lock has expired and its successor has read,
+/// too. Then lets both write. Returns how often the thing has happened in each service.
 async fn paused_holder(door: &Door, strategy: &str, first: First) -> Vec<i64> {
     join_all(SERVICES.map(async |service| {
         let race = Race::new(door, service, strategy).await;
@@ -161,8 +167,8 @@ async fn paused_holder(door: &Door, strategy: &str, first: First) -> Vec<i64> {
     .await
 }
 
-/// Sends twenty identical requests, with these strategies in turn. The first `inside` of them wait for each other between their
-/// read and their write. Returns how often the card was charged.
+/// Sends twenty identical requests, with these strategies in turn. The first `inside` of them wait for each
+/// other between their read and their write. Returns how often the card was charged.
 async fn twenty_at_once(door: &Door, service: &'static str, strategies: &[&str], inside: u64) -> i64 {
     let race = Race::new(door, service, &strategies.join("-")).await;
     let stop = door.breakpoint(&race.point()).await;
@@ -193,9 +199,15 @@ for_each_engine! {
             (&["unique"], 3, 1..=1),
             (&["raft", "raft", "unique"], 3, 1..=1),
         ] {
-            let charges =
-                join_all(["checkout", "billing"].map(|service| twenty_at_once(&shop.door, service, strategies, inside))).await;
-            assert!(charges.iter().all(|times| expected.contains(times)), "{strategies:?} charged {charges:?} times");
+            let charges = join_all(
+                ["checkout", "billing"]
+                    .map(|service| twenty_at_once(&shop.door, service, strategies, inside)),
+            )
+            .await;
+            assert!(
+                charges.iter().all(|times| expected.contains(times)),
+                "{strategies:?} charged {charges:?} times"
+            );
         }
         shop.stop().await;
     }
@@ -209,7 +221,10 @@ for_each_engine! {
                 let slow = tokio::spawn(send(stop.holds(race.request(0, slow))));
                 stop.reached_by(1).await;
                 let reply = send(race.request(1, fast)).await.is(201);
-                assert_eq!(reply.body["charge_strategy"].as_str().or(reply.header("charge-strategy")), Some(fast));
+                assert_eq!(
+                    reply.body["charge_strategy"].as_str().or(reply.header("charge-strategy")),
+                    Some(fast)
+                );
                 stop.release().await;
                 slow.await.unwrap();
                 assert_eq!(race.times().await, 1, "{service}, {fast} first");

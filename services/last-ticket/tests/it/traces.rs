@@ -121,7 +121,11 @@ async fn a_5xx_is_exported_as_an_error_unless_the_sampler_is_off() {
         command.env("OTEL_TRACES_SAMPLER", sampler);
         let mut program = Program::spawn("last-ticket", command).unwrap();
         program.ready(DEADLINE).await;
-        let order = serde_json::json!({ "buyer": "ana", "items": [{ "event_id": "e", "quantity": 1 }], "card": "card_ok" });
+        let order = serde_json::json!({
+            "buyer": "ana",
+            "items": [{ "event_id": "e", "quantity": 1 }],
+            "card": "card_ok"
+        });
         let purchase =
             Door::at(&ports).purchase("k", &order).header("fault", "checkout.critical-section=error=503");
         crate::support::door::send_once(purchase).await.is(503);

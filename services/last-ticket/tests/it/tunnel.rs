@@ -25,7 +25,8 @@ async fn with_a_public_url_a_guest_answers_and_buys_but_does_not_present() {
     let poll = json!({ "id": "p", "question": "?", "options": ["a", "b"] });
     send(door.request(Method::PUT, "/v1/poll").bearer_auth(token).json(&poll)).await.is(200);
 
-    // Some tunnels pass the name on, and others replace it. An old phone sends `Origin`, but no `Sec-Fetch-Site`.
+    // Some tunnels pass the name on, and others replace it. An old phone sends `Origin`, but no
+    // `Sec-Fetch-Site`.
     for host in ["talk.example", "localhost"] {
         let guest =
             |method, path: &str| door.request(method, path).header("host", host).header("origin", URL);

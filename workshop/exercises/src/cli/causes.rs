@@ -1,4 +1,5 @@
-//! Names the cause of a failure where its table does not show it. For example, the table has keys only as numbers.
+//! Names the cause of a failure where its table does not show it. For example, the table has keys only as
+//! numbers.
 
 use super::table::copy_name;
 use crate::judge::{Failure, FoundBy};
@@ -44,17 +45,18 @@ fn clock(failure: &Failure, lang: Lang) -> String {
         ),
         Wrong::ChargedTwice { .. } => tr!(
             lang,
-            "One request can come at 23:59:59 and the next at 00:00:00. Their keys or lock names then differ, \
-             even if you round the time to a day. Make them from the purchase alone.",
-            "Una petición puede llegar a las 23:59:59 y la siguiente a las 00:00:00. Entonces sus claves o nombres \
-             de bloqueo difieren, aunque redondees la hora a un día. Créalos solo a partir de la compra."
+            "One request can come at 23:59:59 and the next at 00:00:00. Their keys or lock names then \
+             differ, even if you round the time to a day. Make them from the purchase alone.",
+            "Una petición puede llegar a las 23:59:59 y la siguiente a las 00:00:00. Entonces sus claves o \
+             nombres de bloqueo difieren, aunque redondees la hora a un día. Créalos solo a partir de la \
+             compra."
         ),
         _ => tr!(
             lang,
-            "One copy can start at 23:59:59 and the other at 00:00:00. Their locks then have different names, so \
-             neither waits. Leave the time out of the name.",
-            "Una copia puede empezar a las 23:59:59 y la otra a las 00:00:00. Entonces sus bloqueos tienen nombres \
-             distintos y ninguna espera. No pongas la hora en el nombre."
+            "One copy can start at 23:59:59 and the other at 00:00:00. Their locks then have different \
+             names, so neither waits. Leave the time out of the name.",
+            "Una copia puede empezar a las 23:59:59 y la otra a las 00:00:00. Entonces sus bloqueos tienen \
+             nombres distintos y ninguna espera. No pongas la hora en el nombre."
         ),
     }
 }
@@ -65,8 +67,10 @@ fn kept_lock(failure: &Failure, lang: Lang) -> Option<String> {
     }
     Some(tr!(
         lang,
-        "The next buyer must wait until that lock expires. Release it on every path, also before an early return.",
-        "El siguiente comprador debe esperar a que caduque. Libéralo siempre, también si el programa sale antes."
+        "The next buyer must wait until that lock expires. Release it on every path, also before an early \
+         return.",
+        "El siguiente comprador debe esperar a que caduque. Libéralo siempre, también si el programa sale \
+         antes."
     ))
 }
 
@@ -75,8 +79,10 @@ fn outage(failure: &Failure, lang: Lang) -> Option<String> {
         _ if failure.found_by != FoundBy::Outage => return None,
         Wrong::ChargedTwice { .. } if steps_of(failure, 1).next().is_some() => tr!(
             lang,
-            "The program gave up, so Ana clicked again. The new run needs the same key: make it from the purchase.",
-            "El programa se rindió y Ana hizo otro clic. Hace falta la misma clave: créala a partir de la compra."
+            "The program gave up, so Ana clicked again. The new run needs the same key: make it from the \
+             purchase.",
+            "El programa se rindió y Ana hizo otro clic. Hace falta la misma clave: créala a partir de la \
+             compra."
         ),
         Wrong::ChargedTwice { .. } => tr!(
             lang,
@@ -113,8 +119,10 @@ fn carts(failure: &Failure, lang: Lang) -> Option<String> {
     }
     Some(tr!(
         lang,
-        "Both want rock, but their locks have different names, so neither waits. Take one lock for each event.",
-        "Los dos quieren rock, pero sus bloqueos tienen nombres distintos y ninguno espera. Toma un bloqueo por evento."
+        "Both want rock, but their locks have different names, so neither waits. Take one lock for each \
+         event.",
+        "Los dos quieren rock, pero sus bloqueos tienen nombres distintos y ninguno espera. Toma un bloqueo \
+         por evento."
     ))
 }
 
@@ -131,8 +139,8 @@ fn several_tickets(failure: &Failure, lang: Lang) -> Option<String> {
     let buyer = copy_name(failure.world, lang, who);
     Some(tr!(
         lang,
-        "{buyer} bought more than once: each write that the shop accepts sells a ticket. Stop after the first \
-         accepted write for an event.",
+        "{buyer} bought more than once: each write that the shop accepts sells a ticket. Stop after the \
+         first accepted write for an event.",
         "{buyer} compró más de una vez: cada escritura que la tienda acepta vende un boleto. Termina tras la \
          primera escritura aceptada de un evento."
     ))
@@ -150,8 +158,10 @@ fn random_lock(failure: &Failure, lang: Lang) -> Option<String> {
     }
     Some(tr!(
         lang,
-        "The name of a lock differs in each run: it is made from the clock, or from another value that changes.",
-        "El nombre de un bloqueo es distinto en cada ejecución: se crea con el reloj, o con otro valor que cambia."
+        "The name of a lock differs in each run: it is made from the clock, or from another value that \
+         changes.",
+        "El nombre de un bloqueo es distinto en cada ejecución: se crea con el reloj, o con otro valor que \
+         cambia."
     ))
 }
 
@@ -159,14 +169,15 @@ fn keys(failure: &Failure, lang: Lang) -> Option<String> {
     Some(match failure.wrong {
         Wrong::ChargedTwice { purchase } if arrived_keys(failure, purchase).contains(&None) => tr!(
             lang,
-            "A charge arrived without a key. If you meant to send one, check that it has a value, and that it is \
-             in the parameter `key` or the header `Idempotency-Key`.",
+            "A charge arrived without a key. If you meant to send one, check that it has a value, and that \
+             it is in the parameter `key` or the header `Idempotency-Key`.",
             "Un cobro llegó sin clave. Si querías enviar una, comprueba que tiene un valor y que va en el \
              parámetro `key` o en la cabecera `Idempotency-Key`."
         ),
         Wrong::ChargedTwice { .. } => tr!(
             lang,
-            "The key has changed between the charges: it is made from the clock, or from another value that changes.",
+            "The key has changed between the charges: it is made from the clock, or from another value that \
+             changes.",
             "La clave cambió entre los cobros: se crea con el reloj, o con otro valor que cambia."
         ),
         Wrong::NotCharged { purchase } if arrived_keys(failure, purchase).is_empty() => tr!(
@@ -177,8 +188,10 @@ fn keys(failure: &Failure, lang: Lang) -> Option<String> {
         // A charge has arrived and had no effect, so the other purchase had used its key.
         Wrong::NotCharged { .. } => tr!(
             lang,
-            "Both purchases have the same key. A constant, the buyer's name or the clock can be equal for both.",
-            "Las dos compras tienen la misma clave. Una constante, el nombre de la persona o el reloj pueden ser iguales en ambas."
+            "Both purchases have the same key. A constant, the buyer's name or the clock can be equal for \
+             both.",
+            "Las dos compras tienen la misma clave. Una constante, el nombre de la persona o el reloj pueden \
+             ser iguales en ambas."
         ),
         _ => return None,
     })

@@ -40,7 +40,9 @@ pub(super) async fn run(
         let status = tokio::select! {
             status = judge(exercise, program, lang) => status,
             () = changed() => continue,
-            _ = &mut stopped => return Err(tr!(lang, "stopped before the verdict", "detenido antes del veredicto")),
+            _ = &mut stopped => return Err(
+                tr!(lang, "stopped before the verdict", "detenido antes del veredicto")
+            ),
         };
         if !watch {
             return Ok(status);

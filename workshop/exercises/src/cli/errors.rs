@@ -29,7 +29,8 @@ impl Report<'_> {
 
     pub(super) fn error(&self, error: &Error) -> String {
         match (line_ends::advice(self.program, self.lang), error) {
-            // The file exists. What was not found is the interpreter in its first line, with a CR in its name.
+            // The file exists. What was not found is the interpreter in its first line, with a CR in its
+            // name.
             (Some(advice), Error::Start(error)) if error.kind() == io::ErrorKind::NotFound => advice,
             (Some(advice), _) => {
                 let symptom = self.symptom(error);
@@ -61,15 +62,21 @@ impl Report<'_> {
                     let word = name.display();
                     return tr!(
                         lang,
-                        "cannot start {name:?}: {reason}.\nInstall {needed}, and check that `{word} --version` works in this terminal.",
-                        "no se puede iniciar {name:?}: {reason}.\nInstala {needed} y comprueba que `{word} --version` funciona en esta terminal."
+                        "cannot start {name:?}: {reason}.\n\
+                         Install {needed}, and check that `{word} --version` works in this terminal.",
+                        "no se puede iniciar {name:?}: {reason}.\n\
+                         Instala {needed} y comprueba que `{word} --version` funciona en esta terminal."
                     );
                 }
                 let file = self.exercise.file;
                 tr!(
                     lang,
-                    "cannot start {name:?}: {reason}.\nBegin with the interpreter or a path, without quotes: `-- python3 {file}.py`, `-- node {file}.mjs` or `-- ./program`.",
-                    "no se puede iniciar {name:?}: {reason}.\nEmpieza con el intérprete o una ruta, sin comillas: `-- python3 {file}.py`, `-- node {file}.mjs` o `-- ./programa`."
+                    "cannot start {name:?}: {reason}.\n\
+                     Begin with the interpreter or a path, without quotes: `-- python3 {file}.py`, `-- node \
+                     {file}.mjs` or `-- ./program`.",
+                    "no se puede iniciar {name:?}: {reason}.\n\
+                     Empieza con el intérprete o una ruta, sin comillas: `-- python3 {file}.py`, `-- node \
+                     {file}.mjs` o `-- ./programa`."
                 )
             }
             Error::TooLarge => limits::too_many_orders(lang),
@@ -109,8 +116,10 @@ impl Report<'_> {
                 let init = exercise_command(lang, "init --language python");
                 tr!(
                     lang,
-                    "uses `with`, which needs a newer shop.py.\nRename your shop.py, and run this in its folder: {init}",
-                    "usa `with`, que necesita un shop.py más reciente.\nCambia el nombre de tu shop.py y ejecuta en su carpeta: {init}"
+                    "uses `with`, which needs a newer shop.py.\n\
+                     Rename your shop.py, and run this in its folder: {init}",
+                    "usa `with`, que necesita un shop.py más reciente.\n\
+                     Cambia el nombre de tu shop.py y ejecuta en su carpeta: {init}"
                 )
             }
             Problem::Crashed(status) => match (status.code(), status.signal().unwrap_or_default()) {
@@ -137,18 +146,27 @@ impl Report<'_> {
             }
             Problem::Endless => tr!(
                 lang,
-                "retries for ever, or more often than the judge follows.\nThe limit is {REPEATS_MAX} equal calls with the same reply, and {CALLS_MAX} calls in all.",
-                "reintenta sin fin, o más veces de las que sigue el juez.\nEl límite es de {REPEATS_MAX} llamadas iguales con la misma respuesta, y {CALLS_MAX} en total."
+                "retries for ever, or more often than the judge follows.\n\
+                 The limit is {REPEATS_MAX} equal calls with the same reply, and {CALLS_MAX} calls in all.",
+                "reintenta sin fin, o más veces de las que sigue el juez.\n\
+                 El límite es de {REPEATS_MAX} llamadas iguales con la misma respuesta, y {CALLS_MAX} en \
+                 total."
             ),
             Problem::Disconnected => tr!(
                 lang,
-                "closed a connection before the reply.\nWait for each reply, without a timeout, and look for a missing `await`.",
-                "cerró una conexión antes de la respuesta.\nEspera cada respuesta, sin límite de tiempo, y mira si falta un `await`."
+                "closed a connection before the reply.\n\
+                 Wait for each reply, without a timeout, and look for a missing `await`.",
+                "cerró una conexión antes de la respuesta.\n\
+                 Espera cada respuesta, sin límite de tiempo, y mira si falta un `await`."
             ),
             Problem::TwoCalls => tr!(
                 lang,
-                "made two calls at once.\nWait for each reply before the next call: look for a missing `await`, and use no threads or background jobs.",
-                "hizo dos llamadas a la vez.\nEspera cada respuesta antes de la siguiente llamada: mira si falta un `await`, y no uses hilos ni tareas en segundo plano."
+                "made two calls at once.\n\
+                 Wait for each reply before the next call: look for a missing `await`, and use no threads or \
+                 background jobs.",
+                "hizo dos llamadas a la vez.\n\
+                 Espera cada respuesta antes de la siguiente llamada: mira si falta un `await`, y no uses \
+                 hilos ni tareas en segundo plano."
             ),
             Problem::BadCall { request, reason } => {
                 let reason = self.bad_call(reason);
@@ -189,29 +207,37 @@ impl Report<'_> {
             {
                 tr!(
                     lang,
-                    "The lock changes from run to run. Do not choose it by the order of a set, by chance or by the clock.",
-                    "El bloqueo cambia en cada ejecución. No lo elijas según el orden de un conjunto, el azar o el reloj."
+                    "The lock changes from run to run. Do not choose it by the order of a set, by chance or \
+                     by the clock.",
+                    "El bloqueo cambia en cada ejecución. No lo elijas según el orden de un conjunto, el \
+                     azar o el reloj."
                 )
             }
             Some((a, b)) if a.is_like(b) => tr!(
                 lang,
-                "A number changes from run to run. Take tokens and versions from the shop's replies, not from the clock or by chance.",
-                "Un número cambia en cada ejecución. Toma los tokens y las versiones de las respuestas de la tienda, no del reloj ni del azar."
+                "A number changes from run to run. Take tokens and versions from the shop's replies, not \
+                 from the clock or by chance.",
+                "Un número cambia en cada ejecución. Toma los tokens y las versiones de las respuestas de la \
+                 tienda, no del reloj ni del azar."
             ),
             _ if is_retry(before) || is_retry(now) => {
                 tr!(
                     lang,
-                    "Its loop seems to end by chance, or at a deadline on the real clock. That can be right, but the judge cannot repeat such a run.\n\
-                 Count the attempts instead: for example, stop after 5.",
-                    "Su bucle parece terminar al azar, o al vencer un plazo del reloj real. Eso puede ser correcto, pero el juez no puede repetir una ejecución así.\n\
-                 Cuenta los intentos: por ejemplo, termina después de 5."
+                    "Its loop seems to end by chance, or at a deadline on the real clock. That can be right, \
+                     but the judge cannot repeat such a run.\n\
+                     Count the attempts instead: for example, stop after 5.",
+                    "Su bucle parece terminar al azar, o al vencer un plazo del reloj real. Eso puede ser \
+                     correcto, pero el juez no puede repetir una ejecución así.\n\
+                     Cuenta los intentos: por ejemplo, termina después de 5."
                 ) + "\n"
                     + &limits::clock_advice(lang)
             }
             _ => tr!(
                 lang,
-                "Only the shop's replies may choose the next call: not chance, the clock, a file or the order of a set.",
-                "Solo las respuestas de la tienda deben elegir la llamada: no el azar, el reloj, un archivo ni el orden de un conjunto."
+                "Only the shop's replies may choose the next call: not chance, the clock, a file or the \
+                 order of a set.",
+                "Solo las respuestas de la tienda deben elegir la llamada: no el azar, el reloj, un archivo \
+                 ni el orden de un conjunto."
             ),
         };
         let mut narrator = Narrator::new(world, lang, &[]);

@@ -1,6 +1,7 @@
 //! Notices a script that was saved with the line ends of Windows (CRLF).
 //!
-//! A shell reads the CR as a part of the last word of each line. The errors that follow do not show this character.
+//! A shell reads the CR as a part of the last word of each line. The errors that follow do not show this
+//! character.
 
 use std::path::Path;
 
@@ -24,7 +25,8 @@ pub(super) fn advice(program: &Program, lang: Lang) -> Option<String> {
 
 fn script_with_crlf(program: &Program) -> Option<&Path> {
     let words: Vec<_> = [&program.name].into_iter().chain(&program.args).map(Path::new).collect();
-    // Python and Node accept CRLF. So only a file that is started itself counts, or the first one after a shell.
+    // Python and Node accept CRLF. So only a file that is started itself counts, or the first one after a
+    // shell.
     let started = beginning(words[0]).filter(|text| !text.contains('\0'));
     if started.is_some_and(|text| text.contains("\r\n")) {
         return Some(words[0]);

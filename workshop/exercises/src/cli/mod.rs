@@ -38,9 +38,8 @@ const UNKNOWN: u8 = 4;
 
 /// Fix a race in your own program, in any language; a judge tries the orders of its calls
 #[derive(Clone, Debug, clap::Parser)]
-#[command(
-    after_help = "Exit status: 0 solved, 1 not yet, 3 could not run, 4 unknown.\nEn español: last-ticket exercise --lang es"
-)]
+#[command(after_help = "Exit status: 0 solved, 1 not yet, 3 could not run, 4 unknown.\n\
+    En español: last-ticket exercise --lang es")]
 pub struct ExerciseArgs {
     /// Number of the exercise; `init` writes the starters into this folder; `calls` describes the HTTP calls
     /// [default: lists all exercises]
@@ -55,7 +54,8 @@ pub struct ExerciseArgs {
     #[arg(long, env = "LAB_LANG", value_enum, ignore_case = true, default_value_t = Lang::of_locale())]
     lang: Lang,
 
-    /// Programming language of starters and solutions [default: that of the starters in this folder, or python]
+    /// Programming language of starters and solutions [default: that of the starters in this folder, or
+    /// python]
     #[arg(long, env = "EXERCISE_LANGUAGE", value_enum, ignore_case = true)]
     language: Option<Language>,
 
@@ -64,7 +64,12 @@ pub struct ExerciseArgs {
     hint: bool,
 
     /// Print this hint: 1 asks a question, 2 explains the cause, 3 says what to change
-    #[arg(long, env = "EXERCISE_HINT_STEP", value_name = "STEP", value_parser = clap::value_parser!(u8).range(1..=HINTS as i64))]
+    #[arg(
+        long,
+        env = "EXERCISE_HINT_STEP",
+        value_name = "STEP",
+        value_parser = clap::value_parser!(u8).range(1..=HINTS as i64)
+    )]
     hint_step: Option<u8>,
 
     /// Print a solution
@@ -76,13 +81,20 @@ pub struct ExerciseArgs {
     watch: bool,
 
     /// How long your program may take until its next call or its end; at most 1h
-    #[arg(long, env = "EXERCISE_TIMEOUT", default_value = "10s", value_parser = parse_timeout, value_name = "TIME")]
+    #[arg(
+        long,
+        env = "EXERCISE_TIMEOUT",
+        default_value = "10s",
+        value_parser = parse_timeout,
+        value_name = "TIME"
+    )]
     timeout: Duration,
 }
 
 /// Runs the command. Returns the exit status: 0 solved, 1 not yet, 3 could not run, 4 unknown.
 ///
-/// Call it from `main` only: it handles the signals of the process, and ends all children that start while it judges.
+/// Call it from `main` only: it handles the signals of the process, and ends all children that start while it
+/// judges.
 pub async fn run(args: ExerciseArgs) -> ExitCode {
     ExitCode::from(dispatch(&args).await.unwrap_or_else(|reason| could_not_run(args.lang, &reason)))
 }

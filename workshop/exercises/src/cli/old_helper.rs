@@ -56,7 +56,8 @@ pub(super) fn is_blamed_by(output: &str) -> bool {
     output.contains("with shop.lock(") && errors.iter().any(|error| output.contains(error))
 }
 
-/// FNV-1a of the lines, whatever their line ends are. The hasher of the standard library may change between releases.
+/// FNV-1a of the lines, whatever their line ends are. The hasher of the standard library may change between
+/// releases.
 fn checksum(text: &str) -> u64 {
     let bytes = text.lines().flat_map(|line| line.bytes().chain([b'\n']));
     bytes.fold(0xcbf2_9ce4_8422_2325, |sum, byte| (sum ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3))

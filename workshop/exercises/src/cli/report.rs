@@ -68,10 +68,10 @@ impl Report<'_> {
         if tried.iter().any(|tried| tried.gives_up) {
             let note = tr!(
                 lang,
-                "Note: in a conflict, one buyer can give up although a seat is free. The task allows this; a real \
-                 shop would wait or retry.",
-                "Nota: en un conflicto, un comprador puede rendirse aunque quede un asiento. La tarea lo permite; \
-                 una tienda real esperaría o reintentaría."
+                "Note: in a conflict, one buyer can give up although a seat is free. The task allows this; a \
+                 real shop would wait or retry.",
+                "Nota: en un conflicto, un comprador puede rendirse aunque quede un asiento. La tarea lo \
+                 permite; una tienda real esperaría o reintentaría."
             );
             lines.push(paragraph(&note));
         }
@@ -264,10 +264,10 @@ impl Report<'_> {
         }
         paragraph(&tr!(
             lang,
-            "{text} A repeated call is reordered only the first and last times. A loop that still waits after \
-             {tries_max} turns counts as one that never gives up.",
-            "{text} Una llamada repetida solo se reordena las primeras y las últimas veces. Si un bucle sigue esperando tras \
-             {tries_max} vueltas, se considera que nunca se rinde."
+            "{text} A repeated call is reordered only the first and last times. A loop that still waits \
+             after {tries_max} turns counts as one that never gives up.",
+            "{text} Una llamada repetida solo se reordena las primeras y las últimas veces. Si un bucle \
+             sigue esperando tras {tries_max} vueltas, se considera que nunca se rinde."
         ))
     }
 }

@@ -174,9 +174,11 @@ pub(super) fn offer_init(exercise: &Exercise, language: Language, lang: Lang) {
     say(&tr!(
         lang,
         "\n{file} is not in this folder. Go to the folder of your exercises,\n\
-         or create it. The languages are python, javascript and rust.\n  mkdir my-exercises && cd my-exercises\n  {init}",
+         or create it. The languages are python, javascript and rust.\n  mkdir my-exercises && cd \
+         my-exercises\n  {init}",
         "\n{file} no está en esta carpeta. Ve a la carpeta de tus ejercicios,\n\
-         o créala. Los lenguajes son python, javascript y rust.\n  mkdir mis-ejercicios && cd mis-ejercicios\n  {init}"
+         o créala. Los lenguajes son python, javascript y rust.\n  mkdir mis-ejercicios && cd \
+         mis-ejercicios\n  {init}"
     ));
 }
 

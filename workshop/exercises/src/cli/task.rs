@@ -1,4 +1,5 @@
-//! [`Task`]: an exercise as `last-ticket workshop` uses it. It returns texts and verdicts, and the caller prints them.
+//! [`Task`]: an exercise as `last-ticket workshop` uses it. It returns texts and verdicts, and the caller
+//! prints them.
 
 use std::time::Duration;
 
@@ -33,7 +34,8 @@ pub enum Judgement {
 }
 
 impl Task {
-    /// Opens the exercise with a number from the [plan](crate::plan). `timeout` limits the wait for each call.
+    /// Opens the exercise with a number from the [plan](crate::plan). `timeout` limits the wait for each
+    /// call.
     pub fn new(number: usize, language: Language, lang: Lang, timeout: Duration) -> Self {
         let exercise = &EXERCISES[number - 1];
         let args = language.arguments(exercise).split(' ').map(Into::into).collect();
@@ -76,7 +78,8 @@ impl Task {
         Sources::of(&self.program)
     }
 
-    /// Judges the program. When the future ends or is dropped, it ends all child processes that started meanwhile.
+    /// Judges the program. When the future ends or is dropped, it ends all child processes that started
+    /// meanwhile.
     pub async fn judge(&self) -> Judgement {
         self.judge_with_cause().await.0
     }

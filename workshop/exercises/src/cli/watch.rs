@@ -1,7 +1,8 @@
 //! Notices that the learner has saved a file.
 //!
-//! Looks at the files several times a second, because a folder that a container or a virtual machine shares may deliver no
-//! file events. Only source files count, so that a log or a compiler's output does not start the judge again.
+//! Looks at the files several times a second, because a folder that a container or a virtual machine shares
+//! may deliver no file events. Only source files count, so that a log or a compiler's output does not start
+//! the judge again.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -19,8 +20,8 @@ const INTERVAL: Duration = Duration::from_millis(250);
 const SAVE_TIME: Duration = Duration::from_millis(100);
 const DEPTH_MAX: usize = 4;
 const FILES_MAX: usize = 5_000;
-/// Two saves can have the same time and size, because some shared folders count whole seconds. So the content of the first
-/// files is compared, too. The limits keep this cheap in a large project.
+/// Two saves can have the same time and size, because some shared folders count whole seconds. So the content
+/// of the first files is compared, too. The limits keep this cheap in a large project.
 const READ_FILES_MAX: usize = 50;
 const READ_BYTES_MAX: u64 = 1 << 16;
 const EXTENSIONS: &str =

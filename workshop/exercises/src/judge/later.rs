@@ -13,7 +13,8 @@ use crate::model::world::World;
 use crate::model::{BOTH, Faults};
 use crate::program::clock;
 
-/// The delay of each reply in repeated orders. A program that does not wait for replies sends its next call in this time.
+/// The delay of each reply in repeated orders. A program that does not wait for replies sends its next call
+/// in this time.
 const REPLY_DELAY: Duration = Duration::from_millis(40);
 
 /// What has become of the keys and lock names in later runs.
@@ -48,8 +49,9 @@ impl Judge<'_> {
         Ok(names)
     }
 
-    /// Runs two purchases in the same second of the real clock. Where replies can be lost, the second purchase then retries
-    /// in the next second. A key from the clock is equal where it must differ, or differs where it must be equal.
+    /// Runs two purchases in the same second of the real clock. Where replies can be lost, the second
+    /// purchase then retries in the next second. A key from the clock is equal where it must differ, or
+    /// differs where it must be equal.
     ///
     /// On the judge's clock, the search and the outage show this.
     pub(super) async fn pay_twice_in_one_second(&self) -> Result<Option<Failure>, Error> {
@@ -67,7 +69,8 @@ impl Judge<'_> {
         self.run_together(World::two_purchases(goal), Pace::RealTime).await
     }
 
-    /// Returns a name on which the verdict depends, and of which the judge does not know how the real clock changes it.
+    /// Returns a name on which the verdict depends, and of which the judge does not know how the real clock
+    /// changes it.
     pub(super) fn doubtful<'a>(&self, verdict: &Verdict, names: &'a Names) -> Option<&'a Name> {
         match &verdict.failure {
             Some(failure) => {

@@ -1,16 +1,18 @@
 //! Finds the verdict: searches, runs the program to answer the questions of the search, and searches again.
 //!
-//! Runs happen in parallel, but their results are used in the sequence of the questions. So the verdict does not depend
-//! on which process is faster.
+//! Runs happen in parallel, but their results are used in the sequence of the questions. So the verdict does
+//! not depend on which process is faster.
 //!
-//! Loops multiply the orders, so the cheap ones come first: loops that are not interrupted, then both copies in step,
-//! then loops that are interrupted in their first and last turns, and in others as far as [`LOOP_RUNS_MAX`] allows.
+//! Loops multiply the orders, so the cheap ones come first: loops that are not interrupted, then both copies
+//! in step, then loops that are interrupted in their first and last turns, and in others as far as
+//! [`LOOP_RUNS_MAX`] allows.
 //!
-//! The search assumes that the replies alone decide what a copy does. Before a program passes, a few more runs test
-//! this: they look for keys and names from the clock, for random decisions, and for two calls at once. Where
-//! replies can be lost, a long outage comes last.
+//! The search assumes that the replies alone decide what a copy does. Before a program passes, a few more
+//! runs test this: they look for keys and names from the clock, for random decisions, and for two calls at
+//! once. Where replies can be lost, a long outage comes last.
 //!
-//! A program passes only if all of this was completed. A limit of time, calls, runs or states is an [`Error`].
+//! A program passes only if all of this was completed. A limit of time, calls, runs or states is an
+//! [`Error`].
 
 mod later;
 mod outage;
@@ -46,7 +48,8 @@ pub(crate) const RUNS_MAX: usize = 2_000;
 const LOOP_RUNS_MAX: usize = 500;
 /// The tries of an outage or of a wait. A loop that outlasts them counts as one that never gives up.
 const TRIES_MAX: usize = 1_000;
-/// The same for a program whose sleeps take real time. It is more than 100, and than three nested loops of five.
+/// The same for a program whose sleeps take real time. It is more than 100, and than three nested loops of
+/// five.
 pub(crate) const REAL_TIME_TRIES_MAX: usize = 150;
 /// More than there are processors, because programs sleep.
 const PARALLEL_RUNS_MAX: usize = 32;

@@ -1,10 +1,12 @@
 //! Plays an outage of the card gateway that lasts longer than a program usually retries.
 //!
-//! The search cannot try so many losses, and one run is enough. The program sees the same timeouts whether its
-//! requests or their replies are lost. So its calls go to two shops: every charge arrives at the first, and no charge
-//! of the outage arrives at the second. Any mix of losses has a number of charges between these two.
+//! The search cannot try so many losses, and one run is enough. The program sees the same timeouts whether
+//! its requests or their replies are lost. So its calls go to two shops: every charge arrives at the first,
+//! and no charge of the outage arrives at the second. Any mix of losses has a number of charges between these
+//! two.
 //!
-//! A program may give up and leave the payment open. Then the buyer clicks again, and that copy must complete it.
+//! A program may give up and leave the payment open. Then the buyer clicks again, and that copy must complete
+//! it.
 
 use std::time::{Duration, Instant};
 
@@ -38,7 +40,8 @@ impl Judge<'_> {
         let mut longest = Outage::new(self.tries_max(), self.program.patience());
         let mut failure = self.play_outage(&mut longest).await?;
         let mut orders = LOSSES.len() as u64;
-        // A reply to the last try takes another path through the program. The search has tried the first tries.
+        // A reply to the last try takes another path through the program. The search has tried the first
+        // tries.
         if failure.is_none() && longest.gave_up && longest.lost > usize::from(LOSSES_MAX + 1) {
             failure = self.play_outage(&mut Outage::new(longest.lost - 1, self.program.patience())).await?;
             orders *= 2;

@@ -10,7 +10,8 @@ use crate::model::order::{CALLS_MAX, Order, REPEATS_MAX};
 use crate::program::{Problem, Running};
 
 impl Judge<'_> {
-    /// Answers a question of the search. The copy then continues, which answers later questions without a new start.
+    /// Answers a question of the search. The copy then continues, which answers later questions without a new
+    /// start.
     pub(super) async fn observe(
         &self,
         mut order: Order,
@@ -29,7 +30,8 @@ impl Judge<'_> {
     pub(super) async fn confirm(&self, order: &Order) -> Result<Vec<Running>, Error> {
         let mut copies = self.start_both(order).await?;
         match self.play(order, &mut copies, None).await {
-            // The timeout of a client has passed while the other copy worked. A copy that runs alone never waits.
+            // The timeout of a client has passed while the other copy worked. A copy that runs alone never
+            // waits.
             Err(Error::Run { problem: Problem::Disconnected, .. }) => {
                 drop(copies);
                 Ok(vec![self.replay(order, 0, None).await?, self.replay(order, 1, None).await?])
@@ -96,8 +98,8 @@ impl Judge<'_> {
     }
 }
 
-/// Continues an order with the calls of one copy until it ends or waits, and returns what it did last. Returns `None` at
-/// a wrong outcome.
+/// Continues an order with the calls of one copy until it ends or waits, and returns what it did last.
+/// Returns `None` at a wrong outcome.
 async fn run_alone(copy: &mut Running, order: &mut Order) -> Result<Option<Next>, Problem> {
     let who = copy.who;
     while order.shop.wrong_now().is_none() {

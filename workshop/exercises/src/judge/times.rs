@@ -1,7 +1,7 @@
 //! Recognises the time in the keys of a program that reads the real clock.
 //!
-//! Two purchases can read the clock in the same millisecond, but the judge cannot make two processes do so. It looks
-//! for the current Unix time in their keys instead.
+//! Two purchases can read the clock in the same millisecond, but the judge cannot make two processes do so.
+//! It looks for the current Unix time in their keys instead.
 
 use std::time::Duration;
 

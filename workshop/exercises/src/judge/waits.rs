@@ -1,7 +1,8 @@
 //! Finds out whether a loop that waits for the other copy gives up later.
 //!
-//! The search takes a loop for endless after [`REPEATS_MAX`](crate::model::order::REPEATS_MAX) turns. Here it runs for
-//! many more. If it ends, the judge searches again, and skips so many turns that the search reaches that end.
+//! The search takes a loop for endless after [`REPEATS_MAX`](crate::model::order::REPEATS_MAX) turns. Here it
+//! runs for many more. If it ends, the judge searches again, and skips so many turns that the search reaches
+//! that end.
 
 use futures::future;
 

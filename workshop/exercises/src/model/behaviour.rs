@@ -1,7 +1,8 @@
-//! What the judge knows about a program: for each copy, a tree with replies on its edges and calls in its nodes.
+//! What the judge knows about a program: for each copy, a tree with replies on its edges and calls in its
+//! nodes.
 //!
-//! A copy learns of its world only through its variables and its replies. So worlds that give it the same variables
-//! share its tree.
+//! A copy learns of its world only through its variables and its replies. So worlds that give it the same
+//! variables share its tree.
 
 use std::collections::{BTreeSet, HashMap};
 

@@ -1,7 +1,7 @@
 //! The calls of a program, and the shop's replies.
 //!
-//! No reply contains a text that a program has chosen. So a random key of one copy cannot change what the other copy
-//! sends, and the judge can combine calls from different runs.
+//! No reply contains a text that a program has chosen. So a random key of one copy cannot change what the
+//! other copy sends, and the judge can combine calls from different runs.
 
 use lock_core::LockName;
 

@@ -1,7 +1,7 @@
 //! The locks of the two copies, decided by the state machine of the real lock cluster.
 //!
-//! Time stands still: a session ends only when its copy ends or is paused. No request is queued. The search holds a
-//! call back until its lock is free, and the program cannot tell this from a wait in the queue.
+//! Time stands still: a session ends only when its copy ends or is paused. No request is queued. The search
+//! holds a call back until its lock is free, and the program cannot tell this from a wait in the queue.
 
 use std::sync::Arc;
 

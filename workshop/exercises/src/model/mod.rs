@@ -1,4 +1,5 @@
-//! The shop of the exercises, and the search for an order that breaks it. Has no clock, no randomness and no I/O.
+//! The shop of the exercises, and the search for an order that breaks it. Has no clock, no randomness and no
+//! I/O.
 
 pub(crate) mod behaviour;
 pub(crate) mod call;

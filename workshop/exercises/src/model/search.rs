@@ -1,16 +1,17 @@
 //! Tries the orders of the known calls, the shortest first.
 //!
-//! Orders with the same replies to each copy and the same state of the shop have the same future. They are counted,
-//! and only the first is continued. Where the next call of a copy is not known, the search leaves a question for the
-//! judge. Its result is final when it has no questions.
+//! Orders with the same replies to each copy and the same state of the shop have the same future. They are
+//! counted, and only the first is continued. Where the next call of a copy is not known, the search leaves a
+//! question for the judge. Its result is final when it has no questions.
 //!
-//! A copy that polls would have infinitely many orders. So its loop is one move, which is possible only if the loop
-//! ends. Otherwise the copy waits, as it would for a lock. A loop that ends by itself, such as one with three attempts,
-//! has a finite but often large number of orders. [`Loops`] says whether the search tries them.
+//! A copy that polls would have infinitely many orders. So its loop is one move, which is possible only if
+//! the loop ends. Otherwise the copy waits, as it would for a lock. A loop that ends by itself, such as one
+//! with three attempts, has a finite but often large number of orders. [`Loops`] says whether the search
+//! tries them.
 //!
-//! A copy that ends with locks is wrong. The search notes this and continues, because a race is the more important
-//! lesson. The locks then expire some time after the last call. Only a call that does not wait for a lock can notice
-//! that time. So the end is a separate move only in programs that have such a call.
+//! A copy that ends with locks is wrong. The search notes this and continues, because a race is the more
+//! important lesson. The locks then expire some time after the last call. Only a call that does not wait for
+//! a lock can notice that time. So the end is a separate move only in programs that have such a call.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -26,8 +27,8 @@ pub(crate) const STATES_MAX: usize = 100_000;
 /// The other copy must have interrupted a loop in its first and last turns before a program passes.
 pub(crate) const FIRST_TURNS: usize = 3;
 const LAST_TURNS: usize = 2;
-/// First turns in which it does so if there are few orders. It is well below [`REPEATS_MAX`], so that a copy does not
-/// count as endless only because it was interrupted in each turn.
+/// First turns in which it does so if there are few orders. It is well below [`REPEATS_MAX`], so that a copy
+/// does not count as endless only because it was interrupted in each turn.
 pub(crate) const INTERRUPTED_TURNS_MAX: usize = 12;
 
 /// What the search does with a loop that ends by itself.
@@ -229,7 +230,8 @@ impl Search<'_> {
         None
     }
 
-    /// Executes the next call of a copy, or its whole loop if it polls. Returns `None` if it waits or has ended.
+    /// Executes the next call of a copy, or its whole loop if it polls. Returns `None` if it waits or has
+    /// ended.
     fn advance(&mut self, from: &State, who: Who) -> Option<State> {
         let mut state = from.clone();
         self.step(&mut state, who)?;
@@ -260,7 +262,8 @@ impl Search<'_> {
     /// Executes the calls of a copy for as long as it polls. Returns `None` if its loop does not end.
     fn finish_loop(&mut self, mut state: State, who: Who, other_waits: bool) -> Option<State> {
         while state.order.is_polling(who) && state.order.shop.wrong_now().is_none() {
-            // A loop may release a lock and take it again. With fair scheduling, a waiting copy gets it in between.
+            // A loop may release a lock and take it again. With fair scheduling, a waiting copy gets it in
+            // between.
             if other_waits && let Some(state) = self.step_with_news(&state, other(who)) {
                 return Some(state);
             }

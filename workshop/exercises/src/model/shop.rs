@@ -140,7 +140,8 @@ impl Shop {
         self.charges.iter().position(|&charges| charges > 1).map(|purchase| Wrong::ChargedTwice { purchase })
     }
 
-    /// Checks what must be true when both copies have ended. After a conflict, one buyer may give up, but not both.
+    /// Checks what must be true when both copies have ended. After a conflict, one buyer may give up, but not
+    /// both.
     pub(super) fn wrong_at_end(&self, had_conflict: bool) -> Option<Wrong> {
         if self.world.goal.is_payment() {
             BOTH.into_iter().find_map(|who| self.wrong_payment(self.world.purchase(who)))

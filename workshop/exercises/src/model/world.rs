@@ -1,7 +1,8 @@
-//! The states of the shop in which the two copies start. The judge tries the orders in each world of an exercise.
+//! The states of the shop in which the two copies start. The judge tries the orders in each world of an
+//! exercise.
 //!
-//! The first world is that of the task. In it, many wrong programs are right by accident: with one seat, writing 0 is as
-//! good as subtracting 1. Each further world removes one such accident.
+//! The first world is that of the task. In it, many wrong programs are right by accident: with one seat,
+//! writing 0 is as good as subtracting 1. Each further world removes one such accident.
 
 use super::{Goal, Who};
 
@@ -11,7 +12,8 @@ pub(crate) struct World {
     pub(crate) copies: Copies,
     /// The free seats of each event.
     pub(crate) seats: &'static [i32],
-    /// Whether earlier sales have raised the versions and the tokens, so that one cannot stand in for the other.
+    /// Whether earlier sales have raised the versions and the tokens, so that one cannot stand in for the
+    /// other.
     pub(super) has_history: bool,
 }
 
@@ -68,8 +70,8 @@ impl World {
     pub(crate) fn cart(self, who: Who) -> &'static [&'static str] {
         match (self.goal, self.copies, who) {
             (Goal::TwoEvents, _, 0) => &["rock", "jazz"],
-            // Rock is first in one cart and last in the other, also if both are sorted. So a lock on only the first
-            // or only the last event does not protect it.
+            // Rock is first in one cart and last in the other, also if both are sorted. So a lock on only the
+            // first or only the last event does not protect it.
             (Goal::TwoEvents, Copies::OverlappingCarts, _) => &["salsa", "rock"],
             (Goal::TwoEvents, ..) => &["jazz", "rock"],
             _ => self.goal.events(),

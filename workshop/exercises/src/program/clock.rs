@@ -1,14 +1,16 @@
 //! The clock that the judge gives to a copy.
 //!
-//! `shop.py`, `shop.mjs` and `shop.rs` replace the clock of their language. It starts at `SHOP_CLOCK_MS`, and each
-//! reply moves it forward by its header `Elapsed-Ms`. A sleep is the request `POST /sleep/MILLISECONDS`, which gets such
-//! a reply at once (see [`super::sleeps`]). A helper that does this sends `Slept-Ms`, the sum of the sleeps, with each call.
+//! `shop.py`, `shop.mjs` and `shop.rs` replace the clock of their language. It starts at `SHOP_CLOCK_MS`, and
+//! each reply moves it forward by its header `Elapsed-Ms`. A sleep is the request `POST /sleep/MILLISECONDS`,
+//! which gets such a reply at once (see [`super::sleeps`]). A helper that does this sends `Slept-Ms`, the sum
+//! of the sleeps, with each call.
 //!
-//! A loop can also decide by its own jitter, as in "stop if the next pause would pass the deadline". So at the first
-//! reply with an error, the helpers seed `random` and `Math.random` with `SHOP_SEED`. Until then, chance stays real, so
-//! that the judge notices a program that shuffles its locks.
+//! A loop can also decide by its own jitter, as in "stop if the next pause would pass the deadline". So at
+//! the first reply with an error, the helpers seed `random` and `Math.random` with `SHOP_SEED`. Until then,
+//! chance stays real, so that the judge notices a program that shuffles its locks.
 //!
-//! Other programs read the real clock. The judge cannot move that, so it changes the names that may contain a time.
+//! Other programs read the real clock. The judge cannot move that, so it changes the names that may contain a
+//! time.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 

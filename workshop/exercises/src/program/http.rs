@@ -1,7 +1,8 @@
 //! The HTTP server of one copy: reads its requests as calls, and writes the replies.
 //!
-//! Parameters come from the query, a form or a JSON object, so that the simplest call of each client works. An unknown
-//! parameter is an error: a misspelled `token` would otherwise look like a fence that does not work.
+//! Parameters come from the query, a form or a JSON object, so that the simplest call of each client works.
+//! An unknown parameter is an error: a misspelled `token` would otherwise look like a fence that does not
+//! work.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -193,7 +194,8 @@ impl Parameters {
     fn names(&mut self) -> Result<Vec<Name>, BadCall> {
         let mut names: Vec<_> =
             std::iter::from_fn(|| self.take("name", name).transpose()).collect::<Result<_, _>>()?;
-        // They are granted together, so their sequence has no meaning. It is random if they come from a hash set.
+        // They are granted together, so their sequence has no meaning. It is random if they come from a hash
+        // set.
         names.sort();
         let last = names.last().ok_or(BadCall::Missing("name"))?.to_string();
         Ok(LockNames::new(names).map_err(|_| BadCall::Invalid("name", last))?.as_slice().to_vec())

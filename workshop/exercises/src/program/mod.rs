@@ -31,10 +31,11 @@ const SECOND_CALL_WAIT: Duration = Duration::from_millis(500);
 /// A week. A pause that doubles without a cap overflows its number some time after this.
 const OVERFLOW_SLEPT_MS: u64 = 7 * 86_400_000;
 
-/// From this time between a reply and the next call, a copy counts as pausing. The helper measures it, because on a
-/// busy machine the judge itself can be late in each turn.
+/// From this time between a reply and the next call, a copy counts as pausing. The helper measures it,
+/// because on a busy machine the judge itself can be late in each turn.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
-/// The same without a helper, as the judge measures it. The program may start a process, such as curl, for each call.
+/// The same without a helper, as the judge measures it. The program may start a process, such as curl, for
+/// each call.
 const PAUSE_WITHOUT_HELPER_MIN: Duration = Duration::from_millis(40);
 
 /// The learner's command.
@@ -70,7 +71,8 @@ pub(crate) enum Problem {
     Endless,
     /// Its loop has used up [`Program::patience`].
     Slow,
-    /// Its loop has outlasted the judge's tries with pauses in real time, so it may have a deadline on the real clock.
+    /// Its loop has outlasted the judge's tries with pauses in real time, so it may have a deadline on the
+    /// real clock.
     Pauses,
     /// Its loop ends, but the judge cannot shorten it for the search.
     LongLoop,
@@ -186,7 +188,8 @@ impl Running {
         if has_second_call { Err(Problem::TwoCalls) } else { Ok(()) }
     }
 
-    /// Repeats the latest turn of a loop up to `turns` times. Returns after how many it ended, or `None` if it did not.
+    /// Repeats the latest turn of a loop up to `turns` times. Returns after how many it ended, or `None` if
+    /// it did not.
     pub(crate) async fn keep_waiting(&mut self, turns: usize) -> Result<Option<usize>, Problem> {
         if !self.turns.skip(turns) {
             return Err(Problem::Endless);
@@ -205,7 +208,8 @@ impl Running {
         self.slept_ms.is_some()
     }
 
-    /// Returns whether even the quickest of the latest turns of its loop had a pause. A busy machine delays only some.
+    /// Returns whether even the quickest of the latest turns of its loop had a pause. A busy machine delays
+    /// only some.
     pub(crate) fn pauses_in_real_time(&self) -> bool {
         self.turns.shortest_pause() >= if self.has_helper { PAUSE_MIN } else { PAUSE_WITHOUT_HELPER_MIN }
     }
@@ -219,7 +223,8 @@ impl Running {
         self.turns.skipped() > 0
     }
 
-    /// Returns the names of earlier runs for which this run has chosen others, and those that the judge has changed.
+    /// Returns the names of earlier runs for which this run has chosen others, and those that the judge has
+    /// changed.
     pub(crate) fn random_names(&self) -> impl Iterator<Item = Name> {
         self.renaming
             .changed()

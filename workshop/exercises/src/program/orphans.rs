@@ -1,6 +1,7 @@
 //! Ends processes that have left the process group of their copy, as `setsid` and `timeout` do.
 //!
-//! On Linux, the judge becomes the parent of such a process when its own parent ends. Elsewhere this module does nothing.
+//! On Linux, the judge becomes the parent of such a process when its own parent ends. Elsewhere this module
+//! does nothing.
 
 use std::fs;
 

@@ -39,7 +39,8 @@ impl Process {
         }
         // Otherwise the output of a Python program that hangs stays in its buffer.
         command.env("PYTHONUNBUFFERED", "1");
-        // Cargo notices only files that are newer than its last build, and variables that the code uses, as shop.rs does.
+        // Cargo notices only files that are newer than its last build, and variables that the code uses, as
+        // shop.rs does.
         command.env("SOURCES_STAMP", program.sources_stamp.to_string());
         command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
         let child = command.process_group(0).kill_on_drop(true).spawn()?;

@@ -17,7 +17,8 @@ impl Renaming {
         if let (Next::Call(mut now), Next::Call(mut before)) = (now.clone(), before.clone()) {
             for (now, before) in now.names_mut().iter().zip(&*before.names_mut()) {
                 let are_new = !self.0.contains_key(now) && !self.0.values().any(|name| name == before);
-                // A lock that an earlier run has used is not a random id: the program has chosen another lock.
+                // A lock that an earlier run has used is not a random id: the program has chosen another
+                // lock.
                 if are_new && (now == before || !known.has_call(|call| call.lock_names().contains(now))) {
                     self.0.insert(now.clone(), before.clone());
                 }

@@ -1,8 +1,8 @@
 //! Decides how far a sleep moves the judge's clock.
 //!
-//! A random pause (jitter) must not change the turn in which a loop reaches its deadline, because the search expects the
-//! same calls after the same replies. So the first run that sleeps after some replies sets the length, and each later
-//! run gets that length at the same place.
+//! A random pause (jitter) must not change the turn in which a loop reaches its deadline, because the search
+//! expects the same calls after the same replies. So the first run that sleeps after some replies sets the
+//! length, and each later run gets that length at the same place.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
@@ -18,7 +18,8 @@ pub(crate) struct Lengths(Arc<Mutex<HashMap<u64, u64>>>);
 pub(super) struct Sleeps {
     lengths: Lengths,
     seen: DefaultHasher,
-    /// The time of calls that the program has sent with its own HTTP client. Their replies have not moved its clock.
+    /// The time of calls that the program has sent with its own HTTP client. Their replies have not moved its
+    /// clock.
     missed_ms: u64,
 }
 

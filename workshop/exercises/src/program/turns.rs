@@ -1,7 +1,8 @@
 //! Remembers the calls of one run, and answers turns of a long loop without the search.
 //!
-//! The search follows a loop for [`REPEATS_MAX`] turns. If a loop gives up after 100, the judge answers 80 of its middle
-//! turns here, each like the turn before. The search then sees a loop of 20 turns, and tries what comes after it.
+//! The search follows a loop for [`REPEATS_MAX`] turns. If a loop gives up after 100, the judge answers 80 of
+//! its middle turns here, each like the turn before. The search then sees a loop of 20 turns, and tries what
+//! comes after it.
 
 use std::time::Duration;
 
@@ -45,7 +46,8 @@ impl Turns {
         elapsed_ms(earlier)
     }
 
-    /// Begins to repeat the latest turn so often. Returns `false` if it has no turn that leaves the shop as it is.
+    /// Begins to repeat the latest turn so often. Returns `false` if it has no turn that leaves the shop as
+    /// it is.
     pub(super) fn skip(&mut self, turns: usize) -> bool {
         let Some(((call, reply), before)) = self.history.split_last() else { return false };
         let Some(start) = before.iter().rposition(|seen| is_like(seen, call, *reply)) else { return false };
@@ -74,7 +76,8 @@ impl Turns {
         if place == 0 { Ok(None) } else { Err(Problem::LongLoop) }
     }
 
-    /// Returns the shortest pause of the latest loop. The pause of a turn is the longest time before one of its calls.
+    /// Returns the shortest pause of the latest loop. The pause of a turn is the longest time before one of
+    /// its calls.
     pub(super) fn shortest_pause(&self) -> Duration {
         let Some((call, reply)) = self.history.last() else { return Duration::ZERO };
         // Many loops begin with quick tries.

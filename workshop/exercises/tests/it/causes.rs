@@ -2,7 +2,8 @@
 
 use crate::support::{Folder, LANGS, Run, for_each_in_parallel};
 
-/// Whether the judge has a verdict depends on the moment at which the clock shows the next second. The cause does not.
+/// Whether the judge has a verdict depends on the moment at which the clock shows the next second. The cause
+/// does not.
 #[track_caller]
 fn blames_the_clock(run: &Run, word: &str) {
     let said = format!("{}{}", run.out, run.err);
@@ -23,7 +24,8 @@ fn two_calls_at_once_are_named() {
 
 #[test]
 fn a_key_that_changes_only_in_some_runs_is_named() {
-    // The first run gets no timeout, and the second repeats its key. Later runs act as if a second had passed.
+    // The first run gets no timeout, and the second repeats its key. Later runs act as if a second had
+    // passed.
     let script = r#"
         if mkdir first-$BUYER || mkdir second-$BUYER; then step=0; else step=1; fi
         for try in 1 2 3; do curl -f "$SHOP_URL/charge" -d key=$PURCHASE-$((try * step)) && break; done

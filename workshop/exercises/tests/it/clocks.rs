@@ -1,4 +1,5 @@
-//! Programs that sleep, have deadlines or make keys from the clock. `tests/mutants/timed.*` has them in each language.
+//! Programs that sleep, have deadlines or make keys from the clock. `tests/mutants/timed.*` has them in each
+//! language.
 //!
 //! Each run tries a sample of the combinations. With the variable `MUTANTS=1000`, it tries all.
 

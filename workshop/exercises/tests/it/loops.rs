@@ -1,4 +1,5 @@
-//! A loop that ends by itself is interrupted like other calls, and the verdict says when orders were left out.
+//! A loop that ends by itself is interrupted like other calls, and the verdict says when orders were left
+//! out.
 
 use crate::support::Folder;
 

@@ -1,7 +1,8 @@
-//! The judge agrees with a plain model on generated right and wrong programs. `tests/mutants` has the generator and the
-//! model.
+//! The judge agrees with a plain model on generated right and wrong programs. `tests/mutants` has the
+//! generator and the model.
 //!
-//! Exempt are programs that loop without a call: the judge can only wait for their timeout, which `bad_programs` tests.
+//! Exempt are programs that loop without a call: the judge can only wait for their timeout, which
+//! `bad_programs` tests.
 //!
 //! The quick run tries one exercise about seats and one about payments.
 
@@ -11,7 +12,8 @@ use std::sync::Mutex;
 use crate::support::{Folder, Run, for_each_in_parallel, python};
 
 const SEED: &str = "1";
-/// For each exercise and each kind of verdict, see `generate.py`. The variable `MUTANTS` sets another number; 1000 tries all.
+/// For each exercise and each kind of verdict, see `generate.py`. The variable `MUTANTS` sets another number;
+/// 1000 tries all.
 const CASES_MAX: &str = if thorough::enabled!() { "5" } else { "1" };
 
 fn agrees(number: usize) {
@@ -42,7 +44,8 @@ fn agrees(number: usize) {
     assert!(["right", "wrong", "subtle"].iter().all(|kind| counts.contains_key(kind)), "{counts:?}");
 }
 
-/// A program can have a wrong order and also one in which it crashes or does not end. Either may be found first.
+/// A program can have a wrong order and also one in which it crashes or does not end. Either may be found
+/// first.
 fn is_expected(kind: &str, run: &Run) -> bool {
     let is_broken =
         ["ended with status", "retries for ever", "cannot be \""].iter().any(|it| run.err.contains(it));

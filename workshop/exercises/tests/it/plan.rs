@@ -18,7 +18,8 @@ fn tables(page: &str) -> Vec<Table> {
     tables.map(|table| table[2..].iter().map(cells).collect()).collect()
 }
 
-/// Returns the last three tables of the workshop's page: the labs, the plan for 90 minutes, and that for half a day.
+/// Returns the last three tables of the workshop's page: the labs, the plan for 90 minutes, and that for half
+/// a day.
 fn plans() -> [(Lang, [Table; 3]); 2] {
     [(Lang::En, "README.md"), (Lang::Es, "LEEME.md")]
         .map(|(lang, page)| (lang, tables(page).last_chunk().unwrap().clone()))

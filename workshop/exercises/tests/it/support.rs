@@ -25,7 +25,8 @@ impl Folder {
         Self(TempDir::new().unwrap())
     }
 
-    /// Has the Python starters, `attempts.py`, and a `shop.py` that loads quickly. Skips the test if Python is missing.
+    /// Has the Python starters, `attempts.py`, and a `shop.py` that loads quickly. Skips the test if Python
+    /// is missing.
     pub(crate) fn with_python() -> Option<Self> {
         let folder = Self::with_python_starters()?;
         folder.write("shop.py", include_str!("../mutants/shop.py"));

@@ -1,8 +1,8 @@
 //! The second half of lab 4: the same failover with Redis and with Raft.
 //!
-//! A Redis primary grants a lock before its replica has a copy, so a failover can lose the lock. A Raft leader grants it
-//! only when a majority has it. With a check in the write, even a lost lock sells the seat once.
-//! `sale` has the steps; `redis_pair` and `shop` start the servers that they need.
+//! A Redis primary grants a lock before its replica has a copy, so a failover can lose the lock. A Raft
+//! leader grants it only when a majority has it. With a check in the write, even a lost lock sells the seat
+//! once. `sale` has the steps; `redis_pair` and `shop` start the servers that they need.
 
 mod redis_pair;
 mod sale;
@@ -43,7 +43,8 @@ enum Run {
     RedisDoesNotStart(anyhow::Error),
 }
 
-/// Without a Redis that works, it says what it has left out. The first half then decides the result of the lab.
+/// Without a Redis that works, it says what it has left out. The first half then decides the result of the
+/// lab.
 pub(crate) async fn redis_or_raft(bench: &Bench) -> anyhow::Result<Effect> {
     let Some(program) = redis_pair::installed() else { return leave_out(bench, &bench.say(GET_REDIS)).await };
     heading(bench, TITLE).await?;

@@ -1,7 +1,8 @@
 //! [`RedisPair`]: a real Redis primary and its replica, with a link between them that the lab can cut.
 //!
-//! The servers open no port. Each listens on a Unix socket in the lab's own folder, so no command can reach another Redis.
-//! A replica needs TCP to reach its primary, so the lab listens on 127.0.0.1 and forwards the bytes. That is the link.
+//! The servers open no port. Each listens on a Unix socket in the lab's own folder, so no command can reach
+//! another Redis. A replica needs TCP to reach its primary, so the lab listens on 127.0.0.1 and forwards the
+//! bytes. That is the link.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -141,7 +142,8 @@ impl Server {
         let Setup { program, folder, password, tether } = setup;
         let config = folder.join(name).with_extension("conf");
         let log = folder.join(name).with_extension("log");
-        // A file, because other users can read a command line. A first copy without a disk would begin after 5 seconds.
+        // A file, because other users can read a command line. A first copy without a disk would begin after
+        // 5 seconds.
         let settings = format!(
             "port 0\nunixsocket {name}\nrequirepass {password}\nmasterauth {password}\n\
              save \"\"\ndbfilename {name}.rdb\nrepl-diskless-sync no\n"
@@ -166,7 +168,10 @@ impl Server {
         std::os::unix::net::SocketAddr::from_pathname(folder.join(name)).context("TMPDIR is too long")?;
         tokio::select! {
             _ = process.wait() => {
-                bail!("redis-server has ended: {}", fs::read_to_string(log)?.lines().last().unwrap_or_default())
+                bail!(
+                    "redis-server has ended: {}",
+                    fs::read_to_string(log)?.lines().last().unwrap_or_default()
+                )
             }
             _ = wait_until(async || Ok(connect().await.is_ok())) => {}
         }

@@ -1,6 +1,8 @@
-//! One sale of the last seat during a failover. [`sell`] has the steps, which are the same for Redis and for Raft.
+//! One sale of the last seat during a failover. [`sell`] has the steps, which are the same for Redis and for
+//! Raft.
 //!
-//! Each step begins when the servers have reported the end of the step before it. So a slow computer cannot change the order.
+//! Each step begins when the servers have reported the end of the step before it. So a slow computer cannot
+//! change the order.
 
 use std::time::Duration;
 
@@ -112,7 +114,8 @@ impl Service<'_> {
         match self {
             Self::Redis { loses_link: false, .. } => {}
             Self::Redis { pair, .. } => pair.cut_link().await,
-            // The followers are also cut off from each other. Otherwise they could elect a leader before Ana asks.
+            // The followers are also cut off from each other. Otherwise they could elect a leader before Ana
+            // asks.
             Self::Raft { .. } => {
                 for node in 1..=3 {
                     shop.door.cut_off(node, None).await?;

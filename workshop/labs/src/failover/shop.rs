@@ -1,8 +1,8 @@
 //! The shop of this experiment, and its two buyers.
 //!
-//! It is a separate process without the learner's variables, so it knows no Redis and no database but those of the lab.
-//! Ana and Ben each call their own instance of inventory: inside one instance, Ben would wait behind Ana without asking
-//! the lock service.
+//! It is a separate process without the learner's variables, so it knows no Redis and no database but those
+//! of the lab. Ana and Ben each call their own instance of inventory: inside one instance, Ben would wait
+//! behind Ana without asking the lock service.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -61,7 +61,8 @@ impl SeparateShop {
         Ok(plan)
     }
 
-    /// Lets buyer 0 or 1 ask for the seat. The request is retried for this long if the lock service cannot answer.
+    /// Lets buyer 0 or 1 ask for the seat. The request is retried for this long if the lock service cannot
+    /// answer.
     pub(super) async fn ask(&self, plan: &Plan, buyer: u32, retry_for: Duration) -> anyhow::Result<Buyer> {
         let urls = self.door.instances("inventory").await?;
         let url =
@@ -93,8 +94,8 @@ impl SeparateShop {
     }
 }
 
-/// A request for the seat. With the lock, it reads the stock, and then waits at a breakpoint before it writes.
-/// It ends with the number of its tickets, or with the reason why it has none.
+/// A request for the seat. With the lock, it reads the stock, and then waits at a breakpoint before it
+/// writes. It ends with the number of its tickets, or with the reason why it has none.
 pub(super) type Buyer = Stepper<Result<usize, CallError>>;
 
 /// Whether the request has got the lock, and has read that the seat is free.

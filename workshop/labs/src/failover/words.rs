@@ -4,18 +4,24 @@ use crate::words::{Word, words};
 
 words! {
     TITLE: "Second half: Raft or Redis?", "Segunda parte: ¿Raft o Redis?";
-    STEPS: "Many teams keep their locks in the data store Redis. Its leader copies each lock to a follower. One seat is left, and Redis and Raft get these steps:\n\
-            1. All links between the lock servers are cut.\n\
-            2. Ana asks for the lock, once.\n\
-            3. When she has her answer, the lab lets a follower become the leader. With Raft, it reconnects the followers.\n\
-            4. Ben asks for the lock, before Ana has written. Then each holder who saw the seat free writes.\n\
-            The first sale leaves out step 1. Please wait …",
-        "Muchos equipos guardan sus bloqueos en el almacén de datos Redis. Su líder copia cada bloqueo a un seguidor. Queda un asiento, y Redis y Raft pasan por estos pasos:\n\
-            1. Se cortan todos los enlaces entre los servidores de bloqueo.\n\
-            2. Ana pide el bloqueo, una sola vez.\n\
-            3. Cuando tiene su respuesta, el laboratorio deja que un seguidor sea el líder. Con Raft, reconecta a los seguidores.\n\
-            4. Ben pide el bloqueo antes de que Ana escriba. Después escribe cada titular que vio el asiento libre.\n\
-            La primera venta omite el paso 1. Espera …";
+    STEPS:
+        "Many teams keep their locks in the data store Redis. Its leader copies each lock to a follower. One \
+         seat is left, and Redis and Raft get these steps:\n\
+         1. All links between the lock servers are cut.\n\
+         2. Ana asks for the lock, once.\n\
+         3. When she has her answer, the lab lets a follower become the leader. With Raft, it reconnects the \
+         followers.\n\
+         4. Ben asks for the lock, before Ana has written. Then each holder who saw the seat free writes.\n\
+         The first sale leaves out step 1. Please wait …",
+        "Muchos equipos guardan sus bloqueos en el almacén de datos Redis. Su líder copia cada bloqueo a un \
+         seguidor. Queda un asiento, y Redis y Raft pasan por estos pasos:\n\
+         1. Se cortan todos los enlaces entre los servidores de bloqueo.\n\
+         2. Ana pide el bloqueo, una sola vez.\n\
+         3. Cuando tiene su respuesta, el laboratorio deja que un seguidor sea el líder. Con Raft, reconecta \
+         a los seguidores.\n\
+         4. Ben pide el bloqueo antes de que Ana escriba. Después escribe cada titular que vio el asiento \
+         libre.\n\
+         La primera venta omite el paso 1. Espera …";
     TO_RESULT: "Press Enter to see the result.", "Pulsa Enter para ver el resultado.";
     REDIS_INTACT: "Redis, link intact", "Redis, con enlace";
     REDIS_CUT: "Redis, link cut", "Redis, sin enlace";
@@ -43,9 +49,17 @@ words! {
          too, because a lock can expire (lab 5).",
         "Los dos recibieron el bloqueo, pero la base de datos rechazó la escritura de Ben. Raft también \
          necesita este control, porque un bloqueo puede caducar (laboratorio 5).";
-    LEFT_OUT: "Left out: the second half, in which Redis loses its leader, too, and a seat is sold twice. Its page is workshop/labs/en/lab-04.md.",
-        "Se omitió la segunda parte, en la que Redis también pierde a su líder y un asiento se vende dos veces. Su página es workshop/labs/es/lab-04.md.";
-    GET_REDIS: "To run it, install redis-server (`apt install redis-server` or `brew install redis`), or take the workshop with Docker.",
-        "Para ejecutarla, instala redis-server (`apt install redis-server` o `brew install redis`), o haz el taller con Docker.";
-    NO_START: "The lab could not start its Redis servers:", "El laboratorio no pudo iniciar sus servidores Redis:";
+    LEFT_OUT:
+        "Left out: the second half, in which Redis loses its leader, too, and a seat is sold twice. Its page \
+         is workshop/labs/en/lab-04.md.",
+        "Se omitió la segunda parte, en la que Redis también pierde a su líder y un asiento se vende dos \
+         veces. Su página es workshop/labs/es/lab-04.md.";
+    GET_REDIS:
+        "To run it, install redis-server (`apt install redis-server` or `brew install redis`), or take the \
+         workshop with Docker.",
+        "Para ejecutarla, instala redis-server (`apt install redis-server` o `brew install redis`), o haz el \
+         taller con Docker.";
+    NO_START:
+        "The lab could not start its Redis servers:",
+        "El laboratorio no pudo iniciar sus servidores Redis:";
 }

@@ -31,7 +31,8 @@ pub(super) struct Code {
     pub(super) name: Word,
     pub(super) constraint: Option<&'static str>,
     steps: Steps,
-    /// The tickets under each of the [`LEVELS`], as the lab's texts explain them. Each run on PostgreSQL checks them.
+    /// The tickets under each of the [`LEVELS`], as the lab's texts explain them. Each run on PostgreSQL
+    /// checks them.
     pub(super) known: [i64; 3],
 }
 

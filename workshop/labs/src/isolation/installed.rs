@@ -1,8 +1,9 @@
 //! [`OwnServer`]: a temporary PostgreSQL server, made with the programs that are installed on this computer.
 //!
-//! It has no TCP port, only a socket in a private folder, so it needs no password. A shell starts it, and waits for the end
-//! of a pipe. The kernel closes that pipe however the lab ends, and the shell then stops the server and deletes the folder.
-//! A `Tether` would not do: a server that gets `kill -9` leaves its folder and its shared memory behind.
+//! It has no TCP port, only a socket in a private folder, so it needs no password. A shell starts it, and
+//! waits for the end of a pipe. The kernel closes that pipe however the lab ends, and the shell then stops
+//! the server and deletes the folder. A `Tether` would not do: a server that gets `kill -9` leaves its folder
+//! and its shared memory behind.
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};

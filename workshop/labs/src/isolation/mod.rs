@@ -1,6 +1,7 @@
 //! Lab 13: two transactions sell one seat, under each isolation level of PostgreSQL, and on SQLite.
 //!
-//! The lab runs all sales and cleans up before it prints the first result. So nothing stays open while the learner reads.
+//! The lab runs all sales and cleans up before it prints the first result. So nothing stays open while the
+//! learner reads.
 //!
 //! | module | what it has |
 //! |---|---|
@@ -36,11 +37,12 @@ use report::Results;
 /// The guess "both get a ticket".
 const BOTH: usize = 3;
 
-/// The flag that `lab` and `workshop` share. It does not read `DATABASE_URL`, which may belong to another project.
+/// The flag that `lab` and `workshop` share. It does not read `DATABASE_URL`, which may belong to another
+/// project.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct DatabaseArgs {
-    /// PostgreSQL database for lab 13, which creates its own schema there and deletes it [default: starts a temporary
-    /// server, if PostgreSQL is installed]
+    /// PostgreSQL database for lab 13, which creates its own schema there and deletes it [default: starts a
+    /// temporary server, if PostgreSQL is installed]
     #[arg(long, env = "LAB_DATABASE_URL", hide_env_values = true, value_name = "URL")]
     #[arg(default_value = "", hide_default_value = true)]
     #[arg(value_parser = |url: &str| Ok::<_, Infallible>(Secret::new(url)))]
@@ -60,7 +62,8 @@ pub(crate) async fn transactions(
     args: &LabArgs,
     tasks: &TaskTracker,
 ) -> anyhow::Result<Effect> {
-    // Ctrl-C drops this future. The task then stops early, and the owner of `tasks` waits until it has cleaned up.
+    // Ctrl-C drops this future. The task then stops early, and the owner of `tasks` waits until it has
+    // cleaned up.
     let stop = CancellationToken::new();
     let _stop_on_drop = stop.clone().drop_guard();
     let url = args.database.database_url.clone();

@@ -1,7 +1,8 @@
 //! Runs the sales of lab 13 on PostgreSQL. Ana and Ben each have a connection, and a third one observes them.
 //!
-//! The server may have other data, and other learners. So the tables are in a new schema with a random name, which is the
-//! only one in the `search_path` of the connections. Temporary tables would not do, because sessions cannot share them.
+//! The server may have other data, and other learners. So the tables are in a new schema with a random name,
+//! which is the only one in the `search_path` of the connections. Temporary tables would not do, because
+//! sessions cannot share them.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -17,7 +18,8 @@ use tokio_util::sync::CancellationToken;
 use super::code::{CODES, COUNT, Code, LEVELS, NEW_EVENT, TABLES};
 use crate::pager::Stopped;
 
-/// The errors with which PostgreSQL prevents a second ticket: a serialization failure, and a unique violation.
+/// The errors with which PostgreSQL prevents a second ticket: a serialization failure, and a unique
+/// violation.
 const REFUSALS: [&str; 2] = ["40001", "23505"];
 /// All sales together have hundreds of round trips, and the server may be far away.
 const SALES_WITHIN: Duration = Duration::from_secs(300);
@@ -39,7 +41,8 @@ pub(super) struct Measured {
     pub(super) controls: Vec<Sale>,
 }
 
-/// Runs all sales. Deletes the schema also after an error or a `stop`, so the caller must not drop this future.
+/// Runs all sales. Deletes the schema also after an error or a `stop`, so the caller must not drop this
+/// future.
 pub(super) async fn measure(
     [mut observer, ana, ben]: [PgConnection; 3],
     lang: Lang,
@@ -81,7 +84,8 @@ impl Sessions<'_> {
     ) -> anyhow::Result<Measured> {
         // On a busy computer, a short limit would end a transaction that only waits for its turn.
         let settings = format!(
-            "set search_path = {schema}; set lock_timeout = '60s'; set idle_in_transaction_session_timeout = '60s'"
+            "set search_path = {schema}; set lock_timeout = '60s'; set idle_in_transaction_session_timeout = \
+             '60s'"
         );
         for connection in [&mut *self.observer, &mut self.ana, &mut self.ben] {
             run(connection, &settings).await?;

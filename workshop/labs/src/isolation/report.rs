@@ -139,8 +139,8 @@ fn control(bench: &Bench, sales: &[Sale]) -> String {
 async fn on_sqlite(bench: &Bench, refusal: &str) -> anyhow::Result<()> {
     let text = tr!(
         bench.lang,
-        "On SQLite, the counter sold 1 ticket, and Ben got the error \"{refusal}\". So SQLite hides this bug, \
-         unless Ben reads outside of the transaction.",
+        "On SQLite, the counter sold 1 ticket, and Ben got the error \"{refusal}\". So SQLite hides this \
+         bug, unless Ben reads outside of the transaction.",
         "En SQLite, el contador vendió 1 boleto, y Ben recibió el error «{refusal}». Así SQLite oculta este \
          fallo, salvo que Ben lea fuera de la transacción."
     );

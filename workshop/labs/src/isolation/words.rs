@@ -75,10 +75,11 @@ words! {
         "Pulsa Enter para ver arreglos que solo parecen correctos.";
     MISTAKES: "These repairs can still sell 2 tickets:",
         "Estos arreglos aún pueden vender 2 boletos:";
-    WHY_MISTAKES: "counter: the constraint `check (available >= 0)` refuses nothing, because both buyers write 0.\n\n\
+    WHY_MISTAKES:
+        "counter: the constraint `check (available >= 0)` refuses nothing, because both buyers write 0.\n\n\
          count: each buyer first locks the event's row, but does not change it. Ben waits, and then counts. \
-         Under read committed, he sees Ana's ticket. Under repeatable read, he sees the data from before \
-         his wait.\n\n\
+         Under read committed, he sees Ana's ticket. Under repeatable read, he sees the data from before his \
+         wait.\n\n\
          statement: the lock and the count are one statement, which sees the data from before its wait.",
         "contador: la restricción `check (available >= 0)` no rechaza nada, porque los dos escriben 0.\n\n\
          conteo: cada uno toma primero el bloqueo de la fila del evento, pero no la cambia. Ben espera y \

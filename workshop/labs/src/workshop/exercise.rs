@@ -60,7 +60,8 @@ pub(super) async fn show(
                 help = Help::default();
             }
             Judgement::NotYet(_) => step.untick()?,
-            Judgement::Unknown(_) | Judgement::Undecided(_) => {} // without a verdict, the tick stays as it is
+            // without a verdict, the tick stays as it is
+            Judgement::Unknown(_) | Judgement::Undecided(_) => {}
         }
         let judged = Judged { step: &step, task: &task, language, judgement: &judgement, old_runtime };
         tokio::select! {
@@ -94,7 +95,8 @@ struct Judged<'a> {
 }
 
 impl Judged<'_> {
-    /// Gives help on request, until the learner leaves the screen. Returns `None` if the judge shall run again.
+    /// Gives help on request, until the learner leaves the screen. Returns `None` if the judge shall run
+    /// again.
     async fn answer_keys(&self, typed: Option<String>, help: &mut Help) -> Option<Move> {
         let screen = self.step.screen;
         let lang = self.step.progress.lang();
@@ -219,7 +221,8 @@ fn advice(step: &Step<'_>, task: &Task, language: Language) -> String {
     if !is_installed(runner) {
         tr!(
             lang,
-            "Install {runner}. Or quit, and start the workshop with --language and one of python, javascript and rust.",
+            "Install {runner}. Or quit, and start the workshop with --language and one of python, javascript \
+             and rust.",
             "Instala {runner}. O sal, e inicia el taller con --language seguido de python, javascript o rust."
         )
     } else if !Path::new(&task.file()).exists() {

@@ -1,6 +1,7 @@
 //! [`Folder`]: the learner's folder, which has the exercises and the progress file.
 //!
-//! The progress file is the only file that the workshop ever replaces. It has no code, so damage to it loses none.
+//! The progress file is the only file that the workshop ever replaces. It has no code, so damage to it loses
+//! none.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Read as _, Write as _};
@@ -123,7 +124,9 @@ fn cannot_write(folder: &Path, lang: Lang) -> String {
     let folder = folder.display();
     tr!(
         lang,
-        "The workshop cannot write its files into {folder}.\nStart it in a folder in which you can write. The reason",
-        "El taller no puede escribir sus archivos en {folder}.\nInícialo en una carpeta donde puedas escribir. El motivo"
+        "The workshop cannot write its files into {folder}.\n\
+         Start it in a folder in which you can write. The reason",
+        "El taller no puede escribir sus archivos en {folder}.\n\
+         Inícialo en una carpeta donde puedas escribir. El motivo"
     )
 }

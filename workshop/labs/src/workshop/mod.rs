@@ -1,6 +1,7 @@
 //! `last-ticket workshop`: leads a learner through the labs and the exercises, and remembers the place.
 //!
-//! The workshop shows one screen at a time. Each screen ends with the learner's `Move`, which chooses the next one.
+//! The workshop shows one screen at a time. Each screen ends with the learner's `Move`, which chooses the
+//! next one.
 //!
 //! | module | what it has |
 //! |---|---|
@@ -140,7 +141,8 @@ async fn lead(
     }
 }
 
-/// Returns a token that Ctrl-C cancels. A closed terminal does so too, because the learner's programs must end with it.
+/// Returns a token that Ctrl-C cancels. A closed terminal does so too, because the learner's programs must
+/// end with it.
 fn stop_at_signal() -> anyhow::Result<CancellationToken> {
     let stop = service_kit::shutdown::on_signal()?;
     for kind in [SignalKind::hangup(), SignalKind::quit()] {

@@ -1,4 +1,5 @@
-//! [`Progress`]: what the workshop remembers. As text, it has one fact in each line, so damage costs only that line:
+//! [`Progress`]: what the workshop remembers. As text, it has one fact in each line, so damage costs only
+//! that line:
 //!
 //! ```text
 //! language: python

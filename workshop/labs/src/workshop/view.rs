@@ -1,7 +1,8 @@
-//! [`View`]: the content of one screen, and how it fits a terminal of 60 columns and 14 rows, or a larger one.
+//! [`View`]: the content of one screen, and how it fits a terminal of 60 columns and 14 rows, or a larger
+//! one.
 //!
-//! The heading, the footer and the prompt are always visible. A body that is too long for the rows between them is
-//! divided into pages, and the key `m` shows the next one.
+//! The heading, the footer and the prompt are always visible. A body that is too long for the rows between
+//! them is divided into pages, and the key `m` shows the next one.
 
 use console::style;
 use exercises::layout::{self, fit};
@@ -64,7 +65,8 @@ impl View {
     }
 }
 
-/// Divides a text into pages of at most this many rows. A page that is half full does not begin a paragraph that it cannot end.
+/// Divides a text into pages of at most this many rows. A page that is half full does not begin a paragraph
+/// that it cannot end.
 fn pages(text: &str, rows: usize) -> Vec<String> {
     let mut pages: Vec<Vec<&str>> = Vec::new();
     for paragraph in text.split("\n\n") {

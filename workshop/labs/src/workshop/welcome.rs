@@ -95,12 +95,12 @@ fn greeting(folder: &Folder, offered: &[(Language, &str)], lang: Lang) -> View {
     let folder = folder.path.display();
     let introduction = tr!(
         lang,
-        "In a lab, you guess what a ticket shop will do, and then watch it. In an exercise, you fix the same error \
-         in a short program, and a judge tests it each time you save.{gap}\
-         You can quit at any time, and continue later. Your files will be in:",
-        "En un laboratorio adivinas qué hará una tienda de boletos, y luego lo ves. En un ejercicio corriges el mismo \
-         error en un programa corto, y un juez lo prueba cada vez que guardas.{gap}\
-         Puedes salir cuando quieras y continuar después. Tus archivos estarán en:"
+        "In a lab, you guess what a ticket shop will do, and then watch it. In an exercise, you fix the same \
+         error in a short program, and a judge tests it each time you save.{gap}You can quit at any time, \
+         and continue later. Your files will be in:",
+        "En un laboratorio adivinas qué hará una tienda de boletos, y luego lo ves. En un ejercicio corriges \
+         el mismo error en un programa corto, y un juez lo prueba cada vez que guardas.{gap}Puedes salir \
+         cuando quieras y continuar después. Tus archivos estarán en:"
     );
     let question =
         tr!(lang, "In which language do you want to write?", "¿En qué lenguaje quieres programar?");
@@ -140,10 +140,12 @@ pub(super) async fn repair(screen: &Screen, folder: &Folder, progress: &Progress
     folder.repair(progress)?;
     let note = tr!(
         lang,
-        "{PROGRESS_FILE} was damaged, so some ticks may be missing. Your code is unchanged. When you open an exercise \
-         that you have solved, it gets its tick back.\n\nThe old file is now {DAMAGED_FILE}.",
-        "{PROGRESS_FILE} estaba dañado, así que pueden faltar algunas marcas. Tu código sigue igual. Cuando abras un \
-         ejercicio que ya resolviste, recuperará su marca.\n\nEl archivo anterior es ahora {DAMAGED_FILE}."
+        "{PROGRESS_FILE} was damaged, so some ticks may be missing. Your code is unchanged. When you open an \
+         exercise that you have solved, it gets its tick back.\n\n\
+         The old file is now {DAMAGED_FILE}.",
+        "{PROGRESS_FILE} estaba dañado, así que pueden faltar algunas marcas. Tu código sigue igual. Cuando \
+         abras un ejercicio que ya resolviste, recuperará su marca.\n\n\
+         El archivo anterior es ahora {DAMAGED_FILE}."
     );
     let view = || View {
         heading: heading(&workshop_title(lang), &[]),

@@ -1,4 +1,5 @@
-//! The last screen: it writes the worksheet into the learner's folder, and leads back to the steps that were skipped.
+//! The last screen: it writes the worksheet into the learner's folder, and leads back to the steps that were
+//! skipped.
 
 use exercises::tr;
 
@@ -14,12 +15,14 @@ pub(super) async fn show(step: Step<'_>) -> anyhow::Result<Move> {
     let file = step.folder.name_of(&file);
     let task = tr!(
         lang,
-        "Does a service that you know have the same errors? Think of a booking, a coupon or a payment that must happen \
-         only once.\n\nOpen {file}, and fill in the blanks. Its questions lead you to the race in that service, and to \
-         a test for it.",
-        "¿Tiene los mismos errores algún servicio que conozcas? Piensa en una reserva, un cupón o un pago que deba \
-         ocurrir una sola vez.\n\nAbre {file} y llena los espacios. Sus preguntas te llevan a la carrera de ese \
-         servicio, y a una prueba que la muestra."
+        "Does a service that you know have the same errors? Think of a booking, a coupon or a payment that \
+         must happen only once.\n\n\
+         Open {file}, and fill in the blanks. Its questions lead you to the race in that service, and to a \
+         test for it.",
+        "¿Tiene los mismos errores algún servicio que conozcas? Piensa en una reserva, un cupón o un pago \
+         que deba ocurrir una sola vez.\n\n\
+         Abre {file} y llena los espacios. Sus preguntas te llevan a la carrera de ese servicio, y a una \
+         prueba que la muestra."
     );
     let open = step.progress.open().count();
     let (summary, keys, at_enter) = match step.progress.open().next() {

@@ -1,7 +1,7 @@
 //! A small shop that uses the lock cluster, and can host one of its members.
 //!
-//! This file starts the parts. `shop.rs` has the purchase, and `http.rs` the routes. docs/your-service.md of Last Ticket
-//! shows how to run it.
+//! This file starts the parts. `shop.rs` has the purchase, and `http.rs` the routes. docs/your-service.md of
+//! Last Ticket shows how to run it.
 
 mod http;
 mod shop;
@@ -34,7 +34,8 @@ struct Args {
     #[arg(long)]
     safe: bool,
 
-    /// The members of the lock cluster, with commas; their token is read from LOCK_CLIENT_TOKEN [default: no lock]
+    /// The members of the lock cluster, with commas; their token is read from LOCK_CLIENT_TOKEN [default: no
+    /// lock]
     #[arg(long, value_name = "URLS", value_delimiter = ',')]
     lock: Vec<String>,
 

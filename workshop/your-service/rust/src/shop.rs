@@ -1,7 +1,7 @@
 //! Purchases and cancellations, by the recipes of docs/strategies.md, and a purchase with a race to compare.
 //!
-//! The database keeps the seats right. The lock is an addition: it makes purchases take turns for their slow work, and
-//! its fencing token refuses a holder that was paused until it lost the lock.
+//! The database keeps the seats right. The lock is an addition: it makes purchases take turns for their slow
+//! work, and its fencing token refuses a holder that was paused until it lost the lock.
 
 use std::path::Path;
 use std::sync::Mutex;
@@ -65,13 +65,15 @@ impl Shop {
     pub async fn open(file: &Path, protection: Protection, pause: Option<String>) -> anyhow::Result<Self> {
         let options = SqliteConnectOptions::new().filename(file).create_if_missing(true);
         let db = SqlitePool::connect_with(options.busy_timeout(Duration::from_secs(30))).await?;
-        // Makes commits faster, and is stored in the file. If two instances set it at once, one gets an error.
+        // Makes commits faster, and is stored in the file. If two instances set it at once, one gets an
+        // error.
         let _ = sqlx::raw_sql("pragma journal_mode = wal").execute(&db).await;
         sqlx::raw_sql(TABLES).execute(&db).await?;
         Ok(Self { db, protection, pause: Mutex::new(pause) })
     }
 
-    /// Sells one seat. After an error the outcome is unknown: the buyer repeats the purchase with the same key.
+    /// Sells one seat. After an error the outcome is unknown: the buyer repeats the purchase with the same
+    /// key.
     pub async fn buy(&self, purchase: Purchase<'_>) -> anyhow::Result<Outcome> {
         if let Protection::None = self.protection {
             return self.sell_with_race(purchase).await;
@@ -87,10 +89,12 @@ impl Shop {
                 }
                 continue;
             };
-            // Dropping the grant releases the lock: at the end of this block, after an error, or if the buyer disconnects.
+            // Dropping the grant releases the lock: at the end of this block, after an error, or if the buyer
+            // disconnects.
             let grant = locks.acquire(&["stock".to_owned()], LOCK_WAIT).await?;
             if self.sell(purchase, &grant).await? == Write::Refused {
-                // A cluster that has lost its data counts from 1 again. This makes it continue above the stored token.
+                // A cluster that has lost its data counts from 1 again. This makes it continue above the
+                // stored token.
                 locks.raise_token_floor(
                     sqlx::query_scalar("select token from stock").fetch_one(&self.db).await?,
                 );
@@ -104,7 +108,8 @@ impl Shop {
         let insert = sqlx::query("insert into purchase values ($1, $2, 'new') on conflict do nothing");
         insert.bind(buyer).bind(key).execute(&self.db).await?;
         let read = sqlx::query_as(
-            "select status, id from purchase left join ticket using (buyer, key) where buyer = $1 and key = $2",
+            "select status, id from purchase left join ticket using (buyer, key) where buyer = $1 \
+             and key = $2",
         );
         let (status, ticket): (String, Option<i64>) = read.bind(buyer).bind(key).fetch_one(&self.db).await?;
         Ok(match status.as_str() {
@@ -118,8 +123,10 @@ impl Shop {
         self.pause_if_asked(purchase.buyer, token.unwrap_or(0))?;
         let mut transaction = self.db.begin().await?;
         if change_status(&mut *transaction, purchase, "new", "sold").await? {
-            // Relative to the stored value, and with its condition on the same row. So it is right beside any other writer.
-            let take = "update stock set seats = seats - 1 where id = 1 and seats >= 1 and (token = $1 or $1 is null)";
+            // Relative to the stored value, and with its condition on the same row. So it is right beside any
+            // other writer.
+            let take = "update stock set seats = seats - 1 where id = 1 and seats >= 1 \
+                and (token = $1 or $1 is null)";
             if sqlx::query(take).bind(token).execute(&mut *transaction).await?.rows_affected() == 0 {
                 transaction.rollback().await?;
                 return Ok(Write::Refused);
@@ -140,8 +147,8 @@ impl Shop {
     async fn sell(&self, purchase: Purchase<'_>, grant: &Grant) -> anyhow::Result<Write> {
         let token = i64::try_from(grant.fencing_token())?;
 
-        // 1. Store the token BEFORE the read. From now on, step 4 of each earlier holder fails. If only step 4 stored it,
-        //    an earlier holder could still write between our read and our write.
+        // 1. Store the token BEFORE the read. From now on, step 4 of each earlier holder fails. If only step
+        //    4 stored it, an earlier holder could still write between our read and our write.
         let claim = sqlx::query("update stock set token = $1 where id = 1 and token < $1").bind(token);
         if claim.execute(&self.db).await?.rows_affected() == 0 {
             return Ok(Write::Refused);
@@ -156,13 +163,15 @@ impl Shop {
             return Ok(Write::Decided);
         }
 
-        // 3. Work. The check after it only saves a write. It protects nothing, because a pause can begin right after it.
+        // 3. Work. The check after it only saves a write. It protects nothing, because a pause can begin
+        //    right after it.
         tokio::time::sleep(WORK).await;
         if grant.is_lost() {
             return Ok(Write::Refused);
         }
 
-        // 4. Write, if the token is still ours. The ticket is in the same transaction, so the check covers it, too.
+        // 4. Write, if the token is still ours. The ticket is in the same transaction, so the check covers
+        //    it, too.
         let write = self.take_seat(purchase, Some(token)).await?;
         if write == Write::Refused {
             println!("refused the late write of {:?} with token {token}", purchase.buyer);
@@ -170,7 +179,8 @@ impl Shop {
         Ok(write)
     }
 
-    /// Returns whether the purchase is cancelled now. Only the request that changes the status returns the seat.
+    /// Returns whether the purchase is cancelled now. Only the request that changes the status returns the
+    /// seat.
     pub async fn cancel(&self, purchase: Purchase<'_>) -> sqlx::Result<bool> {
         let Purchase { buyer, key } = purchase;
         let mut transaction = self.db.begin().await?;
@@ -227,7 +237,8 @@ impl Shop {
         sqlx::query_as("select (select count(*) from ticket), seats from stock").fetch_one(&self.db).await
     }
 
-    /// Stops all threads, as a long garbage collection or a frozen machine does. Leave this out of your own service.
+    /// Stops all threads, as a long garbage collection or a frozen machine does. Leave this out of your own
+    /// service.
     fn pause_if_asked(&self, buyer: &str, token: i64) -> std::io::Result<()> {
         if self.pause.lock().is_ok_and(|mut pause| pause.take_if(|name| name == buyer).is_some()) {
             println!("paused before the write of {buyer:?} with token {token}");

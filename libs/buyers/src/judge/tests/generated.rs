@@ -58,7 +58,8 @@ fn plan(random: &mut StdRng, race: Race, side: &str) -> Plan {
     }
 }
 
-/// Returns the requests in any order. Competitors begin 10 ms apart; the first request of each event or key gets a ticket.
+/// Returns the requests in any order. Competitors begin 10 ms apart; the first request of each event or key
+/// gets a ticket.
 fn records(random: &mut StdRng, plan: &Plan, flaw: Flaw) -> Vec<Record> {
     let mut records = Vec::new();
     for (at, order) in (0..).zip(plan.burst_orders()) {

@@ -1,7 +1,7 @@
 //! A card gateway in memory that treats keys and errors as Stripe documents for its API v1.
 //!
-//! The sources are docs.stripe.com/api/idempotent_requests, /error-low-level and /refunds. A test chooses the [`Behavior`] of
-//! the next call, and when slow work ends, time passes and webhooks arrive.
+//! The sources are docs.stripe.com/api/idempotent_requests, /error-low-level and /refunds. A test chooses the
+//! [`Behavior`] of the next call, and when slow work ends, time passes and webhooks arrive.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -173,7 +173,8 @@ fn a_key_keeps_its_parameters_and_its_first_answer_for_a_day() {
     use Reply::*;
     let done = |number: u8| Done(format!("charge-{number}"));
     let charge = |card: &str| Call::Charge { card: card.into(), amount: "100".into() };
-    // The first answer, that of a retry at once, that of a retry after the work has ended, and the charges until then.
+    // The first answer, that of a retry at once, that of a retry after the work has ended, and the charges
+    // until then.
     for (behavior, replies, charges) in [
         (Works, [done(0), done(0), done(0)], 1),
         (Unreachable, [Timeout, done(0), done(0)], 1),

@@ -1,8 +1,10 @@
-//! People copy the SQL of the manual, so all of it runs on PostgreSQL, with two programs in each order of their steps.
+//! People copy the SQL of the manual, so all of it runs on PostgreSQL, with two programs in each order of
+//! their steps.
 //!
-//! `pages.rs` finds the SQL, and `orders.rs` tries the orders. `shop.rs` is the manual's shop as a reader would write it, and
-//! `stories.rs` has what happens to that shop and what must hold afterwards. `money.rs` does the same for the faults of the
-//! card gateway in `gateway.rs`. `snippet.rs` judges the SQL of the other pages.
+//! `pages.rs` finds the SQL, and `orders.rs` tries the orders. `shop.rs` is the manual's shop as a reader
+//! would write it, and `stories.rs` has what happens to that shop and what must hold afterwards. `money.rs`
+//! does the same for the faults of the card gateway in `gateway.rs`. `snippet.rs` judges the SQL of the other
+//! pages.
 
 mod gateway;
 mod money;
@@ -59,7 +61,8 @@ async fn the_job_ends_what_a_crash_at_any_step_has_left() {
     assert!(crashes > 30, "{crashes}");
 }
 
-/// Each row takes one rule out of one block. It names the story that must then fail, and a word of the finding.
+/// Each row takes one rule out of one block. It names the story that must then fail, and a word of the
+/// finding.
 #[tokio::test]
 async fn the_shop_fails_without_any_one_of_its_rules() {
     use Way::*;
@@ -141,12 +144,14 @@ async fn each_purchase_ends_with_tickets_with_its_money_or_in_the_list() {
         statuses.extend(result.unwrap_or_else(|why| panic!("seed {seed}: {why}, after {events:#?}")));
     }
     if thorough::enabled!() {
-        let all = "cancelled cancelled* closed declined manual_refund* new paid refunded refused reserved reserved*";
+        let all = "cancelled cancelled* closed declined manual_refund* new paid refunded refused reserved \
+            reserved*";
         assert_eq!(Vec::from_iter(statuses).join(" "), all, "the sequences must reach each status");
     }
 }
 
-/// Each row takes one rule out of one block, and names the case that must then fail, and a word of the finding.
+/// Each row takes one rule out of one block, and names the case that must then fail, and a word of the
+/// finding.
 #[tokio::test]
 async fn the_money_is_wrong_without_any_one_of_its_rules() {
     let Some(db) = testkit::postgres().await else { return };
@@ -249,7 +254,8 @@ async fn generated_writes_get_the_right_verdict() {
         for chosen in 0..16 {
             let has = [0, 1, 2, 3].map(|bit| chosen >> bit & 1 == 1);
             let mut sql = format!(
-                "update event set available = {old_value} - 1, version = version + 1, fencing_token = $token where true"
+                "update event set available = {old_value} - 1, version = version + 1, fencing_token = $token \
+                 where true"
             );
             sql.extend(
                 conditions.iter().zip(has).filter(|(_, has)| *has).map(|(part, _)| format!(" and {part}")),
@@ -282,7 +288,9 @@ async fn the_mistakes_that_the_manual_warns_of_are_found() {
             "deadlock",
         ),
         (&format!("`{insert}`"), "too many"),
-        (&format!("```sql\nbegin isolation level repeatable read; {lock}; {insert}; commit;\n```"), "too many"),
+        (&format!(
+            "```sql\nbegin isolation level repeatable read; {lock}; {insert}; commit;\n```"
+        ), "too many"),
         (
             "```sql\nalter table event add check (available >= 0);
             update event set available = $available_read - 1 where event_id = $event_id;\n```",

@@ -1,5 +1,6 @@
-//! Sequences of crashes, retries, cancellations and faults of the gateway, and the promise that must hold after each of them:
-//! a purchase ends with its tickets, without the buyer's money, or in the list for a person.
+//! Sequences of crashes, retries, cancellations and faults of the gateway, and the promise that must hold
+//! after each of them: a purchase ends with its tickets, without the buyer's money, or in the list for a
+//! person.
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
@@ -26,7 +27,8 @@ pub(super) enum Event {
     Next(Behavior),
     /// The next request, job or webhook crashes after this many steps.
     CrashAfter(usize),
-    /// A purchase is paused before its call to the gateway, or after it. If it is paid, its cancellation is paused there.
+    /// A purchase is paused before its call to the gateway, or after it. If it is paid, its cancellation is
+    /// paused there.
     PauseBeforeCall(Order),
     PauseAfterCall(Order),
     Resume,

@@ -1,7 +1,8 @@
 //! Runs two programs on PostgreSQL in each order of their steps.
 //!
-//! A program calls [`Session::turn`] before each step that the other one can notice. A step begins when the one before it
-//! has ended, or waits for a lock of the other program. So the speed of the machine cannot change an order.
+//! A program calls [`Session::turn`] before each step that the other one can notice. A step begins when the
+//! one before it has ended, or waits for a lock of the other program. So the speed of the machine cannot
+//! change an order.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashSet};
@@ -26,13 +27,15 @@ pub(super) struct Stage {
     connections: [(PgConnection, i32); 2],
 }
 
-/// The orders that are still to be tried. An order says whose turn it is, each time that both programs can continue.
+/// The orders that are still to be tried. An order says whose turn it is, each time that both programs can
+/// continue.
 pub(super) struct Orders {
     beginnings: Vec<Vec<usize>>,
     pub(super) current: Vec<usize>,
     /// A query for the content of the tables.
     content: &'static str,
-    /// Orders that lead to the same content and the same results so far also continue alike, so one of them is enough.
+    /// Orders that lead to the same content and the same results so far also continue alike, so one of them
+    /// is enough.
     situations: HashSet<String>,
 }
 

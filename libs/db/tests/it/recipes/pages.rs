@@ -1,7 +1,8 @@
 //! Finds the SQL that people copy.
 //!
 //! A block that is marked `sql recipe=NAME` has its own tests. Each other `sql` block, and each write between
-//! backticks, is a *snippet* that must be right by itself. A block that sells nothing is marked `sql skip=` and a reason.
+//! backticks, is a *snippet* that must be right by itself. A block that sells nothing is marked `sql skip=`
+//! and a reason.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -101,7 +102,8 @@ pub(super) fn statements(sql: &str) -> Vec<String> {
     one_line(sql).split(';').map(str::trim).filter(|it| !it.is_empty()).map(Into::into).collect()
 }
 
-/// A lone comparison of tokens counts, too: it cannot run, and it would be copied without the rest of its rule.
+/// A lone comparison of tokens counts, too: it cannot run, and it would be copied without the rest of its
+/// rule.
 fn is_write(code: &str) -> bool {
     code.starts_with("update ") && code.contains(" set ")
         || code.starts_with("insert into ")

@@ -1,10 +1,12 @@
-//! The steps of the manual's shop that move money: the payment, the refund, the job, the webhook and the person's work.
+//! The steps of the manual's shop that move money: the payment, the refund, the job, the webhook and the
+//! person's work.
 
 use super::gateway::{Call, Reply, Webhook};
 use super::orders::Row;
 use super::shop::{Program, Stop};
 
-/// A call that a request has read from the database. The request can be paused before it sends the call, and after it.
+/// A call that a request has read from the database. The request can be paused before it sends the call, and
+/// after it.
 pub(super) struct Payment {
     id: String,
     call: Call,

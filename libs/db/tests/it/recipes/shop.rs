@@ -1,6 +1,8 @@
-//! The small shop of docs/strategies.md, as a reader would write it. All its SQL comes from the manual's blocks.
+//! The small shop of docs/strategies.md, as a reader would write it. All its SQL comes from the manual's
+//! blocks.
 //!
-//! The code between the statements follows the manual's sentences. The steps that move money are in `payment.rs`.
+//! The code between the statements follows the manual's sentences. The steps that move money are in
+//! `payment.rs`.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -17,7 +19,8 @@ pub(super) enum Way {
     WithoutVersion,
     RowLock,
     Serializable,
-    /// A distributed lock. Nothing keeps its holders apart here, because each of them can be paused until it loses the lock.
+    /// A distributed lock. Nothing keeps its holders apart here, because each of them can be paused until it
+    /// loses the lock.
     Version,
     TokenFirst,
 }
@@ -71,7 +74,8 @@ pub(super) struct Program<'a> {
     pub(super) world: &'a World,
     values: Row,
     pub(super) way: Way,
-    /// Whether the other program works on the same purchase. If not, it cannot notice the steps that touch only that row.
+    /// Whether the other program works on the same purchase. If not, it cannot notice the steps that touch
+    /// only that row.
     pub(super) shares_purchase: bool,
     /// Whether the manual promises that the stock is still as it was read, beside that other program.
     pub(super) trusts_read: bool,
@@ -224,7 +228,8 @@ impl<'a> Program<'a> {
         self.end("commit").await
     }
 
-    /// These writes happen while the event's row is locked, so only a writer that ignores that row can notice them.
+    /// These writes happen while the event's row is locked, so only a writer that ignores that row can notice
+    /// them.
     async fn move_seats(&mut self, writes: &str) -> Result<(), Stop> {
         self.step(self.meets_careless_writer).await?;
         let sql = with_values(writes, &self.values);
@@ -268,9 +273,11 @@ impl<'a> Program<'a> {
         self.session.write("rollback").await.unwrap();
     }
 
-    /// Begins a transaction with a change of the status. Rolls back and returns `false` if no row has changed.
+    /// Begins a transaction with a change of the status. Rolls back and returns `false` if no row has
+    /// changed.
     async fn begin(&mut self, begin: &str, change_status: &str) -> Result<bool, Stop> {
-        // A serializable transaction reads the data as of this moment, so its next steps depend on the commits so far.
+        // A serializable transaction reads the data as of this moment, so its next steps depend on the
+        // commits so far.
         if self.way == Way::Serializable && !self.shares_purchase {
             self.step(true).await?;
         }
@@ -388,7 +395,8 @@ impl<'a> Program<'a> {
     }
 }
 
-/// The isolation level can refuse a sale, and so can the key of the tickets if a careless writer has taken the seat.
+/// The isolation level can refuse a sale, and so can the key of the tickets if a careless writer has taken
+/// the seat.
 fn stop(sql: &str, error: &sqlx::Error) -> Stop {
     match error_code(error).as_str() {
         "40001" | "23505" => Stop::TryAgain,

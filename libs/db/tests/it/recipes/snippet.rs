@@ -1,8 +1,8 @@
 //! Judges a snippet: Ana and Ben run its statements in each order, and later buyers find out what is left.
 //!
-//! No lock keeps the two apart, because a holder can lose its lock at any moment. A `select` of the column `x` sets the
-//! parameter `x_read`. A buyer stops if a read finds no free seat, if a write changes no row, or if a constraint or the
-//! isolation level refuses a statement.
+//! No lock keeps the two apart, because a holder can lose its lock at any moment. A `select` of the column
+//! `x` sets the parameter `x_read`. A buyer stops if a read finds no free seat, if a write changes no row, or
+//! if a constraint or the isolation level refuses a statement.
 
 use super::orders::{Orders, Row, Session, Stage, error_code, with_values};
 use super::pages::statements;
@@ -33,7 +33,8 @@ struct Case {
     capacity: i64,
     /// The name and the event of the second buyer.
     second: (&'static str, i64),
-    /// The seats that these two get, and whether one more buyer then gets one of the event 1 and of the event 2.
+    /// The seats that these two get, and whether one more buyer then gets one of the event 1 and of the
+    /// event 2.
     sales: [usize; 3],
 }
 
@@ -160,8 +161,8 @@ async fn run(session: &mut Session<'_>, step: &str, values: &mut Row) -> sqlx::R
     Ok(true)
 }
 
-/// Returns the steps between which the other buyer can act. `begin` does nothing that others can notice, so it is part of
-/// the next step.
+/// Returns the steps between which the other buyer can act. `begin` does nothing that others can notice, so
+/// it is part of the next step.
 fn steps_of(statements: &[&str]) -> Vec<String> {
     let mut steps = Vec::new();
     if statements.first().is_some_and(|first| first.contains("_read")) {

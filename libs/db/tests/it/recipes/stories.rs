@@ -1,4 +1,5 @@
-//! What happens to the manual's shop, and what must be true of its seats, tickets, money and answers afterwards.
+//! What happens to the manual's shop, and what must be true of its seats, tickets, money and answers
+//! afterwards.
 
 use std::collections::HashSet;
 
@@ -25,7 +26,8 @@ pub(super) struct Story {
     seats: i64,
     before: &'static [Action],
     together: [&'static [Action]; 2],
-    /// The statuses of the buyers' purchases, sorted, after all requests were retried. Any one of these is right.
+    /// The statuses of the buyers' purchases, sorted, after all requests were retried. Any one of these is
+    /// right.
     ends: &'static [&'static str],
     ways: &'static [Way],
     /// Whether the two sides also take different ways.
@@ -142,7 +144,8 @@ impl Story {
         recipes: &Recipes,
         ways: [Way; 2],
     ) -> Result<usize, String> {
-        stage.alone().write("vacuum event, seat, free_seat, purchase, ticket").await.unwrap(); // deleted rows slow each read down
+        // deleted rows slow each read down
+        stage.alone().write("vacuum event, seat, free_seat, purchase, ticket").await.unwrap();
         let (mut orders, mut outcomes, mut tried) = (Orders::new(CONTENT), HashSet::new(), 0);
         while orders.advance() {
             let run = Run { story: self, recipes, world: World::default() };
@@ -164,7 +167,8 @@ impl Story {
     }
 }
 
-/// Lets a purchase and its cancellation crash before each statement and each call. Returns the number of crashes.
+/// Lets a purchase and its cancellation crash before each statement and each call. Returns the number of
+/// crashes.
 ///
 /// To the shop, a lost reply of the gateway is the same as a crash just after the call.
 pub(super) async fn crash_at_each_step(stage: &mut Stage, recipes: &Recipes) -> Result<usize, String> {

@@ -1,4 +1,5 @@
-//! Creates and fills the tables of the manual's shop, and checks that their seats, tickets and counters agree.
+//! Creates and fills the tables of the manual's shop, and checks that their seats, tickets and counters
+//! agree.
 
 use std::collections::HashSet;
 
@@ -42,7 +43,8 @@ pub(super) async fn open_events(stage: &mut Stage, recipes: &Recipes, seats: i64
     }
 }
 
-/// Checks that the counters, the free seats and the tickets agree. Returns the buyers' purchases, sorted by status.
+/// Checks that the counters, the free seats and the tickets agree. Returns the buyers' purchases, sorted by
+/// status.
 pub(super) async fn check_seats(
     stage: &mut Stage,
     seats: i64,

@@ -1,7 +1,8 @@
 //! [`Members`]: calls to an etcd cluster through its JSON gateway, which needs no gRPC.
 //!
-//! All calls go to one member. If it fails or does not answer, the call is repeated at the next member, and later calls stay
-//! there. A user and a password in a URL are exchanged for a token, and again when etcd has forgotten the token.
+//! All calls go to one member. If it fails or does not answer, the call is repeated at the next member, and
+//! later calls stay there. A user and a password in a URL are exchanged for a token, and again when etcd has
+//! forgotten the token.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};

@@ -1,7 +1,7 @@
 //! Counts the answers to the purchases of a script, and finds those that leave the strategy untested.
 //!
-//! A ticket, "sold out", a declined card and a buyer's limit are part of a sale. A purchase that the shop turns away for
-//! another reason has not competed for a seat, so a clean audit says nothing about it.
+//! A ticket, "sold out", a declined card and a buyer's limit are part of a sale. A purchase that the shop
+//! turns away for another reason has not competed for a seat, so a clean audit says nothing about it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -84,8 +84,8 @@ impl Answers {
         }
     }
 
-    /// Returns the reasons why a clean audit would not show that the strategy works. `sold` is what the audits have counted, if
-    /// they could.
+    /// Returns the reasons why a clean audit would not show that the strategy works. `sold` is what the
+    /// audits have counted, if they could.
     pub(super) fn doubts(&self, sold: Option<i64>) -> Vec<String> {
         let sent = self.sent;
         let mut doubts = Vec::new();

@@ -1,7 +1,8 @@
 //! Finds the events of a script, and audits each before and after it.
 //!
-//! An event that the script has not created may have tickets, and damage, of earlier sales. So the first purchase that names
-//! it waits until the event is audited. A run answers only for the difference between the two audits.
+//! An event that the script has not created may have tickets, and damage, of earlier sales. So the first
+//! purchase that names it waits until the event is audited. A run answers only for the difference between the
+//! two audits.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, mpsc};
@@ -64,7 +65,8 @@ impl Events {
         });
     }
 
-    /// Notes the event of a ticket, in case the shop has understood a request that [`super::request_watcher`] has not.
+    /// Notes the event of a ticket, in case the shop has understood a request that [`super::request_watcher`]
+    /// has not.
     pub(super) fn after_sale(&self, id: EventId) {
         self.note(id, || Before::Unknown);
     }

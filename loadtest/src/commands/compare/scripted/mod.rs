@@ -1,7 +1,9 @@
-//! `loadtest compare --script`: runs a k6 script with each strategy, and audits the events that it has created or bought from.
+//! `loadtest compare --script`: runs a k6 script with each strategy, and audits the events that it has
+//! created or bought from.
 //!
-//! Without `--target` each run gets a new shop, so a script may use fixed ids and keys. The counts come from the audit, not
-//! from the script. `request_watcher` reads the requests, for `events` and `answers`; `verdict` judges what they have found, and `story` says it in words.
+//! Without `--target` each run gets a new shop, so a script may use fixed ids and keys. The counts come from
+//! the audit, not from the script. `request_watcher` reads the requests, for `events` and `answers`;
+//! `verdict` judges what they have found, and `story` says it in words.
 //!
 //! In `script.json`, each run has the `result` of the whole command, and its own `checks` beside it.
 
@@ -160,12 +162,18 @@ async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyho
     let (verdict, notes_on_events) = verdict::judge(&events, promises, !notes.is_empty());
     notes.extend(notes_on_events);
     if added.double_charged > 0 && seen.risks_money {
-        notes.push("purchases had fresh payment keys or an unsafe charge strategy, which can charge twice under any lock of inventory".to_owned());
+        notes.push(
+            "purchases had fresh payment keys or an unsafe charge strategy, which can charge twice under any \
+             lock of inventory"
+                .to_owned(),
+        );
     }
     let is_untested = added.sold > 0 && !seen.answers.have_overlapped;
     if is_untested {
         notes.push(
-            "no two purchases of one event have overlapped, so this run has not tested the lock: give each event more VUs".to_owned(),
+            "no two purchases of one event have overlapped, so this run has not tested the lock: give each \
+             event more VUs"
+                .to_owned(),
         );
     }
     let state =

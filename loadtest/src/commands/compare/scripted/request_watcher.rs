@@ -1,7 +1,8 @@
 //! Watches what a k6 script sends to the shop, and what the shop answers.
 //!
-//! A script need not know the settings of a comparison: each purchase gets the headers that it lacks. A script that sets
-//! another value would make the table untrue, so that is noted. Nothing here depends on what the script does with a response.
+//! A script need not know the settings of a comparison: each purchase gets the headers that it lacks. A
+//! script that sets another value would make the table untrue, so that is noted. Nothing here depends on what
+//! the script does with a response.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard};

@@ -16,7 +16,8 @@ const SENTENCES: [(State, &str); 6] = [
     (State::Skipped, "the shop cannot run the script"),
 ];
 
-/// `runs` has the strategy and the verdict of each run, sorted by strategy. `line` is the command of the comparison.
+/// `runs` has the strategy and the verdict of each run, sorted by strategy. `line` is the command of the
+/// comparison.
 pub(super) fn story(runs: &[(Strategy, State)], line: CommandLine) -> Story {
     // A strategy with several rounds gets its most important verdict.
     let rank = |state| SENTENCES.iter().position(|(other, _)| *other == state);

@@ -111,7 +111,8 @@ pub fn summary(experiments: &[ExperimentReport]) -> String {
 }
 
 impl ExperimentReport {
-    /// Returns the label and the sides of each row. The sides of a lost reply have the same lock, so each has its own row.
+    /// Returns the label and the sides of each row. The sides of a lost reply have the same lock, so each has
+    /// its own row.
     fn rows(&self) -> Vec<(String, &[SideReport])> {
         if self.name != Experiment::LostReply {
             return vec![(self.scenario.clone(), &self.sides)];
@@ -141,7 +142,8 @@ impl ExperimentReport {
         causes.map(|why| format!("untested ({}): {why}.", self.scenario)).collect()
     }
 
-    /// Names the sides whose race did damage of another kind than their row counts, such as a wrong number of free seats.
+    /// Names the sides whose race did damage of another kind than their row counts, such as a wrong number of
+    /// free seats.
     fn note_on_other_damage(&self) -> Option<String> {
         let raced = self.sides.iter().filter(|side| side.result.verdict == StrategyVerdict::RaceReproduced);
         let sides: Vec<_> = raced.filter(|side| !self.has_damage(side)).map(|side| side.setting).collect();

@@ -41,11 +41,16 @@ fn round(experiment: Experiment, ending: Ending, damage: i64, refused: Option<u6
     let refused: serde_json::Map<_, _> =
         refused.map(|n| (experiment.service().to_owned(), n.into())).into_iter().collect();
     let round = json!({
-        "seed": 1, "event_id": "e", "strategy": "raft", "payment_key": "stable", "capacity": 100, "buyers": 1000,
-        "sold": 100, "sold_out": if ending == NoShortage { 0 } else { 900 }, "oversold": oversold, "undersold": 0,
-        "double_charged": double_charged, "charged_without_ticket": 0, "ticket_without_charge": 0, "outcomes": {},
+        "seed": 1, "event_id": "e", "strategy": "raft", "payment_key": "stable",
+        "capacity": 100, "buyers": 1000,
+        "sold": 100, "sold_out": if ending == NoShortage { 0 } else { 900 },
+        "oversold": oversold, "undersold": 0,
+        "double_charged": double_charged, "charged_without_ticket": 0,
+        "ticket_without_charge": 0, "outcomes": {},
         "wall_ms": 1.0, "purchases_per_s": 1.0, "latency_ms": times, "lock_wait_ms": times, "lost_201": 0,
-        "refused_writes": refused, "checks": { "I2": { "verdict": check, "detail": "" } }, "verdict": verdict, "reason": "",
+        "refused_writes": refused, "checks": {
+            "I2": { "verdict": check, "detail": "" }
+        }, "verdict": verdict, "reason": "",
     });
     serde_json::from_value(round).expect("a round")
 }
@@ -227,7 +232,13 @@ fn an_error_rate_is_unknown_if_goose_has_counted_requests_that_were_not_sent() {
     for (rule, prevented, verdict) in
         [("error-rate<9", 0, "pass"), ("error-rate<9", 36, "unknown"), ("p95<9", 36, "pass")]
     {
-        let result = serde_json::json!({ "rule": rule, "observed": "6", "value": 6.0, "passed": true, "aborted": false });
+        let result = serde_json::json!({
+            "rule": rule,
+            "observed": "6",
+            "value": 6.0,
+            "passed": true,
+            "aborted": false
+        });
         let figures = crate::measurements::figures::Figures { prevented, ..Default::default() };
         let threshold = crate::judge::threshold::Threshold::try_from(rule.to_owned()).unwrap();
         let check = threshold.check(&[serde_json::from_value(result).unwrap()], &report, &figures);

@@ -233,7 +233,12 @@ impl Model {
                 Ok(Reply::Released)
             }
             Command::Break { name, fencing_token } => {
-                let holds = |a: &&Acquisition| matches!(a.status, Status::Holding { token, .. } if token == fencing_token.get());
+                let holds = |a: &&Acquisition| {
+                    matches!(
+                        a.status,
+                        Status::Holding { token, .. } if token == fencing_token.get()
+                    )
+                };
                 let it = self.queue(&name).find(holds).cloned().ok_or(Refusal::StaleToken)?;
                 self.stop(&it, EndReason::Broken, events);
                 let (session_id, acquire_id, names) = (it.session_id, it.acquire_id, it.lock_names());
@@ -256,7 +261,8 @@ impl Model {
                 }
                 let mut late: Vec<_> =
                     self.acquisitions.iter().filter(|a| a.is_late(self.now)).cloned().collect();
-                late.sort_by_key(|a| a.asked_at + a.wait); // keeps the order of arrival if the times are equal
+                // keeps the order of arrival if the times are equal
+                late.sort_by_key(|a| a.asked_at + a.wait);
                 for it in &late {
                     self.stop(it, EndReason::TimedOut, events);
                 }

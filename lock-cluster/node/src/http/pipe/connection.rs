@@ -1,9 +1,9 @@
 //! Serves one pipe, from its first frame to its last.
 //!
-//! One task receives requests, polls the calls in progress, and writes the answers. Answers come before writing and
-//! writing before reading, so that all answers that are ready leave in one write, and a client that does not read is not
-//! read from either. Everything has a limit: the calls in progress, the bytes that wait to be written and their time,
-//! and the silence of a client.
+//! One task receives requests, polls the calls in progress, and writes the answers. Answers come before
+//! writing and writing before reading, so that all answers that are ready leave in one write, and a client
+//! that does not read is not read from either. Everything has a limit: the calls in progress, the bytes that
+//! wait to be written and their time, and the silence of a client.
 //!
 //! When the task ends, the calls in progress are dropped. Dropping an acquire gives it up.
 
@@ -30,7 +30,8 @@ use crate::service::Batching;
 
 /// Acquires of one pipe in progress: as many as may wait for one name.
 const ACQUIRES_MAX: usize = 4_096;
-/// All calls in progress. However many acquires a client has waiting, it can keep its sessions alive and release locks.
+/// All calls in progress. However many acquires a client has waiting, it can keep its sessions alive and
+/// release locks.
 const CALLS_MAX: usize = 2 * ACQUIRES_MAX;
 /// When so many bytes wait to be written, the member stops reading.
 const OUT_BYTES_MAX: usize = 256 << 10;
@@ -60,7 +61,8 @@ pub(super) async fn serve(api: &Api, slot: &Slot, batching: Batching, stream: Tc
     }
 }
 
-/// Answers a call and measures the time. A pipe with an acquire in progress counts as a connection that waits.
+/// Answers a call and measures the time. A pipe with an acquire in progress counts as a connection that
+/// waits.
 pub(in crate::http) async fn answer(
     api: &Api,
     waiting: &PipeWaiting,
@@ -81,8 +83,8 @@ pub(in crate::http) async fn answer(
     answer
 }
 
-/// Answers requests until the client disconnects or breaks a rule, or until `closing` resolves and all calls are
-/// answered. Calls `busy` when the first call begins and when the last one has ended.
+/// Answers requests until the client disconnects or breaks a rule, or until `closing` resolves and all calls
+/// are answered. Calls `busy` when the first call begins and when the last one has ended.
 async fn converse<A: Future<Output = Answer>>(
     mut reader: FrameReader<impl AsyncRead + Unpin>,
     mut writer: impl AsyncWrite + Unpin,
@@ -119,7 +121,8 @@ async fn converse<A: Future<Output = Answer>>(
                     Some([]) => put_raw(&mut out, &[], RESPONSE_BYTES_MAX)?,
                     Some(frame) => match decode(frame)? {
                         Request { id, call } if calls.len() >= calls_max(&call) => {
-                            let detail = "too many calls of this pipe are in progress; nothing was done for this one";
+                            let detail = "too many calls of this pipe are in progress; nothing was done for \
+                                this one";
                             let answer = Err(Problem::new(Reason::Overloaded, detail));
                             put(&mut out, &Response { id, answer }, RESPONSE_BYTES_MAX)?;
                         }
@@ -127,7 +130,8 @@ async fn converse<A: Future<Output = Answer>>(
                     },
                 }
             }
-            // The service has stopped before: all calls in progress are being answered, and no other is taken.
+            // The service has stopped before: all calls in progress are being answered, and no other is
+            // taken.
             () = &mut closing, if open => open = false,
             // In a block, so that the timer is made only if the write has to wait.
             () = async { sleep_until(written_by).await }, if !out.is_empty() => {
@@ -135,7 +139,9 @@ async fn converse<A: Future<Output = Answer>>(
             }
             _ = silence.tick() => {
                 if !take(&mut received) {
-                    return Err(io::Error::new(io::ErrorKind::TimedOut, "the client has sent nothing for too long"));
+                    return Err(
+                        io::Error::new(io::ErrorKind::TimedOut, "the client has sent nothing for too long")
+                    );
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! The member's end of the pipe: the calls of a session in binary, many at once over one connection.
 //!
-//! `GET /v1/pipe` with the right `Upgrade` is answered with 101, and from then on a separate task serves the connection
-//! (`connection.rs`). The crate [`lock_api`] describes the protocol.
+//! `GET /v1/pipe` with the right `Upgrade` is answered with 101, and from then on a separate task serves the
+//! connection (`connection.rs`). The crate [`lock_api`] describes the protocol.
 
 mod connection;
 

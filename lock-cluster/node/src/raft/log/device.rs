@@ -1,7 +1,7 @@
 //! The device that a log is written to: a directory, or the simulation's model of a disk.
 //!
-//! Writes are visible to readers at once, and become durable in order, some time later; `flush` reports when. A crash may lose
-//! the end of what was not flushed.
+//! Writes are visible to readers at once, and become durable in order, some time later; `flush` reports when.
+//! A crash may lose the end of what was not flushed.
 
 use std::io;
 use std::ops::Range;

@@ -2,16 +2,17 @@
 //!
 //! Its settings, and why:
 //!
-//! * `flush_batch_wait` is zero. The default waits a millisecond for more entries before each fsync, and the batcher has
-//!   waited already. Flushes still share an fsync if the disk is busy (`group_flush.rs`).
-//! * The files (4 MiB) and the cache are small. The crate removes purged entries by whole files, and keeps the entries of the
-//!   open file in memory: with the default of 1 GiB, that much memory would hold purged entries.
+//! * `flush_batch_wait` is zero. The default waits a millisecond for more entries before each fsync, and the
+//!   batcher has waited already. Flushes still share an fsync if the disk is busy (`group_flush.rs`).
+//! * The files (4 MiB) and the cache are small. The crate removes purged entries by whole files, and keeps
+//!   the entries of the open file in memory: with the default of 1 GiB, that much memory would hold purged
+//!   entries.
 //! * The replay buffer is small. The default allocates 64 MiB to open a log of three entries.
-//! * A record that ends with the file is cut off when the log is opened. A crash leaves such a record, and it was never
-//!   acknowledged. Any other damage stops the member at its start.
+//! * A record that ends with the file is cut off when the log is opened. A crash leaves such a record, and it
+//!   was never acknowledged. Any other damage stops the member at its start.
 //!
-//! A damaged *length* would look like a record that ends with the file, and everything behind it would be cut off. So each
-//! value has its length twice, the second time inverted.
+//! A damaged *length* would look like a record that ends with the file, and everything behind it would be cut
+//! off. So each value has its length twice, the second time inverted.
 //!
 //! The directory is locked, so that a second process cannot use it. The crate's own lock is an empty
 //! file, which a tool that cleans up may delete.
@@ -147,7 +148,8 @@ pub(super) fn open<T: Types>(dir: &Path) -> io::Result<RaftLog<T>> {
         .map_err(|error| io::Error::new(error.kind(), format!("the log in {shown}: {error}")))
 }
 
-/// Returns a name of `dir` in UTF-8, because the crate accepts no other. Linux has one for each directory that is open.
+/// Returns a name of `dir` in UTF-8, because the crate accepts no other. Linux has one for each directory
+/// that is open.
 fn as_text(dir: &Path) -> io::Result<String> {
     if let Some(text) = dir.to_str() {
         return Ok(text.to_owned());
@@ -155,7 +157,8 @@ fn as_text(dir: &Path) -> io::Result<String> {
     if !Path::new("/proc/self/fd").exists() {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "the data directory's name is not UTF-8"));
     }
-    // Never closed: the crate's thread can outlive the log, and the number must not name another directory then.
+    // Never closed: the crate's thread can outlive the log, and the number must not name another directory
+    // then.
     Ok(format!("/proc/self/fd/{}", std::fs::File::open(dir)?.into_raw_fd()))
 }
 
@@ -207,8 +210,8 @@ impl LogDevice for DiskLog {
     }
 
     fn save_committed(&mut self, committed: Position) -> io::Result<()> {
-        // Not flushed: the next append does that. If it is lost, a restarted member learns it from the leader. A flush of its
-        // own would double the number of fsyncs.
+        // Not flushed: the next append does that. If it is lost, a restarted member learns it from the
+        // leader. A flush of its own would double the number of fsyncs.
         self.log().commit(Record(committed)).map(drop)
     }
 
@@ -245,7 +248,8 @@ impl Types for DiskTypes {
 /// Called on the writer thread after the fsync.
 pub(super) struct OnFlush {
     done: Flushed,
-    /// The fault point `raft.append`: sleeping here delays this flush and all later ones, as a slow disk does.
+    /// The fault point `raft.append`: sleeping here delays this flush and all later ones, as a slow disk
+    /// does.
     delay: Option<Duration>,
     watch: DiskWatch,
 }
@@ -260,8 +264,8 @@ impl Callback for OnFlush {
     }
 }
 
-/// A value as it is in the file: its length, the inverted length, and the encoded value. The crate adds a checksum to each
-/// record.
+/// A value as it is in the file: its length, the inverted length, and the encoded value. The crate adds a
+/// checksum to each record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Record<T>(pub(super) T);
 

@@ -1,4 +1,5 @@
-//! Reads a log of version 0.1. It stored positions and votes as numbers of fixed width; its payloads are today's.
+//! Reads a log of version 0.1. It stored positions and votes as numbers of fixed width; its payloads are
+//! today's.
 
 use std::fs::File;
 use std::io;

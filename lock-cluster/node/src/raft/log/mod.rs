@@ -1,7 +1,7 @@
 //! The durable log and the durable vote, in the form that the consensus library needs.
 //!
-//! 1. An append can be read when `append` returns, and is reported as flushed after its fsync, in order. The leader does not
-//!    count itself into the majority before that.
+//! 1. An append can be read when `append` returns, and is reported as flushed after its fsync, in order. The
+//!    leader does not count itself into the majority before that.
 //! 2. A vote is on disk before `save_vote` returns. A member that forgot its vote could vote twice, and one
 //!    term could have two leaders.
 //! 3. The log has no gaps.
@@ -30,9 +30,11 @@ use self::device::{DeviceState, LogDevice};
 use super::types::{Cfg, LogEntry, Position, Vote};
 use crate::runtime::ServiceRt;
 
-/// The size of the entries in one request to a follower. With the largest entry added, it still fits into a frame.
+/// The size of the entries in one request to a follower. With the largest entry added, it still fits into a
+/// frame.
 const READ_BYTES_MAX: usize = 1 << 20;
-/// Entries that are read at once to be applied, so that a member that catches up does not read its whole log into memory.
+/// Entries that are read at once to be applied, so that a member that catches up does not read its whole log
+/// into memory.
 const APPLY_ENTRIES_MAX: u64 = 64;
 
 /// The log of one member. Clones share it.
@@ -188,7 +190,8 @@ impl<R: ServiceRt> RaftLogStorage<Cfg<R>> for LogStore<R> {
     }
 
     async fn purge(&mut self, upto: Position) -> io::Result<()> {
-        // The flush removes whole files. Nothing waits for it: a lost purge is repeated after the next snapshot.
+        // The flush removes whole files. Nothing waits for it: a lost purge is repeated after the next
+        // snapshot.
         self.with(|device| {
             device.purge(upto)?;
             device.flush(Box::new(|_| {}))

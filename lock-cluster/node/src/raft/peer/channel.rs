@@ -1,17 +1,18 @@
 //! Encrypted connections between members: the Noise protocol with the cluster's secret as pre-shared key.
 //!
-//! Pattern `NNpsk0` (<https://noiseprotocol.org/noise.html>, section 9): the opening end sends a fresh public key,
-//! authenticated with the secret; the accepting end answers with its public key. Then both ends have proved that they know
-//! the secret, and they share new keys. A recorded connection stays secret even if the cluster's secret becomes known later.
-//! A caller that does not know the secret gets no answer. But an attacker who reads the network traffic can record the first
-//! message and test guesses with it, so the secret must be long and random.
+//! Pattern `NNpsk0` (<https://noiseprotocol.org/noise.html>, section 9): the opening end sends a fresh public
+//! key, authenticated with the secret; the accepting end answers with its public key. Then both ends have
+//! proved that they know the secret, and they share new keys. A recorded connection stays secret even if the
+//! cluster's secret becomes known later. A caller that does not know the secret gets no answer. But an
+//! attacker who reads the network traffic can record the first message and test guesses with it, so the
+//! secret must be long and random.
 //!
-//! After that, the connection carries records: a length in two bytes, little-endian, and an encrypted message. Their
-//! contents, joined, are the frames of [`lock_api::frame`]. Whatever is waiting to be written becomes one record, so a busy
-//! connection encrypts few large ones.
+//! After that, the connection carries records: a length in two bytes, little-endian, and an encrypted
+//! message. Their contents, joined, are the frames of [`lock_api::frame`]. Whatever is waiting to be written
+//! becomes one record, so a busy connection encrypts few large ones.
 //!
-//! Without a configured secret the key is the hash of an empty text. `NodeConfig::validate` allows that on loopback
-//! addresses only.
+//! Without a configured secret the key is the hash of an empty text. `NodeConfig::validate` allows that on
+//! loopback addresses only.
 
 use std::io;
 use std::sync::Arc;
@@ -262,7 +263,8 @@ impl Receiver {
         }
     }
 
-    /// Does the same as [`Receiver::next`], but fails if nothing arrives for `silence`. The frame may take longer.
+    /// Does the same as [`Receiver::next`], but fails if nothing arrives for `silence`. The frame may take
+    /// longer.
     pub(super) async fn next_unless_silent(&mut self, silence: Duration) -> io::Result<Option<Bytes>> {
         loop {
             let parts = self.parts.count();

@@ -34,8 +34,8 @@ impl RaftNetworkFactory<C> for PeerNetwork {
 
     async fn new_client(&mut self, target: u64, node: &PeerNode) -> PeerLink {
         if node.disk.is_none() {
-            // It was added just now. The disk that it has shown before may not be recorded: the member may have been
-            // removed since, and come back under its id with another disk.
+            // It was added just now. The disk that it has shown before may not be recorded: the member may
+            // have been removed since, and come back under its id with another disk.
             self.peers.forget_disk(target);
             self.close_spares(|hello| hello.to == target && hello.purpose == Purpose::Append);
         }
@@ -146,8 +146,8 @@ impl Peer {
             }
             Err(error) => {
                 self.report(&error);
-                // The library pauses only when it has taken a request from its input, which it has not yet. Without this
-                // pause it would try thousands of times a second to reach a member that is down.
+                // The library pauses only when it has taken a request from its input, which it has not yet.
+                // Without this pause it would try thousands of times a second to reach a member that is down.
                 sleep(RECONNECT_PAUSE).await;
                 Err(unreachable(error))
             }

@@ -1,4 +1,5 @@
-//! Reports a failed connection to the consensus library. The kind of error decides when the library tries again.
+//! Reports a failed connection to the consensus library. The kind of error decides when the library tries
+//! again.
 
 use std::io;
 use std::time::Duration;
@@ -14,8 +15,8 @@ pub(super) fn late(what: &str) -> io::Error {
 
 pub(super) fn silent_for(time: Duration) -> io::Error {
     let why = format!(
-        "it has not answered for {} ms, so it is frozen, cut off or very far away. If it is far away, raise {SETTING} \
-         on all members",
+        "it has not answered for {} ms, so it is frozen, cut off or very far away. If it is far away, raise \
+         {SETTING} on all members",
         time.as_millis()
     );
     io::Error::new(io::ErrorKind::TimedOut, why)

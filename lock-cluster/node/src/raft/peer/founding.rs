@@ -1,11 +1,14 @@
-//! The questions that a node asks the others outside of Raft: to found the cluster, and to learn whether it is a member.
+//! The questions that a node asks the others outside of Raft: to found the cluster, and to learn whether it
+//! is a member.
 //!
-//! * **A cluster is founded by all configured members together.** The one with the lowest id asks all others, and founds
-//!   the cluster when each of them has answered that it belongs to none (decision 0021). One that belongs to a cluster
-//!   says so; then this node has lost its disk, or was never a member, and waits to be added. A founder without others
-//!   first waits whether a leader connects to it: its cluster may have grown, and its disk been lost.
-//! * **A removed node learns that it was removed.** A leader stops sending to a member when it writes the removal, so the
-//!   member may never receive that entry. A node without contact to a leader therefore asks all members that it knows.
+//! * **A cluster is founded by all configured members together.** The one with the lowest id asks all others,
+//!   and founds the cluster when each of them has answered that it belongs to none (decision 0021). One that
+//!   belongs to a cluster says so; then this node has lost its disk, or was never a member, and waits to be
+//!   added. A founder without others first waits whether a leader connects to it: its cluster may have grown,
+//!   and its disk been lost.
+//! * **A removed node learns that it was removed.** A leader stops sending to a member when it writes the
+//!   removal, so the member may never receive that entry. A node without contact to a leader therefore asks
+//!   all members that it knows.
 //! * **A node that has lost its disk** learns it in the same way: the others refuse it (`hello.rs`).
 
 use std::collections::BTreeMap;
@@ -79,8 +82,9 @@ impl Founding {
                 logged = Instant::now();
                 tracing::warn!(
                     cluster.id = self.network.identity.cluster().map(tracing::field::display),
-                    "this process has nothing of the cluster's log, and waits for its leader. If it is a new member, add it \
-                     (lockctl members add). Otherwise, check that the other members run, and read their logs"
+                    "this process has nothing of the cluster's log, and waits for its leader. If it is a new \
+                     member, add it (lockctl members add). Otherwise, check that the other members run, and \
+                     read their logs"
                 );
             }
             sleep(CHECK_EVERY).await;
@@ -119,8 +123,8 @@ impl Founding {
                 logged = Instant::now();
                 tracing::warn!(
                     ?missing,
-                    "the cluster is founded when all members have answered. Check that the missing ones run, and that this \
-                     member can reach their addresses in --member"
+                    "the cluster is founded when all members have answered. Check that the missing ones run, \
+                     and that this member can reach their addresses in --member"
                 );
             }
             sleep(ASK_EVERY).await;

@@ -1,17 +1,18 @@
 //! Checks which node is at the other end of a connection, and whether it belongs to this cluster.
 //!
-//! Both ends know the cluster's secret when this begins (`channel.rs`). The opening end sends a [`Hello`], the accepting
-//! end a [`Welcome`], which may be a refusal. An end is refused when
+//! Both ends know the cluster's secret when this begins (`channel.rs`). The opening end sends a [`Hello`],
+//! the accepting end a [`Welcome`], which may be a refusal. An end is refused when
 //!
 //! * it looks for another member: addresses change hands;
 //! * it belongs to another cluster, which has the same secret;
-//! * its disk is not the one that the log records for this member: then its votes and entries are lost, and it must not
-//!   take part until it was removed and added again (decision 0016).
+//! * its disk is not the one that the log records for this member: then its votes and entries are lost, and
+//!   it must not take part until it was removed and added again (decision 0016).
 //!
-//! The last refusal stops a node. So it counts only from a node whose own disk is the one that the log records.
+//! The last refusal stops a node. So it counts only from a node whose own disk is the one that the log
+//! records.
 //!
-//! The opening end also sends the position of the newest membership that it knows. A node that knows an older one has an
-//! outdated record of disks, and does not refuse anyone because of it.
+//! The opening end also sends the position of the newest membership that it knows. A node that knows an older
+//! one has an outdated record of disks, and does not refuse anyone because of it.
 //!
 //! Both ends add [`Notes`] to their greeting. A member that they show to be an older copy closes
 //! the connection. Only the notes of the accepting end can change anything (`peers.rs`).
@@ -73,8 +74,8 @@ pub(super) enum Refusal {
     )]
     OtherCluster { opening: ClusterId, accepting: ClusterId },
     #[error(
-        "it has another disk than the log records for this member, so what it voted and acknowledged is lost. Remove \
-         the member, and add it again with an empty data directory"
+        "it has another disk than the log records for this member, so what it voted and acknowledged is \
+         lost. Remove the member, and add it again with an empty data directory"
     )]
     LostDisk,
 }
@@ -90,8 +91,8 @@ pub(super) fn has_lost_its_disk(error: &io::Error) -> bool {
     refused.is_some_and(|Refused(why)| *why == Refusal::LostDisk)
 }
 
-/// Says hello, and returns the disk of the accepting end. It must be the `recorded` one, if there is a record.
-/// `called_at` is the address to which the channel was opened.
+/// Says hello, and returns the disk of the accepting end. It must be the `recorded` one, if there is a
+/// record. `called_at` is the address to which the channel was opened.
 pub(super) async fn introduce(
     channel: &mut Channel,
     hello: &Hello,
@@ -106,7 +107,8 @@ pub(super) async fn introduce(
     let is_recorded = recorded.is_none_or(|recorded| recorded == disk);
     match refusal {
         Some(Refusal::LostDisk) if !is_recorded => Err(denied(
-            "the peer says that this member has lost its disk, but its own is not the one that the log records",
+            "the peer says that this member has lost its disk, but its own is not the one that the log \
+             records",
         )),
         Some(why) => Err(io::Error::new(io::ErrorKind::PermissionDenied, Refused(why))),
         None if !is_recorded => Err(denied(format!("the peer was refused: {}", Refusal::LostDisk))),
@@ -114,8 +116,8 @@ pub(super) async fn introduce(
     }
 }
 
-/// Receives the hello of an opening end, and answers it. `recorded` returns the disk that a member must have, given the
-/// newest membership that it knows.
+/// Receives the hello of an opening end, and answers it. `recorded` returns the disk that a member must have,
+/// given the newest membership that it knows.
 pub(super) async fn receive(
     channel: &mut Channel,
     me: PeerId,

@@ -37,7 +37,8 @@ impl Mark {
             Ok(()) => why,
             Err(error) => {
                 format!(
-                    "{why}. It could not write that down ({error}), so do not start it on this directory again"
+                    "{why}. It could not write that down ({error}), so do not start it on this directory \
+                     again"
                 )
             }
         }

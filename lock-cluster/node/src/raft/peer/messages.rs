@@ -131,7 +131,8 @@ pub(super) struct SnapshotHeader {
     pub(super) state_bytes: u64,
 }
 
-/// The answer, when the snapshot was installed or refused. Until then empty frames say that the member is working.
+/// The answer, when the snapshot was installed or refused. Until then empty frames say that the member is
+/// working.
 #[derive(Serialize, Deserialize)]
 pub(super) enum SnapshotAnswer {
     Done(Vote),

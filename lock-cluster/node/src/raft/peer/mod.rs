@@ -1,24 +1,24 @@
 //! Connections between members.
 //!
-//! Every connection is encrypted with the cluster's secret (`channel`). Then both ends say who they are (`hello`). What
-//! follows are length-delimited frames, and their answers in the same order:
+//! Every connection is encrypted with the cluster's secret (`channel`). Then both ends say who they are
+//! (`hello`). What follows are length-delimited frames, and their answers in the same order:
 //!
-//! * **append** connections carry `AppendEntries`. The leader keeps one to each follower for entries and one for
-//!   heartbeats, so that a heartbeat never waits behind a megabyte of log. Many requests are sent before the first
-//!   answer is back; the library's default would wait for each.
-//! * **call** connections carry votes, pre-votes, leader transfers and questions about the membership (`founding`),
-//!   one at a time.
+//! * **append** connections carry `AppendEntries`. The leader keeps one to each follower for entries and one
+//!   for heartbeats, so that a heartbeat never waits behind a megabyte of log. Many requests are sent before
+//!   the first answer is back; the library's default would wait for each.
+//! * **call** connections carry votes, pre-votes, leader transfers and questions about the membership
+//!   (`founding`), one at a time.
 //! * **snapshot** connections carry a header, the state in parts, and one answer.
 //!
 //! `network` opens the connections, and `standby` keeps some ready for the next election.
 //! `older_copy` notices that this member has lost votes or entries, and `mark` remembers that.
 //!
-//! A peer may be slow, dead, stopped or hostile. So frames have a maximal size, which is checked before memory is
-//! allocated; connecting, each write, each answer and each silence have a deadline; and connections that have not proved to
-//! know the secret are few and short.
+//! A peer may be slow, dead, stopped or hostile. So frames have a maximal size, which is checked before
+//! memory is allocated; connecting, each write, each answer and each silence have a deadline; and connections
+//! that have not proved to know the secret are few and short.
 //!
-//! The sending side has no task per connection. The library polls the stream of answers, and that also writes the requests
-//! (`pump`). When the library drops the stream, nothing is left to abort.
+//! The sending side has no task per connection. The library polls the stream of answers, and that also writes
+//! the requests (`pump`). When the library drops the stream, nothing is left to abort.
 
 mod channel;
 mod client;

@@ -30,9 +30,9 @@ use crate::timing::Timing;
 /// Spares for one member and one purpose. Further ones are closed.
 const SPARES_MAX: usize = 4;
 
-const NOT_LISTED: &str = "it is missing from --member, and all addresses in that list are new. So this may be a \
-    copy of a cluster, which must not call the address in its log. Add the member to --member; in a copy, do \
-    not give it the address of its original";
+const NOT_LISTED: &str = "it is missing from --member, and all addresses in that list are new. So this may \
+    be a copy of a cluster, which must not call the address in its log. Add the member to --member; in a \
+    copy, do not give it the address of its original";
 
 /// What a node needs to reach the other members. Clones share the spares.
 #[derive(Clone)]

@@ -4,7 +4,8 @@
 
 use std::time::Duration;
 
-/// Requests to one follower without an answer. Together with their size it limits what a slow follower costs the leader.
+/// Requests to one follower without an answer. Together with their size it limits what a slow follower costs
+/// the leader.
 pub const WINDOW: usize = 256;
 /// Connecting and the handshake together: three round trips, and time for TCP to repeat a lost packet.
 pub const CONNECT_DEADLINE: Duration = Duration::from_secs(5);
@@ -12,8 +13,8 @@ pub const CONNECT_DEADLINE: Duration = Duration::from_secs(5);
 pub const SPARES: usize = 2;
 /// How often a member measures its round trip to each other one, and replaces used spares.
 pub const MEASURE_EVERY: Duration = Duration::from_secs(1);
-/// From a failed connection for entries to the next try. Short, because a member that comes back must be contacted by its leader
-/// before it asks for votes.
+/// From a failed connection for entries to the next try. Short, because a member that comes back must be
+/// contacted by its leader before it asks for votes.
 pub const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 /// How long a connection may make no progress while a byte waits to be written or an answer is to come.
 pub const STALL_DEADLINE: Duration = Duration::from_secs(2);

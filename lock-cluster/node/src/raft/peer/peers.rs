@@ -240,8 +240,8 @@ impl Peers {
     }
 }
 
-/// Limits what is logged about connections that fail: a member that is down is tried ten times a second, and strangers can
-/// be refused ten thousand times a second.
+/// Limits what is logged about connections that fail: a member that is down is tried ten times a second, and
+/// strangers can be refused ten thousand times a second.
 #[derive(Debug, Default)]
 pub(super) struct Problems(Mutex<BTreeMap<u64, (String, Instant)>>);
 

@@ -1,12 +1,12 @@
 //! Sends one stream of log entries over one connection.
 //!
-//! The library polls the stream of answers, and that drives everything: each step receives an answer, writes what is
-//! waiting, or takes the next request from the library. Answers come before writing and writing before reading ahead, so
-//! that a slow follower slows down the reading instead of filling memory. Every branch of the `select!` may be dropped
-//! half-way without losing anything.
+//! The library polls the stream of answers, and that drives everything: each step receives an answer, writes
+//! what is waiting, or takes the next request from the library. Answers come before writing and writing
+//! before reading ahead, so that a slow follower slows down the reading instead of filling memory. Every
+//! branch of the `select!` may be dropped half-way without losing anything.
 //!
-//! All deadlines share one timer. It is reset only when it has fired or something is due earlier, because resetting it
-//! for every step would often cost more than the step itself.
+//! All deadlines share one timer. It is reset only when it has fired or something is due earlier, because
+//! resetting it for every step would often cost more than the step itself.
 
 use std::io;
 use std::pin::Pin;
@@ -80,8 +80,8 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
         }
     }
 
-    /// The next answer; `None` when all are in and there is nothing more to send. An error ends the stream and the
-    /// connection: the library continues after the last answer that it got.
+    /// The next answer; `None` when all are in and there is nothing more to send. An error ends the stream
+    /// and the connection: the library continues after the last answer that it got.
     pub(super) async fn next(&mut self) -> Option<Reply> {
         let mut channel = self.channel.take()?;
         loop {

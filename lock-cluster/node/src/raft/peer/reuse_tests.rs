@@ -100,7 +100,10 @@ async fn a_call_whose_connection_is_silent_is_repeated_over_a_new_one() {
     };
     let mut link = network.new_client(2, &node).await;
     tokio::select! {
-        answer = link.vote(VoteRequest::new(vote, None), RPCOption::new(DEADLINE)) => assert_eq!(answer.unwrap().vote, vote),
+        answer = link.vote(
+            VoteRequest::new(vote, None),
+            RPCOption::new(DEADLINE)
+        ) => assert_eq!(answer.unwrap().vote, vote),
         () = answering => {}
     }
 }

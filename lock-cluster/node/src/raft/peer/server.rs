@@ -34,8 +34,8 @@ use super::peers::Peers;
 use crate::faults::NodeFaults;
 use crate::runtime::Tokio;
 
-/// Connections at once. A member has about six. When all slots are taken, the oldest connection that has not proved to
-/// be a member's makes room for the next one.
+/// Connections at once. A member has about six. When all slots are taken, the oldest connection that has not
+/// proved to be a member's makes room for the next one.
 const CONNECTIONS_MAX: usize = 512;
 /// Answers that are written with one system call.
 const ANSWERS_AT_ONCE: usize = 64;
@@ -64,7 +64,10 @@ impl PeerPort {
                 accepted = listener.accept() => match accepted {
                     Ok((stream, from)) => match slots.take() {
                         Some(slot) => drop(connections.spawn(self.clone().connection(stream, from, slot))),
-                        None => tracing::warn!(peer.addr = %from, "members have all connections of the peer port"),
+                        None => tracing::warn!(
+                            peer.addr = %from,
+                            "members have all connections of the peer port"
+                        ),
                     },
                     Err(error) => {
                         // Mostly because too many files are open. Trying again at once would not help.
@@ -105,7 +108,8 @@ impl PeerPort {
         slot.work();
         match hello.purpose {
             Purpose::Append => {
-                // Noted before any entry comes: if this node has lost its disk, the leader closes the connection now.
+                // Noted before any entry comes: if this node has lost its disk, the leader closes the
+                // connection now.
                 self.peers.note_leader();
                 self.append(hello, channel, reads_signs_of_life).await
             }
@@ -114,8 +118,8 @@ impl PeerPort {
         }
     }
 
-    /// Joins the cluster of a node that sends entries or a snapshot or asks for a vote, if this node belongs to none. It
-    /// joins before it handles the request.
+    /// Joins the cluster of a node that sends entries or a snapshot or asks for a vote, if this node belongs
+    /// to none. It joins before it handles the request.
     async fn join(&self, cluster: Option<ClusterId>) -> io::Result<()> {
         let cluster = cluster.ok_or_else(|| denied("it belongs to no cluster"))?;
         if self.identity.is_of(cluster) {
@@ -257,8 +261,8 @@ impl PeerPort {
         })
     }
 
-    /// The position of the committed membership, if the peer is not part of it and knows an older one. A peer that knows
-    /// none was never a member: it is being added, or waits for that.
+    /// The position of the committed membership, if the peer is not part of it and knows an older one. A peer
+    /// that knows none was never a member: it is being added, or waits for that.
     fn removed(&self, peer: u64, known: Option<Position>) -> Option<Position> {
         let metrics = self.consensus.raft().metrics();
         let metrics = metrics.borrow_watched();

@@ -90,8 +90,8 @@ fn report(peer: &Peer, round_trip: Duration, slowness: &mut Slowness) {
     let ms = round_trip.as_millis();
     match slowness.note(round_trip) {
         Some(Change::Slower) => tracing::warn!(
-            "member {id} answers slowly: a round trip took {ms} ms, and at most {} ms are expected. The cluster may \
-             fail to grant locks. {}",
+            "member {id} answers slowly: a round trip took {ms} ms, and at most {} ms are expected. The \
+             cluster may fail to grant locks. {}",
             timing.max_round_trip().as_millis(),
             advice(round_trip)
         ),

@@ -24,7 +24,8 @@ fn release(id: u64) -> Command {
     Command::Release { session_id: SESSION, acquire_id: AcquireId::new(id) }
 }
 
-/// Returns the queue of a node in which the request 1 holds `a` and `b`, and that has then applied these commands.
+/// Returns the queue of a node in which the request 1 holds `a` and `b`, and that has then applied these
+/// commands.
 fn queue_after(applied: &[Command]) -> (Queue, Collector) {
     let (ttl, label) = (TtlMs::new(5_000).unwrap(), Label::parse("test").unwrap());
     let mut commands =

@@ -1,7 +1,7 @@
 //! A follower and a client that stop reading. The memory of the other nodes must not grow.
 //!
-//! They miss much more than a node keeps in memory on purpose: the cache of the log and its open chunk, 4 MiB each, which
-//! are filled first.
+//! They miss much more than a node keeps in memory on purpose: the cache of the log and its open chunk, 4 MiB
+//! each, which are filled first.
 
 use std::fs;
 use std::sync::Arc;

@@ -1,10 +1,10 @@
 //! Real node processes that are killed, frozen or stop reading, and clocks that jump.
 //!
-//! The simulation (`lock-sim`) tests the protocol under random faults. These tests cover what it replaces with models:
-//! signals, sockets, memory and the system's clocks. Each protects one promise.
+//! The simulation (`lock-sim`) tests the protocol under random faults. These tests cover what it replaces
+//! with models: signals, sockets, memory and the system's clocks. Each protects one promise.
 //!
-//! No test here limits how long something takes, so they can run beside any other test. The promised times are checked on
-//! virtual clocks: in `cluster_tests::expiry`, and in the simulation's scenario `elections`.
+//! No test here limits how long something takes, so they can run beside any other test. The promised times
+//! are checked on virtual clocks: in `cluster_tests::expiry`, and in the simulation's scenario `elections`.
 
 #![allow(clippy::unwrap_used)]
 

@@ -1,5 +1,5 @@
-//! Hostile connections to both ports: wrong bytes, half messages, silence, thousands of connections, slow senders. Each is
-//! refused or times out, their number is limited, and the cluster continues meanwhile.
+//! Hostile connections to both ports: wrong bytes, half messages, silence, thousands of connections, slow
+//! senders. Each is refused or times out, their number is limited, and the cluster continues meanwhile.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -46,7 +46,8 @@ struct Crowd {
     _turn: MutexGuard<'static, ()>,
 }
 
-/// Opens [`CROWD`] connections, or fewer if they would take over three quarters of the files that this process may open.
+/// Opens [`CROWD`] connections, or fewer if they would take over three quarters of the files that this
+/// process may open.
 async fn crowd(addr: &str) -> Crowd {
     static TURN: Mutex<()> = Mutex::const_new(());
     let turn = TURN.lock().await;
@@ -120,7 +121,8 @@ async fn a_crowd_of_idle_connections_makes_room_for_requests() {
     for _ in 0..3 {
         fleet.grants().await;
     }
-    // A replaced connection closes a moment after it has lost its slot. This wait is far shorter than the idle timeout.
+    // A replaced connection closes a moment after it has lost its slot. This wait is far shorter than the
+    // idle timeout.
     let closed = timeout(Duration::from_secs(20), async {
         while fleet.open_files(leader) >= 256 + 200 {
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -188,7 +190,11 @@ async fn requests_that_arrive_too_slowly_are_closed() {
     let addr = fleet.client_addr(leader);
     let head = format!("GET /v1/locks HTTP/1.1\r\nhost: {addr}\r\nx-slow: ");
     let body = format!(
-        "PUT /v1/sessions/{} HTTP/1.1\r\nhost: {addr}\r\ncontent-type: application/json\r\ncontent-length: 60000\r\n\r\n",
+        "PUT /v1/sessions/{} HTTP/1.1\r\n\
+         host: {addr}\r\n\
+         content-type: application/json\r\n\
+         content-length: 60000\r\n\
+         \r\n",
         uuid::Uuid::new_v4()
     );
     let mut heads: Vec<_> =

@@ -64,7 +64,8 @@ async fn acquire_until_the_end(
 }
 
 impl Fleet {
-    /// Starts a node whose files cannot grow beyond a few blocks of 512 bytes. Further writes fail, as on a full disk.
+    /// Starts a node whose files cannot grow beyond a few blocks of 512 bytes. Further writes fail, as on a
+    /// full disk.
     fn start_without_room(&mut self, at: usize) {
         const BLOCKS: u32 = if thorough::enabled!() { 128 } else { 48 };
         let roomy = self.command(at, &[]);
@@ -80,8 +81,8 @@ impl Fleet {
     }
 }
 
-/// Mounts a file system of 192 KiB in a new namespace, and runs a node on it until it is full. When the file `room` exists,
-/// the file system gets 64 MiB, and a node runs on it again.
+/// Mounts a file system of 192 KiB in a new namespace, and runs a node on it until it is full. When the file
+/// `room` exists, the file system gets 64 MiB, and a node runs on it again.
 const ON_A_SMALL_DISK: &str = r#"
     mount -t tmpfs -o size=192k none "$DIR" || exit 1
     "$0" "$@" && exit 1

@@ -1,9 +1,11 @@
 //! I11: the records of all services agree about each purchase.
 //!
-//! A purchase that has ended has left a hold in inventory, a payment in billing and entries in the ledger. None of them changes
-//! any more, so each must say what the purchase says. A finding names the purchase and the two records that disagree.
+//! A purchase that has ended has left a hold in inventory, a payment in billing and entries in the ledger.
+//! None of them changes any more, so each must say what the purchase says. A finding names the purchase and
+//! the two records that disagree.
 //!
-//! Each service compares its own tables with each other, because only it can read them. Its findings count here, too.
+//! Each service compares its own tables with each other, because only it can read them. Its findings count
+//! here, too.
 
 use std::collections::HashSet;
 use std::fmt::Display;

@@ -1,4 +1,5 @@
-//! One function per promise, from I1 to I10; `agreement.rs` has I11. Each returns a verdict and a sentence with the numbers behind it.
+//! One function per promise, from I1 to I10; `agreement.rs` has I11. Each returns a verdict and a sentence
+//! with the numbers behind it.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -204,7 +205,8 @@ fn nothing_unfinished(view: &View<'_>) -> Invariant {
     }
     for purchase in view.purchases().iter().filter(|purchase| purchase.status != PurchaseStatus::Pending) {
         let is_open = |status| matches!(status, PaymentStatus::Authorizing | PaymentStatus::Authorized);
-        // A race can leave several rows of one payment, of which one is ended. I3 counts what the others have charged.
+        // A race can leave several rows of one payment, of which one is ended. I3 counts what the others have
+        // charged.
         let rows = view.payments(purchase.id.as_str());
         if !rows.is_empty() && rows.iter().all(|payment| is_open(payment.status)) {
             let what = format!("{} is {} and its payment is still open", purchase.id, name(purchase.status));

@@ -1,9 +1,9 @@
-//! The audit: reads the records of every service and of the card gateway, and says for each promise whether it was kept.
-//! Pure: records in, verdicts out.
+//! The audit: reads the records of every service and of the card gateway, and says for each promise whether
+//! it was kept. Pure: records in, verdicts out.
 //!
-//! An auditor who trusted one service could be fooled by it. So each number comes from the service that cannot be wrong
-//! about it: tickets from inventory's tickets (not from its counter), charges from the card gateway's ledger (not from
-//! billing), purchases from checkout. A promise then compares two of them.
+//! An auditor who trusted one service could be fooled by it. So each number comes from the service that
+//! cannot be wrong about it: tickets from inventory's tickets (not from its counter), charges from the card
+//! gateway's ledger (not from billing), purchases from checkout. A promise then compares two of them.
 //!
 //! | | what must be true | records |
 //! |---|---|---|
@@ -21,11 +21,11 @@
 //!
 //! I9 (contention never causes a 5xx other than 503) leaves no records: the buyers of a round judge it.
 //!
-//! If a service cannot be read, or a purchase is still pending, the promises that depend on it are *unknown*, unless the
-//! other records already show that they are broken. An audit is complete when the sale is at rest.
+//! If a service cannot be read, or a purchase is still pending, the promises that depend on it are *unknown*,
+//! unless the other records already show that they are broken. An audit is complete when the sale is at rest.
 //!
-//! The services are read one after the other, so a purchase can begin or be cancelled in between. A `fail` therefore counts only
-//! after [`Records::read_again`].
+//! The services are read one after the other, so a purchase can begin or be cancelled in between. A `fail`
+//! therefore counts only after [`Records::read_again`].
 
 mod agreement;
 mod findings;

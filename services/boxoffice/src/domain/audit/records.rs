@@ -32,8 +32,9 @@ pub(crate) struct Records {
 impl Records {
     /// Takes a second reading of checkout, made after all other records were read.
     ///
-    /// A purchase that has begun or changed between the two readings was in progress while the other services were read. So it
-    /// counts as pending. Every other purchase that has ended was at rest all the time, and all its records must fit.
+    /// A purchase that has begun or changed between the two readings was in progress while the other services
+    /// were read. So it counts as pending. Every other purchase that has ended was at rest all the time, and
+    /// all its records must fit.
     pub(crate) fn read_again(&mut self, later: Option<CheckoutRecords>) {
         self.checkout = self.checkout.take().zip(later).map(|(earlier, mut later)| {
             let earlier: HashMap<_, _> =
@@ -205,15 +206,15 @@ impl<'a> View<'a> {
         self.hold(purchase).map_or(budget, |hold| hold.expires_at.max(budget)) + GRACE
     }
 
-    /// Whether no purchase is pending and no seat is on hold. Before that, numbers of different services may differ,
-    /// because they were read one after the other.
+    /// Whether no purchase is pending and no seat is on hold. Before that, numbers of different services may
+    /// differ, because they were read one after the other.
     pub(super) fn at_rest(&self) -> bool {
         let none_held = self.records.inventory.as_ref().is_some_and(|records| records.event.held == 0);
         self.records.checkout.is_some() && none_held && self.pending().next().is_none()
     }
 
-    /// Returns how many tickets each purchase wanted that was refused as sold out. Without carts of several events, which
-    /// may have been refused for another event.
+    /// Returns how many tickets each purchase wanted that was refused as sold out. Without carts of several
+    /// events, which may have been refused for another event.
     pub(super) fn refused(&self) -> impl Iterator<Item = i64> {
         let refused = |purchase: &&PurchaseRecord| {
             purchase.problem_kind() == Some(ProblemKind::SoldOut)
@@ -222,8 +223,9 @@ impl<'a> View<'a> {
         self.purchases().iter().filter(refused).map(|purchase| purchase.quantity)
     }
 
-    /// Counts the free seats that were refused to buyers. A seat that was on hold or sold for a while was not free: a buyer who was
-    /// refused meanwhile was refused rightly. So is a buyer of two when one seat is left.
+    /// Counts the free seats that were refused to buyers. A seat that was on hold or sold for a while was not
+    /// free: a buyer who was refused meanwhile was refused rightly. So is a buyer of two when one seat is
+    /// left.
     pub(super) fn undersold(&self) -> i64 {
         let Some(inventory) = self.records.inventory.as_ref().filter(|_| self.at_rest()) else {
             return 0;
@@ -237,7 +239,8 @@ impl<'a> View<'a> {
     }
 }
 
-/// Counts the charges of one payment. An authorization that is never captured counts, too: it blocks the buyer's money.
+/// Counts the charges of one payment. An authorization that is never captured counts, too: it blocks the
+/// buyer's money.
 pub(crate) fn charges_in(totals: &LedgerTotals) -> i64 {
     totals.authorizations.max(totals.captures)
 }

@@ -1,11 +1,12 @@
 //! The audit of the whole shop: the audits of all events together, and I12.
 //!
-//! The audit of an event goes from its purchases to their money. A payment does not name its event, so a payment whose purchase
-//! is lost is in no such audit. I12 checks the other direction: each service lists the ids in its tables, and the audit of some
-//! event must have seen each of them. A record that none has seen is a *stray record*.
+//! The audit of an event goes from its purchases to their money. A payment does not name its event, so a
+//! payment whose purchase is lost is in no such audit. I12 checks the other direction: each service lists the
+//! ids in its tables, and the audit of some event must have seen each of them. A record that none has seen is
+//! a *stray record*.
 //!
-//! This is right during a sale, too, if the lists are read before the events. A purchase is saved before its seats are held and
-//! its card is charged, and is never deleted after that.
+//! This is right during a sale, too, if the lists are read before the events. A purchase is saved before its
+//! seats are held and its card is charged, and is never deleted after that.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 

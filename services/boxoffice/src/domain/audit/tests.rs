@@ -334,7 +334,10 @@ proptest! {
     ) {
         let report = report(&honest(capacity, &purchases));
         prop_assert_eq!(report.verdict, Verdict::Pass, "{:#?}", report.invariants);
-        prop_assert_eq!(report.double_charged + report.charged_without_ticket + report.ticket_without_charge, 0);
+        prop_assert_eq!(
+            report.double_charged + report.charged_without_ticket + report.ticket_without_charge,
+            0
+        );
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! The audience: the phones that have joined, and the one poll that they answer.
 //!
-//! The presenter asks a question, closes it, and names the right option when the shop has shown it. Only then does the view have
-//! the tally, so that no phone can follow the majority. A phone remembers its own answer and compares it.
+//! The presenter asks a question, closes it, and names the right option when the shop has shown it. Only then
+//! does the view have the tally, so that no phone can follow the majority. A phone remembers its own answer
+//! and compares it.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -34,7 +35,8 @@ struct Asking {
     asked_at: DateTime<Utc>,
     poll: Poll,
     owner: Option<Owner>,
-    /// Set when its page has left. That page may only have lost its connection, so the answers stay until it repeats the question.
+    /// Set when its page has left. That page may only have lost its connection, so the answers stay until it
+    /// repeats the question.
     is_hidden: bool,
 }
 

@@ -1,7 +1,7 @@
 //! One entry for each phone, in a list of limited length: the answers to a poll, or the phones that joined.
 //!
-//! Phones have no accounts, so one client can invent any number of names. A full list therefore refuses no phone. It drops an
-//! entry of the client that has the most.
+//! Phones have no accounts, so one client can invent any number of names. A full list therefore refuses no
+//! phone. It drops an entry of the client that has the most.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -51,8 +51,9 @@ impl<T: Copy + Eq + Hash> Ballots<T> {
         self.0.retain(|ballot| stays(ballot.value));
     }
 
-    /// Drops an entry of the address with the most entries, and there of the connection with the most. Of those it drops the
-    /// newest one with the most frequent value. A limit per address would refuse the phones of a room, which often share one.
+    /// Drops an entry of the address with the most entries, and there of the connection with the most. Of
+    /// those it drops the newest one with the most frequent value. A limit per address would refuse the
+    /// phones of a room, which often share one.
     fn drop_one_of_the_busiest_client(&mut self) {
         let mut by_address = HashMap::new();
         let mut by_connection = HashMap::new();

@@ -1,7 +1,8 @@
 //! Which pages are open, so that the faults, the scene and the poll of a closed page can be ended.
 //!
-//! A page chooses a random name. It sends the name with its stream, and with each request that starts something. The
-//! stream is the only sign of life that also ends if the browser crashes, and that continues in a background tab.
+//! A page chooses a random name. It sends the name with its stream, and with each request that starts
+//! something. The stream is the only sign of life that also ends if the browser crashes, and that continues
+//! in a background tab.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -17,7 +18,8 @@ const GRACE: Duration = Duration::from_secs(5);
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct ForPage {
-    /// Undoes this request when no `GET /v1/stream` with the same `page` has been open for 5 seconds. Empty for none.
+    /// Undoes this request when no `GET /v1/stream` with the same `page` has been open for 5 seconds. Empty
+    /// for none.
     #[param(example = "")]
     page: Option<String>,
 }
@@ -55,7 +57,8 @@ impl Pages {
         page
     }
 
-    /// Whether the owner has been closed for a while. Call it regularly: it notes when the page was last seen.
+    /// Whether the owner has been closed for a while. Call it regularly: it notes when the page was last
+    /// seen.
     pub(crate) fn has_left(&self, owner: &mut Owner, now: Instant) -> bool {
         if self.streams().iter().filter_map(Weak::upgrade).any(|page| *page == *owner.page) {
             owner.seen_at = now;

@@ -1,7 +1,7 @@
 //! A poll: each phone chooses one option, and may change its choice until the poll is closed.
 //!
-//! The presenter's question (`POST /v1/poll/answers`) and the vote on a scene (`POST /v1/scene/votes`) each have one. They decide
-//! when it closes, and when the phones may see the tally.
+//! The presenter's question (`POST /v1/poll/answers`) and the vote on a scene (`POST /v1/scene/votes`) each
+//! have one. They decide when it closes, and when the phones may see the tally.
 
 use std::net::SocketAddr;
 
@@ -23,7 +23,8 @@ impl Poll {
         Self { options, answers: Ballots::default(), is_closed: false }
     }
 
-    /// Counts an answer that has arrived on the connection `from`. A closed poll refuses it with the words `if_closed`.
+    /// Counts an answer that has arrived on the connection `from`. A closed poll refuses it with the words
+    /// `if_closed`.
     pub(super) fn answer(
         &mut self,
         phone: String,

@@ -1,4 +1,5 @@
-//! A poll, as the API shows it: the presenter's question, the answer of a phone, and what everyone may see of both.
+//! A poll, as the API shows it: the presenter's question, the answer of a phone, and what everyone may see of
+//! both.
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};

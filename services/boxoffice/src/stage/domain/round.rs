@@ -22,8 +22,8 @@ pub(crate) struct StartRound {
     /// How inventory protects the seats: `none`, `process`, `raft`, …
     #[schema(value_type = ticketing_types::Strategy)]
     pub(crate) strategy: String,
-    /// How checkout and billing protect the money: `none`, `process`, `raft`, `raft-unfenced` or `unique` (default: that of
-    /// the strategy).
+    /// How checkout and billing protect the money: `none`, `process`, `raft`, `raft-unfenced` or `unique`
+    /// (default: that of the strategy).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<ticketing_types::ChargeStrategy>)]
     pub(crate) charge_strategy: Option<String>,

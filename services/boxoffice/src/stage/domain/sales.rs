@@ -1,7 +1,7 @@
 //! The last sales, for the page: which buyer got which seat, and when the stock was read and written.
 //!
-//! Every purchase passes through the front door, so it sees the sales of rounds, phones and shells alike. Sales are numbered.
-//! A stream remembers the number of the next sale, and so sends each sale once.
+//! Every purchase passes through the front door, so it sees the sales of rounds, phones and shells alike.
+//! Sales are numbered. A stream remembers the number of the next sale, and so sends each sale once.
 
 use std::collections::VecDeque;
 
@@ -75,7 +75,8 @@ impl Sales {
         self.0.lock().sales.clear();
     }
 
-    /// Returns the sales from this number on as a JSON array, if there are any, and the number of the next sale.
+    /// Returns the sales from this number on as a JSON array, if there are any, and the number of the next
+    /// sale.
     pub(crate) fn since(&self, number: u64) -> (Option<String>, u64) {
         let kept = self.0.lock();
         let new = usize::try_from(kept.next - number).unwrap_or(usize::MAX).min(kept.sales.len());
@@ -92,8 +93,14 @@ mod tests {
     fn each_sale_is_sent_once_and_the_oldest_are_forgotten() {
         let sales = Sales::default();
         let purchase = serde_json::json!({"id": "p", "status": "completed", "buyer": "ana",
-            "items": [{"event_id": "gala", "quantity": 1}], "tickets": [{"id": "t", "event_id": "gala"}],
-            "timings": {"total_ms": 1.0, "lock_wait_ms": 0.5, "section_ms": 1.0, "payment_ms": 1.0, "available_read": 3}});
+        "items": [{"event_id": "gala", "quantity": 1}], "tickets": [{"id": "t", "event_id": "gala"}],
+        "timings": {
+            "total_ms": 1.0,
+            "lock_wait_ms": 0.5,
+            "section_ms": 1.0,
+            "payment_ms": 1.0,
+            "available_read": 3
+        }});
         let purchase: PurchaseView = serde_json::from_value(purchase).expect("a purchase");
         assert_eq!(sales.since(0), (None, 0));
         sales.add(&purchase, None);

@@ -43,8 +43,8 @@ pub(super) async fn show(
 
 /// Ask the phones a question, close it, or name its right option.
 ///
-/// There is one poll at a time, and a restart of the front door ends it. If its `page` comes back after a disconnection
-/// and sends the same poll, the answers still count.
+/// There is one poll at a time, and a restart of the front door ends it. If its `page` comes back after a
+/// disconnection and sends the same poll, the answers still count.
 #[utoipa::path(
     put, path = "/v1/poll", tag = "audience", operation_id = "ask_poll", params(ForPage),
     request_body(content = Question, example = json!({
@@ -64,12 +64,15 @@ pub(super) async fn ask(
 
 /// Answer the poll.
 ///
-/// The front door keeps 2,000 phones and 2,000 answers. In a full list, a new entry replaces one from the client
-/// (address and connection) that has sent the most. So a client that invents names can distort the tally, but cannot
-/// stop the others from answering.
+/// The front door keeps 2,000 phones and 2,000 answers. In a full list, a new entry replaces one from the
+/// client (address and connection) that has sent the most. So a client that invents names can distort the
+/// tally, but cannot stop the others from answering.
 #[utoipa::path(
     post, path = "/v1/poll/answers", tag = "audience", operation_id = "answer_poll",
-    request_body(content = PollAnswer, example = json!({"poll": "example-poll", "phone": "example-phone", "option": 1})),
+    request_body(
+        content = PollAnswer,
+        example = json!({"poll": "example-poll", "phone": "example-phone", "option": 1})
+    ),
     responses(
         (status = 200, body = AudienceView, description = "The answer is counted"),
         (status = 409, description = "`vote-closed`"),

@@ -14,9 +14,13 @@ use crate::stage::state::Stage;
 #[utoipa::path(
     put, path = "/v1/lab", tag = "page", operation_id = "show_lab",
     request_body(content = LabView, example = json!({
-        "title": "Lab 1: No lock", "question": "How many of 10 seats are sold?", "guesses": ["10", "More than 10"]
+        "title": "Lab 1: No lock", "question": "How many of 10 seats are sold?",
+        "guesses": ["10", "More than 10"]
     })),
-    responses((status = 204, description = "The pages show it"), (status = 400, description = "`invalid-request`"))
+    responses(
+        (status = 204, description = "The pages show it"),
+        (status = 400, description = "`invalid-request`")
+    )
 )]
 pub(super) async fn show(State(stage): State<Stage>, ApiJson(lab): ApiJson<LabView>) -> StatusCode {
     stage.audience().follow(&lab, Utc::now());

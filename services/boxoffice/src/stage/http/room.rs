@@ -9,12 +9,13 @@ use crate::stage::state::Stage;
 
 /// Show the sale for the phones, with the seats that were sold more than once.
 ///
-/// A room is an event with the id `room-<strategy>-<word>`. It lets buyers without the presenter's token use a strategy
-/// that oversells. A purchase without `Lock-Strategy` gets that strategy if its cart has only rooms that name it. The
-/// money is then protected by `raft` if the strategy uses the lock cluster, and otherwise by `unique`.
+/// A room is an event with the id `room-<strategy>-<word>`. It lets buyers without the presenter's token use
+/// a strategy that oversells. A purchase without `Lock-Strategy` gets that strategy if its cart has only
+/// rooms that name it. The money is then protected by `raft` if the strategy uses the lock cluster, and
+/// otherwise by `unique`.
 ///
-/// The data is read at most twice per second. Seats are compared in rooms with up to 2,000 tickets, and only until a
-/// cancelled seat has returned.
+/// The data is read at most twice per second. Seats are compared in rooms with up to 2,000 tickets, and only
+/// until a cancelled seat has returned.
 #[utoipa::path(
     get, path = "/v1/room", tag = "page", operation_id = "show_room",
     responses((status = 200, body = RoomView, description = "A reading that ended at most half a second ago"))

@@ -12,7 +12,10 @@ use crate::stage::state::Stage;
 /// Run one round in the background: a burst of buyers, a retry storm, an audit, a verdict.
 #[utoipa::path(
     post, path = "/v1/rounds", tag = "rounds", operation_id = "start_round",
-    request_body(content = StartRound, example = json!({"strategy": "none", "capacity": 5, "buyers": 20, "retry_storm": false})),
+    request_body(
+        content = StartRound,
+        example = json!({"strategy": "none", "capacity": 5, "buyers": 20, "retry_storm": false})
+    ),
     responses(
         (status = 202, body = RoundView, description = "Started; `Location` has the address of the round"),
         (status = 400, description = "`invalid-request`, `unknown-strategy`"),
@@ -42,8 +45,16 @@ pub(super) async fn list(State(stage): State<Stage>) -> Json<RoundList> {
 /// Show one round: its progress, and its result.
 #[utoipa::path(
     get, path = "/v1/rounds/{id}", tag = "rounds", operation_id = "show_round",
-    params(("id" = String, Path, example = "id-of-your-round", description = "From the answer to `POST /v1/rounds`")),
-    responses((status = 200, body = RoundView, description = "The round"), (status = 404, description = "`not-found`"))
+    params((
+        "id" = String,
+        Path,
+        example = "id-of-your-round",
+        description = "From the answer to `POST /v1/rounds`"
+    )),
+    responses(
+        (status = 200, body = RoundView, description = "The round"),
+        (status = 404, description = "`not-found`")
+    )
 )]
 pub(super) async fn show(
     State(stage): State<Stage>,

@@ -40,18 +40,25 @@ pub(super) async fn show(State(stage): State<Stage>) -> Json<SceneView> {
 ///
 /// It ends after 5 minutes without an action, and after 30 minutes in all.
 ///
-/// A scene is two real purchases that wait at breakpoints. When it ends, they run to their end. Between the steps write
-/// and charge, a seat is held for 10 minutes.
+/// A scene is two real purchases that wait at breakpoints. When it ends, they run to their end. Between the
+/// steps write and charge, a seat is held for 10 minutes.
 ///
-/// The protections `transaction` and `serializable` need PostgreSQL and the challenge `sell-twice`. Their transaction
-/// lasts from the read to the write, and PostgreSQL's error 40001 appears as the step `refused_change`.
+/// The protections `transaction` and `serializable` need PostgreSQL and the challenge `sell-twice`. Their
+/// transaction lasts from the read to the write, and PostgreSQL's error 40001 appears as the step
+/// `refused_change`.
 #[utoipa::path(
     put, path = "/v1/scene", tag = "scene", operation_id = "start_scene", params(ForPage, WithVote),
-    request_body(content = Setup, example = json!({"challenge": "sell-twice", "protection": "raft", "payment_key": "stable"})),
+    request_body(
+        content = Setup,
+        example = json!({"challenge": "sell-twice", "protection": "raft", "payment_key": "stable"})
+    ),
     responses(
         (status = 200, body = SceneView, description = "Started; no purchase is sent yet"),
         (status = 403, description = "`faults-disabled`"),
-        (status = 409, description = "`action-refused`: the protection needs PostgreSQL, or the other challenge"),
+        (
+            status = 409,
+            description = "`action-refused`: the protection needs PostgreSQL, or the other challenge"
+        ),
     )
 )]
 pub(super) async fn start(
@@ -83,8 +90,8 @@ pub(super) async fn act(
 
 /// Guess whether the challenge will succeed.
 ///
-/// The vote has the limits of a poll. If a page disconnects, and starts the same scene again within 5 minutes, the
-/// votes still count.
+/// The vote has the limits of a poll. If a page disconnects, and starts the same scene again within 5
+/// minutes, the votes still count.
 #[utoipa::path(
     post, path = "/v1/scene/votes", tag = "scene", operation_id = "vote_on_scene",
     request_body(content = Vote, example = json!({"voter": "example-phone", "guess": true})),

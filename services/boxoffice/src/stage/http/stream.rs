@@ -13,8 +13,8 @@
 //! | `round` | the newest round with its progress |
 //! | `sales` | the sales since the last message; the first message has those that the front door still knows |
 //!
-//! Messages are written four times per second, if something has changed, and once for all pages (`stage/feed.rs`). Only the
-//! stock is read for each stream.
+//! Messages are written four times per second, if something has changed, and once for all pages
+//! (`stage/feed.rs`). Only the stock is read for each stream.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -56,11 +56,16 @@ pub(super) struct Watch {
     page: Option<String>,
 }
 
-/// Watch the shop: server-sent events `topology`, `locks`, `stock`, `lab`, `cleared`, `scene`, `audience` and `round`, each when it has changed, new `sales`, and `alive` once per second.
+/// Watch the shop: server-sent events `topology`, `locks`, `stock`, `lab`, `cleared`, `scene`, `audience` and
+/// `round`, each when it has changed, new `sales`, and `alive` once per second.
 #[utoipa::path(
     get, path = "/v1/stream", tag = "page", params(Watch),
     responses(
-        (status = 200, content_type = "text/event-stream", description = "The present state, then its changes"),
+        (
+            status = 200,
+            content_type = "text/event-stream",
+            description = "The present state, then its changes"
+        ),
     )
 )]
 pub(super) async fn stream(
@@ -73,7 +78,8 @@ pub(super) async fn stream(
     let page = page.map(|page| stage.pages.open(page));
     // Subscribed, so that the prober reads the locks.
     let locks = stage.app.locks.subscribe();
-    // Subscribed before the first messages are written, so that no change is missed. The page ignores a sale that it has.
+    // Subscribed before the first messages are written, so that no change is missed. The page ignores a sale
+    // that it has.
     let feed = stage.feed.subscribe();
     let first = feed::changes(&stage, &mut Sent::default());
     // A page that is too slow loses messages. Then its stream ends, and it connects again.

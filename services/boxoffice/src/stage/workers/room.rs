@@ -1,7 +1,8 @@
 //! Reads the room for the phones: its stock, and how often each seat was sold.
 //!
-//! All phones share one reading, which is at most half a second old, and each purchase is read once. The numbers come from
-//! the services' records, so they include purchases that ended in the background or before this front door started.
+//! All phones share one reading, which is at most half a second old, and each purchase is read once. The
+//! numbers come from the services' records, so they include purchases that ended in the background or before
+//! this front door started.
 
 use std::time::{Duration, Instant};
 
@@ -19,7 +20,8 @@ use crate::stage::domain::tally::{RoomView, Tally};
 use crate::state::AppState;
 
 const FRESH_FOR: Duration = Duration::from_millis(500);
-/// How long inventory may take, and how long checkout may take for all its calls. The next reading continues the count.
+/// How long inventory may take, and how long checkout may take for all its calls. The next reading continues
+/// the count.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The seats of a room with more tickets are not counted.
 const TICKETS_MAX: i64 = 2000;
@@ -94,7 +96,8 @@ impl Kept {
     }
 }
 
-/// Adds the purchases that have got tickets since the last count. Cancelled ones count, because no seat has returned.
+/// Adds the purchases that have got tickets since the last count. Cancelled ones count, because no seat has
+/// returned.
 async fn count(state: &AppState, room: &EventView, tally: &mut Tally) -> Result<(), Problem> {
     #[derive(Deserialize)]
     struct Records {

@@ -123,7 +123,8 @@ impl Rounds {
         self.kept().front().map(now)
     }
 
-    /// Forgets the finished rounds. A running one continues, because a client may wait for it, but starts no second round.
+    /// Forgets the finished rounds. A running one continues, because a client may wait for it, but starts no
+    /// second round.
     pub(crate) fn clear(&self) {
         self.kept().retain_mut(|(round, _)| {
             round.request.then = None;

@@ -1,5 +1,5 @@
-//! The saga's tests (fail at every step, repeat every step, crash at every step, two drivers at once), and a property
-//! over all of them together, in a simulated world.
+//! The saga's tests (fail at every step, repeat every step, crash at every step, two drivers at once), and a
+//! property over all of them together, in a simulated world.
 
 use proptest::prelude::*;
 use ticketing_types::Money;
@@ -47,8 +47,9 @@ fn take_step(saga: &mut Saga, world: &mut World, weather: Weather) -> Option<boo
     Some(saga.must_be_saved(before))
 }
 
-/// Drives a purchase to its end. `weather(n)` is that of the n-th step. `cancel_before` cancels before the n-th step:
-/// that replaces the driver. A replaced driver takes `old_steps(n)` steps before the n-th one of its successor.
+/// Drives a purchase to its end. `weather(n)` is that of the n-th step. `cancel_before` cancels before the
+/// n-th step: that replaces the driver. A replaced driver takes `old_steps(n)` steps before the n-th one of
+/// its successor.
 fn drive_beside(
     weather: impl Fn(usize) -> Weather,
     crash: Crash,
@@ -244,7 +245,10 @@ proptest! {
 
     #[test]
     fn no_weather_breaks_a_promise(
-        weather in prop::collection::vec(prop_oneof![Just(Weather::Fair), prop::sample::select(STORMS.to_vec())], 0..20),
+        weather in prop::collection::vec(
+            prop_oneof![Just(Weather::Fair), prop::sample::select(STORMS.to_vec())],
+            0..20
+        ),
         crash in prop::sample::select(vec![Crash::Before, Crash::During, Crash::Replaced]),
         crash_at in 0_usize..12,
         cancel_before in prop::option::of(0_usize..12),

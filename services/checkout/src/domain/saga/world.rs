@@ -1,5 +1,5 @@
-//! The world of the saga's tests: an inventory and a billing that know ids, as the real ones do, and that count,
-//! as the audit does.
+//! The world of the saga's tests: an inventory and a billing that know ids, as the real ones do, and that
+//! count, as the audit does.
 
 use ticketing_types::checkout::PurchaseStatus;
 use ticketing_types::inventory::Ticket;

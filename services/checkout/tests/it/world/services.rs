@@ -1,4 +1,5 @@
-//! The rules of inventory and billing that checkout can see: a retry gets the same answer, and an undone id is closed.
+//! The rules of inventory and billing that checkout can see: a retry gets the same answer, and an undone id
+//! is closed.
 
 use axum::Json;
 use axum::extract::{Path, State};

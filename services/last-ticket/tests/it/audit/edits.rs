@@ -26,7 +26,8 @@ const WORDS: [(&str, &[&str]); 10] = [
 
 const UUID_LEN: usize = 36;
 
-/// These copies belong to none of the events that were sold. The audit of one of those must find every other edit.
+/// These copies belong to none of the events that were sold. The audit of one of those must find every other
+/// edit.
 const COPIES_WITHOUT_EVENT: [&str; 5] = [
     "event copied",
     "hold copied",

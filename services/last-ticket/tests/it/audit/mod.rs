@@ -41,10 +41,13 @@ testkit::for_each_engine! {
         let missed: BTreeSet<_> = passed.iter().filter(|name| rule_of(name).is_none()).collect();
         let used: BTreeSet<_> = passed.iter().filter_map(|name| rule_of(name)).collect();
         // Only all edits together show that a rule is not needed.
-        let unused: Vec<_> = harmless.iter().filter(|rule| thorough::enabled!() && !used.contains(rule)).collect();
+        let unused: Vec<_> =
+            harmless.iter().filter(|rule| thorough::enabled!() && !used.contains(rule)).collect();
         assert!(
             missed.is_empty() && unclear.is_empty() && unused.is_empty(),
-            "the audit has missed: {missed:#?}\nit does not name the purchase: {unclear:#?}\nnot needed as harmless: {unused:#?}"
+            "the audit has missed: {missed:#?}\n\
+             it does not name the purchase: {unclear:#?}\n\
+             not needed as harmless: {unused:#?}"
         );
         assert!(found > if thorough::enabled!() { 1000 } else { 10 }, "only {found} edits were found");
         shop.stop().await;
@@ -54,27 +57,39 @@ testkit::for_each_engine! {
         let shop = QuietShop::after_sale(&db).await;
         for (buyer, service, sql, finding) in [
             (
-                "completed", "billing", "delete from payment where payment_id = ID",
+                "completed",
+                "billing",
+                "delete from payment where payment_id = ID",
                 "is completed, and checkout has the answer of its payment, but billing has no payment",
             ),
             (
-                "completed", "billing", "update payment set status = 'declined' where payment_id = ID",
+                "completed",
+                "billing",
+                "update payment set status = 'declined' where payment_id = ID",
                 "is completed, and billing has its payment as declined",
             ),
             (
-                "completed", "inventory", "update hold set cancelled_at = created_at where hold_id = ID",
+                "completed",
+                "inventory",
+                "update hold set cancelled_at = created_at where hold_id = ID",
                 "is completed, and inventory has its tickets as cancelled",
             ),
             (
-                "refunded", "inventory", "update hold set cancelled_at = null where hold_id = ID",
+                "refunded",
+                "inventory",
+                "update hold set cancelled_at = null where hold_id = ID",
                 "is cancelled, and inventory has its tickets as valid",
             ),
             (
-                "completed", "gateway", "update entry set currency = 'USD' where reference = ID",
+                "completed",
+                "gateway",
+                "update entry set currency = 'USD' where reference = ID",
                 "is completed, and its price is 100.00 EUR in inventory, but 100.00 USD in the ledger",
             ),
             (
-                "declined", "gateway", "update entry set kind = 'authorize' where reference = ID",
+                "declined",
+                "gateway",
+                "update entry set kind = 'authorize' where reference = ID",
                 "is rejected, but the ledger has an open authorization for it",
             ),
         ] {
@@ -92,8 +107,8 @@ testkit::for_each_engine! {
     }
 }
 
-/// Returns the edits that this run tries. The quick run tries only those that must fail: on SQLite each kind in one row, and on
-/// PostgreSQL a few. The audit's rules are the same for both.
+/// Returns the edits that this run tries. The quick run tries only those that must fail: on SQLite each kind
+/// in one row, and on PostgreSQL a few. The audit's rules are the same for both.
 fn chosen(edits: Vec<Edit>, harmless: &[String], db: &TestDb) -> Vec<Edit> {
     if thorough::enabled!() {
         return edits;

@@ -23,7 +23,8 @@ const HOLD: Loss = (
 );
 const PAYMENT: Loss = (
     "billing",
-    "delete from refund where payment_id = ID; delete from fence where name = ID; delete from payment where payment_id = ID",
+    "delete from refund where payment_id = ID; delete from fence where name = ID; delete from payment \
+     where payment_id = ID",
 );
 const ENTRIES: Loss = ("gateway", "delete from entry where reference = ID");
 
@@ -56,7 +57,8 @@ async fn generated_edits_are_found(shop: &QuietShop<'_>) {
         for losses in subsets(&[INDEX, PURCHASE, HOLD, PAYMENT, ENTRIES]) {
             let loses = |parts: [Loss; 2]| parts.iter().all(|part| losses.contains(part));
             let has_tickets = !matches!(*buyer, "declined" | "voided") && !loses([PURCHASE, HOLD]);
-            // A trigger deletes the index with the purchase. Without tickets and money, nothing is left to find.
+            // A trigger deletes the index with the purchase. Without tickets and money, nothing is left to
+            // find.
             if !loses([INDEX, PURCHASE]) && (has_tickets || !loses([PAYMENT, ENTRIES])) {
                 add(losing(id, &losses), if loses([PURCHASE, HOLD]) { Scope::Shop } else { Scope::Events });
             }
@@ -131,7 +133,8 @@ async fn tickets_in_a_purchase_of_an_unknown_event_are_found(shop: &mut QuietSho
     shop.buy("mistyped", "card_ok", &[("galla", 1)], None).await;
     assert_eq!(shop.verdict(Scope::Shop).await.0, Verdict::Pass);
 
-    let sql = "update purchase set saga = (select saga from purchase where buyer = 'completed') where buyer = 'mistyped'";
+    let sql = "update purchase set saga = (select saga from purchase where buyer = 'completed') \
+        where buyer = 'mistyped'";
     assert!(shop.database("checkout").await.edit(sql).await);
     assert_fails(shop, Scope::Shop, &shop.purchases["mistyped"][30..]).await;
 }

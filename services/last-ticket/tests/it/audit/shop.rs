@@ -1,4 +1,5 @@
-//! A shop with one purchase of each kind. Its workers run once an hour, so an edit of a database stays as it is.
+//! A shop with one purchase of each kind. Its workers run once an hour, so an edit of a database stays as it
+//! is.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -104,8 +105,8 @@ impl<'a> QuietShop<'a> {
         (Verdict::Pass, String::new())
     }
 
-    /// Returns how a finding names the purchase that the row belongs to, if there is one. This leaves out the last character of
-    /// its id, which an edit may have changed.
+    /// Returns how a finding names the purchase that the row belongs to, if there is one. This leaves out the
+    /// last character of its id, which an edit may have changed.
     pub(super) fn owner_of(&self, row: &str) -> Option<&str> {
         self.purchases.values().find(|id| row.contains(*id)).map(|id| &id[30..35])
     }

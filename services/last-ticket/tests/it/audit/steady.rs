@@ -1,4 +1,5 @@
-//! Audits while buyers buy and cancel. The services are read one after the other, so their records are of different moments.
+//! Audits while buyers buy and cancel. The services are read one after the other, so their records are of
+//! different moments.
 
 use std::cell::{Cell, RefCell};
 
@@ -13,7 +14,8 @@ use crate::support::door::{assert_kept, send};
 use crate::support::{AllInOne, Door};
 
 const AUDITS: usize = if thorough::enabled!() { 200 } else { 30 };
-/// An audit reads all purchases of its event, but only those in progress matter here. So the sale moves on to a new event.
+/// An audit reads all purchases of its event, but only those in progress matter here. So the sale moves on to
+/// a new event.
 const AUDITS_PER_EVENT: usize = 10;
 
 testkit::for_each_engine! {
@@ -54,7 +56,8 @@ testkit::for_each_engine! {
                 }
             }
         };
-        let buyers = join_all([buyer("ann", &["card_ok"]), buyer("bob", &["card_declined", "card_ok", "card_flaky"])]);
+        let buyers =
+            join_all([buyer("ann", &["card_ok"]), buyer("bob", &["card_declined", "card_ok", "card_flaky"])]);
         tokio::join!(buyers, audits);
 
         let audit = door.at_rest(&gala, DEADLINE).await;

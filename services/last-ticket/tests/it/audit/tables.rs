@@ -1,4 +1,5 @@
-//! Reads, edits and restores the tables of a service. It asks the database for them, so a new column is tested at once.
+//! Reads, edits and restores the tables of a service. It asks the database for them, so a new column is
+//! tested at once.
 
 use sqlx::{AssertSqlSafe, Connection as _, Row as _};
 use sqlx_postgres::PgConnection;
@@ -68,7 +69,8 @@ impl Database {
             }
             Err(error) => {
                 let code = error.as_database_error().and_then(|error| error.code()).unwrap_or_default();
-                // The classes "data exception" and "constraint violation" of PostgreSQL, and SQLITE_CONSTRAINT.
+                // The classes "data exception" and "constraint violation" of PostgreSQL, and
+                // SQLITE_CONSTRAINT.
                 let is_refusal = match code.len() {
                     5 => code.starts_with("22") || code.starts_with("23"),
                     _ => code.parse().is_ok_and(|code: u32| code & 0xff == 19),
@@ -129,7 +131,8 @@ impl Connection {
         }
     }
 
-    /// Returns a query for the table, name and type of each column, and a fourth value if it is in the primary key.
+    /// Returns a query for the table, name and type of each column, and a fourth value if it is in the
+    /// primary key.
     fn list_of_columns(&self) -> &'static str {
         match self {
             Self::Sqlite(_) => {

@@ -1,7 +1,8 @@
 //! Makes edits, audits, and undoes them.
 //!
-//! An audit costs much more than an edit. So edits of different purchases share one audit, and each counts as found only if a
-//! finding names its own purchase. The others are tried again without those, and in the end alone.
+//! An audit costs much more than an edit. So edits of different purchases share one audit, and each counts as
+//! found only if a finding names its own purchase. The others are tried again without those, and in the end
+//! alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 

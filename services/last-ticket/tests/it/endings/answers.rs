@@ -1,6 +1,7 @@
 //! Each answer that a caller gets is true, whichever write or call fails.
 //!
-//! A run without faults lists the writes and calls of each story. Then each of them fails in turn, in each way.
+//! A run without faults lists the writes and calls of each story. Then each of them fails in turn, in each
+//! way.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;

@@ -25,8 +25,8 @@ use crate::support::door::{Door, Reply, assert_kept, cart, try_send};
 /// How long a purchase may take to end after its fault is over. ARCHITECTURE.md promises this time.
 const ENDS_WITHIN: Duration = Duration::from_secs(30);
 
-/// Each test of [`product`] takes one permit, and each of [`answers`] takes both. All at once, they would leave the shops of
-/// these and other tests too little processor time to keep their lock sessions.
+/// Each test of [`product`] takes one permit, and each of [`answers`] takes both. All at once, they would
+/// leave the shops of these and other tests too little processor time to keep their lock sessions.
 static PROCESSORS: Semaphore = Semaphore::const_new(2);
 
 /// Whether this answer promises that its request has had no effect.
@@ -52,8 +52,8 @@ impl Purchase {
         door.purchase(&self.name, &cart(&self.name, self.card, &[&self.name]))
     }
 
-    /// Sends the purchase until it has its final answer, and waits for its end. Checks that answer and the audit.
-    /// Returns the purchase.
+    /// Sends the purchase until it has its final answer, and waits for its end. Checks that answer and the
+    /// audit. Returns the purchase.
     async fn end(&self, door: &Door) -> Value {
         let (name, event) = (&self.name, EventId::parse(&self.name).unwrap());
         let is_final = |reply: &Reply| {
@@ -63,7 +63,8 @@ impl Purchase {
             let answer =
                 eventually(DEADLINE, name, async || try_send(self.request(door)).await.filter(is_final));
             let answer = answer.await;
-            // The front door waits with longer pauses than a test does, which matters with many purchases at once.
+            // The front door waits with longer pauses than a test does, which matters with many purchases at
+            // once.
             door.get(&format!("/v1/audit/{name}?wait=30s")).await;
             (answer, door.at_rest(&event, ENDS_WITHIN).await)
         };

@@ -16,7 +16,8 @@ use crate::support::programs::{Programs, Wiring};
 
 const SERVICES: [&str; 4] = ["checkout", "inventory", "billing", "gateway"];
 
-/// Shorter waits than the defaults. A fault in a header hits each retry, so its request uses up the whole budget.
+/// Shorter waits than the defaults. A fault in a header hits each retry, so its request uses up the whole
+/// budget.
 const IMPATIENT: &[(&str, &str)] = &[
     ("PURCHASE_BUDGET_MS", "1000"),
     ("LOCK_WAIT_MS", "2000"),
@@ -25,7 +26,8 @@ const IMPATIENT: &[(&str, &str)] = &[
     ("SETTLE_AFTER_MS", "1000"),
 ];
 
-/// What happens while a purchase is at the fault point. A kill is not among them, because it hits all purchases.
+/// What happens while a purchase is at the fault point. A kill is not among them, because it hits all
+/// purchases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mishap {
     Nothing,
@@ -56,7 +58,8 @@ testkit::for_each_engine! {
         let one_by_one = async |point: &String| {
             for &(_, mishap) in cases.iter().filter(|case| case.0 == point) {
                 let (before, mut round) = (door.fired(point).await, 0);
-                // On a busy machine, the recovery worker may finish all purchases. It does not have their fault.
+                // On a busy machine, the recovery worker may finish all purchases. It does not have their
+                // fault.
                 eventually(2 * DEADLINE, &format!("a purchase to reach {point}"), async || {
                     round += 1;
                     for card in cards().filter(|&card| thorough::enabled!() || card == "card_ok") {
@@ -73,7 +76,9 @@ testkit::for_each_engine! {
     async fn a_purchase_ends_after_a_kill_at_each_point(db: TestDb) {
         let _turn = PROCESSORS.acquire().await.unwrap();
         let mut programs = Programs::start_with(Wiring::Any, Some(db), IMPATIENT).await;
-        for point in testkit::sample(points(&programs.door).await, if thorough::enabled!() { usize::MAX } else { 2 }) {
+        for point in
+            testkit::sample(points(&programs.door).await, if thorough::enabled!() { usize::MAX } else { 2 })
+        {
             all_cards_end_after_a_kill(&mut programs, &point).await;
         }
     }
@@ -136,7 +141,8 @@ async fn all_cards_end_after_a_kill(programs: &mut Programs, point: &str) {
     let mut buyers = JoinSet::new();
     for purchase in &purchases {
         let mut request = purchase.request(door);
-        // The worker that captures many payments at once does not pass this point. With a fault, the request captures.
+        // The worker that captures many payments at once does not pass this point. With a fault, the request
+        // captures.
         if point == "checkout.after-capture" {
             request = request.header("fault", "checkout.after-hold=delay=1ms");
         }
@@ -164,7 +170,8 @@ async fn all_cards_end_after_a_kill(programs: &mut Programs, point: &str) {
     join_all(purchases.iter().map(|purchase| assert_ends(door, purchase, false))).await;
 }
 
-/// Sends the request again whenever its purchase does not exist. A purchase that does not get its seats in time is deleted.
+/// Sends the request again whenever its purchase does not exist. A purchase that does not get its seats in
+/// time is deleted.
 async fn keep_buying(door: Door, buyer: String, request: RequestBuilder) {
     loop {
         if door.purchase_of(&buyer).await.is_none() {

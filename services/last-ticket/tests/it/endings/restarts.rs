@@ -15,11 +15,12 @@ use crate::releases::{Release, data::stored_shop};
 use crate::support::door::{Door, Reply, cart, send, try_send};
 use crate::support::{free_ports, program};
 
-/// The start after a kill then waits one or two seconds for what was open, and not five. Not for the first start: on a busy
-/// machine, its recovery worker would take a purchase over and finish it without its fault.
+/// The start after a kill then waits one or two seconds for what was open, and not five. Not for the first
+/// start: on a busy machine, its recovery worker would take a purchase over and finish it without its fault.
 const QUICK_RECOVERY: [(&str, &str); 2] = [("RECOVERY_STALE_MS", "1000"), ("SETTLE_AFTER_MS", "1000")];
 
-/// Sends the request until it is held at the point. On a busy machine, it can end before that, without its lock.
+/// Sends the request until it is held at the point. On a busy machine, it can end before that, without its
+/// lock.
 async fn hold_at(door: &Door, point: &str, request: reqwest::RequestBuilder) {
     let before = door.fired(point).await;
     let request = request.header("fault", format!("{point}=delay=300s"));

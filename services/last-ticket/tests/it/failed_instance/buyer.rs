@@ -1,7 +1,8 @@
 //! Buyers who make one purchase after the other, and keep a receipt of each.
 //!
-//! A cart has one to three events, and one to three seats of each. Some purchases are sent twice at once, and some are cancelled.
-//! A buyer repeats a request if the answer says so. A request without an answer from a ready shop fails the test.
+//! A cart has one to three events, and one to three seats of each. Some purchases are sent twice at once, and
+//! some are cancelled. A buyer repeats a request if the answer says so. A request without an answer from a
+//! ready shop fails the test.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -22,7 +23,8 @@ use crate::support::{Door, order};
 
 const BUYERS: usize = 5;
 pub(super) const EVENTS: [&str; 3] = ["gala", "opera", CLUB];
-/// The only event that can sell out. Its buyers always cancel, so they compete for its last seats during each outage.
+/// The only event that can sell out. Its buyers always cancel, so they compete for its last seats during each
+/// outage.
 const CLUB: &str = "club";
 const CLUB_SEATS: u64 = 4;
 /// The limit of a wait for several requests in a row, each of which may take [`ANSWER_WITHIN`].
@@ -81,7 +83,8 @@ impl<'a> Buyers<'a> {
         eventually(SERVED_WITHIN, "three more sales", async || (served() >= before + 3).then_some(())).await;
     }
 
-    /// Waits until each buyer has got tickets twice more. The first purchase may be in progress now, but the second is a new one.
+    /// Waits until each buyer has got tickets twice more. The first purchase may be in progress now, but the
+    /// second is a new one.
     pub(super) async fn each_gets_tickets(&self, when: &str) {
         let before = self.served.clone();
         eventually(SERVED_WITHIN, &format!("tickets for each buyer {when}"), async || {
@@ -145,10 +148,11 @@ impl<'a> Buyers<'a> {
         .await;
     }
 
-    /// Sends one request. Returns `None` if it has timed out while the whole shop was not ready for a long time.
+    /// Sends one request. Returns `None` if it has timed out while the whole shop was not ready for a long
+    /// time.
     ///
-    /// On an overloaded machine, an election can take a minute, and requests rightly wait for it. The buyer then tries again. A shop
-    /// that stays unready still fails the test, after [`SERVED_WITHIN`].
+    /// On an overloaded machine, an election can take a minute, and requests rightly wait for it. The buyer
+    /// then tries again. A shop that stays unready still fails the test, after [`SERVED_WITHIN`].
     async fn send(&self, request: RequestBuilder) -> Option<Answer> {
         let mut unready_for = Duration::ZERO;
         let watch_shop = async {

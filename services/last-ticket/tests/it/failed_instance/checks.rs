@@ -1,4 +1,5 @@
-//! Compares the shop with the buyers' receipts. The audit cannot do that: it would miss a purchase that all services have lost.
+//! Compares the shop with the buyers' receipts. The audit cannot do that: it would miss a purchase that all
+//! services have lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,8 @@ use super::buyer::{EVENTS, Receipt};
 use crate::support::Door;
 use crate::support::door::{assert_kept, try_send};
 
-/// Each purchase that was answered with 201 still shows its tickets. They are valid unless the buyer has cancelled.
+/// Each purchase that was answered with 201 still shows its tickets. They are valid unless the buyer has
+/// cancelled.
 pub(super) async fn purchases_match(door: &Door, receipts: &[Receipt]) {
     for Receipt { answer, is_cancelled, .. } in receipts.iter().filter(|it| it.answer.is_completed()) {
         let id = answer.purchase_id.as_ref().unwrap();
@@ -27,7 +29,8 @@ pub(super) async fn purchases_match(door: &Door, receipts: &[Receipt]) {
     }
 }
 
-/// Inventory has exactly the tickets that the buyers have kept. The card gateway has one charge for each sale, and no other.
+/// Inventory has exactly the tickets that the buyers have kept. The card gateway has one charge for each
+/// sale, and no other.
 pub(super) async fn tickets_and_charges_match(door: &Door, receipts: &[Receipt]) {
     for event in EVENTS.map(|event| EventId::parse(event).unwrap()) {
         assert_kept(&door.at_rest(&event, DEADLINE).await);

@@ -1,14 +1,16 @@
 //! The shop keeps selling while any one instance is frozen or dead.
 //!
-//! Each instance is a separate process, and three of them host the lock cluster. Buyers buy all the time ([`buyer`]), while one
-//! instance after the other fails and comes back ([`outage`]). At the end, the shop must agree with their receipts ([`checks`]).
+//! Each instance is a separate process, and three of them host the lock cluster. Buyers buy all the time
+//! ([`buyer`]), while one instance after the other fails and comes back ([`outage`]). At the end, the shop
+//! must agree with their receipts ([`checks`]).
 //!
-//! The test measures no speed. All timeouts of the shop are at least as long as a buyer waits. So a request that stays at a
-//! frozen instance gets no answer, on a fast machine as on a slow one.
+//! The test measures no speed. All timeouts of the shop are at least as long as a buyer waits. So a request
+//! that stays at a frozen instance gets no answer, on a fast machine as on a slow one.
 //!
-//! A seed chooses the outages and what the buyers do. It cannot choose the instruction at which a process stops, so a failure may
-//! need several runs to appear again. The quick run has a short plan on SQLite, and the thorough run adds a full one on
-//! PostgreSQL. This runs the full plans of the seeds 1 to 30 on each database:
+//! A seed chooses the outages and what the buyers do. It cannot choose the instruction at which a process
+//! stops, so a failure may need several runs to appear again. The quick run has a short plan on SQLite, and
+//! the thorough run adds a full one on PostgreSQL. This runs the full plans of the seeds 1 to 30 on each
+//! database:
 //!
 //! ```sh
 //! SEEDS=1..30 cargo test --workspace --test it failed_instance:: -- --include-ignored

@@ -15,7 +15,8 @@ const SERVICES: [&str; 3] = ["inventory", "billing", "checkout"];
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Outage {
-    /// SIGSTOP. The process keeps its connections, its locks and its open transactions, and later continues with them.
+    /// SIGSTOP. The process keeps its connections, its locks and its open transactions, and later continues
+    /// with them.
     Freeze(Victim),
     /// SIGKILL, and later a new start.
     Kill(Victim),
@@ -65,7 +66,8 @@ impl Outage {
         name
     }
 
-    /// Brings the instance back. Waits until it and its member work, because two outages at once may stop the shop.
+    /// Brings the instance back. Waits until it and its member work, because two outages at once may stop the
+    /// shop.
     pub(super) async fn end(self, programs: &mut Programs, name: Name) {
         match self {
             Self::Freeze(_) => programs.get(name).resume().await,
@@ -88,9 +90,9 @@ impl Victim {
 
 /// Freezes an instance at any moment, with one exception.
 ///
-/// A process that is frozen while it writes to a SQLite file keeps the lock of that file, and no other process can take it away.
-/// `docs/operations.md` states this limit. So the test tries the lock itself. If the file is locked, the process continues, and is
-/// frozen again.
+/// A process that is frozen while it writes to a SQLite file keeps the lock of that file, and no other
+/// process can take it away. `docs/operations.md` states this limit. So the test tries the lock itself. If
+/// the file is locked, the process continues, and is frozen again.
 async fn freeze(programs: &Programs, name: Name) {
     let (program, database) = (programs.get(name), programs.database(name.0));
     eventually(DEADLINE, "a freeze outside of a write to SQLite", async || {

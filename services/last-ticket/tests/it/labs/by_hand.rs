@@ -8,7 +8,8 @@ use tokio::process::Command;
 use super::{TOKENS, guarded_shop, lab};
 use crate::support::AllInOne;
 
-/// What the blocks print. The last two disturb the lock cluster. The block of any other lab only has to succeed.
+/// What the blocks print. The last two disturb the lock cluster. The block of any other lab only has to
+/// succeed.
 const BLOCKS: &[(usize, &[&str])] = &[
     (1, &["none: sold ", "raft: sold 10 of 10"]),
     (2, &["instances 1: held 10\n", "instances 2: held "]),

@@ -12,7 +12,8 @@ use testkit::{DEADLINE, eventually};
 use super::command;
 use crate::support::AllInOne;
 
-/// Returns a folder for the `PATH`. Its `redis-server` notes its process id in `ids`, and becomes the real one.
+/// Returns a folder for the `PATH`. Its `redis-server` notes its process id in `ids`, and becomes the real
+/// one.
 fn watched_redis() -> Option<TempDir> {
     let (folder, real) = (tempdir().unwrap(), testkit::Tool::REDIS.find()?);
     let script = folder.path().join("redis-server");

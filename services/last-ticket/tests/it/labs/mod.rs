@@ -88,8 +88,8 @@ fn shows_its_effect_with(args: &[&str], variables: &[(&str, &str)]) -> String {
     said.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// Returns a shop that waits between the read and the write of the stock, so that the race does not depend on the
-/// machine. Only lab 1 is tested without that help.
+/// Returns a shop that waits between the read and the write of the stock, so that the race does not depend on
+/// the machine. Only lab 1 is tested without that help.
 async fn shop_with_a_race() -> (AllInOne, String) {
     let (shop, url) = guarded_shop().await;
     let rule = shop.door.request(Method::PUT, "/v1/faults/inventory.critical-section");
@@ -189,7 +189,8 @@ async fn lab_5_needs_the_token_in_one_order_and_the_version_in_the_other() {
     assert!(said.contains(&format!("The shop ran its last two checks: {sql} Save")), "{sql}");
 }
 
-/// Checks that the page has received the four sales, and the last two with the tokens that the lab has printed.
+/// Checks that the page has received the four sales, and the last two with the tokens that the lab has
+/// printed.
 fn assert_scenes_of_lab_5(received: &str, tokens: &[[u64; 2]]) {
     let lab = received.split("event: lab\ndata: ").nth(1).unwrap().lines().next().unwrap();
     let lab: Value = serde_json::from_str(lab).unwrap();

@@ -1,4 +1,5 @@
-//! The workshop in the panel of an editor, and in the container of Compose. [`Learner::enters`] checks that each screen fits.
+//! The workshop in the panel of an editor, and in the container of Compose. [`Learner::enters`] checks that
+//! each screen fits.
 
 use std::fs::{self, File};
 

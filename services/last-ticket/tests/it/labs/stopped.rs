@@ -1,4 +1,5 @@
-//! A lab that is stopped in the middle reports no success, and leaves no shop, no program and no fault behind.
+//! A lab that is stopped in the middle reports no success, and leaves no shop, no program and no fault
+//! behind.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
@@ -18,7 +19,8 @@ const ENDED_WITHIN: Duration = Duration::from_secs(40);
 /// A `go` that keeps lab 11 waiting. Like the real one, it starts another program.
 const SLOW_GO: &str = "#!/bin/sh\nsleep 60 &\necho go is running\nwait\n";
 
-/// Stops lab 11 while it has a shop and other programs. Returns its exit code, and how many temporary files remain.
+/// Stops lab 11 while it has a shop and other programs. Returns its exit code, and how many temporary files
+/// remain.
 async fn stop_with(signal: &str) -> (Option<i32>, usize) {
     let (programs, temporary) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let go = programs.path().join("go");

@@ -46,7 +46,8 @@ fn solve(folder: &Path, exercise: &str) {
     save(folder, &format!("{exercise}.py"), &format!("import sys; sys.path.insert(0, '.bin')\n{solution}"));
 }
 
-/// Takes the lab that is on the screen, and goes to the next step. A race may not happen: then there must be no tick.
+/// Takes the lab that is on the screen, and goes to the next step. A race may not happen: then there must be
+/// no tick.
 pub(super) async fn take_lab(learner: &mut Learner, folder: &Path, number: usize, guess: &str) -> String {
     let mut screen = learner.enters(guess, "").await;
     loop {
@@ -70,7 +71,8 @@ pub(super) async fn take_lab(learner: &mut Learner, folder: &Path, number: usize
     learner.enters(if is_seen { "" } else { "s" }, "").await
 }
 
-/// Goes from an empty folder to the third solved exercise, with a restart after each. Takes these labs, and skips the others.
+/// Goes from an empty folder to the third solved exercise, with a restart after each. Takes these labs, and
+/// skips the others.
 async fn walk(locale: &str, taken: &[usize], [question, lab, not_yet, solved]: [&str; 4]) {
     let Some(folder) = folder() else { return };
     let folder = folder.path();

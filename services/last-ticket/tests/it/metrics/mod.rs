@@ -90,12 +90,14 @@ for_each_engine! {
     async fn each_series_begins_at_0_and_then_has_the_number_of_the_audit(db: TestDb) {
         let shop = AllInOne::start(Some(db), |config| config.session_ttl = LASTING_SESSIONS).await;
         let door = &shop.door;
-        let empty = scrape_until(door, "zeros", |series| COUNTED.map(|name| sum(series, name)) == [Some(0); 3]).await;
+        let empty =
+            scrape_until(door, "zeros", |series| COUNTED.map(|name| sum(series, name)) == [Some(0); 3]).await;
 
         let (mut sales, more) = tokio::join!(races(door), double_charges(door));
         sales.extend(more);
         let series = eventually(DEADLINE, "the metrics to equal the audits", async || {
-            // Also the audits are read again: on a busy machine, a late call with a fresh key can still charge.
+            // Also the audits are read again: on a busy machine, a late call with a fresh key can still
+            // charge.
             let audited = audited(door, &sales).await;
             tokio::time::sleep(Duration::from_secs(1)).await;
             let mut series = scrape(door).await;

@@ -68,8 +68,8 @@ pub(super) async fn races(door: &Door) -> Vec<Sale> {
     sales
 }
 
-/// Two buyers race for two events with room for two carts. If one write is lost, a third buyer with `raft` gets seats, too.
-/// Only the second event sells cancelled seats again.
+/// Two buyers race for two events with room for two carts. If one write is lost, a third buyer with `raft`
+/// gets seats, too. Only the second event sells cancelled seats again.
 async fn race(door: &Door, number: usize, strategies: [&str; 2], then: Then) -> Vec<EventId> {
     let (mut events, mut items) = (Vec::new(), Vec::new());
     for (resells, quantity) in [(false, 1 + number % 4), (true, 5)] {

@@ -39,7 +39,8 @@ testkit::for_each_engine! {
     #[thorough::only]
     async fn an_upgrade_that_stops_inside_a_database_continues(db: TestDb) {
         let (dir, config) = stored_shop(FIRST, &db).await;
-        // The conversion needs this name after it has dropped the old tables. The other stores are converted by then.
+        // The conversion needs this name after it has dropped the old tables. The other stores are converted
+        // by then.
         execute(&config, "checkout", "create table purchase_of_event (obstacle text)").await.unwrap();
         assert_refused(&config, "cannot migrate").await;
         execute(&config, "checkout", "drop table purchase_of_event").await.unwrap();

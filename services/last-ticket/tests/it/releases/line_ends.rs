@@ -1,4 +1,5 @@
-//! A release that was compiled from a clone with CRLF as line ends has stored other checksums. Its data opens, too.
+//! A release that was compiled from a clone with CRLF as line ends has stored other checksums. Its data
+//! opens, too.
 
 use testkit::TestDb;
 

@@ -1,4 +1,5 @@
-//! Today's programs against what earlier releases stored and offered. `tests/releases/make` has recorded that.
+//! Today's programs against what earlier releases stored and offered. `tests/releases/make` has recorded
+//! that.
 //!
 //! To add a release, run `tests/releases/make` with its programs, and add a line at the end of this file.
 

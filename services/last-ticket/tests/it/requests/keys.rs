@@ -62,7 +62,13 @@ async fn a_key_stands_for_one_order_of_one_buyer() {
     let shop = SharedShop::join().await;
     let door = &shop.door;
     let event = door.event("keys", 20).await;
-    let order = |buyer: &str, quantity: u32, card: &str| json!({ "buyer": buyer, "items": [{ "event_id": "keys", "quantity": quantity }], "card": card });
+    let order = |buyer: &str, quantity: u32, card: &str| {
+        json!({
+            "buyer": buyer,
+            "items": [{ "event_id": "keys", "quantity": quantity }],
+            "card": card
+        })
+    };
     let buy = |key: &str, body: Value| send(door.purchase(key, &body));
 
     // While the first purchase is in progress.

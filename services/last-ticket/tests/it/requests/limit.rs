@@ -1,5 +1,5 @@
-//! The limit per buyer is checked in the same critical section as the stock: thirty purchases at the same moment, over all
-//! instances, do not exceed it.
+//! The limit per buyer is checked in the same critical section as the stock: thirty purchases at the same
+//! moment, over all instances, do not exceed it.
 
 use serde_json::json;
 use testkit::DEADLINE;

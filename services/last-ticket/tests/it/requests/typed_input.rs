@@ -7,14 +7,24 @@ use crate::support::SharedShop;
 use crate::support::door::send;
 
 fn order(buyer: &str, event: &Value) -> Value {
-    json!({ "buyer": buyer, "items": [{ "event_id": event, "quantity": 1 }], "card": "card_ok", "note": "is ignored" })
+    json!({
+        "buyer": buyer,
+        "items": [{ "event_id": event, "quantity": 1 }],
+        "card": "card_ok",
+        "note": "is ignored"
+    })
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_spellings_are_the_same_event_and_the_same_buyer() {
     let shop = SharedShop::join().await;
     let door = &shop.door;
-    let event = json!({ "name": "Gala", "capacity": 5, "maxPerBuyer": 1, "price": { "amount_minor": 1, "currency": "eur" } });
+    let event = json!({
+        "name": "Gala",
+        "capacity": 5,
+        "maxPerBuyer": 1,
+        "price": { "amount_minor": 1, "currency": "eur" }
+    });
     let event = door.post("/v1/events", &event).await.is(201).body;
     assert_eq!((&event["price"]["currency"], &event["max_per_buyer"]), (&json!("EUR"), &json!(1)));
 

@@ -1,4 +1,5 @@
-//! Several shops on one machine. One test has all cases with default ports, because the machine has these only once.
+//! Several shops on one machine. One test has all cases with default ports, because the machine has these
+//! only once.
 
 use std::net::TcpListener;
 use std::path::Path;

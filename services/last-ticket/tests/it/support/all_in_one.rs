@@ -9,7 +9,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Door, free_ports};
 
-/// A shop with empty databases. End the test with [`AllInOne::stop`], which checks that the shop stops cleanly.
+/// A shop with empty databases. End the test with [`AllInOne::stop`], which checks that the shop stops
+/// cleanly.
 pub(crate) struct AllInOne {
     shop: Shop,
     pub(crate) door: Door,

@@ -1,4 +1,5 @@
-//! Requests to the front door, also invalid ones, and the records behind it: a test that only read the audit would trust it.
+//! Requests to the front door, also invalid ones, and the records behind it: a test that only read the audit
+//! would trust it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -137,8 +138,8 @@ impl Door {
         .await;
     }
 
-    /// Counts the charges per buyer and key, from checkout's records and the gateway's ledger. Waits until all purchases have
-    /// ended: the money is captured after the answer.
+    /// Counts the charges per buyer and key, from checkout's records and the gateway's ledger. Waits until
+    /// all purchases have ended: the money is captured after the answer.
     pub(crate) async fn charges_by_key(&self, event: &EventId) -> BTreeMap<(String, String), i64> {
         let book = eventually(DEADLINE, "the end of all purchases", async || {
             let book = self.checkout_book(event).await;

@@ -1,4 +1,5 @@
-//! One shop for the tests that only send requests. Such a test arms no fault, stops no part, and uses its own events.
+//! One shop for the tests that only send requests. Such a test arms no fault, stops no part, and uses its own
+//! events.
 
 use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
@@ -8,7 +9,8 @@ use tokio::sync::{Mutex, oneshot};
 
 use super::{AllInOne, Door};
 
-/// A test's use of the shared shop. The shop stops when no test uses it, because even an idle one needs processor time.
+/// A test's use of the shared shop. The shop stops when no test uses it, because even an idle one needs
+/// processor time.
 pub(crate) struct SharedShop {
     /// Each test has its own, because connections end with the runtime of the test that has opened them.
     pub(crate) door: Door,

@@ -1,4 +1,5 @@
-//! The program `last-ticket` as a person sees it: its start message, its warnings, and a shell to paste its commands into.
+//! The program `last-ticket` as a person sees it: its start message, its warnings, and a shell to paste its
+//! commands into.
 
 use std::process::Stdio;
 

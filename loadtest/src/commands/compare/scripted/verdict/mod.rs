@@ -1,7 +1,7 @@
 //! Judges one run of a script by the audits of its events. Pure.
 //!
-//! A run answers only for what it has changed. Damage that an event had before is named, and makes the run *unknown*: a stock
-//! that is already wrong is oversold by the best strategy, too.
+//! A run answers only for what it has changed. Damage that an event had before is named, and makes the run
+//! *unknown*: a stock that is already wrong is oversold by the best strategy, too.
 
 use buyers::StrategyVerdict;
 use buyers::judge::{Promises, Subject};
@@ -34,7 +34,8 @@ impl Added {
     }
 }
 
-/// Returns the verdict, and the notes on the events. Damage outweighs a doubt, and a doubt outweighs a clean audit.
+/// Returns the verdict, and the notes on the events. Damage outweighs a doubt, and a doubt outweighs a clean
+/// audit.
 pub(super) fn judge(
     events: &[Audited],
     promises: Promises,
@@ -50,8 +51,8 @@ pub(super) fn judge(
     let returned: i64 = events.iter().map(|event| event.growth(|audit| audit.returned)).sum();
     if returned > 0 {
         notes.push(format!(
-            "cancellations have put {} back on sale (resell_cancelled). \"sold\" includes cancelled tickets, and \
-             \"oversold\" leaves out those whose seat has returned",
+            "cancellations have put {} back on sale (resell_cancelled). \"sold\" includes cancelled tickets, \
+             and \"oversold\" leaves out those whose seat has returned",
             plural(returned, "seat")
         ));
     }
@@ -101,8 +102,8 @@ impl Audited {
                 "{id} could not be audited before this run, so its counts may include earlier sales"
             )),
             Before::Audited(before) if before.verdict != Verdict::Pass => Some(format!(
-                "before this run, the audit of {id} said {}, with {} oversold and {} charged twice; the table leaves \
-                 that out",
+                "before this run, the audit of {id} said {}, with {} oversold and {} charged twice; the \
+                 table leaves that out",
                 if before.verdict == Verdict::Fail { "fail" } else { "unknown" },
                 before.oversold,
                 before.double_charged

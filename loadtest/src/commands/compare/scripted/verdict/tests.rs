@@ -1,4 +1,5 @@
-//! Runs with random events, pasts and damage. The generator knows the cause of each damage, and so the verdict.
+//! Runs with random events, pasts and damage. The generator knows the cause of each damage, and so the
+//! verdict.
 
 use buyers::StrategyVerdict::{Fail, Pass, RaceNotReproduced, RaceReproduced, Unknown};
 use rand::rngs::StdRng;
@@ -18,10 +19,22 @@ fn audit(Added { sold, oversold, double_charged }: Added, is_moving: bool) -> Au
     };
     let check = |verdict| json!({ "verdict": verdict, "detail": "" });
     let report = json!({
-        "event_id": "gala", "capacity": 5, "available": 0, "held": 0, "sold": sold, "oversold": oversold, "undersold": 0,
-        "purchases": { "completed": sold, "declined": 0, "sold_out": 0, "pending": 0, "other": 0 }, "charged": sold,
-        "double_charged": double_charged, "charged_without_ticket": 0, "ticket_without_charge": 0, "stale_tokens_rejected": 0,
-        "invariants": { "I2": check(result(oversold)), "I4": check(result(double_charged)), "I99": check(whole) },
+        "event_id": "gala", "capacity": 5, "available": 0, "held": 0, "sold": sold,
+        "oversold": oversold, "undersold": 0,
+        "purchases": {
+            "completed": sold,
+            "declined": 0,
+            "sold_out": 0,
+            "pending": 0,
+            "other": 0
+        }, "charged": sold,
+        "double_charged": double_charged, "charged_without_ticket": 0,
+        "ticket_without_charge": 0, "stale_tokens_rejected": 0,
+        "invariants": {
+            "I2": check(result(oversold)),
+            "I4": check(result(double_charged)),
+            "I99": check(whole)
+        },
         "verdict": whole,
     });
     serde_json::from_value(report).expect("an audit")

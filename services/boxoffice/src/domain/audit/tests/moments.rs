@@ -53,7 +53,11 @@ proptest! {
     #![proptest_config(seeded())]
 
     #[test]
-    fn a_correct_shop_never_fails(capacity in 1_i64..40, actions in actions(), moments: [prop::sample::Index; 5]) {
+    fn a_correct_shop_never_fails(
+        capacity in 1_i64..40,
+        actions in actions(),
+        moments: [prop::sample::Index; 5]
+    ) {
         let report = report(&read(capacity, &actions, moments));
         prop_assert_ne!(report.verdict, Verdict::Fail, "{:#?}", report.invariants);
     }
@@ -67,7 +71,10 @@ proptest! {
     }
 
     #[test]
-    fn a_lost_payment_shows_unless_its_own_purchase_has_changed(actions in actions(), moments: [prop::sample::Index; 5]) {
+    fn a_lost_payment_shows_unless_its_own_purchase_has_changed(
+        actions in actions(),
+        moments: [prop::sample::Index; 5]
+    ) {
         let mut records = read(1000, &actions, moments);
         let (_, checkout, billing, _) = all_mut(&mut records);
         billing.payments.remove(0);

@@ -22,12 +22,14 @@ pub(crate) struct Column {
     pub(crate) started: usize,
     /// The finished steps, without the charge.
     pub(super) steps: Vec<Step>,
-    /// For each of the five steps, its place among the steps of both purchases, from 1. Null if it has not happened.
+    /// For each of the five steps, its place among the steps of both purchases, from 1. Null if it has not
+    /// happened.
     #[schema(value_type = Vec<Option<usize>>)]
     numbers: [Option<usize>; 5],
     /// The statement that the database has accepted or refused, as the service has reported it.
     sql: Option<String>,
-    /// The statement that follows the read, as the service has reported it there. Null if the read ends the purchase.
+    /// The statement that follows the read, as the service has reported it there. Null if the read ends the
+    /// purchase.
     next_sql: Option<String>,
     #[serde(skip)]
     happened_at: [Option<Instant>; 5],
@@ -69,7 +71,8 @@ impl Column {
         }
     }
 
-    /// Records the step behind which the request waits. An instance reports the same one until it is released.
+    /// Records the step behind which the request waits. An instance reports the same one until it is
+    /// released.
     pub(crate) fn reach(&mut self, Report { step, sql, .. }: Report, at: Instant) {
         let position = step.position();
         if position != self.steps.len() {
@@ -81,7 +84,8 @@ impl Column {
             Step::Written | Step::RefusedToken | Step::RefusedChange => self.sql = sql,
             _ => {}
         }
-        // The lock is released as soon as the request continues. The next holder may have it before this report is made.
+        // The lock is released as soon as the request continues. The next holder may have it before this
+        // report is made.
         self.happened_at[position] = if position == UNLOCK { self.started_at } else { Some(at) };
     }
 
@@ -115,7 +119,8 @@ impl Column {
         self.answer.is_some() || self.steps.len() >= SECTION_STEPS
     }
 
-    /// Returns the fencing token, if the request waits inside the critical section and its lock has not expired.
+    /// Returns the fencing token, if the request waits inside the critical section and its lock has not
+    /// expired.
     pub(super) fn token(&self) -> Option<u64> {
         let waits_inside = self.answer.is_none() && !self.is_running() && self.started <= SECTION_STEPS;
         match self.steps.first() {

@@ -1,8 +1,9 @@
 //! A scene: two real purchases that the presenter runs step by step (lock, read, write, unlock, charge).
 //!
-//! This module is the state that the page shows, without I/O. The presenter's [`Action`]s change what the purchases may do.
-//! `stage/workers/scenes` sends that to the services as orders for their breakpoints, and records here what they report. Nothing
-//! is predicted: a lock has expired when the lock cluster says so, and the result is the audit's.
+//! This module is the state that the page shows, without I/O. The presenter's [`Action`]s change what the
+//! purchases may do. `stage/workers/scenes` sends that to the services as orders for their breakpoints, and
+//! records here what they report. Nothing is predicted: a lock has expired when the lock cluster says so, and
+//! the result is the audit's.
 
 mod column;
 mod setup;
@@ -112,7 +113,8 @@ impl Scene {
                         "this purchase is still in its last step, or its lock is about to expire",
                     ));
                 }
-                // A purchase that has ended ignores its steps, so that the same clicks work under every protection.
+                // A purchase that has ended ignores its steps, so that the same clicks work under every
+                // protection.
                 if column.answer.is_none() {
                     column.started += 1;
                     column.started_at = Some(now);
@@ -148,7 +150,8 @@ impl Scene {
         self.columns.iter().any(|column| column.is_charging() || column.answer.is_some())
     }
 
-    /// Records the holder of the lock, which was read after the steps. `None` if the lock cluster did not answer.
+    /// Records the holder of the lock, which was read after the steps. `None` if the lock cluster did not
+    /// answer.
     pub(crate) fn see_lock(&mut self, holder: Option<Option<Holder>>) {
         let Some(holder) = holder else {
             self.lock = LockState::Unknown;

@@ -32,7 +32,8 @@ pub(crate) enum Protection {
     Raft,
     /// No lock, and a condition in the write: the strategy `atomic`, or the charge strategy `unique`.
     Database,
-    /// No lock: the read and the plain write share a transaction at the level read committed. Needs PostgreSQL and `sell-twice`.
+    /// No lock: the read and the plain write share a transaction at the level read committed. Needs
+    /// PostgreSQL and `sell-twice`.
     Transaction,
     /// Like `transaction`, at the level serializable.
     Serializable,
@@ -64,7 +65,8 @@ impl Challenge {
 }
 
 impl Setup {
-    /// Returns the strategies of both purchases. The other critical section is always correct and takes no lock.
+    /// Returns the strategies of both purchases. The other critical section is always correct and takes no
+    /// lock.
     pub(crate) fn context(self) -> CallContext {
         let (seats, money) = match self.protection {
             Protection::None => (Strategy::None, ChargeStrategy::None),

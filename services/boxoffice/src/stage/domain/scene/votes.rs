@@ -12,7 +12,8 @@ use crate::stage::domain::ballots::VOTER_LEN_MAX;
 use crate::stage::domain::pages::Owner;
 use crate::stage::domain::poll::Poll;
 
-/// The page "Explore" has the same name in each talk, so only the time tells a reconnection from the next talk.
+/// The page "Explore" has the same name in each talk, so only the time tells a reconnection from the next
+/// talk.
 const KEPT_FOR: Duration = Duration::from_secs(5 * 60);
 /// No is option 0, and yes is option 1.
 pub(super) const OPTIONS: usize = 2;
@@ -52,7 +53,8 @@ pub(super) fn serialize<S: Serializer>(poll: &Poll, serializer: S) -> Result<S::
     Votes { yes: tally[1], no: tally[0], is_closed: poll.is_closed }.serialize(serializer)
 }
 
-/// The votes of a scene that has ended because its page had left. That page may only have lost its connection.
+/// The votes of a scene that has ended because its page had left. That page may only have lost its
+/// connection.
 pub(crate) struct KeptVotes {
     pub(crate) votes: Poll,
     pub(crate) setup: Setup,

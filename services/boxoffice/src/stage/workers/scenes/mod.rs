@@ -1,7 +1,7 @@
 //! Runs the scene: one at a time, for all pages. `stage/domain/scene` has its rules.
 //!
-//! The worker looks at the scene twice per second, which also renews the orders of its breakpoints. It ends a scene whose
-//! page is closed or whose time is over. The purchases then run to their end like any others.
+//! The worker looks at the scene twice per second, which also renews the orders of its breakpoints. It ends a
+//! scene whose page is closed or whose time is over. The purchases then run to their end like any others.
 
 mod purchases;
 
@@ -72,8 +72,8 @@ impl Scenes {
         self.view.borrow().clone()
     }
 
-    /// Refuses a cart with the event of a scene that has no result yet. It would take the seat that the scene is about, or wait
-    /// behind a breakpoint.
+    /// Refuses a cart with the event of a scene that has no result yet. It would take the seat that the scene
+    /// is about, or wait behind a breakpoint.
     pub(crate) fn admit(&self, cart: &Cart) -> Result<(), Problem> {
         let view = self.view.borrow();
         let Some(Scene { event_id, result: None, .. }) = &view.scene else { return Ok(()) };
@@ -105,7 +105,12 @@ impl Scenes {
         // First, so that a shop without faults creates no event.
         purchases.advance(state, &mut scene).await?;
         let price = json!({ "amount_minor": 4900, "currency": "EUR" });
-        let event = json!({ "id": scene.event_id, "name": "Step by step", "capacity": setup.challenge.seats(), "price": price });
+        let event = json!({
+            "id": scene.event_id,
+            "name": "Step by step",
+            "capacity": setup.challenge.seats(),
+            "price": price
+        });
         state.inventory().peer.post("/v1/events").json(&event).send::<IgnoredAny>().await?;
         purchases.observe(state, &mut scene).await;
 

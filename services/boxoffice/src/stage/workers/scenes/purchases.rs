@@ -1,4 +1,5 @@
-//! The two purchases of a scene: sends them to checkout, controls their breakpoints, and reads what they have changed.
+//! The two purchases of a scene: sends them to checkout, controls their breakpoints, and reads what they have
+//! changed.
 
 use std::time::{Duration, Instant};
 
@@ -110,7 +111,8 @@ impl Purchases {
         }
     }
 
-    /// Lets both purchases run to their end. An instance that misses this releases them when its orders expire.
+    /// Lets both purchases run to their end. An instance that misses this releases them when its orders
+    /// expire.
     pub(super) async fn release(self, state: &AppState) {
         join_all(self.0.iter().map(|purchase| purchase.order(state, |_| Orders::default()))).await;
     }
@@ -123,7 +125,8 @@ impl Purchase {
         let body = self.body.clone();
         self.request = Some(AbortOnDropHandle::new(tokio::spawn(async move {
             let call = checkout.post("/v1/purchases").context(headers).json(&body).timeout(TIME_MAX);
-            // The presenter may talk for longer than a request waits for a lock. Then it is sent again, as any client would.
+            // The presenter may talk for longer than a request waits for a lock. Then it is sent again, as
+            // any client would.
             let answer = match call.retry_for::<IgnoredAny>(TIME_MAX).await {
                 Ok(answer) if answer.status == StatusCode::CREATED => "ticket".to_owned(),
                 Ok(_) => "pending".to_owned(),
@@ -133,8 +136,8 @@ impl Purchase {
         })));
     }
 
-    /// Sends the orders to all instances, because any of them may get the request. Returns the steps that they report, and
-    /// when each has ended.
+    /// Sends the orders to all instances, because any of them may get the request. Returns the steps that
+    /// they report, and when each has ended.
     async fn order(
         &self,
         state: &AppState,
