@@ -95,7 +95,8 @@ impl Client {
                 loop {
                     tokio::select! {
                         _ = ticks.tick() => {
-                            let (client, name) = (client.clone(), new_name());
+                            let client = client.clone();
+                            let name = new_name();
                             tries.spawn(async move { client.acquire(&name).await });
                         }
                         Some(tried) = tries.join_next() => if matches!(tried, Ok(Ok(_))) {

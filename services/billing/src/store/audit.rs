@@ -52,13 +52,15 @@ impl Store {
 
     /// Returns every row of these payments.
     pub(crate) async fn audit(&self, payment_ids: &[PaymentId]) -> sqlx::Result<BillingRecords> {
-        let (payment_rows, refund_rows): (Vec<Checked<PaymentRow>>, Vec<Checked<RefundRow>>) = with_snapshot!(self.db, c => {
-            let (mut payments, mut refunds) =
-                (QueryBuilder::new(PAYMENTS), QueryBuilder::new("select * from refund where true"));
-            push_ids(&mut payments, payment_ids);
-            push_ids(&mut refunds, payment_ids);
-            let payments = payments.build_query_as().fetch_all(&mut *c).await?;
-            Ok((payments, refunds.build_query_as().fetch_all(&mut *c).await?))
+        let (payment_rows, refund_rows) = with_snapshot!(self.db, c => {
+            let mut query = QueryBuilder::new(PAYMENTS);
+            push_ids(&mut query, payment_ids);
+            let payments: Vec<Checked<PaymentRow>> = query.build_query_as().fetch_all(&mut *c).await?;
+
+            let mut query = QueryBuilder::new("select * from refund where true");
+            push_ids(&mut query, payment_ids);
+            let refunds: Vec<Checked<RefundRow>> = query.build_query_as().fetch_all(&mut *c).await?;
+            Ok((payments, refunds))
         })?;
 
         let mut payments = Vec::new();

@@ -136,7 +136,7 @@ for_each_engine! {
     }
 
     async fn a_cancelled_purchase_found_after_a_crash_is_undone_before_the_pivot_and_refunded_after_it(
-        db: TestDb,
+        db: TestDb
     ) {
         for steps_taken in 0..=4 {
             let world = World::with_stock(5).await;
