@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import test from "node:test";
+import { lookOf } from "../public/verdicts.js";
 import { checkEmpty, checkLane } from "./audited.mjs";
 import { PROJECTOR, button, openTab, press, sendBuyers, shows, withShop } from "./browser.mjs";
 import { checkLayout } from "./layout.mjs";
@@ -20,7 +21,15 @@ test("what the page claims", (t) =>
       "a reload during a round shows no old result beside it, and a refused click erases nothing",
       async () => {
         await openTab(page, "Money");
-        await sendBuyers(page, "Send the double clicks");
+        // If a busy machine leaves a buyer unserved, the result is unknown, and there is no number to keep.
+        await eventually(async () => {
+          await sendBuyers(page, "Send the double clicks");
+          for (const round of (await shop.rounds()).slice(0, 2)) {
+            assert(["good", "bad"].includes(lookOf(round.result)), JSON.stringify(round));
+          }
+        });
+        await shows(page, ".side [data-audit=double_charged]", /^\d+\|0$/);
+        const moneyRounds = (await shop.rounds()).length;
         await openTab(page, "Seats");
         await openTab(page, "Scores");
         await page.getByRole("spinbutton", { name: "Buyers" }).fill("3");
@@ -34,8 +43,11 @@ test("what the page claims", (t) =>
           "?",
           "Waiting for the other round…",
         ]);
-        await press(page, "Send the buyers");
-        await shows(page, "#notice", /a round is running/);
+        // The notice disappears after ten seconds, or when the stream returns from a pause.
+        await eventually(async () => {
+          await sendBuyers(page);
+          assert.match(await page.textContent("#notice"), /a round is running/);
+        });
         await openTab(page, "Money");
         await sendBuyers(page, "Send the double clicks");
         await restart();
@@ -44,7 +56,7 @@ test("what the page claims", (t) =>
         await eventually(async () =>
           assert.deepEqual(
             (await shop.rounds()).map(({ status }) => status),
-            Array(6).fill("done"),
+            Array(moneyRounds + 4).fill("done"),
           ),
         );
         for (const strategy of ["none", "raft"]) await checkLane(shop, page, strategy);
