@@ -97,7 +97,7 @@ async fn the_lock_alone_fails(service: &str, experiment: &str, damage: &str) -> 
     // buyers is nearly certain to meet another request between its read and its write, and one such meeting
     // is enough.
     let point = format!("{}/v1/faults/{service}.critical-section", shop.door);
-    let armed = service_kit::http_client().put(point).json(&json!({ "effect": "delay=200ms" })).send().await;
+    let armed = testkit::http_client().put(point).json(&json!({ "effect": "delay=200ms" })).send().await;
     armed.unwrap().error_for_status().unwrap();
     // After a stall, one instance may be unready for a moment. The other one then gets all buyers.
     let (status, text) = testkit::repeat_until("requests in both instances meet", async || {

@@ -265,7 +265,7 @@ async fn a_holder_whose_session_consul_has_ended_releases_nothing(world: &World)
     let Server::Other(consul) = &world.server else { panic!("Consul is a program") };
     let [one, two] = world.instances(TTL_LONG).await;
     let late = world.hold(&one, "a").await;
-    let (http, url) = (service_kit::http_client(), consul.url());
+    let (http, url) = (testkit::http_client(), consul.url());
     let key = http.get(format!("{url}/v1/kv/event/a")).send().await.expect("an answer");
     let key: Value = key.json().await.expect("JSON");
     let session = key[0]["Session"].as_str().expect("a holder");

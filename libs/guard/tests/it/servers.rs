@@ -26,8 +26,7 @@ async fn cycle(guards: &Guards, strategy: Strategy) -> Result<(), GuardError> {
 }
 
 async fn call_etcd(server: &LockServer, path: &str, body: Value) -> Value {
-    let answer =
-        service_kit::http_client().post(format!("{}/v3/{path}", server.url())).json(&body).send().await;
+    let answer = testkit::http_client().post(format!("{}/v3/{path}", server.url())).json(&body).send().await;
     answer.and_then(reqwest::Response::error_for_status).expect(path).json().await.expect("JSON")
 }
 
@@ -82,7 +81,7 @@ async fn many_events_stay_within_the_connections_of_consul_and_leave_no_keys() {
         drop(stalls::enter(&instances[buyer % 2], Strategy::Consul, &names, LONG).await.expect("a turn"));
     }))
     .await;
-    let (http, keys) = (service_kit::http_client(), format!("{}/v1/kv/event?keys", server.url()));
+    let (http, keys) = (testkit::http_client(), format!("{}/v1/kv/event?keys", server.url()));
     eventually(DEADLINE, "no key is left", async || {
         (http.get(&keys).send().await.ok()?.status() == 404).then_some(())
     })

@@ -8,7 +8,8 @@ use axum::{
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 use serde_json::Value;
-use service_kit::{ApiJson, ApiPath, ApiQuery, http_client};
+use service_kit::{ApiJson, ApiPath, ApiQuery};
+use testkit::http_client;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 

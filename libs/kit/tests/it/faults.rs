@@ -7,7 +7,8 @@ use std::sync::{
 
 use axum::{Router, routing::post};
 use serde_json::{Value, json};
-use service_kit::{Faults, Problem, RequestFault, http_client};
+use service_kit::{Faults, Problem, RequestFault};
+use testkit::http_client;
 
 use crate::support::{Demo, service, start_with};
 

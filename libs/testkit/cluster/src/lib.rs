@@ -7,13 +7,10 @@
 //!
 //! This crate is internal: it is not offered to other programs.
 
-mod stall;
-
 use std::time::Duration;
 
 use futures::future::join_all;
 use lock_node::{Member, Node, NodeConfig, NodeSetup, Timing};
-pub use stall::without_stall;
 use tempfile::TempDir;
 pub use testkit_core::*;
 

@@ -73,7 +73,7 @@ impl Breakpoint {
     }
 
     async fn set(urls: &[String], point: &str, pause: bool) -> Self {
-        let http = service_kit::http_client();
+        let http = crate::http_client();
         let name = uuid::Uuid::new_v4().to_string();
         let urls: Vec<_> = urls.iter().map(|url| format!("{url}/v1/breakpoints/{name}")).collect();
         let orders = Orders { wait_at: vec![point.to_owned()], pause, drop_reply_at: None };

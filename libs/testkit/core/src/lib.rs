@@ -3,6 +3,7 @@
 //!
 //! * [`eventually`] waits for a condition instead of sleeping, up to the [`DEADLINE`] of all tests.
 //! * [`repeat_until`] repeats a scenario whose premise was false, for example after a stall of the machine.
+//! * [`StallWatch`] notices that the machine has stood still.
 //! * [`send`] sends a request, and returns its [`Reply`].
 //! * [`Breakpoint`] holds requests, so that a test chooses their order.
 //! * [`free_ports`] finds ports for programs.
@@ -35,6 +36,7 @@ mod reply;
 mod sample;
 mod signals;
 mod skip;
+mod stalls;
 mod tools;
 mod wall_clock;
 
@@ -48,10 +50,11 @@ pub use lock_server::LockServer;
 pub use outputs::{closed_pipe, end_of, full_disk, full_pipe};
 pub use premise::repeat_until;
 pub use program::{Program, free_ports};
-pub use reply::{Reply, send, try_send};
+pub use reply::{Reply, http_client, send, try_send};
 pub use sample::sample;
 pub use signals::{has_ended, signal};
 pub use skip::{shell_lacks, skip, skip_on_this_system};
+pub use stalls::{StallWatch, without_stall};
 pub use tools::{Tool, python};
 pub use wall_clock::WallClock;
 

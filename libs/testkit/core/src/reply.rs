@@ -97,3 +97,16 @@ impl Reply {
         self
     }
 }
+
+/// Returns a client for plain HTTP. Unlike that of the services, it has no limit of one second to connect,
+/// which a stall of the machine would exceed.
+pub fn http_client() -> reqwest::Client {
+    reqwest::Client::builder()
+        .no_proxy()
+        .tls_certs_only([])
+        .redirect(reqwest::redirect::Policy::none())
+        // The client must close an idle connection before the server does.
+        .pool_idle_timeout(std::time::Duration::from_secs(20))
+        .build()
+        .expect("a client")
+}

@@ -127,7 +127,7 @@ async fn the_dashboard_is_closed_by_default_needs_no_network_and_does_not_hold_u
         drop(taken);
 
         // goose would wait for Ctrl-C while a browser reads its stream.
-        let (client, has_read) = (service_kit::http_client(), Cell::new(false));
+        let (client, has_read) = (testkit::http_client(), Cell::new(false));
         let browse = async || {
             let get = async |path| client.get(format!("{url}{path}")).send().await.ok();
             let page =

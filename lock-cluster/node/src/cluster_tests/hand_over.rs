@@ -15,7 +15,7 @@ async fn a_hosted_leader_hands_over_before_it_stops() {
     let follower = cluster.node(1).consensus.clone();
     follower.set_campaigning(false);
     let founder = HostedNode::start(cluster.config(0), &CancellationToken::new()).await.unwrap();
-    let (http, url) = (service_kit::http_client(), format!("{}/v1/cluster", cluster.members[0].client_url()));
+    let (http, url) = (testkit::http_client(), format!("{}/v1/cluster", cluster.members[0].client_url()));
     let term = eventually(DEADLINE, "member 2 to follow member 1", async || {
         let status: ClusterStatus = http.get(&url).send().await.ok()?.json().await.ok()?;
         status.replication.first()?.silent_ms.map(|_| status.term)

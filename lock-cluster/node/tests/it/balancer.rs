@@ -76,7 +76,7 @@ async fn a_holder_keeps_its_lock_when_the_leader_is_cut_off_just_before_a_keep_a
     tokio::time::sleep(ttl / 3).await;
     let leader = &balanced.urls[balanced.cluster.leader().await];
     for id in 1..=3 {
-        let cut = service_kit::http_client().put(format!("{leader}/v1/faults/raft.peer/{id}"));
+        let cut = testkit::http_client().put(format!("{leader}/v1/faults/raft.peer/{id}"));
         cut.json(&json!({ "effect": "error=503" })).send().await.unwrap().error_for_status().unwrap();
     }
     drop(pause);

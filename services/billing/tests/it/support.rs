@@ -8,7 +8,7 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{Running, ServiceArgs};
-use testkit::{DEADLINE, Reply, TestDb, send};
+use testkit::{DEADLINE, Reply, TestDb, http_client, send};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) struct World {
@@ -174,10 +174,4 @@ pub(crate) fn eur(amount_minor: i64) -> Value {
 
 pub(crate) fn payment(card: &str) -> Value {
     json!({"buyer": "alice", "amount": eur(500), "card": card})
-}
-
-/// Returns a client without the services' limit of one second to connect, which a stall would exceed.
-pub(crate) fn http_client() -> reqwest::Client {
-    let builder = reqwest::Client::builder().no_proxy().tls_certs_only([]);
-    builder.build().expect("a client")
 }

@@ -9,10 +9,12 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{Running, ServiceArgs};
-use testkit::{DEADLINE, LockCluster, Reply, TestDb, eventually, for_each_engine, send, wait_ready};
+use testkit::{
+    DEADLINE, LockCluster, Reply, TestDb, eventually, for_each_engine, http_client, send, wait_ready,
+};
 use tokio_util::sync::CancellationToken;
 
-use crate::shop::{http_client, order};
+use crate::shop::order;
 
 /// Strategies that promise something and need nothing but the shop.
 const PROMISING: [&str; 3] = ["raft", "atomic", "optimistic"];

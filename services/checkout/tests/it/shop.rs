@@ -8,7 +8,7 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{Running, ServiceArgs};
-use testkit::{Breakpoint, DEADLINE, Reply, TestDb, send};
+use testkit::{Breakpoint, DEADLINE, Reply, TestDb, http_client, send};
 use ticketing_types::Strategy;
 use tokio_util::sync::CancellationToken;
 
@@ -142,10 +142,4 @@ impl Shop {
             instance.join().await.expect("no part of it panicked");
         }
     }
-}
-
-/// Returns a client without the services' limit of one second to connect, which a stall would exceed.
-pub(crate) fn http_client() -> reqwest::Client {
-    let builder = reqwest::Client::builder().no_proxy().tls_certs_only([]);
-    builder.build().expect("a client")
 }

@@ -6,7 +6,7 @@ use card_gateway::{Config, start};
 use reqwest::Response;
 use serde_json::{Value, json};
 use service_kit::ServiceArgs;
-use testkit::{Reply, TestDb, send};
+use testkit::{Reply, TestDb, http_client, send};
 use tokio_util::sync::CancellationToken;
 
 /// How late `card_slow` answers, unless a test chooses another time.
@@ -87,10 +87,4 @@ pub(crate) fn authorization(key: &str, reference: &str, card: &str) -> Value {
 
 pub(crate) fn capture(key: &str, reference: &str, authorization_id: &str) -> Value {
     json!({"key": key, "reference": reference, "authorization_id": authorization_id, "amount": eur(500)})
-}
-
-/// Returns a client without the services' limit of one second to connect, which a stall would exceed.
-pub(crate) fn http_client() -> reqwest::Client {
-    let builder = reqwest::Client::builder().no_proxy().tls_certs_only([]);
-    builder.build().expect("a client")
 }

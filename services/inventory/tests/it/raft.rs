@@ -5,10 +5,10 @@ use std::time::Duration;
 use futures::future::{join, join_all};
 use reqwest::Method;
 use serde_json::{Value, json};
-use testkit::{Breakpoint, DEADLINE, LockCluster, Reply, TestDb, eventually};
+use testkit::{Breakpoint, DEADLINE, LockCluster, Reply, TestDb, eventually, http_client};
 use ticketing_types::Strategy;
 
-use crate::shop::{SECTION, Shop, cart, cart_for, http_client, outcomes};
+use crate::shop::{SECTION, Shop, cart, cart_for, outcomes};
 
 /// Outlasts a stall of the machine and the election after it.
 const SESSION_TTL: Duration = Duration::from_secs(60);

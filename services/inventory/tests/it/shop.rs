@@ -8,7 +8,7 @@ use reqwest::{Client, Method};
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{Running, ServiceArgs};
-use testkit::{Breakpoint, DEADLINE, Reply, TestDb};
+use testkit::{Breakpoint, DEADLINE, Reply, TestDb, http_client};
 use ticketing_types::Strategy;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -214,10 +214,4 @@ pub(crate) fn outcomes(replies: &[Reply]) -> std::collections::BTreeMap<String, 
         *counts.entry(format!("{} {}", reply.status, reply.slug()).trim().to_owned()).or_insert(0) += 1;
     }
     counts
-}
-
-/// Returns a client without the services' limit of one second to connect, which a stall would exceed.
-pub(crate) fn http_client() -> reqwest::Client {
-    let builder = reqwest::Client::builder().no_proxy().tls_certs_only([]);
-    builder.build().expect("a client")
 }

@@ -3,13 +3,13 @@
 
 use reqwest::Method;
 use serde_json::{Value, json};
-use testkit::{DEADLINE, TestDb, eventually, repeat_until};
+use testkit::{DEADLINE, StallWatch, TestDb, eventually, repeat_until};
 use ticketing_types::{Buyer, PaymentId, idempotency};
 
 use crate::audit::tables::Connection;
 use crate::scene;
+use crate::support::AllInOne;
 use crate::support::door::{Door, LASTING_SESSIONS, LOCK_WAIT, assert_kept, cart, on, send, send_once};
-use crate::support::{AllInOne, StallWatch};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_stranger_buys_the_event_of_a_scene() {

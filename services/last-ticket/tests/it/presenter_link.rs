@@ -3,12 +3,12 @@
 use std::process::Stdio;
 
 use futures::future::join_all;
-use testkit::DEADLINE;
+use testkit::{DEADLINE, http_client};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::time::timeout;
 
 use crate::support::AllInOne;
-use crate::support::door::{http_client, send};
+use crate::support::door::send;
 
 const TOKEN: &str = "the-lasting-token";
 

@@ -6,11 +6,11 @@ use std::time::Duration;
 use futures::future::join_all;
 use reqwest::{Method, RequestBuilder};
 use serde_json::json;
-use testkit::{Breakpoint, DEADLINE, TestDb, eventually, for_each_engine};
+use testkit::{Breakpoint, DEADLINE, StallWatch, TestDb, eventually, for_each_engine};
 use ticketing_types::{EventId, PaymentId};
 
 use crate::support::door::{assert_kept, cart, on, send, send_once};
-use crate::support::{AllInOne, Door, StallWatch};
+use crate::support::{AllInOne, Door};
 
 const SERVICES: [&str; 3] = ["checkout", "inventory", "billing"];
 /// For a test that waits until a lock expires. Shorter sessions also expire when a busy machine stalls for a

@@ -9,7 +9,10 @@ const shared = new SharedArray('buyers', () => (console.log('>> created once'), 
 const one = { executor: 'per-vu-iterations', iterations: 2, maxDuration: '4s', gracefulStop: 0 };
 
 export const options = {
-  scenarios: { first: { ...one, env: { WORD: 'own' }, tags: { row: 'a' } }, second: { ...one, startTime: 4000, exec: 'later' } },
+  scenarios: {
+    first: { ...one, env: { WORD: 'own' }, tags: { row: 'a' } },
+    second: { ...one, startTime: 4000, exec: 'later' },
+  },
   thresholds: { 'iterations{row:a}': ['count==2'], 'iterations{own:1}': ['count==4'] },
 };
 

@@ -36,7 +36,7 @@ async fn a_leader_whose_entries_are_lost_says_why_is_not_ready_and_recovers() {
     let acquire = tokio::spawn(async move { client.acquire(&long_names(0), WAIT).await });
     fleet.says(&[0, 1, 2], "MTU").await;
     let leader = (0..3).find(|at| fleet.log(*at).contains("MTU")).unwrap();
-    let ready = service_kit::http_client().get(fleet.url(leader) + "/readyz").send().await.unwrap();
+    let ready = testkit::http_client().get(fleet.url(leader) + "/readyz").send().await.unwrap();
     assert_eq!(ready.status(), 503);
 
     proxies.iter().for_each(|(proxy, _)| proxy.drop_large(false));

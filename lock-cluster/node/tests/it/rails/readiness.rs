@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::*;
 
 async fn get(url: String) -> Option<(u16, Value)> {
-    let response = service_kit::http_client().get(url).send().await.ok()?;
+    let response = testkit::http_client().get(url).send().await.ok()?;
     Some((response.status().as_u16(), response.json().await.ok()?))
 }
 
@@ -71,7 +71,7 @@ async fn a_member_that_lags_does_not_warn_of_lost_fencing_tokens() {
     fleet.start(2, &[]);
     let url = format!("{}/v1/sessions/{}", fleet.url(2), uuid::Uuid::now_v7());
     let body = serde_json::json!({ "ttl_ms": 5000, "token_floor": 1 });
-    let open = async || service_kit::http_client().put(&url).json(&body).send().await.ok();
+    let open = async || testkit::http_client().put(&url).json(&body).send().await.ok();
     assert_eq!(eventually(DEADLINE, "an answer", open).await.status(), 503);
     fleet.start_all().await;
     fleet.grants().await;

@@ -15,11 +15,11 @@ use guard::{ChargeArgs, GuardArgs};
 use service_db::interception::{Decide, WriteFault, intercept_writes};
 use service_kit::args::defaults;
 use service_kit::{LockArgs, Problem, Running, ServiceArgs};
-use testkit::{DEADLINE, TestDb};
+use testkit::{DEADLINE, TestDb, http_client};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::support::door::{Door, http_client, on, try_send};
+use crate::support::door::{Door, on, try_send};
 use crate::support::{free_ports, log_if_asked};
 
 /// How long a request waits for its purchase before the answer is 202.

@@ -18,10 +18,10 @@ use exercises::plan::{self, Part};
 use reqwest::Method;
 use serde_json::{Value, json};
 use service_kit::Secret;
-use testkit::DEADLINE;
+use testkit::{DEADLINE, StallWatch};
 
+use crate::support::AllInOne;
 use crate::support::door::send;
-use crate::support::{AllInOne, StallWatch};
 
 /// The variables of a learner who has the tokens of [`guarded_shop`].
 const TOKENS: [(&str, &str); 2] = [
@@ -59,7 +59,9 @@ fn run_despite_stalls(lab: &mut Command) -> Output {
     for _ in 1..RUNS_MAX {
         let watch = StallWatch::start();
         let run = lab.output().unwrap();
-        if run.status.success() || !watch.has_seen_a_stall() {
+        let output = String::from_utf8_lossy(&run.stdout);
+        let asks_for_another_run = output.contains("Run it again.") || output.contains("Repítelo.");
+        if !asks_for_another_run || !watch.has_seen_a_stall() {
             return run;
         }
         eprintln!("the machine has stalled during this run: {run:?}");

@@ -94,7 +94,7 @@ async fn a_strategy_whose_server_is_down_is_refused_by_the_shop_and_makes_invent
     redis.kill().await;
     let error = refusal(program::command(&dir.path().join("shop"), &free_ports()).args(flags)).await;
     assert!(error.contains("--redis-url") && !dir.path().join("shop").exists(), "{error}");
-    let ask = service_kit::http_client().request(Method::GET, format!("{url}/readyz"));
+    let ask = testkit::http_client().request(Method::GET, format!("{url}/readyz"));
     eventually(DEADLINE, "inventory not to be ready", async || {
         (ask.try_clone()?.send().await.ok()?.status() == 503).then_some(())
     })
@@ -115,7 +115,7 @@ async fn checkout_is_not_ready_with_a_strategy_that_inventory_cannot_serve() {
     let url = inventory.ready(DEADLINE).await;
     command.args(["--inventory-urls", &url, "--billing-urls", &url]);
     let mut checkout = Program::spawn("checkout", command).unwrap();
-    let ask = service_kit::http_client().get(checkout.ready(DEADLINE).await + "/readyz");
+    let ask = testkit::http_client().get(checkout.ready(DEADLINE).await + "/readyz");
     eventually(DEADLINE, "checkout to name the flag", async || {
         let answer = ask.try_clone()?.send().await.ok().filter(|answer| answer.status() == 503)?;
         answer.text().await.ok()?.contains("--strategy row").then_some(())

@@ -9,7 +9,7 @@ use last_ticket::Ports;
 use reqwest::{Method, RequestBuilder};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use testkit::{Breakpoint, DEADLINE, eventually};
+use testkit::{Breakpoint, DEADLINE, eventually, http_client};
 pub(crate) use testkit::{Reply, send as send_once, try_send};
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::checkout::{CheckoutRecords, PurchaseStatus};
@@ -252,13 +252,4 @@ pub(crate) fn assert_kept(audit: &AuditReport) {
         audit.ticket_without_charge,
     ];
     assert_eq!(wrong, [0; 5], "{audit:?}");
-}
-
-/// Returns a client without the services' limit of one second to connect, which a stall would exceed.
-pub(crate) fn http_client() -> reqwest::Client {
-    let builder = reqwest::Client::builder().no_proxy().tls_certs_only([]);
-    let builder = builder.redirect(reqwest::redirect::Policy::none());
-    // The client must close an idle connection before the server does.
-    let builder = builder.pool_idle_timeout(Duration::from_secs(20));
-    builder.build().expect("a client")
 }

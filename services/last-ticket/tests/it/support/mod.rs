@@ -19,14 +19,12 @@ pub(crate) mod program;
 pub(crate) mod programs;
 mod retry;
 pub(crate) mod shared;
-mod stalls;
 pub(crate) mod started;
 
 pub(crate) use all_in_one::AllInOne;
 pub(crate) use crowd::{Crowd, Manner, order};
 pub(crate) use door::{Door, Reply};
 pub(crate) use shared::SharedShop;
-pub(crate) use stalls::StallWatch;
 
 use last_ticket::Ports;
 use tracing_subscriber::{filter::Targets, prelude::*};

@@ -7,18 +7,21 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use crate::{DEADLINE, eventually};
+
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// A longer time between two looks is a stall.
 const GAP_MAX: Duration = Duration::from_secs(1);
 
 /// Reads the clock in its own thread, which a busy runtime does not delay.
-pub(crate) struct StallWatch {
+pub struct StallWatch {
     stop: Sender<()>,
     thread: JoinHandle<bool>,
 }
 
 impl StallWatch {
-    pub(crate) fn start() -> Self {
+    /// Starts watching.
+    pub fn start() -> Self {
         let (stop, stopped) = mpsc::channel();
         let mut looked_at = Instant::now();
         let thread = std::thread::spawn(move || {
@@ -36,8 +39,20 @@ impl StallWatch {
     }
 
     /// Stops watching. Returns whether there was a stall since the start.
-    pub(crate) fn has_seen_a_stall(self) -> bool {
+    pub fn has_seen_a_stall(self) -> bool {
         drop(self.stop);
-        self.thread.join().unwrap()
+        self.thread.join().expect("it only reads the clock")
     }
+}
+
+/// Returns what `scenario` has observed in its first run without a stall. The caller then checks that result.
+///
+/// Only a measured stall causes another run. The result has no influence, and a panic fails the test.
+pub async fn without_stall<T>(mut scenario: impl AsyncFnMut() -> T) -> T {
+    eventually(DEADLINE, "a run without a stall of the machine", async || {
+        let watch = StallWatch::start();
+        let observed = scenario().await;
+        if watch.has_seen_a_stall() { None } else { Some(observed) }
+    })
+    .await
 }
