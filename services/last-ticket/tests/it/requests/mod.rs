@@ -1,4 +1,5 @@
-//! Tests that only send requests. They share one shop, so each has its own events, and its own keys for each buyer.
+//! Tests that only send requests. They share one shop, so each has its own events, and its own keys for each
+//! buyer.
 //!
 //! | file | what it tests |
 //! |---|---|
@@ -14,4 +15,5 @@ mod carts;
 mod ignored;
 mod keys;
 mod limit;
+mod openapi_files;
 mod typed_input;

@@ -1,0 +1,43 @@
+//! The files in `docs/openapi` are the documents that the services serve, so a diff shows each change of the
+//! interface.
+
+use std::fs;
+use std::path::Path;
+
+use reqwest::Method;
+use serde_json::Value;
+
+use crate::support::SharedShop;
+use crate::support::door::send;
+
+const UPDATE: &str = "UPDATE_OPENAPI=1 cargo test --workspace --test it openapi_files::";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_service_serves_the_document_in_its_file() {
+    let shop = SharedShop::join().await;
+    let ports = shop.door.ports();
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/openapi");
+    for (service, port) in [
+        ("boxoffice", ports.front_door),
+        ("checkout", ports.checkout[0]),
+        ("inventory", ports.inventory[0]),
+        ("billing", ports.billing[0]),
+        ("gateway", ports.gateway),
+        ("lock-node", ports.lock_clients[0]),
+    ] {
+        let mut served = send(shop.door.request_on(port, Method::GET, "/openapi.json")).await.is(200).body;
+        // This is the address of the running shop.
+        served.as_object_mut().unwrap().remove("servers");
+        served.sort_all_objects();
+
+        let file = folder.join(format!("{service}.json"));
+        if std::env::var_os("UPDATE_OPENAPI").is_some() {
+            fs::write(&file, format!("{served:#}\n")).unwrap();
+        }
+        let recorded: Value = fs::read_to_string(file).unwrap().parse().unwrap();
+        assert!(
+            served == recorded,
+            "the interface of {service} has changed; run `{UPDATE}`, and read the diff"
+        );
+    }
+}
