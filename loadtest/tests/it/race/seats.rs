@@ -78,7 +78,7 @@ async fn a_generated_hall_passes_only_if_its_seats_differ() {
         (r#"{"id": ID, "seats": "BSEAT", "seats_left": ID}"#, "seats"),
         (r#"{"id": ID, "seatInfo": {"position": SEAT}}"#, "seatInfo.position"),
     ];
-    let seeds = 0..if thorough::enabled!() { 12 } else { 1 };
+    let seeds = 0..if thorough::enabled!() { 12 } else { 2 };
     for_each_at_once(seeds.zip(sales), async |(seed, (sale, field))| {
         let random = &mut SmallRng::seed_from_u64(seed);
         let mut seats: Vec<u8> = (11..random.random_range(14..=18)).collect();

@@ -28,9 +28,9 @@ async fn a_command_whose_lock_is_broken_is_killed_with_its_children() {
     let broken = shell.run(&["break", "gate", "--fencing-token", &token]).await;
     assert!(broken.status.success(), "{broken:?}");
     let status =
-        tokio::time::timeout(DEADLINE, holder.wait()).await.expect("it ends in time").expect("it ends");
+        tokio::time::timeout(BEFORE_EXPIRY, holder.wait()).await.expect("it ends in time").expect("it ends");
     assert_eq!(status.code(), Some(70));
-    eventually(DEADLINE, "the child to be gone", async || (!is_alive(&child)).then_some(())).await;
+    eventually(BEFORE_EXPIRY, "the child to be gone", async || (!is_alive(&child)).then_some(())).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -39,7 +39,7 @@ async fn a_command_whose_cluster_is_gone_is_killed() {
     let (mut holder, _input) = shell.hold("gate", TTL_SHORT, "echo held; read line").await;
     shell.cluster.shutdown().await;
     let status =
-        tokio::time::timeout(DEADLINE, holder.wait()).await.expect("it ends in time").expect("it ends");
+        tokio::time::timeout(BEFORE_EXPIRY, holder.wait()).await.expect("it ends in time").expect("it ends");
     assert_eq!(status.code(), Some(70));
 }
 
@@ -83,7 +83,7 @@ async fn a_command_that_ignores_sigterm_is_gone_before_the_next_one_holds_the_lo
     assert!(!is_alive(&pid_of_command), "both run under the lock");
     drop(grant);
     let status =
-        tokio::time::timeout(DEADLINE, holder.wait()).await.expect("it ends in time").expect("it ends");
+        tokio::time::timeout(BEFORE_EXPIRY, holder.wait()).await.expect("it ends in time").expect("it ends");
     assert_eq!(status.code(), Some(70));
 }
 
@@ -119,7 +119,8 @@ async fn a_command_that_reads_from_a_terminal_is_killed_with_its_children_as_wel
         eventually(DEADLINE, "a grandchild", async || std::fs::read_to_string(&pid_file).ok()).await;
     assert!(is_alive(&grandchild));
     shell.cluster.shutdown().await;
-    let status = tokio::time::timeout(DEADLINE, holder.wait()).await;
+    let status = tokio::time::timeout(BEFORE_EXPIRY, holder.wait()).await;
     assert_eq!(status.expect("in time").expect("it ends").code(), Some(70));
-    eventually(DEADLINE, "the grandchild to be gone", async || (!is_alive(&grandchild)).then_some(())).await;
+    eventually(BEFORE_EXPIRY, "the grandchild to be gone", async || (!is_alive(&grandchild)).then_some(()))
+        .await;
 }

@@ -55,17 +55,29 @@ impl Cluster {
         self.acquire(session_id, id, name, WaitMs::ZERO).await.unwrap()
     }
 
+    /// A new leader refuses to change the members until it has committed an entry of its own.
+    async fn change_members(
+        &self,
+        change: impl AsyncFn(&LockService) -> Result<(), Problem>,
+    ) -> Result<(), Problem> {
+        self.ask(async |leader| {
+            leader.propose(Command::Expire).await?;
+            change(leader).await
+        })
+        .await
+    }
+
     /// Adds the member at this place as a learner.
     pub(super) async fn add(&self, at: usize) -> Result<(), Problem> {
-        self.ask(async |leader| leader.add_learner(self.members[at].clone()).await).await
+        self.change_members(async |leader| leader.add_learner(self.members[at].clone()).await).await
     }
 
     pub(super) async fn promote(&self, at: usize) -> Result<(), Problem> {
-        self.ask(async |leader| leader.promote(self.members[at].id).await).await
+        self.change_members(async |leader| leader.promote(self.members[at].id).await).await
     }
 
     pub(super) async fn remove(&self, at: usize) -> Result<(), Problem> {
-        self.ask(async |leader| leader.remove_member(self.members[at].id).await).await
+        self.change_members(async |leader| leader.remove_member(self.members[at].id).await).await
     }
 
     /// Returns the leader. No running member begins an election until [`Cluster::allow_elections`].

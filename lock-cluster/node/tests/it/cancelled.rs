@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use lock_client::{ClientConfig, LockClient};
 use serde_json::json;
-use testkit::{DEADLINE, cut_after, eventually};
+use testkit::{cut_after, eventually};
 use tokio::runtime::Builder;
 
 use crate::cluster::{BEFORE_EXPIRY, Cluster, WAIT};
@@ -93,7 +93,7 @@ async fn a_client_that_dies_at_any_await_leaves_nothing_behind_its_time_to_live(
     for died in join_all(dying).await {
         died.expect("no panic");
     }
-    eventually(DEADLINE, "no session, no lock and no waiter", async || {
+    eventually(BEFORE_EXPIRY, "no session, no lock and no waiter", async || {
         (cluster.counts().await == (0, 0, 0)).then_some(())
     })
     .await;

@@ -236,7 +236,8 @@ for_each_engine! {
             config.recovery_every = Duration::from_millis(20);
         })
         .await;
-        let request = shop.buying("k-1", &order("ann", 1)).header("fault", "checkout.after-hold=delay=5s");
+        let request =
+            shop.buying("k-1", &order("ann", 1)).header("fault", "checkout.after-hold=delay=5500ms");
         let bought = send(request).await;
         assert_eq!(bought.status, 201, "{}", bought.text);
         assert_eq!((shop.world.calls(Call::PlaceHold), shop.world.calls(Call::Authorize)), (1, 1));

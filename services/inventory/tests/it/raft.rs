@@ -14,6 +14,8 @@ use crate::shop::{SECTION, Shop, cart, cart_for, outcomes};
 const SESSION_TTL: Duration = Duration::from_secs(60);
 /// Where a holder is paused: short, so that it is soon taken for dead.
 const SESSION_TTL_SHORT: Duration = Duration::from_secs(1);
+/// After 60 seconds, a hold with the default time to live would end by itself.
+const BEFORE_HOLDS_EXPIRE: Duration = Duration::from_secs(50);
 
 /// Makes the cluster grant tokens that no new cluster reaches during a test.
 async fn raise_tokens(cluster: &LockCluster) {
@@ -319,7 +321,7 @@ testkit::for_each_engine! {
         .await
         .into_iter()
         .sum();
-        let stock = eventually(DEADLINE, "no hold is left", async || {
+        let stock = eventually(BEFORE_HOLDS_EXPIRE, "no hold is left", async || {
             let stock = shop.stock("e").await;
             (stock.held == 0).then_some(stock)
         })
@@ -341,7 +343,7 @@ testkit::for_each_engine! {
         cluster.stop_all().await;
 
         shop.release(0, "released").await.is(204);
-        eventually(DEADLINE, "the other hold expires", async || {
+        eventually(BEFORE_HOLDS_EXPIRE, "the other hold expires", async || {
             let stock = shop.stock("e").await;
             (stock.available == 5 && stock.held == 0).then_some(())
         })

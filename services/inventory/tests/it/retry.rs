@@ -31,7 +31,9 @@ pub(crate) async fn send(request: RequestBuilder) -> Reply {
 
 fn was_a_server_late(reply: &Reply, took: Duration) -> bool {
     match reply.outcome() {
-        (503, "lock-unavailable" | "strategy-unavailable") => reply.body["permanent"] != true,
+        (503, "lock-unavailable" | "strategy-unavailable") => {
+            took >= TIMEOUT_MIN && reply.body["permanent"] != true
+        }
         // A quicker refusal has another cause, such as a conflict that the service must retry itself.
         (503, "database-busy" | "contended") => took >= TIMEOUT_MIN,
         _ => false,

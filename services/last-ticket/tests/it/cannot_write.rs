@@ -42,7 +42,7 @@ async fn pauses(
 ) {
     let event = door.event(name, 10).await;
     buy(door, &event, name, "raft").await.is(201);
-    door.at_rest(&event, BEFORE_HOLDS_EXPIRE).await;
+    door.at_rest_within(&event, BEFORE_HOLDS_EXPIRE).await;
     stop().await;
     all_answer(door, 503).await;
     for strategy in strategies {
@@ -56,7 +56,7 @@ async fn pauses(
     for strategy in strategies {
         buy(door, &event, &format!("{name}-{strategy}"), strategy).await.is(201);
     }
-    let audit = door.at_rest(&event, BEFORE_HOLDS_EXPIRE).await;
+    let audit = door.at_rest_within(&event, BEFORE_HOLDS_EXPIRE).await;
     assert_kept(&audit);
     assert_eq!(audit.sold, 1 + strategies.len() as i64);
 }

@@ -52,7 +52,7 @@ async fn after_kill_9_of_everything_the_books_are_in_order_by_themselves() {
     let mut program = program::start(dir.path(), &ports).await;
     eprintln!("ready again after {:?}", restarted.elapsed());
     // From here on, only the audit sends requests.
-    let audit = door.at_rest(&event, IN_ORDER_WITHIN).await;
+    let audit = door.at_rest_within(&event, IN_ORDER_WITHIN).await;
     eprintln!("in order after {:?}: {:?}", restarted.elapsed(), audit.purchases);
     assert_kept(&audit);
     assert_every_sale_stands(&door, &seen, SALES).await;
@@ -66,7 +66,7 @@ async fn after_kill_9_of_everything_the_books_are_in_order_by_themselves() {
     let late = (0..CAPACITY).map(|index| order(Strategy::Raft, "late", index, &[(&event, 1)]));
     let late = Crowd::release(&door.shop, late.collect(), Manner::UntilKnown);
     assert_allowed(&late.records().await);
-    let audit = door.at_rest(&event, DEADLINE).await;
+    let audit = door.at_rest(&event).await;
     assert_kept(&audit);
     assert_eq!(audit.sold, i64::from(CAPACITY));
     let charges = door.charges_by_key(&event).await;
@@ -97,7 +97,7 @@ async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
     program.kill().await;
 
     let mut program = program::start(dir.path(), &ports).await;
-    assert_kept(&door.at_rest(&event, AFTER_FULL_DISK_WITHIN).await);
+    assert_kept(&door.at_rest_within(&event, AFTER_FULL_DISK_WITHIN).await);
     assert_every_sale_stands(&door, &seen, FIRST_SALES as u64).await;
     let mut again = Crowd::release(&door.shop, orders, Manner::UntilKnown).records().await;
     // On a slow machine, the disk is full for longer than a hold lasts. Such a purchase is rejected, and its
@@ -109,7 +109,7 @@ async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
     assert!(rejected == 0 || began.elapsed() > HOLD_TTL, "{rejected} holds have expired early");
     again.extend(Crowd::release(&door.shop, anew, Manner::UntilKnown).records().await);
     assert_allowed(&again);
-    let audit = door.at_rest(&event, AFTER_FULL_DISK_WITHIN).await;
+    let audit = door.at_rest_within(&event, AFTER_FULL_DISK_WITHIN).await;
     assert_kept(&audit);
     assert_eq!(audit.sold, i64::from(BUYERS), "everyone has one ticket: {:?}", outcomes(&again));
     let charges = door.charges_by_key(&event).await;

@@ -58,8 +58,8 @@ async fn exactly_the_seats_are_sold_although_the_host_of_the_leader_is_killed() 
     tokio::join!(join_all((0..BUYERS).map(|_| sale.buy_until_sold_out())), kill);
 
     // A purchase that the kill has interrupted can be undone, which frees its seat.
-    door.at_rest(&sale.event, DEADLINE).await;
+    door.at_rest_within(&sale.event, DEADLINE).await;
     sale.buy_until_sold_out().await;
     assert_eq!(sale.tickets.get(), SEATS);
-    assert_kept(&door.at_rest(&sale.event, DEADLINE).await);
+    assert_kept(&door.at_rest_within(&sale.event, DEADLINE).await);
 }

@@ -40,7 +40,7 @@ for_each_engine! {
                 send_while(buy(), is_in_progress).await.is(201);
             }
             // The other purchases are completed without any request of their buyers.
-            let audit = door.at_rest(&event, DEADLINE).await;
+            let audit = door.at_rest(&event).await;
             assert_kept(&audit);
             assert_eq!(audit.sold, sales, "{point}");
             assert_eq!(door.charges_by_key(&event).await.values().sum::<i64>(), sales, "{point}");

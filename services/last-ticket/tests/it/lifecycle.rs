@@ -27,7 +27,7 @@ async fn a_second_start_goes_on_with_the_same_data() {
     assert_eq!(again.header("idempotent-replayed"), Some("true"));
     assert_eq!(again.body, first.body);
     send(door.purchase("k2", &cart(&event, "card_ok"))).await.is(201);
-    let audit = door.at_rest(&event, DEADLINE).await;
+    let audit = door.at_rest(&event).await;
     assert_kept(&audit); // tokens that started again from 1 would be refused, or fall (I8)
     assert_eq!((audit.sold, audit.available, audit.charged), (4, 6, 2));
     assert!(program.interrupt(DEADLINE).await.success(), "so is Ctrl-C");
@@ -52,7 +52,7 @@ async fn a_start_without_the_lock_clusters_data_sells_at_once() {
     }
     let mut program = program::start(dir.path(), &ports).await;
     send(door.purchase("k2", &cart(&event, "card_ok"))).await.is(201);
-    let audit = door.at_rest(&event, DEADLINE).await;
+    let audit = door.at_rest(&event).await;
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.charged), (4, 2));
     assert_eq!(audit.stale_tokens_rejected, 0, "the first token was high enough");
@@ -80,7 +80,7 @@ async fn a_stop_waits_neither_for_watchers_nor_for_slow_cards_and_loses_no_purch
     assert!(matches!(told.status, 201 | 202), "{} {}", told.status, told.body);
 
     let mut program = program::start(dir.path(), &ports).await;
-    let audit = door.at_rest(&event, DEADLINE).await;
+    let audit = door.at_rest(&event).await;
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.charged), (2, 1), "finished without the client's help");
     assert!(program.terminate(DEADLINE).await.success());

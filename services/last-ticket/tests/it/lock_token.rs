@@ -40,7 +40,7 @@ async fn the_shop_sells_over_a_cluster_that_wants_a_token_and_lends_it_to_nobody
         json!({ "buyer": "ann", "card": "card_ok", "items": [{ "event_id": "gala", "quantity": 2 }] });
     let bought = send(door.purchase("k-1", &order).header("lock-strategy", "raft")).await;
     bought.is(201);
-    assert_kept(&door.at_rest(&event, BEFORE_HOLDS_EXPIRE).await);
+    assert_kept(&door.at_rest_within(&event, BEFORE_HOLDS_EXPIRE).await);
 
     // A node answers only requests with the token.
     let session = format!("/v1/sessions/{}", Uuid::new_v4());

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use testkit::{DEADLINE, LockServer, TestDb};
+use testkit::{LockServer, TestDb};
 use ticketing_types::Strategy;
 
 use crate::support::crowd::{assert_allowed, outcomes};
@@ -51,7 +51,7 @@ async fn sells_every_seat_once(shop: AllInOne) {
             *sold_under.entry(strategy(record.index)).or_insert(0) += 1;
         }
         assert_eq!(sold_under.len(), 3, "round {round}: {:?}, sold under {sold_under:?}", outcomes(&records));
-        let audit = shop.door.at_rest(&event, DEADLINE).await;
+        let audit = shop.door.at_rest(&event).await;
         assert_kept(&audit);
         assert_eq!((audit.sold, audit.charged), (i64::from(SEATS), i64::from(SEATS)), "round {round}");
     }
@@ -114,7 +114,7 @@ async fn pair_sells_every_seat_at_once(shop: &AllInOne, pair: [Strategy; 2]) {
         "{event}: {:?}",
         outcomes(&records)
     );
-    let audit = shop.door.at_rest(&event, DEADLINE).await;
+    let audit = shop.door.at_rest(&event).await;
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.stale_tokens_rejected), (12, 0), "{event}");
 }

@@ -29,7 +29,7 @@ async fn tickets_whose_authorization_has_expired_are_counted_and_then_cancelled(
     eventually(DEADLINE, "the audit to count the ticket", counted).await;
     send(fault(Method::DELETE)).await.is(204);
 
-    assert_kept(&door.at_rest(&event, BEFORE_HOLDS_EXPIRE).await);
+    assert_kept(&door.at_rest_within(&event, BEFORE_HOLDS_EXPIRE).await);
     let ended = door.get(&format!("/v1/purchases/{}", bought["id"].as_str().unwrap())).await.body;
     assert_eq!((&ended["status"], &ended["reason"]), (&json!("cancelled"), &json!("payment-voided")));
     shop.stop().await;
@@ -54,7 +54,7 @@ async fn an_error_after_a_commit_and_a_slow_processor_still_sell_the_seat_once()
         let first = send(buy(door, event.as_str(), &event, "card_ok").header("fault", &fault)).await;
         assert_eq!(first.status, 201, "{fault}: {first:?}");
         assert_eq!(send(buy(door, event.as_str(), &event, "card_ok")).await.body, first.body, "{fault}");
-        let audit = door.at_rest(&event, BEFORE_HOLDS_EXPIRE).await;
+        let audit = door.at_rest_within(&event, BEFORE_HOLDS_EXPIRE).await;
         assert_kept(&audit);
         assert_eq!((audit.sold, audit.charged), (1, 1), "{fault}");
     }))

@@ -1,6 +1,8 @@
 //! One buyer does not harm the others, and leaves nothing behind. `mixed.rs` has buyers with different
 //! strategies.
 
+use std::time::Duration;
+
 use reqwest::Method;
 use serde_json::{Value, json};
 use testkit::{DEADLINE, StallWatch, TestDb, eventually, repeat_until};
@@ -131,7 +133,8 @@ async fn in_each_service_a_waiter_that_disconnects_leaves_the_queue_and_does_not
         })
         .await;
         request.abort();
-        eventually(DEADLINE, &format!("no waiter for {lock}"), async || {
+        // After 30 seconds, the waiter would leave by itself.
+        eventually(Duration::from_secs(20), &format!("no waiter for {lock}"), async || {
             (waiters(door).await? == 0).then_some(())
         })
         .await;
@@ -176,7 +179,7 @@ testkit::for_each_engine! {
                 .await;
         }
         send(buy("no-server-raft")).await.is(201);
-        assert_kept(&door.at_rest(&gala, DEADLINE).await);
+        assert_kept(&door.at_rest(&gala).await);
         shop.stop().await;
     }
 

@@ -8,7 +8,7 @@ use ticketing_types::Strategy;
 use crate::support::crowd::{assert_allowed, outcomes};
 use crate::support::door::assert_kept;
 use crate::support::{AllInOne, Crowd, Manner, order};
-use testkit::{DEADLINE, LockServer};
+use testkit::LockServer;
 
 const SEATS: u32 = 60;
 const BUYERS: u32 = 120;
@@ -29,7 +29,7 @@ async fn sells_on_after(shop: &AllInOne, strategy: Strategy, fail: impl AsyncFnO
     let records = crowd.records().await;
     eprintln!("{strategy}: {:?}", outcomes(&records));
     assert_allowed(&records);
-    let audit = shop.door.at_rest(&event, DEADLINE).await;
+    let audit = shop.door.at_rest(&event).await;
     // Redis promises nothing: without its keys, two buyers can be inside.
     if strategy.never_oversells() {
         assert_kept(&audit);

@@ -61,7 +61,7 @@ async fn with_stalled_outputs_the_shop_sells_and_sigterm_stops_it() {
     for buyer in 0..10 {
         send(door.purchase("k", &cart(&format!("buyer-{buyer}"), "card_ok"))).await.is(201);
     }
-    assert_kept(&door.at_rest(&event, DEADLINE).await);
+    assert_kept(&door.at_rest(&event).await);
     assert_eq!(end_of(shop, Some("TERM")).await.status.code(), Some(0));
 }
 

@@ -1,7 +1,7 @@
 //! The same burst with every strategy. Those that promise to sell each seat once do, and the others oversell.
 
 use buyers::{Plan, Progress, RoundReport, RunId, StrategyVerdict, round};
-use testkit::{DEADLINE, repeat_until};
+use testkit::repeat_until;
 use ticketing_types::Strategy;
 
 use crate::support::crowd::LOCK_UNAVAILABLE;
@@ -79,7 +79,7 @@ pub(crate) async fn oversells(door: &Door, strategy: Strategy) {
         tickets += i64::from(buyer.await.unwrap().status == 201);
     }
     assert!(tickets >= 2, "{strategy} sold {tickets} tickets");
-    assert_eq!(door.at_rest(&event, DEADLINE).await.oversold, tickets - 1, "{strategy}");
+    assert_eq!(door.at_rest(&event).await.oversold, tickets - 1, "{strategy}");
 }
 
 /// Runs a round. Its buyers do not retry, so it is repeated if an election has left too few for all seats.

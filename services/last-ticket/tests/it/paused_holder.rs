@@ -4,7 +4,7 @@
 
 use reqwest::Method;
 use serde_json::json;
-use testkit::{Breakpoint, DEADLINE};
+use testkit::Breakpoint;
 use ticketing_types::audit::AuditReport;
 use ticketing_types::{EventId, Strategy};
 
@@ -81,7 +81,7 @@ fn purchase_at(door: &Door, event: &EventId, checkout: usize, buyer: &str) -> re
 }
 
 async fn at_rest(door: &Door, event: &EventId) -> AuditReport {
-    door.at_rest(event, DEADLINE).await
+    door.at_rest(event).await
 }
 
 #[track_caller]

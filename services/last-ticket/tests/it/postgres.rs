@@ -59,7 +59,7 @@ async fn all_succeed(door: &Door, strategy: Strategy, name: &str, seats: u32) {
     });
     let records = Crowd::release(&door.shop, orders.collect(), Manner::Once).records().await;
     assert_eq!(outcomes(&records), [("201".to_owned(), seats as usize)].into(), "{event}");
-    assert_kept(&door.at_rest(&event, DEADLINE).await);
+    assert_kept(&door.at_rest(&event).await);
 }
 
 #[thorough::only]

@@ -274,7 +274,7 @@ async fn a_room_without_a_lock_in_the_cart_does_not_oversell_another_event() {
     let carts = [[&room, &gala], [&gala, &room]];
     let answers = futures::future::join_all((0..30).map(|buyer| buy(buyer, &carts[buyer % 2]))).await;
     assert_eq!(answers.iter().filter(|answer| answer.status == 201).count(), 1, "{answers:#?}");
-    assert_kept(&door.at_rest(&gala, DEADLINE).await);
+    assert_kept(&door.at_rest(&gala).await);
     assert_eq!(buy(30, &[&room]).await.is(201).body["charge_strategy"], "unique");
     public.close().await;
     shop.stop().await;
@@ -431,7 +431,7 @@ async fn a_stranger_on_the_public_port_changes_nothing_but_their_own_purchases()
         let id = record.answer.purchase_id.as_ref().expect("a sale has an id").as_str();
         assert!(!seen.0.lock().unwrap().contains(id), "the stranger has seen {id}");
     }
-    assert_kept(&door.at_rest(&event, DEADLINE).await);
+    assert_kept(&door.at_rest(&event).await);
     let events = door.get("/v1/events").await.is(200).body;
     assert_eq!(events["events"].as_array().map(Vec::len), Some(1), "{events}");
     let faults = door.get("/v1/faults").await.is(200).body;

@@ -50,13 +50,13 @@ testkit::for_each_engine! {
 
         // A ticket that cannot be paid returns its seat, too.
         buy("ben", "card_expiring", &["again"]).await.is(201);
-        assert_kept(&door.at_rest(&again, DEADLINE).await);
+        assert_kept(&door.at_rest(&again).await);
         assert_eq!(door.purchase_of("ben").await.unwrap()["tickets"][0]["invalid"], true);
         buy("cem", "card_ok", &["again"]).await.is(201);
         buy("cem", "card_ok", &["once"]).await.problem(409, "sold-out");
         assert_eq!(numbers(door, "again").await, json!([0, 1, 2]));
         for event in [again, once] {
-            assert_kept(&door.at_rest(&event, DEADLINE).await);
+            assert_kept(&door.at_rest(&event).await);
         }
         shop.stop().await;
     }
@@ -73,7 +73,7 @@ testkit::for_each_engine! {
         .await;
         door.cancel(&door.purchase_of("ann").await.unwrap()["id"]).await.is(200);
         assert_eq!(send(request()).await.is(201).body["tickets"][0]["invalid"], true);
-        let audit = door.at_rest(&event, DEADLINE).await;
+        let audit = door.at_rest(&event).await;
         assert_kept(&audit);
         assert_eq!((audit.sold, audit.returned), (0, 1));
         first.abort();
@@ -119,6 +119,6 @@ async fn cancellations_race_with_buyers(door: &Door, strategy: Strategy) {
         }
     };
     tokio::join!(cancel_all, join_all((0..SEATS).map(|number| buy(format!("second-{number}")))));
-    assert_kept(&door.at_rest(&event, DEADLINE).await);
+    assert_kept(&door.at_rest(&event).await);
     assert_eq!(numbers(door, event.as_str()).await, json!([0, SEATS, SEATS]), "{strategy}");
 }

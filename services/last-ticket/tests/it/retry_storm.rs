@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use buyers::{Answer, Plan, Progress, RunId, StormPlan, storm};
 use reqwest::Method;
-use testkit::{DEADLINE, repeat_until};
+use testkit::repeat_until;
 use ticketing_types::Strategy;
 
 use crate::support::crowd::{LOCK_UNAVAILABLE, outcomes};
@@ -39,7 +39,7 @@ pub(crate) async fn charges_once(shop: &AllInOne, size: StormPlan) {
         let records = storm::release(&shop.door.shop, &plan, &Progress::default()).await;
         eprintln!("{:?}", outcomes(&records));
         let event = plan.storm_event_id();
-        assert_kept(&shop.door.at_rest(&event, DEADLINE).await);
+        assert_kept(&shop.door.at_rest(&event).await);
         assert_eq!(storm::wrong_duplicates(&records), 0);
         // A buyer who clicks three times does not retry, and may have bought nothing.
         let was_refused = outcomes(&records).contains_key(LOCK_UNAVAILABLE);
@@ -86,7 +86,7 @@ pub(crate) async fn charges_each_click(door: &Door, buyers: u32) {
     for request in requests {
         request.await.unwrap().is(201);
     }
-    let audit = door.at_rest(&event, DEADLINE).await;
+    let audit = door.at_rest(&event).await;
     let charges = door.charges_by_key(&event).await;
     assert_eq!(charges.into_values().collect::<Vec<_>>(), vec![3; buyers as usize]);
     assert_eq!(door.checkout_book(&event).await.purchases.len() as u64, clicks);

@@ -170,7 +170,7 @@ async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
     act(door, "step-second").await.problem(409, "action-refused");
 
     start(door, "sell-twice", "none", "stable").await.is(200);
-    let audit = door.at_rest(&EventId::parse(scene["event_id"].as_str().unwrap()).unwrap(), DEADLINE).await;
+    let audit = door.at_rest(&EventId::parse(scene["event_id"].as_str().unwrap()).unwrap()).await;
     assert_kept(&audit);
     assert_eq!(audit.sold, 1);
 

@@ -43,7 +43,7 @@ async fn no_sold_ticket_is_lost_in_a_switchover() {
         (primary, standby) = (standby, primary);
     }
     for (event, sale) in sales {
-        let (audit, sold) = (door.at_rest(&event, DEADLINE).await, sale.sold.lock().unwrap().clone());
+        let (audit, sold) = (door.at_rest(&event).await, sale.sold.lock().unwrap().clone());
         for answer in &sold {
             let now =
                 door.get(&format!("/v1/purchases/{}", answer["id"].as_str().unwrap())).await.is(200).body;

@@ -265,7 +265,7 @@ async fn the_audit_counts_the_second_authorization_of_a_payment_request_that_is_
         stop.reached_by(inside).await;
         stop.release().await;
         purchase.await.unwrap().is(201);
-        let audit = door.at_rest(&event, DEADLINE).await;
+        let audit = door.at_rest(&event).await;
         assert_eq!(audit.double_charged, too_many, "{strategy}, {key}");
         if too_many == 0 {
             assert_kept(&audit);

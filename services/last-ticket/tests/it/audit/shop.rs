@@ -66,10 +66,10 @@ impl<'a> QuietShop<'a> {
         shop.buy("revoked", "card_expiring", &[("gala", 1)], Some("checkout.after-hold=delay=1ms")).await;
         shop.cancel_after_its_authorization("voided").await;
 
-        let audit = shop.door.at_rest(&gala, DEADLINE).await;
+        let audit = shop.door.at_rest(&gala).await;
         assert_kept(&audit);
         assert_eq!((audit.purchases.completed, audit.purchases.declined, audit.purchases.other), (2, 1, 3));
-        assert_kept(&shop.door.at_rest(&ball, DEADLINE).await);
+        assert_kept(&shop.door.at_rest(&ball).await);
         shop
     }
 

@@ -6,7 +6,7 @@ use std::cell::{Cell, RefCell};
 use futures::future::join_all;
 use reqwest::Method;
 use serde_json::json;
-use testkit::{DEADLINE, TestDb};
+use testkit::TestDb;
 use ticketing_types::EventId;
 use tokio::sync::Notify;
 
@@ -60,7 +60,7 @@ testkit::for_each_engine! {
             join_all([buyer("ann", &["card_ok"]), buyer("bob", &["card_declined", "card_ok", "card_flaky"])]);
         tokio::join!(buyers, audits);
 
-        let audit = door.at_rest(&gala, DEADLINE).await;
+        let audit = door.at_rest(&gala).await;
         assert_kept(&audit);
         assert!(audit.purchases.completed > 0 && audit.purchases.other > 0, "{audit:?}");
 

@@ -66,7 +66,7 @@ impl Purchase {
             // The front door waits with longer pauses than a test does, which matters with many purchases at
             // once.
             door.get(&format!("/v1/audit/{name}?wait=30s")).await;
-            (answer, door.at_rest(&event, ENDS_WITHIN).await)
+            (answer, door.at_rest_within(&event, ENDS_WITHIN).await)
         };
         let (answer, audit) =
             tokio::time::timeout(ENDS_WITHIN, end).await.unwrap_or_else(|_| panic!("{name} has not ended"));

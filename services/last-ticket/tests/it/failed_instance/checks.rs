@@ -33,7 +33,7 @@ pub(super) async fn purchases_match(door: &Door, receipts: &[Receipt]) {
 /// sale, and no other.
 pub(super) async fn tickets_and_charges_match(door: &Door, receipts: &[Receipt]) {
     for event in EVENTS.map(|event| EventId::parse(event).unwrap()) {
-        assert_kept(&door.at_rest(&event, DEADLINE).await);
+        assert_kept(&door.at_rest(&event).await);
 
         let (mut tickets, mut charges) = (BTreeSet::new(), BTreeMap::new());
         for Receipt { order, answer, is_cancelled } in receipts {

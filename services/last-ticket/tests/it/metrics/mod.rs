@@ -49,7 +49,7 @@ fn sum(series: &Series, name: &str) -> Option<i64> {
 pub(crate) async fn assert_sums_fit_the_audits(door: &Door) {
     let (mut sold, mut oversold, mut double_charged) = (0, 0, 0);
     for event in door.get("/v1/events?limit=500").await.is(200).body["events"].as_array().unwrap() {
-        let audit = door.at_rest(&EventId::parse(event["id"].as_str().unwrap()).unwrap(), DEADLINE).await;
+        let audit = door.at_rest(&EventId::parse(event["id"].as_str().unwrap()).unwrap()).await;
         sold += audit.sold;
         oversold += audit.oversold;
         double_charged += audit.double_charged;
@@ -65,7 +65,7 @@ async fn audited(door: &Door, sales: &[Sale]) -> Series {
     let mut add = |name: String, value: i64| *series.entry(name).or_default() += value;
     for sale in sales {
         for event in &sale.events {
-            let audit = door.at_rest(event, DEADLINE).await;
+            let audit = door.at_rest(event).await;
             add(format!("seats_oversold {}", sale.labels), audit.oversold);
             // The audit of each event of a cart shows the same double charge.
             if *event == sale.events[0] {

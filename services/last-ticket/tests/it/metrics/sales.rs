@@ -3,7 +3,6 @@
 use futures::future::join_all;
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
-use testkit::DEADLINE;
 use ticketing_types::EventId;
 
 use crate::support::door::{cart, send};
@@ -86,7 +85,7 @@ async fn race(door: &Door, number: usize, strategies: [&str; 2], then: Then) -> 
     together(door, "inventory", racers, 2).await;
     send(buy("eva", "raft", &items)).await;
     if then != Then::Nothing {
-        door.at_rest(&events[0], DEADLINE).await;
+        door.at_rest(&events[0]).await;
         door.cancel(&json!(door.checkout_book(&events[0]).await.purchases[0].id)).await;
     }
     if then == Then::CancelAndBuy {

@@ -61,7 +61,7 @@ pub(super) async fn assert_shop_continues(dir: &Path, config: ShopConfig) {
         let order = json!({"buyer": "cancelled", "items": items, "card": "card_ok"});
         send(door.purchase(event, &order)).await.is(status);
         // The audit also checks that the new fencing token is not below the stored ones.
-        assert_kept(&door.at_rest(&EventId::parse(event).unwrap(), DEADLINE).await);
+        assert_kept(&door.at_rest(&EventId::parse(event).unwrap()).await);
     }
     door.assert_shop_passes().await;
     crate::metrics::assert_sums_fit_the_audits(&door).await;

@@ -2,7 +2,6 @@
 
 use reqwest::Method;
 use serde_json::json;
-use testkit::DEADLINE;
 
 use crate::support::SharedShop;
 use crate::support::door::{assert_kept, send};
@@ -187,7 +186,7 @@ async fn two_lines_of_one_event_are_one_wish() {
 
     let sold = send(door.purchase("five", &lines(2, 3))).await.is(201);
     assert_eq!(sold.body["tickets"].as_array().map(Vec::len), Some(5));
-    let audit = door.at_rest(&event, DEADLINE).await;
+    let audit = door.at_rest(&event).await;
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.charged), (5, 1));
 

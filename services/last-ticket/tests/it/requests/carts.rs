@@ -1,7 +1,6 @@
 //! Carts with the same two events in opposite orders. Two separate locks would deadlock; here all locks of a
 //! cart are granted together.
 
-use testkit::DEADLINE;
 use ticketing_types::Strategy;
 
 use crate::support::crowd::outcomes;
@@ -24,7 +23,7 @@ async fn opposite_carts_are_all_sold_without_a_deadlock() {
     assert_eq!(sold as u32, CARTS, "{:?}", outcomes(&records));
     assert_eq!(records.iter().filter(|record| record.answer.tickets.len() == 2).count(), sold);
     for event in [&a, &b] {
-        let audit = shop.door.at_rest(event, DEADLINE).await;
+        let audit = shop.door.at_rest(event).await;
         assert_kept(&audit);
         assert_eq!(audit.sold, i64::from(CARTS));
     }

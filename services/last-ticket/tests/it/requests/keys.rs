@@ -3,7 +3,6 @@
 use reqwest::header::HeaderValue;
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
-use testkit::DEADLINE;
 
 use crate::support::SharedShop;
 use crate::support::door::{assert_kept, send};
@@ -100,7 +99,7 @@ async fn a_key_stands_for_one_order_of_one_buyer() {
     assert_eq!(again.header("idempotent-replayed"), Some("true"));
     buy("d2", order("bob", 1, "card_ok")).await.is(201);
 
-    let audit = door.at_rest(&event, DEADLINE).await;
+    let audit = door.at_rest(&event).await;
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.charged, audit.purchases.declined), (3, 3, 1));
 }

@@ -2,7 +2,6 @@
 //! moment, over all instances, do not exceed it.
 
 use serde_json::json;
-use testkit::DEADLINE;
 use ticketing_types::{Buyer, Strategy};
 
 use crate::support::crowd::outcomes;
@@ -28,7 +27,7 @@ async fn thirty_purchases_at_once_do_not_pass_a_limit_of_two() {
         // No seat is released here, so the two that fit are sold.
         assert_eq!(outcomes.get("201"), Some(&2), "{strategy}: {outcomes:?}");
         assert_eq!(outcomes.get("422 limit-reached"), Some(&28), "{strategy}: {outcomes:?}");
-        let audit = shop.door.at_rest(&event, DEADLINE).await;
+        let audit = shop.door.at_rest(&event).await;
         assert_kept(&audit);
         assert_eq!((audit.sold, audit.charged), (2, 2), "{strategy}");
     }

@@ -6,7 +6,6 @@ use std::path::Path;
 
 use last_ticket::Ports;
 use lock_node::{Node, NodeConfig};
-use testkit::DEADLINE;
 use ticketing_types::EventId;
 
 use super::{buy, refusal};
@@ -24,7 +23,7 @@ async fn sell_one(dir: &Path, ports: &Ports) {
     let (door, mut shop) = (Door::at(ports), program::start(dir, ports).await);
     let event = door.event("gala", 10).await;
     buy(&door, "ana").await;
-    door.at_rest(&event, DEADLINE).await;
+    door.at_rest(&event).await;
     shop.kill().await;
 }
 
@@ -41,7 +40,7 @@ async fn follow_advice(error: &str, dir: &Path, ports: &Ports) {
     shell(command, dir.parent().unwrap()).await;
     let (door, mut shop) = (Door::at(ports), program::start(dir, ports).await);
     buy(&door, "ben").await;
-    let audit = door.at_rest(&EventId::parse("gala").unwrap(), DEADLINE).await;
+    let audit = door.at_rest(&EventId::parse("gala").unwrap()).await;
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.charged), (2, 2));
     shop.kill().await;

@@ -58,7 +58,7 @@ impl Shop {
             door.event("gala", 10).await;
         }
         buy(door, &format!("buyer-{ticket}")).await;
-        let audit = door.at_rest(&EventId::parse("gala").unwrap(), DEADLINE).await;
+        let audit = door.at_rest(&EventId::parse("gala").unwrap()).await;
         assert_kept(&audit);
         assert_eq!(u64::try_from(audit.sold).ok(), Some(ticket));
         let cluster = cluster_at_its_ports(door).await;

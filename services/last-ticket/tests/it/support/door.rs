@@ -85,7 +85,13 @@ impl Door {
     }
 
     /// Waits until no purchase of this event is pending and no seat is on hold, then reads the audit.
-    pub(crate) async fn at_rest(&self, event: &EventId, within: Duration) -> AuditReport {
+    ///
+    /// The shop promises that within a minute. A longer wait would also let a forgotten hold expire.
+    pub(crate) async fn at_rest(&self, event: &EventId) -> AuditReport {
+        self.at_rest_within(event, Duration::from_secs(60)).await
+    }
+
+    pub(crate) async fn at_rest_within(&self, event: &EventId, within: Duration) -> AuditReport {
         let mut last = None;
         let rest = eventually(2 * within, "rest", async || {
             let audit = self.shop.audit(event).await.ok()?;
@@ -107,7 +113,7 @@ impl Door {
 
     /// Fails if something of this event was held, sold or charged.
     pub(crate) async fn assert_untouched(&self, event: &EventId) {
-        let audit = self.at_rest(event, DEADLINE).await;
+        let audit = self.at_rest(event).await;
         assert_kept(&audit);
         let numbers = (audit.available, audit.held, audit.sold, audit.charged);
         assert_eq!(numbers, (audit.capacity, 0, 0, 0), "{audit:?}");
