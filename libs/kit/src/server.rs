@@ -170,7 +170,8 @@ async fn run(
                 Ok((stream, remote)) => {
                     // While the port is full, further connections wait in the kernel.
                     let Some(slot) = shutdown.run_until_cancelled(slots.wait()).await else { break };
-                    let (router, hosts) = (router.clone(), hosts.clone());
+                    let router = router.clone();
+                    let hosts = hosts.clone();
                     connections.spawn(
                         serve_connection(stream, Remote(remote), router, hosts, shutdown.clone(), slot)
                     );

@@ -35,7 +35,8 @@ macro_rules! text {
         impl $name {
             /// Checks the text.
             pub fn parse(text: impl Into<String>) -> Result<Self, Invalid> {
-                let (text, fits): (String, fn(&str) -> bool) = (text.into(), $fits);
+                let text: String = text.into();
+                let fits: fn(&str) -> bool = $fits;
                 if fits(&text) { Ok(Self(text)) } else { Err(Invalid::expected($expected)) }
             }
 

@@ -150,8 +150,9 @@ async fn capture(
     state.run(context, id, Operation::Capture).await
 }
 
-/// Capture many payments at once. The answer has those that are captured now. For the others, a request for
-/// each one says why not.
+/// Capture many payments at once.
+///
+/// The answer has those that are captured now. For the others, a request for each one says why not.
 #[utoipa::path(
     post, path = "/v1/captures", tag = "billing", request_body = PaymentIds,
     responses(

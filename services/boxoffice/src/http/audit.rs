@@ -60,8 +60,9 @@ pub(super) async fn show(
     repeat(&state, wait, || audit(&state, &event_id), is_complete).await.map(Json)
 }
 
-/// Audit the whole shop: every event, and the records that belong to no event, such as a payment without a
-/// purchase.
+/// Audit the whole shop.
+///
+/// It checks every event, and the records that belong to no event, such as a payment without a purchase.
 ///
 /// It begins no further event after 5 minutes; what it has not read is `unknown`. An event that an experiment
 /// has oversold makes it fail, and so does a payment that was made on billing's own port.

@@ -127,8 +127,10 @@ pub(super) async fn get(
     Ok(Json(purchase.ok_or(CheckoutError::NotFound)?.view()))
 }
 
-/// Cancel a purchase. Before the tickets exist it is undone; afterwards the rest of its charge is refunded,
-/// and its tickets are invalid.
+/// Cancel a purchase.
+///
+/// Before the tickets exist it is undone; afterwards the rest of its charge is refunded, and its tickets are
+/// invalid.
 #[utoipa::path(
     post, path = "/v1/purchases/{id}/cancel", tag = "checkout",
     params(("id" = PurchaseId, Path, description = "The purchase")),

@@ -117,8 +117,9 @@ async fn capture(
     execute(&state, &context, Call::Capture(call)).await
 }
 
-/// Charge reserved money of many authorizations. The answer leaves out what was not charged: a single call
-/// says why.
+/// Charge reserved money of many authorizations.
+///
+/// The answer leaves out what was not charged: a single call says why.
 #[utoipa::path(
     post, path = "/v1/captures/many", tag = "gateway", request_body = Captures,
     responses(
@@ -143,8 +144,9 @@ async fn capture_many(
     Ok(Json(lines.into_iter().map(LedgerEntry::from).collect()))
 }
 
-/// Release reserved money. Without an authorization id it releases all of the reference, and closes the
-/// reference.
+/// Release reserved money.
+///
+/// Without an authorization id it releases all of the reference, and closes the reference.
 #[utoipa::path(
     post, path = "/v1/voids", tag = "gateway", request_body = Void,
     responses(

@@ -84,8 +84,9 @@ pub(super) async fn confirm(
     Ok(Json(state.inventory.confirm(id, &context).await?))
 }
 
-/// Cancel the tickets of a hold. They do not count against the buyer's limit, and events with
-/// `resell_cancelled` get their seats back.
+/// Cancel the tickets of a hold.
+///
+/// They do not count against the buyer's limit, and events with `resell_cancelled` get their seats back.
 #[utoipa::path(
     post, path = "/v1/holds/{id}/cancel", tag = "inventory", params((
         "id" = HoldId,

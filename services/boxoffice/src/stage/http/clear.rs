@@ -7,8 +7,10 @@ use chrono::Utc;
 use crate::stage::state::Stage;
 use crate::stage::workers::page_faults;
 
-/// Clear the stage: forget the finished rounds, the last sales, the room, the lab, the poll and the scene,
-/// and disarm the faults of pages.
+/// Clear the stage.
+///
+/// Forget the finished rounds, the last sales, the room, the lab, the poll and the scene, and disarm the
+/// faults of pages.
 ///
 /// Events and purchases stay in the databases.
 #[utoipa::path(

@@ -56,8 +56,10 @@ pub(super) struct Watch {
     page: Option<String>,
 }
 
-/// Watch the shop: server-sent events `topology`, `locks`, `stock`, `lab`, `cleared`, `scene`, `audience` and
-/// `round`, each when it has changed, new `sales`, and `alive` once per second.
+/// Watch the shop.
+///
+/// The answer is a stream of the server-sent events `topology`, `locks`, `stock`, `lab`, `cleared`, `scene`,
+/// `audience` and `round`, each when it has changed, new `sales`, and `alive` once per second.
 #[utoipa::path(
     get, path = "/v1/stream", tag = "page", params(Watch),
     responses(
