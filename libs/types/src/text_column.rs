@@ -1,4 +1,4 @@
-//! [`text_column!`](crate::text_column): stores an enum as text, in SQLite and in PostgreSQL.
+//! [`text_column!`](crate::text_column!): stores an enum as text, in SQLite and in PostgreSQL.
 //!
 //! `#[derive(sqlx::Type)]` does the same, but only if both drivers are compiled a second time, for the macro.
 

@@ -23,7 +23,7 @@ static LINES: LazyLock<Mutex<Peekable<BoxStream<'static, String>>>> = LazyLock::
     Mutex::new(lines.boxed().peekable())
 });
 
-/// Prints the prompt, and returns the answer as [`line`] does.
+/// Prints the prompt, and returns the answer as [`line()`] does.
 pub(crate) async fn ask(prompt: &str) -> Option<String> {
     out!("{prompt} ");
     line().await

@@ -1,7 +1,7 @@
 //! The lowest layer of `testkit`: the helpers that need neither a database nor a lock cluster. They panic to
 //! fail a test.
 //!
-//! * [`eventually`] waits for a condition instead of sleeping, up to the [`DEADLINE`] of all tests.
+//! * [`eventually()`] waits for a condition instead of sleeping, up to the [`DEADLINE`] of all tests.
 //! * [`repeat_until`] repeats a scenario whose premise was false, for example after a stall of the machine.
 //! * [`StallWatch`] notices that the machine has stood still.
 //! * [`send`] sends a request, and returns its [`Reply`].

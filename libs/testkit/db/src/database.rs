@@ -1,7 +1,7 @@
 //! Creates a new, empty database for each test.
 //!
 //! SQLite and PostgreSQL behave differently. For example, a missing parameter is NULL on SQLite and an error
-//! on PostgreSQL. So [`for_each_engine!`] runs a test on both. If PostgreSQL is not installed, the test
+//! on PostgreSQL. So `for_each_engine!` runs a test on both. If PostgreSQL is not installed, the test
 //! is reported as [skipped](crate::skip()).
 
 use sqlx::{AssertSqlSafe, Connection as _};

@@ -1,4 +1,4 @@
-//! Runs the experiment [`traffic`](crate::measurements::traffic): one round for each rate.
+//! Runs the experiment [`traffic`]: one round for each rate.
 //!
 //! Both sides sell in the same round, each at its own events. A machine that is slower for some seconds then
 //! affects both, which matters because the lock adds only a few milliseconds.

@@ -55,7 +55,7 @@ impl Cluster {
         self.acquire(session_id, id, name, WaitMs::ZERO).await.unwrap()
     }
 
-    /// A new leader refuses to change the members until it has committed an entry of its own.
+    /// A new leader refuses to change the members until it has committed its first entry.
     async fn change_members(
         &self,
         change: impl AsyncFn(&LockService) -> Result<(), Problem>,
