@@ -33,8 +33,7 @@ pub(crate) async fn run_contested(command: &mut Command) -> (Option<i32>, String
 /// them while the shop answers "not finished" or asks for a retry. Returns its URL.
 pub(crate) async fn retrying_proxy(shop_url: &str) -> String {
     let shop_url = shop_url.to_owned();
-    // The usual client would give up on a new connection after a second.
-    let client = service_kit::http_client_builder().tls_certs_only([]).build().unwrap();
+    let client = testkit::http_client();
     let forward = move |method: Method, uri: Uri, headers: HeaderMap, body: Bytes| {
         let request = client.request(method, format!("{shop_url}{uri}"));
         final_answer(request.headers(headers).body(body))

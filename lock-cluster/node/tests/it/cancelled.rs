@@ -10,7 +10,7 @@ use serde_json::json;
 use testkit::{cut_after, eventually};
 use tokio::runtime::Builder;
 
-use crate::cluster::{BEFORE_EXPIRY, Cluster, WAIT};
+use crate::cluster::{BEFORE_EXPIRY, Cluster, EXPIRES_WITHIN, WAIT};
 
 /// More polls than an acquire takes.
 const POLLS_MAX: usize = 200;
@@ -93,7 +93,7 @@ async fn a_client_that_dies_at_any_await_leaves_nothing_behind_its_time_to_live(
     for died in join_all(dying).await {
         died.expect("no panic");
     }
-    eventually(BEFORE_EXPIRY, "no session, no lock and no waiter", async || {
+    eventually(EXPIRES_WITHIN, "no session, no lock and no waiter", async || {
         (cluster.counts().await == (0, 0, 0)).then_some(())
     })
     .await;

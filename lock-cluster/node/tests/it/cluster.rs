@@ -20,6 +20,8 @@ use crate::api::{Api, Session};
 /// The deadline for what a timer of a minute would also cause. For example, a waiter that was cancelled must
 /// leave the queue before [`WAIT_MAX`] is over.
 pub(crate) const BEFORE_EXPIRY: Duration = Duration::from_secs(40);
+/// A session with a time to live of a few seconds must have ended after this time.
+pub(crate) const EXPIRES_WITHIN: Duration = Duration::from_secs(30);
 /// The wait for a lock that must be granted. The cluster refuses a wait as long as the tests' deadline.
 pub(crate) const WAIT: Duration = Duration::from_secs(40);
 /// The longest wait for a lock.

@@ -6,7 +6,7 @@ use testkit::{DEADLINE, eventually};
 
 use super::Cluster;
 use super::raw::{RawSession, until_free};
-use crate::cluster::{BEFORE_EXPIRY, WAIT};
+use crate::cluster::{EXPIRES_WITHIN, WAIT};
 
 const TTL: Duration = Duration::from_secs(3);
 
@@ -34,6 +34,6 @@ async fn a_client_that_dies_between_commit_and_answer_leaves_nothing_after_its_t
 
     // The leader waits for the answer to each `Expire` before it proposes the next one.
     cluster.disarm(leader, "lock.after-commit").await;
-    until_free(&cluster, "gate", BEFORE_EXPIRY).await;
+    until_free(&cluster, "gate", EXPIRES_WITHIN).await;
     cluster.until_nothing_is_left().await;
 }

@@ -8,7 +8,7 @@ use testkit::WallClock;
 
 use super::Cluster;
 use super::raw::{RawSession, client, until_free};
-use crate::cluster::{BEFORE_EXPIRY, WAIT};
+use crate::cluster::{EXPIRES_WITHIN, WAIT};
 
 const TTL: Duration = Duration::from_secs(3);
 /// Of the session that is kept alive.
@@ -36,7 +36,7 @@ async fn a_node_whose_wall_clock_jumps_ends_no_live_session_and_keeps_no_dead_on
         let (status, _) = dead.acquire("dead", Duration::ZERO).await;
         assert!(status.is_success(), "{status}");
         clocks[leader].set(offset_s);
-        let lived = until_free(&cluster, "dead", BEFORE_EXPIRY).await - dead.opened;
+        let lived = until_free(&cluster, "dead", EXPIRES_WITHIN).await - dead.opened;
         assert!(lived >= TTL, "offset {offset_s} s: the session ended early, after {lived:?}");
         assert!(!grant.is_lost(), "offset {offset_s} s: a live session was lost");
         let logged_s = last_logged_s(&cluster.log(leader)).expect("the node logs its answers");
