@@ -1,10 +1,10 @@
 //! The flags of `loadtest`.
 
-mod given;
+mod command_as_typed;
+mod flag_or_default;
 pub(crate) mod parse;
 mod race;
-mod typed;
-mod unused;
+mod unused_flags;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,12 +17,12 @@ use service_kit::PresenterArgs;
 use service_kit::args::ms;
 use ticketing_types::{ChargeStrategy, Effect, FaultSpec, PaymentKey, Strategy};
 
-pub use self::given::Given;
+pub(crate) use self::command_as_typed::CommandLine;
+pub use self::command_as_typed::Typed;
+pub use self::flag_or_default::Given;
 use self::parse::{list, strategies};
 pub(crate) use self::race::CURL;
 pub use self::race::RaceArgs;
-pub(crate) use self::typed::CommandLine;
-pub use self::typed::Typed;
 use crate::experiment::Experiment;
 
 const EXIT_HELP: &str = "\
