@@ -4,7 +4,8 @@
 //! * [`eventually()`] waits for a condition instead of sleeping, up to the [`DEADLINE`] of all tests.
 //! * [`repeat_until`] repeats a scenario whose premise was false, for example after a stall of the machine.
 //! * [`StallWatch`] notices that the machine has stood still.
-//! * [`send`] sends a request, and returns its [`Reply`].
+//! * [`send`] sends a request, and returns its [`Reply`]. [`send_with_retries`] repeats it if a server was
+//!   late.
 //! * [`Breakpoint`] holds requests, so that a test chooses their order.
 //! * [`free_ports`] finds ports for programs.
 //! * [`check_documented`] compares the errors in an OpenAPI document with the real ones.
@@ -33,6 +34,7 @@ mod outputs;
 mod premise;
 mod program;
 mod reply;
+mod retry;
 mod sample;
 mod signals;
 mod skip;
@@ -51,6 +53,7 @@ pub use outputs::{closed_pipe, end_of, full_disk, full_pipe};
 pub use premise::repeat_until;
 pub use program::{Program, free_ports};
 pub use reply::{Reply, http_client, send, try_send};
+pub use retry::{RETRY_AFTER, send_with_retries};
 pub use sample::sample;
 pub use signals::{has_ended, signal};
 pub use skip::{shell_lacks, skip, skip_on_this_system};
