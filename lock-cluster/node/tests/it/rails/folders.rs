@@ -4,6 +4,8 @@
 use std::fs;
 use std::path::Path;
 
+use testkit::repeat_until;
+
 use super::*;
 
 const MARK: &str = "older-copy-may-repeat-fencing-tokens";
@@ -51,6 +53,32 @@ impl Fleet {
         .await;
     }
 
+    /// Grants a lock, and at once restarts the follower on this older copy. Waits until it has stopped, and
+    /// returns a copy of its newest data.
+    ///
+    /// Returns `None` if there was an election. Only the leader knows what a follower has written in its
+    /// last second, and only while it leads (decision 0016).
+    async fn restore_follower(&mut self, follower: usize, older: &Path) -> Option<PathBuf> {
+        let leader = self.leader().await;
+        let before = self.status(leader).await;
+        if leader == follower || before.role != lock_api::Role::Leader {
+            return None;
+        }
+        self.grants_with(follower).await;
+        self.kill(follower).await;
+        let newest = self.copy_of(follower, "newest");
+
+        self.put_back(follower, older);
+        self.start(follower, &[]);
+        let had_election = eventually(DEADLINE, "the older copy to stop", async || {
+            let has_stopped = !self.runs(follower);
+            let had_election = self.status(leader).await.term != before.term;
+            (has_stopped || had_election).then_some(had_election)
+        })
+        .await;
+        if had_election { None } else { Some(newest) }
+    }
+
     /// Asserts that the member ends with an error, and that its last words contain these.
     async fn fails_with(&mut self, at: usize, words: &[&str]) {
         assert_eq!(self.end(at).await.code(), Some(1));
@@ -62,21 +90,20 @@ impl Fleet {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_on_an_older_copy_stops_until_it_is_added_again() {
-    let mut fleet = Fleet::new();
-    fleet.set("LOCK_NODE_ADMIN_TOKEN", ADMIN_TOKEN);
-    fleet.start_all().await;
-    let restored = (fleet.leader().await + 1) % 3;
+    let (mut fleet, restored, newest) = repeat_until("the leader stays the same", async || {
+        let mut fleet = Fleet::new();
+        fleet.set("LOCK_NODE_ADMIN_TOKEN", ADMIN_TOKEN);
+        fleet.start_all().await;
+        let restored = (fleet.leader().await + 1) % 3;
+        fleet.grants_with(restored).await;
+        fleet.kill(restored).await;
+        let older = fleet.copy_of(restored, "older");
+        fleet.start_all().await;
+        let newest = fleet.restore_follower(restored, &older).await?;
+        Some((fleet, restored, newest))
+    })
+    .await;
     let Member { id, peer_addr, client_addr } = fleet.members[restored].clone();
-    fleet.grants_with(restored).await;
-    fleet.kill(restored).await;
-    let older = fleet.copy_of(restored, "older");
-    fleet.start_all().await;
-    fleet.grants_with(restored).await;
-    fleet.kill(restored).await;
-    let newest = fleet.copy_of(restored, "newest");
-
-    fleet.put_back(restored, &older);
-    fleet.start(restored, &[]);
     fleet.fails_with(restored, &["an older copy", &format!("lockctl members remove {id}")]).await;
     fleet.grants().await;
 
@@ -103,15 +130,16 @@ async fn a_follower_on_an_older_copy_stops_until_it_is_added_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_operator_can_force_an_older_copy_to_start() {
-    let mut fleet = Fleet::new();
-    fleet.start_all().await;
-    let restored = (fleet.leader().await + 1) % 3;
-    fleet.grants_with(restored).await;
-    let older = fleet.copy_of(restored, "older");
-    fleet.grants_with(restored).await;
-    fleet.kill(restored).await;
-    fleet.put_back(restored, &older);
-    fleet.start(restored, &[]);
+    let (mut fleet, restored) = repeat_until("the leader stays the same", async || {
+        let mut fleet = Fleet::new();
+        fleet.start_all().await;
+        let restored = (fleet.leader().await + 1) % 3;
+        fleet.grants_with(restored).await;
+        let older = fleet.copy_of(restored, "older");
+        fleet.restore_follower(restored, &older).await?;
+        Some((fleet, restored))
+    })
+    .await;
     let mark = fleet.dir(restored).join(MARK);
     let step = format!("stop all members, and delete the file {}", mark.display());
     fleet.fails_with(restored, &["fencing tokens can repeat", &step]).await;
