@@ -1,8 +1,8 @@
 //! Repeats a request as a client would, with the same id or key.
 //!
 //! If the machine stalls for two seconds, the lock cluster holds an election, and calls to other servers time
-//! out. A correct service then answers 503, and has done nothing. A test repeats only these requests, so it
-//! still sees each other answer, such as an unknown outcome or a wait for a lock that has timed out.
+//! out. A correct service then answers 503, and the same id or key makes another try safe. A test repeats
+//! only these requests. It still sees all other answers, such as an unknown outcome.
 
 use std::time::{Duration, Instant};
 
