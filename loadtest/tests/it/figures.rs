@@ -1,6 +1,6 @@
 //! The experiments show their effect, and each figure means what it says.
 
-use crate::stalls::{BROKEN_PROMISE, run_contested};
+use crate::stalls::{BROKEN_PROMISE, repeat_until_contested};
 use crate::toy::{Defect, LINE_UP_TIMEOUT, ToyShop};
 use crate::{command, for_each_at_once, has_row, loadtest, report};
 
@@ -12,7 +12,7 @@ async fn a_lost_reply_and_a_paused_holder_do_damage_only_without_their_protectio
         command("compare --experiments lost-reply,paused-holder --buyers 2 --rounds 1", out.path());
     // The shop of a comparison must not take this from the environment: the paused holder would keep its lock
     // for minutes.
-    let (status, text) = run_contested(command.env("SESSION_TTL_MS", "300000")).await;
+    let (status, text) = repeat_until_contested(command.env("SESSION_TTL_MS", "300000")).await;
     assert_eq!(status, Some(0));
     let report = report(out.path());
     // Each lost reply causes a second charge. On a busy machine, a call to the gateway can also time out, and

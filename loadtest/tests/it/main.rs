@@ -24,7 +24,7 @@ use std::process::{Output, Stdio};
 
 use futures::StreamExt as _;
 use loadtest::target::Target;
-use stalls::run_contested;
+use stalls::repeat_until_contested;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use toy::{Defect, ToyShop};
@@ -90,7 +90,8 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     // The delay makes buyers meet even on a busy machine, where they arrive far apart.
     let words = "compare --strategies none,raft,atomic --capacity 10 --buyers 60 --rounds 1 --widen-ms 100";
     // The shop could not start if it used this variable.
-    let (status, text) = run_contested(command(words, out.path()).env("DATABASE_URL", "unknown://")).await;
+    let (status, text) =
+        repeat_until_contested(command(words, out.path()).env("DATABASE_URL", "unknown://")).await;
     assert_eq!(status, Some(0));
     assert!(has_row(&text, "damage none"), "a shop without a guard oversells");
     assert!(has_row(&text, "pass raft 10 0"), "{text}");
@@ -124,7 +125,7 @@ async fn a_sale_shows_the_metrics_of_goose_and_then_the_audit() {
     let out = tempfile::tempdir().unwrap();
     let words =
         "sale --users 10 --increase-rate 100 --run-time 1s --events 2 --capacity 3 --report-file sale.html";
-    let (status, text) = run_contested(&mut command(words, out.path())).await;
+    let (status, text) = repeat_until_contested(&mut command(words, out.path())).await;
     assert_eq!(status, Some(0));
     let (metrics, audit) = text.split_once("\nverdict  ").expect("the audit comes after the metrics");
     assert!(metrics.contains("POST /v1/purchases"), "{metrics}");

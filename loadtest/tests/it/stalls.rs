@@ -1,14 +1,14 @@
 //! Helpers for runs that a stall of the machine can disturb.
 //!
 //! After a stall, a buyer may no longer wait for a rival, and a real shop may answer 503 during an election.
-//! `loadtest` then says correctly that it has tested nothing. These helpers repeat such a run, but never one
-//! that has found a broken promise.
+//! `loadtest` then says correctly that it has tested nothing. These helpers repeat such a run if the stall
+//! was measured, but never one that has found a broken promise.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use axum::body::Bytes;
 use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
-use testkit::{DEADLINE, repeat_until};
+use testkit::{DEADLINE, RETRY_AFTER, StallWatch, repeat_until};
 use ticketing_types::header::IDEMPOTENT_REPLAYED;
 use tokio::process::Command;
 
@@ -16,10 +16,9 @@ use crate::{run, says};
 
 /// The exit status for a broken promise.
 pub(crate) const BROKEN_PROMISE: Option<i32> = Some(1);
-const RETRY_AFTER: Duration = Duration::from_millis(250);
 
 /// Like [`run`], for a sale or a comparison whose buyers must compete.
-pub(crate) async fn run_contested(command: &mut Command) -> (Option<i32>, String) {
+pub(crate) async fn repeat_until_contested(command: &mut Command) -> (Option<i32>, String) {
     repeat_until("buyers compete", async || {
         let (status, text) = run(command).await;
         let had_no_contest =
@@ -29,14 +28,14 @@ pub(crate) async fn run_contested(command: &mut Command) -> (Option<i32>, String
     .await
 }
 
-/// Starts a proxy before a real shop, for scripts that send each request only once. The proxy retries for
-/// them while the shop answers "not finished" or asks for a retry. Returns its URL.
+/// Starts a proxy before a real shop, for scripts that send each request only once. After a stall, the proxy
+/// retries for them while the shop answers "not finished" or asks for a retry. Returns its URL.
 pub(crate) async fn retrying_proxy(shop_url: &str) -> String {
     let shop_url = shop_url.to_owned();
     let client = testkit::http_client();
     let forward = move |method: Method, uri: Uri, headers: HeaderMap, body: Bytes| {
         let request = client.request(method, format!("{shop_url}{uri}"));
-        final_answer(request.headers(headers).body(body))
+        forward_retrying(request.headers(headers).body(body))
     };
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -44,11 +43,16 @@ pub(crate) async fn retrying_proxy(shop_url: &str) -> String {
     url
 }
 
-async fn final_answer(request: reqwest::RequestBuilder) -> (StatusCode, HeaderMap, Bytes) {
+async fn forward_retrying(request: reqwest::RequestBuilder) -> (StatusCode, HeaderMap, Bytes) {
     let send = || request.try_clone().unwrap().send();
     let began = Instant::now();
+    // One stall excuses all tries, because the recovery of a purchase can take many seconds.
+    let watch = StallWatch::start();
     let mut answer = send().await.unwrap();
     while needs_retry(&answer) && began.elapsed() < DEADLINE {
+        if !watch.excuses(&format!("{} got {}", answer.url().path(), answer.status())) {
+            break;
+        }
         tokio::time::sleep(RETRY_AFTER).await;
         answer = send().await.unwrap();
         // For the script, this is still the first answer.

@@ -58,12 +58,13 @@ async fn lined_up(buyers: u32) -> usize {
 #[tokio::test]
 async fn up_to_128_buyers_connect_before_the_burst() {
     for (buyers, expected) in [(40, 40), (150, 128)] {
-        let began = Instant::now();
-        let mut count = lined_up(buyers).await;
-        if count < expected && began.elapsed() >= LINE_UP_TIMEOUT {
-            // The machine may have stalled, so that buyers have given up.
-            count = lined_up(buyers).await;
-        }
+        let count = testkit::repeat_until("the buyers connect before their timeout", async || {
+            let began = Instant::now();
+            let count = lined_up(buyers).await;
+            let may_have_given_up = count < expected && began.elapsed() >= LINE_UP_TIMEOUT;
+            (!may_have_given_up).then_some(count)
+        })
+        .await;
         assert_eq!(count, expected);
     }
 }

@@ -81,7 +81,7 @@ impl World {
 
     async fn enter(&self, guards: &Guards, events: &[&str], wait: Duration) -> Result<Entry, GuardError> {
         let names: Vec<_> = events.iter().map(|event| format!("event/{event}")).collect();
-        stalls::enter(guards, self.strategy, &names, wait).await
+        stalls::enter_retrying(guards, self.strategy, &names, wait).await
     }
 
     /// Takes a lock that stays held until the result is dropped. Without the setting, PostgreSQL would end

@@ -22,7 +22,7 @@ fn etcd(etcd_urls: Vec<String>) -> Guards {
 }
 
 async fn cycle(guards: &Guards, strategy: Strategy) -> Result<(), GuardError> {
-    stalls::enter(guards, strategy, &["event/a".to_owned()], LONG).await.map(drop)
+    stalls::enter_retrying(guards, strategy, &["event/a".to_owned()], LONG).await.map(drop)
 }
 
 async fn call_etcd(server: &LockServer, path: &str, body: Value) -> Value {
@@ -78,7 +78,11 @@ async fn many_events_stay_within_the_connections_of_consul_and_leave_no_keys() {
         [(); 2].map(|()| guards(RivalArgs { consul_url: Some(server.url()), ..RivalArgs::default() }));
     join_all((0..240).map(async |buyer: usize| {
         let names = [format!("event/{}", buyer / 2)];
-        drop(stalls::enter(&instances[buyer % 2], Strategy::Consul, &names, LONG).await.expect("a turn"));
+        drop(
+            stalls::enter_retrying(&instances[buyer % 2], Strategy::Consul, &names, LONG)
+                .await
+                .expect("a turn"),
+        );
     }))
     .await;
     let (http, keys) = (testkit::http_client(), format!("{}/v1/kv/event?keys", server.url()));
@@ -94,7 +98,7 @@ async fn the_first_request_after_a_restart_of_redis_gets_its_lock() {
     let guards =
         guards(RivalArgs { redis_url: Some(server.url().replace("redis://", "")), ..RivalArgs::default() });
     let _connected =
-        stalls::enter(&guards, Strategy::Redis, &["other".to_owned()], LONG).await.expect("free");
+        stalls::enter_retrying(&guards, Strategy::Redis, &["other".to_owned()], LONG).await.expect("free");
     server.kill().await;
     server.start_again().await;
     assert_eq!(cycle(&guards, Strategy::Redis).await, Ok(()));

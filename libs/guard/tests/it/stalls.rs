@@ -7,22 +7,22 @@
 use std::time::Duration;
 
 use guard::{Entry, GuardError, Guards};
-use testkit::StallWatch;
+use testkit::Retries;
 use ticketing_types::Strategy;
 
 /// Calls [`Guards::enter`], and retries if the server was unavailable during a stall.
-pub(crate) async fn enter(
+pub(crate) async fn enter_retrying(
     guards: &Guards,
     strategy: Strategy,
     names: &[String],
     wait: Duration,
 ) -> Result<Entry, GuardError> {
+    let mut retries = Retries::start();
     loop {
-        let watch = StallWatch::start();
         let entered = guards.enter(strategy, names, wait).await;
         let is_unavailable =
             matches!(entered, Err(GuardError::Unavailable { .. } | GuardError::LockUnavailable(_)));
-        if !is_unavailable || !watch.has_seen_a_stall() {
+        if !is_unavailable || !retries.excuses(&format!("{strategy} was unavailable")).await {
             return entered;
         }
     }

@@ -70,11 +70,11 @@ async fn check_until(peer: &Peer, expected: &[Status]) {
     .await;
 }
 
-/// Repeats the steps until they were so quick that no request for the identity of an instance has timed out.
-async fn without_timeout<T>(steps: impl AsyncFn() -> T) -> T {
+/// Repeats the steps if a stall made them so slow that a request for an identity may have timed out.
+async fn repeat_if_late<T>(steps: impl AsyncFn() -> T) -> T {
     /// How long a peer waits for `/healthz`.
     const IDENTITY_TIMEOUT: Duration = Duration::from_secs(1);
-    testkit::eventually(DEADLINE, "steps without a stall", async || {
+    testkit::repeat_until("the steps end before the timeout", async || {
         let began = Instant::now();
         let result = steps().await;
         (began.elapsed() < IDENTITY_TIMEOUT).then_some(result)
@@ -170,11 +170,11 @@ async fn a_url_of_another_service_gets_no_work_and_is_named_by_the_caller() {
         };
         let urls = [right.url.clone(), wrong_url.clone()];
         let why = format!("{wrong_url}: it is other");
-        let first_shares = without_timeout(async || shares(&peer_of(&urls)).await).await;
+        let first_shares = repeat_if_late(async || shares(&peer_of(&urls)).await).await;
         assert_eq!(first_shares, [6, 0], "from the first call on");
 
         let remark = async |url: &str| testkit::send(http_client().get(format!("{url}/readyz"))).await.text;
-        let (peer, caller, first_remark) = without_timeout(async || {
+        let (peer, caller, first_remark) = repeat_if_late(async || {
             let peer = peer_of(&urls);
             let caller =
                 start_with(Router::new(), HttpService::new("caller", "caller-1").calls(peer.clone()));
@@ -185,7 +185,7 @@ async fn a_url_of_another_service_gets_no_work_and_is_named_by_the_caller() {
         assert!(first_remark.contains(&why), "before any check");
         assert_eq!(shares(&peer).await, [6, 0]);
         check_until(&peer, &[Status::Serving, Status::Unreachable]).await;
-        let later_remark = without_timeout(async || remark(&caller.url).await).await;
+        let later_remark = repeat_if_late(async || remark(&caller.url).await).await;
         assert!(later_remark.contains(&why), "after a check");
 
         let alone = call(&peer_of(&[wrong_url])).await.unwrap_err();

@@ -2,10 +2,10 @@
 //! fail a test.
 //!
 //! * [`eventually()`] waits for a condition instead of sleeping, up to the [`DEADLINE`] of all tests.
-//! * [`repeat_until`] repeats a scenario whose premise was false, for example after a stall of the machine.
-//! * [`StallWatch`] notices that the machine has stood still.
-//! * [`send`] sends a request, and returns its [`Reply`]. [`send_with_retries`] repeats it if a server was
-//!   late.
+//! * [`send`] sends a request once, and returns its [`Reply`].
+//! * [`StallWatch`] measures whether the machine has stalled. Only then does [`send_retrying`] repeat a
+//!   request, [`repeat_until`] a scenario, and [`Retries`] anything else.
+//! * [`retry_provoked`] repeats a request after an answer that the test itself has provoked.
 //! * [`Breakpoint`] holds requests, so that a test chooses their order.
 //! * [`free_ports`] finds ports for programs.
 //! * [`check_documented`] compares the errors in an OpenAPI document with the real ones.
@@ -31,7 +31,6 @@ mod eventually;
 mod flags;
 mod lock_server;
 mod outputs;
-mod premise;
 mod program;
 mod reply;
 mod retry;
@@ -50,14 +49,15 @@ pub use eventually::{DEADLINE, eventually, found_within, wait_ready};
 pub use flags::{check_flags, parse_flags, try_parse_flags};
 pub use lock_server::LockServer;
 pub use outputs::{closed_pipe, end_of, full_disk, full_pipe};
-pub use premise::repeat_until;
 pub use program::{Program, free_ports};
 pub use reply::{Reply, http_client, send, try_send};
-pub use retry::{RETRY_AFTER, send_with_retries};
+pub use retry::{RETRY_AFTER, Retries, repeat_until, retry_provoked, send_retrying, send_with_retries};
 pub use sample::sample;
 pub use signals::{has_ended, signal};
 pub use skip::{shell_lacks, skip, skip_on_this_system};
-pub use stalls::{StallWatch, without_stall};
+pub use stalls::StallWatch;
+#[expect(deprecated, reason = "a released name")]
+pub use stalls::without_stall;
 pub use tools::{Tool, python};
 pub use wall_clock::WallClock;
 

@@ -32,6 +32,8 @@ pub struct Program {
 /// If there are too few.
 pub fn free_ports(count: usize) -> Vec<u16> {
     crate::allow_many_files();
+    // The test is about to start servers.
+    crate::stalls::measure();
     service_kit::free_ports(count).expect("enough free ports")
 }
 

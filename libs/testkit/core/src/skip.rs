@@ -31,7 +31,12 @@ pub fn shell_lacks(names: &[&str]) -> bool {
 /// Reports that the test is skipped because it needs something that cannot be installed, such as a feature of
 /// the kernel.
 pub fn skip_on_this_system(needs: &str) {
-    let line = format!("SKIPPED: {} needs {needs}\n", std::thread::current().name().unwrap_or("a test"));
+    announce("SKIPPED", &format!("needs {needs}"));
+}
+
+/// Prints a line with the name of the test.
+pub(crate) fn announce(label: &str, text: &str) {
+    let line = format!("{label}: {} {text}\n", std::thread::current().name().unwrap_or("a test"));
     // `cargo test` hides what a passing test writes with `eprintln!`, but not this.
     #[expect(clippy::disallowed_methods, reason = "only tests run this")]
     let mut stderr = std::io::stderr();

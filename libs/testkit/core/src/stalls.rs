@@ -1,58 +1,194 @@
-//! Notices that the whole test process has stood still, as it does on a shared or swapping machine.
+//! Measures whether the machine has stalled, as a shared, swapping or overloaded one does.
 //!
-//! Some scenarios need a short lock session or transaction to stay alive. A stall ends it, so that the
-//! scenario shows something else. A test may repeat such a scenario only with this evidence.
+//! After a stall, a correct shop may hold an election, or answer 503. A shop that hangs looks the same, so a
+//! test needs evidence that does not come from the shop.
+//!
+//! One thread of the test's process repeats a *probe*. It needs what a member of the lock cluster needs to
+//! answer its leader: a timer, some turns on a processor, and a write to the disk. A late probe is a stall.
 
-use std::sync::mpsc::{self, RecvTimeoutError, Sender};
-use std::thread::JoinHandle;
+use std::fs::File;
+use std::io::Write as _;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
-use crate::{DEADLINE, eventually};
+use parking_lot::Mutex;
 
-const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// A longer time between two looks is a stall.
-const GAP_MAX: Duration = Duration::from_secs(1);
+use crate::skip::announce;
 
-/// Reads the clock in its own thread, which a busy runtime does not delay.
+const PROBE_EVERY: Duration = Duration::from_millis(100);
+/// How often a probe waits for a processor. The kernel prefers a thread that has slept, so the first turn
+/// comes soon even while the threads of a shop starve.
+const TURNS: u32 = 10;
+/// A longer time between two probes is a stall. It is half of the time after which an election begins,
+/// because an answer to the leader can wait for two writes.
+const GAP_MAX: Duration = Duration::from_millis(500);
+/// How long the shop may need to recover from a stall: two elections, and then a health check.
+const RECOVERY: Duration = Duration::from_secs(5);
+
+static PROBES: LazyLock<Arc<Mutex<Probes>>> = LazyLock::new(start_probing);
+
+/// Tells whether a stall can have disturbed what a test has done since [`StallWatch::start`].
 pub struct StallWatch {
-    stop: Sender<()>,
-    thread: JoinHandle<bool>,
+    since: Instant,
+    probes: Arc<Mutex<Probes>>,
 }
 
 impl StallWatch {
     /// Starts watching.
     pub fn start() -> Self {
-        let (stop, stopped) = mpsc::channel();
-        let mut looked_at = Instant::now();
-        let thread = std::thread::spawn(move || {
-            loop {
-                let is_stopped = stopped.recv_timeout(LOOK_EVERY) != Err(RecvTimeoutError::Timeout);
-                let now = Instant::now();
-                let has_stalled = now - looked_at > GAP_MAX;
-                if has_stalled || is_stopped {
-                    return has_stalled;
-                }
-                looked_at = now;
-            }
-        });
-        Self { stop, thread }
+        Self { since: Instant::now(), probes: Arc::clone(&PROBES) }
     }
 
-    /// Stops watching. Returns whether there was a stall since the start.
-    pub fn has_seen_a_stall(self) -> bool {
-        drop(self.stop);
-        self.thread.join().expect("it only reads the clock")
+    /// Whether there was a stall since the start, or so shortly before it that the shop had not recovered.
+    pub fn has_seen_a_stall(&self) -> bool {
+        self.last_stall().is_some()
+    }
+
+    /// The same, for a caller that repeats something in that case. Prints the `failure` and the decision.
+    pub fn excuses(&self, failure: &str) -> bool {
+        let stall = self.last_stall();
+        match stall {
+            // The stalls in the tests of this crate are invented.
+            Some(_) if cfg!(test) => {}
+            Some(length) => announce("REPEATED", &format!("after a stall of {length:.1?}: {failure}")),
+            None => eprintln!("not repeated, because the machine has not stalled: {failure}"),
+        }
+        stall.is_some()
+    }
+
+    fn last_stall(&self) -> Option<Duration> {
+        self.probes.lock().stall_between(self.since, Instant::now())
+    }
+
+    pub(crate) fn restart(&mut self) {
+        self.since = Instant::now();
     }
 }
 
-/// Returns what `scenario` has observed in its first run without a stall. The caller then checks that result.
-///
-/// Only a measured stall causes another run. The result has no influence, and a panic fails the test.
+/// Returns what `scenario` has observed in its first run without a stall.
+#[deprecated(since = "0.9.0", note = "use `repeat_until`, which keeps a good result despite a stall")]
 pub async fn without_stall<T>(mut scenario: impl AsyncFnMut() -> T) -> T {
-    eventually(DEADLINE, "a run without a stall of the machine", async || {
+    crate::eventually(crate::DEADLINE, "a run without a stall of the machine", async || {
         let watch = StallWatch::start();
         let observed = scenario().await;
-        if watch.has_seen_a_stall() { None } else { Some(observed) }
+        if watch.excuses("the result may be disturbed") { None } else { Some(observed) }
     })
     .await
+}
+
+/// Begins to measure, so that the first [`StallWatch`] also knows of a stall just before its start.
+pub(crate) fn measure() {
+    LazyLock::force(&PROBES);
+}
+
+/// What the probes have found so far.
+struct Probes {
+    last_ended: Instant,
+    last_stall: Option<Stall>,
+}
+
+#[derive(Clone, Copy)]
+struct Stall {
+    ended: Instant,
+    length: Duration,
+}
+
+impl Probes {
+    fn record(&mut self, ended: Instant) {
+        self.last_stall = self.newest_stall(ended);
+        self.last_ended = ended;
+    }
+
+    /// An overdue probe counts, too: after a stall, the test may wake up before the probe does.
+    fn newest_stall(&self, now: Instant) -> Option<Stall> {
+        let gap = now.saturating_duration_since(self.last_ended);
+        if gap > GAP_MAX { Some(Stall { ended: now, length: gap }) } else { self.last_stall }
+    }
+
+    fn stall_between(&self, since: Instant, now: Instant) -> Option<Duration> {
+        let stall = self.newest_stall(now)?;
+        (stall.ended + RECOVERY >= since).then_some(stall.length)
+    }
+}
+
+/// The thread runs until the process ends. A busy runtime does not delay it.
+fn start_probing() -> Arc<Mutex<Probes>> {
+    let probes = Arc::new(Mutex::new(Probes { last_ended: Instant::now(), last_stall: None }));
+    let results = Arc::clone(&probes);
+    // The tests keep their data in the same temporary folder.
+    let mut file = tempfile::tempfile().expect("a temporary file");
+    std::thread::spawn(move || {
+        loop {
+            probe(&mut file);
+            results.lock().record(Instant::now());
+        }
+    });
+    probes
+}
+
+fn probe(file: &mut File) {
+    std::thread::sleep(PROBE_EVERY);
+    for _ in 0..TURNS {
+        std::thread::yield_now();
+    }
+    // An error must not end the thread, because missing probes would excuse everything.
+    _ = file.write_all(b".");
+    _ = file.sync_data();
+}
+
+#[cfg(test)]
+impl StallWatch {
+    /// A watch that always finds a stall of this length, or never finds one, whatever the machine does.
+    pub(crate) fn finding(length: Option<Duration>) -> Self {
+        let ended = Instant::now() + Duration::from_secs(3600);
+        let probes = Probes { last_ended: ended, last_stall: length.map(|length| Stall { ended, length }) };
+        Self { since: Instant::now(), probes: Arc::new(Mutex::new(probes)) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the stall that a watch finds. All times are in milliseconds since the first probe began.
+    fn stall_ms(probes_ended: impl IntoIterator<Item = u64>, since: u64, now: u64) -> Option<u128> {
+        let began = Instant::now();
+        let at = |ms| began + Duration::from_millis(ms);
+        let mut probes = Probes { last_ended: began, last_stall: None };
+        for ended in probes_ended {
+            probes.record(at(ended));
+        }
+        probes.stall_between(at(since), at(now)).map(|length| length.as_millis())
+    }
+
+    #[test]
+    fn a_long_wait_of_the_test_is_no_stall_while_the_probes_are_in_time() {
+        for gap in 100..=500 {
+            assert_eq!(stall_ms((0..=30_000).step_by(gap), 0, 30_000), None, "{gap}");
+        }
+    }
+
+    #[test]
+    fn a_late_probe_is_a_stall_even_before_it_has_ended() {
+        for gap in 501..3_000 {
+            assert_eq!(stall_ms([gap, gap + 100], 0, gap + 150), Some(gap.into()));
+            assert_eq!(stall_ms([], 0, gap), Some(gap.into()));
+        }
+    }
+
+    #[test]
+    fn an_earlier_stall_counts_only_until_the_shop_has_recovered() {
+        let probes = || (2_000..=9_000).step_by(100);
+        assert_eq!(stall_ms(probes(), 7_000, 9_000), Some(2_000));
+        assert_eq!(stall_ms(probes(), 7_001, 9_000), None);
+    }
+
+    #[tokio::test]
+    async fn the_probes_continue() {
+        for _ in 0..2 {
+            let before = PROBES.lock().last_ended;
+            let has_continued = async || (PROBES.lock().last_ended > before).then_some(());
+            crate::eventually(crate::DEADLINE, "another probe", has_continued).await;
+        }
+    }
 }

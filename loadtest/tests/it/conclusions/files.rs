@@ -7,7 +7,7 @@ use chrono::{SubsecRound as _, Utc};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::{COMPARE, REPORTS, SALE, Shown, agreed, folder_with, json, stopped_shop, text};
-use crate::stalls::run_contested;
+use crate::stalls::repeat_until_contested;
 use crate::toy::ToyShop;
 use crate::{command, for_each_at_once, loadtest};
 
@@ -125,7 +125,7 @@ async fn a_report_that_is_also_the_baseline_keeps_its_figures_when_the_run_fails
         let (toy, out, no_shop) = (ToyShop::start(None).await, folder_with(""), another_server().await);
         let sale = async |flags: &str, url: &str| {
             let words = format!("{SALE} --report-file {name} --report-file r.md --host {url} {flags}");
-            run_contested(&mut command(words.trim_end(), out.path())).await.0
+            repeat_until_contested(&mut command(words.trim_end(), out.path())).await.0
         };
         assert_eq!(sale("", &toy.base()).await, Some(0));
         let (figures, baseline) = (json(out.path(), name), format!("--baseline-file ./{name}"));

@@ -7,7 +7,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
 use super::{COMPARE, REPORTS, SALE, SCRIPT, Shown, agreed, folder_with};
-use crate::stalls::run_contested;
+use crate::stalls::repeat_until_contested;
 use crate::toy::{Defect, ToyShop};
 use crate::{command, for_each_at_once};
 
@@ -122,7 +122,7 @@ impl Case {
     async fn check(self) {
         let toy = ToyShop::start(self.oversells.then_some(Defect::SellsForever)).await;
         let (out, (words, names)) = (folder_with(SCRIPT), self.command(&toy.base()));
-        let (status, text) = run_contested(&mut command(&words, out.path())).await;
+        let (status, text) = repeat_until_contested(&mut command(&words, out.path())).await;
         assert_eq!(status, Some(self.status()), "{self:?}");
 
         // The page of a comparison shows a passed experiment in its own section.

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::stalls::{BROKEN_PROMISE, run_contested};
+use crate::stalls::{BROKEN_PROMISE, repeat_until_contested};
 use crate::toy::{Defect, ToyShop};
 use crate::{command, for_each_at_once, loadtest, real_shop, report, run, says};
 
@@ -36,7 +36,7 @@ async fn the_threshold_on_double_charges_needs_a_buyer_who_has_bought_with_a_dou
         let mut command = command(&format!("{SALE} {flags} --host {}", toy.base()), out.path());
         // A sale suggests double clicks only when it has tested the seats.
         let (exit, text) = match verdict {
-            "untested" => run_contested(&mut command).await,
+            "untested" => repeat_until_contested(&mut command).await,
             _ => run(&mut command).await,
         };
         let checks = &report(out.path())["result"]["checks"];

@@ -5,7 +5,7 @@ use std::process::Stdio;
 use serde_json::json;
 use testkit::{DEADLINE, end_of, eventually};
 
-use crate::stalls::run_contested;
+use crate::stalls::repeat_until_contested;
 use crate::toy::{Defect, ToyShop};
 use crate::{command, for_each_at_once, loadtest, report, run, says};
 
@@ -14,7 +14,7 @@ async fn a_sale_first_says_what_happened_and_the_command_that_it_suggests_works(
     let (toy, out) = (ToyShop::start(Some(Defect::SellsForever)).await, tempfile::tempdir().unwrap());
     let flags = format!("--users 5 --iterations 1 --events 1 --capacity 3 --host {}", toy.base());
     let words = format!("sale --strategy none {flags} --report-file r.html --report-file r.md");
-    let (status, text) = run_contested(&mut command(&words, out.path())).await;
+    let (status, text) = repeat_until_contested(&mut command(&words, out.path())).await;
     let happened = "Without a lock, the shop sold 5 tickets for 3 seats: 2 too many.";
     let ending = &text[text.find(happened).unwrap()..];
     assert!(

@@ -3,7 +3,7 @@
 use super::*;
 
 /// Asks this leader for the change, and retries if it refuses for a moment after a stall.
-async fn change_members(leader: LockService, voters: BTreeSet<u64>) -> Result<(), Problem> {
+async fn change_members_retrying(leader: LockService, voters: BTreeSet<u64>) -> Result<(), Problem> {
     retry_on(&[Reason::NoLeader], || leader.change_members(voters.clone())).await
 }
 
@@ -17,7 +17,7 @@ async fn a_change_whose_leader_died_half_way_is_finished_by_the_next_one() {
     let (next, stopped) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.stop(stopped).await;
     let stays = BTreeSet::from([stopped as u64 + 1]);
-    let changing = tokio::spawn(change_members(cluster.service(leader).clone(), stays.clone()));
+    let changing = tokio::spawn(change_members_retrying(cluster.service(leader).clone(), stays.clone()));
     eventually(DEADLINE, "the next leader to have the first entry", async || {
         cluster.service(next).status().changing_members.then_some(())
     })
@@ -72,7 +72,7 @@ async fn a_change_that_waits_for_a_dead_voter_says_so_and_is_finished_when_it_is
     cluster.stop(dead).await;
     // Without the check that the others answer, as if the member had failed right after it.
     let stay = BTreeSet::from([leader as u64 + 1, dead as u64 + 1]);
-    let changing = tokio::spawn(change_members(service.clone(), stay.clone()));
+    let changing = tokio::spawn(change_members_retrying(service.clone(), stay.clone()));
     eventually(DEADLINE, "the change to begin", async || service.status().changing_members.then_some(()))
         .await;
     changing.abort();

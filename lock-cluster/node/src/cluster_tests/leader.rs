@@ -1,7 +1,7 @@
 //! How a test calls the leader of several members.
 //!
-//! If the machine stands still for a second, the leader refuses commands for a moment, and the others may
-//! elect a new one. So these calls find the leader and retry, as a client does. A test that needs the same
+//! These tests provoke elections by starting, stopping and cutting off members, and a stall of the machine
+//! can add another. So these calls find the leader and retry, as a client does. A test that needs the same
 //! leader for several steps calls [`Cluster::pin_leader`] first. A lone member needs none of this.
 
 use std::time::Instant;
@@ -14,7 +14,7 @@ pub(super) const TEMPORARY: &[Reason] =
 
 impl Cluster {
     /// Calls the member that leads, until there is a final answer.
-    pub(super) async fn ask<T>(
+    pub(super) async fn retry_at_leader<T>(
         &self,
         call: impl AsyncFn(&LockService) -> Result<T, Problem>,
     ) -> Result<T, Problem> {
@@ -29,7 +29,7 @@ impl Cluster {
     }
 
     pub(super) async fn propose(&self, command: Command) -> Result<Reply, Problem> {
-        self.ask(async |leader| leader.propose(command.clone()).await).await
+        self.retry_at_leader(async |leader| leader.propose(command.clone()).await).await
     }
 
     pub(super) async fn open_session(&self, ttl_ms: u64) -> SessionId {
@@ -47,8 +47,10 @@ impl Cluster {
         name: &str,
         wait: WaitMs,
     ) -> Result<AcquireAnswer, Problem> {
-        self.ask(async |leader| leader.acquire(session_id, AcquireId::new(id), names(&[name]), wait).await)
-            .await
+        self.retry_at_leader(async |leader| {
+            leader.acquire(session_id, AcquireId::new(id), names(&[name]), wait).await
+        })
+        .await
     }
 
     pub(super) async fn acquire_now(&self, session_id: SessionId, id: u64, name: &str) -> AcquireAnswer {
@@ -60,7 +62,7 @@ impl Cluster {
         &self,
         change: impl AsyncFn(&LockService) -> Result<(), Problem>,
     ) -> Result<(), Problem> {
-        self.ask(async |leader| {
+        self.retry_at_leader(async |leader| {
             leader.propose(Command::Expire).await?;
             change(leader).await
         })
@@ -115,6 +117,7 @@ where
         match call().await {
             Err(problem) if reasons.contains(&problem.reason) => {
                 assert!(began.elapsed() < DEADLINE, "there is still no final answer: {problem}");
+                eprintln!("repeated, because the answer was: {problem}");
             }
             answer => return answer,
         }

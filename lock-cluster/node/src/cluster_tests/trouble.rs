@@ -65,7 +65,7 @@ async fn a_leader_that_is_cut_off_is_replaced_and_reports_an_unknown_outcome() {
     assert!(cluster.service(old).read(|_| ()).await.is_err(), "a read is not answered from before");
     token(&cluster.acquire_now(session_id, 3, "yard").await);
     let place = |state: &LockState| state.acquisition(session_id, AcquireId::new(2));
-    let again = cluster.ask(async |leader| leader.read(place).await).await;
+    let again = cluster.retry_at_leader(async |leader| leader.read(place).await).await;
     assert_eq!(again, Ok(Some(AcquireAnswer::Queued)), "its place is kept for a repetition");
     cluster.mend(old);
     cluster.in_step().await;

@@ -18,7 +18,7 @@ async fn only_an_administrator_breaks_a_lock() {
     let body = json!({ "fencing_token": token });
     cluster
         .api
-        .lead(Method::POST, "/v1/locks/a/b/break", Some(&body))
+        .retry_at_leader(Method::POST, "/v1/locks/a/b/break", Some(&body))
         .await
         .expect_problem(401, "unauthorized");
     let url = format!("{}/v1/locks/a/b/break", cluster.url(0));

@@ -72,8 +72,9 @@ impl Api {
         read(request.send().await?).await
     }
 
-    /// One request to the leader: tries all nodes until one answers as the leader.
-    pub(crate) async fn lead(&self, method: Method, path: &str, body: Option<&Value>) -> Reply {
+    /// One request to the leader: tries all nodes until one answers as the leader. This needs no stall,
+    /// because the tests provoke elections by starting, stopping and cutting off members.
+    pub(crate) async fn retry_at_leader(&self, method: Method, path: &str, body: Option<&Value>) -> Reply {
         // Not `eventually`: its closure borrows, and such a future cannot be spawned.
         let begun = Instant::now();
         loop {
@@ -84,6 +85,9 @@ impl Api {
                 if !matches!(reply.slug(), "not-leader" | "no-leader" | "outcome-unknown" | "shutting-down") {
                     return reply;
                 }
+                if reply.slug() != "not-leader" {
+                    eprintln!("repeated, because {method} {url}{path} got {}", reply.slug());
+                }
             }
             assert!(begun.elapsed() < DEADLINE, "no node answers {method} {path}");
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -91,14 +95,14 @@ impl Api {
     }
 
     pub(crate) async fn get(&self, path: &str) -> Reply {
-        self.lead(Method::GET, path, None).await
+        self.retry_at_leader(Method::GET, path, None).await
     }
 
     pub(crate) async fn open_session(&self, ttl: Duration) -> Session {
         let id = Uuid::new_v4();
         let body = json!({ "ttl_ms": ttl.as_millis() as u64, "label": "a test" });
-        let reply = self.lead(Method::PUT, &format!("/v1/sessions/{id}"), Some(&body)).await;
-        // After an unknown outcome, `lead` asks again, and the session may be open already.
+        let reply = self.retry_at_leader(Method::PUT, &format!("/v1/sessions/{id}"), Some(&body)).await;
+        // After an unknown outcome, `retry_at_leader` asks again, and the session may be open already.
         assert!(matches!(reply.status.as_u16(), 200 | 201), "{reply:?}");
         Session { api: self.clone(), id }
     }
@@ -148,7 +152,7 @@ impl Session {
 
     pub(crate) async fn acquire(&self, acquire_id: u64, names: &[&str], wait_ms: u64) -> Reply {
         let body = Self::acquire_body(acquire_id, names, wait_ms);
-        self.api.lead(Method::POST, &format!("{}/acquisitions", self.path()), Some(&body)).await
+        self.api.retry_at_leader(Method::POST, &format!("{}/acquisitions", self.path()), Some(&body)).await
     }
 
     /// The fencing token of a grant.
@@ -160,16 +164,18 @@ impl Session {
     }
 
     pub(crate) async fn release(&self, acquire_id: u64) -> Reply {
-        self.api.lead(Method::DELETE, &format!("{}/acquisitions/{acquire_id}", self.path()), None).await
+        self.api
+            .retry_at_leader(Method::DELETE, &format!("{}/acquisitions/{acquire_id}", self.path()), None)
+            .await
     }
 
     pub(crate) async fn keep_alive(&self, acknowledged: Option<u64>) -> Reply {
         let body = json!({ "acknowledged": acknowledged });
-        self.api.lead(Method::POST, &format!("{}/keep-alive", self.path()), Some(&body)).await
+        self.api.retry_at_leader(Method::POST, &format!("{}/keep-alive", self.path()), Some(&body)).await
     }
 
     pub(crate) async fn close(&self) -> Reply {
-        self.api.lead(Method::DELETE, &self.path(), None).await
+        self.api.retry_at_leader(Method::DELETE, &self.path(), None).await
     }
 }
 

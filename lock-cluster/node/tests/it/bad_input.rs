@@ -23,20 +23,26 @@ async fn a_session_with_a_wrong_ttl_is_refused() {
     for ttl_ms in ttls {
         let path = format!("/v1/sessions/{}", Uuid::new_v4());
         let body = json!({ "ttl_ms": ttl_ms, "label": "" });
-        let problem =
-            cluster.api.lead(Method::PUT, &path, Some(&body)).await.expect_problem(400, "invalid-request");
+        let problem = cluster
+            .api
+            .retry_at_leader(Method::PUT, &path, Some(&body))
+            .await
+            .expect_problem(400, "invalid-request");
         assert_eq!(problem["errors"][0]["pointer"], "/ttl_ms", "{ttl_ms}");
     }
     let path = format!("/v1/sessions/{}", Uuid::new_v4());
     let body = json!({ "ttl_ms": 5000, "label": "x".repeat(129) });
-    let problem =
-        cluster.api.lead(Method::PUT, &path, Some(&body)).await.expect_problem(400, "invalid-request");
+    let problem = cluster
+        .api
+        .retry_at_leader(Method::PUT, &path, Some(&body))
+        .await
+        .expect_problem(400, "invalid-request");
     assert_eq!(problem["errors"][0]["pointer"], "/label");
     assert_eq!(cluster.counts().await.0, 0);
     for ttl_ms in [500, 300_000] {
         let path = format!("/v1/sessions/{}", Uuid::new_v4());
         let body = json!({ "ttl_ms": ttl_ms, "label": "x".repeat(128) });
-        cluster.api.lead(Method::PUT, &path, Some(&body)).await.expect(201);
+        cluster.api.retry_at_leader(Method::PUT, &path, Some(&body)).await.expect(201);
     }
 }
 
@@ -62,19 +68,19 @@ async fn a_wrong_acquire_is_refused_and_holds_nothing() {
         (json!([1, ["a"], 0]), ""),
     ];
     for (body, pointer) in wrong {
-        let reply = cluster.api.lead(Method::POST, &path, Some(&body)).await;
+        let reply = cluster.api.retry_at_leader(Method::POST, &path, Some(&body)).await;
         let problem = reply.expect_problem(400, "invalid-request");
         assert_eq!(problem["errors"][0]["pointer"], pointer, "{body}");
     }
     for id in ["x", "-1", "18446744073709551616"] {
-        let reply = cluster.api.lead(Method::DELETE, &format!("{path}/{id}"), None).await;
+        let reply = cluster.api.retry_at_leader(Method::DELETE, &format!("{path}/{id}"), None).await;
         let problem = reply.expect_problem(400, "invalid-request");
         assert_eq!(problem["errors"][0]["pointer"], "/acquire_id", "{id}");
     }
     // A name given twice counts once; 256 bytes are allowed.
     let long = "é".repeat(128);
     let body = json!({ "acquire_id": 2, "names": [long, long], "wait_ms": 60_000 });
-    let granted = cluster.api.lead(Method::POST, &path, Some(&body)).await.expect(201);
+    let granted = cluster.api.retry_at_leader(Method::POST, &path, Some(&body)).await.expect(201);
     assert_eq!(granted["names"], json!([long]));
     session.release(2).await.expect(204);
     cluster.nothing_is_left().await;
@@ -105,15 +111,17 @@ async fn paths_methods_and_bodies_that_are_wrong_get_a_problem() {
     api.get("/v1/nothing").await.expect_problem(404, "not-found");
     api.get("/").await.expect_problem(404, "not-found");
     api.get(&format!("{}/acquisitions", session.path())).await.expect_problem(405, "method-not-allowed");
-    api.lead(Method::PATCH, "/v1/locks", None).await.expect_problem(405, "method-not-allowed");
+    api.retry_at_leader(Method::PATCH, "/v1/locks", None).await.expect_problem(405, "method-not-allowed");
     api.get("/v1/locks/").await.expect_problem(400, "invalid-request");
     api.get(&format!("/v1/locks/{}", "x".repeat(257))).await.expect_problem(400, "invalid-request");
     api.get("/v1/locks?limit=0").await.expect_problem(400, "invalid-request");
     api.get("/v1/locks?limit=1001").await.expect_problem(400, "invalid-request");
     api.get("/v1/locks?limit=many").await.expect_problem(400, "invalid-request");
     let open = json!({ "ttl_ms": 5000, "label": "" });
-    api.lead(Method::PUT, "/v1/sessions/no-uuid", Some(&open)).await.expect_problem(400, "invalid-request");
-    api.lead(Method::DELETE, &format!("{}/acquisitions/one", session.path()), None)
+    api.retry_at_leader(Method::PUT, "/v1/sessions/no-uuid", Some(&open))
+        .await
+        .expect_problem(400, "invalid-request");
+    api.retry_at_leader(Method::DELETE, &format!("{}/acquisitions/one", session.path()), None)
         .await
         .expect_problem(400, "invalid-request");
     let (status, answer) = api.raw(&cluster.url(0), "GET", "/v1/locks/%FF").await;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use lock_client::{ClientConfig, LockClient, LockError};
 use serde_json::json;
-use testkit::{DEADLINE, eventually, without_stall};
+use testkit::{DEADLINE, eventually, repeat_until};
 use tokio::time::timeout;
 
 use crate::api::until_waiters;
@@ -40,7 +40,7 @@ async fn pipes(cluster: &Cluster, at: usize) -> u64 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_calls_of_a_client_share_one_pipe() {
     // A client opens a second pipe if the first one is silent, as it is during a stall.
-    let (cluster, client, open) = without_stall(async || {
+    let (cluster, client) = repeat_until("one pipe is open", async || {
         let cluster = Cluster::start_steady(3).await;
         let client = cluster.client("a client", TTL).await;
         let mut holding = Vec::new();
@@ -55,12 +55,11 @@ async fn all_calls_of_a_client_share_one_pipe() {
             held.await.expect("no one fails");
         }
         let open = pipes(&cluster, cluster.leader().await).await;
-        (cluster, client, open)
+        cluster.nothing_is_left().await;
+        (open == 1).then_some((cluster, client))
     })
     .await;
-    assert_eq!(open, 1);
     let leader = cluster.leader().await;
-    cluster.nothing_is_left().await;
     drop(client);
     eventually(BEFORE_EXPIRY, "it ends with its client", async || {
         (pipes(&cluster, leader).await == 0).then_some(())
@@ -71,7 +70,7 @@ async fn all_calls_of_a_client_share_one_pipe() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dropped_acquire_leaves_nothing_and_its_pipe_keeps_running() {
     // A client opens a second pipe if the first one is silent, as it is during a stall.
-    let open = without_stall(async || {
+    repeat_until("one pipe is open", async || {
         let cluster = Cluster::start(1).await;
         let client = client(cluster.url(0)).await;
         let grant = client.acquire(&gate(), Duration::ZERO).await.expect("granted");
@@ -88,10 +87,9 @@ async fn a_dropped_acquire_leaves_nothing_and_its_pipe_keeps_running() {
             let _ = timeout(Duration::from_micros(micros), client.acquire(&gate(), WAIT)).await;
         }
         cluster.nothing_is_left().await;
-        pipes(&cluster, 0).await
+        (pipes(&cluster, 0).await == 1).then_some(())
     })
     .await;
-    assert_eq!(open, 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -15,20 +15,21 @@ async fn opening_again_is_the_same_session_and_closing_again_is_no_error() {
     let cluster = Cluster::start_steady(3).await;
     let path = format!("/v1/sessions/{}", Uuid::new_v4());
     let open = json!({ "ttl_ms": 50_000, "label": "first" });
-    let first = cluster.api.lead(Method::PUT, &path, Some(&open)).await.expect(201);
+    let first = cluster.api.retry_at_leader(Method::PUT, &path, Some(&open)).await.expect(201);
     assert_eq!(first["ttl_ms"], 50_000);
     assert_eq!(first["session_id"].as_str(), path.rsplit('/').next());
     let other = json!({ "ttl_ms": 90_000, "label": "second" });
-    let again = cluster.api.lead(Method::PUT, &path, Some(&other)).await.expect(200);
+    let again = cluster.api.retry_at_leader(Method::PUT, &path, Some(&other)).await.expect(200);
     assert_eq!(again["ttl_ms"], 50_000, "the first open decides");
     // A keep-alive needs no body.
-    let alive = cluster.api.lead(Method::POST, &format!("{path}/keep-alive"), None).await.expect(200);
+    let alive =
+        cluster.api.retry_at_leader(Method::POST, &format!("{path}/keep-alive"), None).await.expect(200);
     assert_eq!(alive["ttl_ms"], 50_000);
-    cluster.api.lead(Method::DELETE, &path, None).await.expect(204);
-    cluster.api.lead(Method::DELETE, &path, None).await.expect(204);
+    cluster.api.retry_at_leader(Method::DELETE, &path, None).await.expect(204);
+    cluster.api.retry_at_leader(Method::DELETE, &path, None).await.expect(204);
     cluster
         .api
-        .lead(Method::POST, &format!("{path}/keep-alive"), None)
+        .retry_at_leader(Method::POST, &format!("{path}/keep-alive"), None)
         .await
         .expect_problem(410, "session-expired");
 }
@@ -134,7 +135,7 @@ async fn a_session_can_raise_the_tokens_but_not_use_them_up() {
     let open = async |token_floor: u64| {
         let path = format!("/v1/sessions/{}", Uuid::new_v4());
         let open = json!({ "ttl_ms": 5000, "token_floor": token_floor });
-        cluster.api.lead(Method::PUT, &path, Some(&open)).await.expect(201);
+        cluster.api.retry_at_leader(Method::PUT, &path, Some(&open)).await.expect(201);
     };
     let session = cluster.session().await;
     open(1_000).await;

@@ -38,7 +38,7 @@ testkit::for_each_engine! {
         let world = World::start(&db).await;
         let ids: Vec<_> = (0..1000).map(|number| format!("{number:064}")).collect();
         for some in ids[..400].chunks(50) {
-            futures::future::join_all(some.iter().map(|id| world.put(id, "card_ok").final_answer())).await;
+            futures::future::join_all(some.iter().map(|id| world.put(id, "card_ok").answer_retrying())).await;
         }
         let all = serde_json::json!({ "payment_ids": ids });
         let captured = world.call(reqwest::Method::POST, "/v1/captures").json(&all).answer().await;

@@ -54,7 +54,7 @@ testkit::for_each_engine! {
             world.call(Method::POST, "/v1/captures").json(&json!({"payment_ids": ["p-3"]})).answer().await;
         assert_eq!(lost.outcome(), (503, "payment-unknown"));
         world.gateway_fault("gateway.after-charge", None).await;
-        let captured = world.capture("p-3").header("lock-strategy", "atomic").final_answer().await;
+        let captured = world.capture("p-3").header("lock-strategy", "atomic").answer_retrying().await;
         assert_eq!((captured.state(), world.ledger("p-3").await), ("captured", ONCE));
         world.stop().await;
     }

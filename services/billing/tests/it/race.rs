@@ -12,7 +12,7 @@ use crate::support::{Ask, ONCE, World};
 const SECTION: &str = "billing.critical-section";
 
 /// 30 parallel authorizations of one payment over both instances, then 30 parallel captures; every caller
-/// patiently asks again after a 503.
+/// retries while the payment is in progress.
 ///
 /// With *fresh* keys: with stable ones the gateway would recognise every second charge by its key, and a
 /// guard that guards nothing would pass. The window between look and write is widened for the same reason.
@@ -20,7 +20,7 @@ async fn thirty_of_each(world: &World, id: &str, strategies: &[&str]) {
     let call = |at: usize, call: RequestBuilder| {
         let strategy = strategies[at % strategies.len()];
         let call = call.header("lock-strategy", strategy).header("payment-key", "fresh");
-        call.header("fault", "billing.critical-section=delay=30ms").final_answer()
+        call.header("fault", "billing.critical-section=delay=30ms").answer_retrying()
     };
     let puts = join_all((0..30).map(|at| call(at, world.put(id, "card_ok")))).await;
     let created = puts.iter().filter(|answer| answer.status == 201).count();
@@ -77,7 +77,7 @@ testkit::for_each_engine! {
         for round in 0..8 {
             for strategy in ["atomic", "optimistic"] {
                 let id = format!("p-{strategy}-{round}");
-                let call = |call: RequestBuilder| call.header("lock-strategy", strategy).final_answer();
+                let call = |call: RequestBuilder| call.header("lock-strategy", strategy).answer_retrying();
                 let (authorized, voided) =
                     futures::join!(call(world.put(&id, "card_ok")), call(world.void(&id)));
                 assert_eq!(voided.status, 200, "{voided:?}");
@@ -117,7 +117,7 @@ testkit::for_each_engine! {
 /// Sends a request thirty times. The first two wait for each other between their read and their write.
 async fn thirty_with_two_inside(world: &World, request: impl Fn() -> RequestBuilder) -> Vec<Reply> {
     let stop = Breakpoint::at(&world.urls, SECTION).await;
-    let answers: Vec<_> = (0..30).map(|_| stop.holds(request()).final_answer()).collect();
+    let answers: Vec<_> = (0..30).map(|_| stop.holds(request()).answer_retrying()).collect();
     let both_write = async {
         stop.reached_by(2).await;
         stop.release().await;

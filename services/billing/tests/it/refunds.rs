@@ -11,7 +11,7 @@ testkit::for_each_engine! {
     async fn a_refund_is_done_once_however_often_it_is_asked_for(db: TestDb) {
         let world = World::start(&db).await;
         world.captured("p-1").await;
-        let answers = join_all((0..10).map(|_| world.refund("p-1", "r-1", 200).final_answer())).await;
+        let answers = join_all((0..10).map(|_| world.refund("p-1", "r-1", 200).answer_retrying())).await;
         for answer in &answers {
             assert!(answer.is_success(), "{answer:?}");
             assert_eq!(answer.body, answers[0].body, "all get the same answer");
@@ -29,7 +29,7 @@ testkit::for_each_engine! {
         let world = World::start(&db).await;
         world.captured("p-1").await;
         let ids: Vec<_> = (0..16).map(|n| format!("r-{n}")).collect();
-        let answers = join_all(ids.iter().map(|id| world.refund("p-1", id, 100).final_answer())).await;
+        let answers = join_all(ids.iter().map(|id| world.refund("p-1", id, 100).answer_retrying())).await;
         assert_eq!(answers.iter().filter(|answer| answer.status == 201).count(), 5, "{answers:?}");
         let refused = answers.iter().filter(|answer| answer.outcome() == (422, "over-refund")).count();
         assert_eq!(refused, 11);
@@ -91,9 +91,9 @@ testkit::for_each_engine! {
         let early = rest("r-2").answer().await;
         let refunded = world.ledger("p-1").await.refunded_minor;
         assert!(early.outcome() == (503, "payment-in-progress") || refunded == 500, "{early:?}");
-        world.refund("p-1", "r-1", 200).final_answer().await;
+        world.refund("p-1", "r-1", 200).answer_retrying().await;
         assert_eq!(rest("r-1").answer().await.outcome(), (422, "refund-mismatch"));
-        assert_eq!(rest("r-2").final_answer().await.body["amount"], eur(300));
+        assert_eq!(rest("r-2").answer_retrying().await.body["amount"], eur(300));
         world.stop().await;
     }
 
@@ -104,7 +104,7 @@ testkit::for_each_engine! {
         };
         world.captured("p-1").await;
         assert_eq!(world.refund("p-1", "r-1", 200).answer().await.status, 201);
-        let answers = join_all((0..10).map(|_| rest("p-1", "r-2").final_answer())).await;
+        let answers = join_all((0..10).map(|_| rest("p-1", "r-2").answer_retrying())).await;
         assert!(answers.iter().all(|answer| answer.body["amount"] == eur(300)), "{answers:?}");
         let nothing = rest("p-1", "r-3").answer().await;
         assert_eq!((nothing.status, &nothing.body["amount"]), (200, &eur(0)));

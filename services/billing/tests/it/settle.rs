@@ -254,7 +254,7 @@ async fn a_gateway_that_reads_an_old_ledger_does_not_void_a_payment() {
     edit("update entry set reference = 'not-visible'").await;
     assert_eq!(atomic(world.capture("p-1")).answer().await.outcome(), (503, "payment-unknown"));
     edit("update entry set reference = 'p-1'").await;
-    assert_eq!(atomic(world.capture("p-1")).final_answer().await.state(), "captured");
+    assert_eq!(atomic(world.capture("p-1")).answer_retrying().await.state(), "captured");
     assert_eq!(world.ledger("p-1").await, ONCE);
     world.stop().await;
 }
@@ -266,7 +266,7 @@ async fn a_refund_names_the_gateway_that_has_lost_its_capture_and_succeeds_after
     let ledger = sqlx_sqlite::SqlitePool::connect(&db.url_for("gateway")).await.expect("the ledger");
     let edit = async |sql: &'static str| sqlx::raw_sql(sql).execute(&ledger).await.expect(sql);
     assert_eq!(atomic(world.put("p-1", "card_ok")).answer().await.status, 201);
-    assert_eq!(atomic(world.capture("p-1")).final_answer().await.state(), "captured");
+    assert_eq!(atomic(world.capture("p-1")).answer_retrying().await.state(), "captured");
     let body = serde_json::json!({ "id": "r-1" });
     let refund_all = || world.call(reqwest::Method::POST, "/v1/payments/p-1/refunds").json(&body);
 
@@ -274,6 +274,6 @@ async fn a_refund_names_the_gateway_that_has_lost_its_capture_and_succeeds_after
     let refused = refund_all().answer().await;
     assert!(refused.text.contains("the card gateway has refused: its ledger"), "{}", refused.text);
     edit("update entry set reference = 'p-1'").await;
-    assert_eq!(refund_all().final_answer().await.status, 201);
+    assert_eq!(refund_all().answer_retrying().await.status, 201);
     world.stop().await;
 }

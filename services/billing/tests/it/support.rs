@@ -8,7 +8,7 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{Running, ServiceArgs};
-use testkit::{DEADLINE, Reply, TestDb, http_client, send};
+use testkit::{Reply, TestDb, http_client, send};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) struct World {
@@ -149,8 +149,8 @@ pub(crate) fn is_busy(answer: &Reply) -> bool {
 pub(crate) trait Ask {
     /// For calls whose answer must come.
     async fn answer(self) -> Reply;
-    /// As a patient caller: 503 is asked again.
-    async fn final_answer(self) -> Reply;
+    /// Retries while another request works on the payment. Any other 503 is retried only after a stall.
+    async fn answer_retrying(self) -> Reply;
 }
 
 impl Ask for RequestBuilder {
@@ -158,14 +158,21 @@ impl Ask for RequestBuilder {
         send(self).await.has_json()
     }
 
-    async fn final_answer(self) -> Reply {
-        testkit::eventually(DEADLINE, "an answer other than 503", async || {
-            let again = self.try_clone().expect("a body that can be sent again");
-            let answer = again.answer().await;
-            (!is_busy(&answer)).then_some(answer)
-        })
-        .await
+    async fn answer_retrying(self) -> Reply {
+        let mut retries = testkit::Retries::start();
+        loop {
+            let request = self.try_clone().expect("a body that can be sent again");
+            let answer = testkit::retry_provoked(request, is_in_progress).await.has_json();
+            if !is_busy(&answer) || !retries.excuses(&format!("billing said {}", answer.slug())).await {
+                return answer;
+            }
+        }
     }
+}
+
+/// A test provokes this with several requests for one payment.
+fn is_in_progress(answer: &Reply) -> bool {
+    is_busy(answer) && answer.slug() == "payment-in-progress"
 }
 
 pub(crate) fn eur(amount_minor: i64) -> Value {

@@ -8,7 +8,7 @@ use axum::{Json, Router};
 use boxoffice::Config;
 use futures::future::join_all;
 use serde_json::{Value, json};
-use testkit::{DEADLINE, eventually, repeat_until};
+use testkit::repeat_until;
 
 use crate::stub::{Door, Stub, config};
 
@@ -39,10 +39,10 @@ fn purchase(at: usize) -> Value {
     })
 }
 
-/// Reads the room like a phone, which retries after a 503.
-async fn read_room(door: &Door) -> Value {
+/// Reads the room again if a stall of the machine has caused a 503.
+async fn read_room_retrying(door: &Door) -> Value {
     let read = async || Some(door.json("/v1/room").await).filter(|room| room["status"] != 503);
-    eventually(DEADLINE, "the room", read).await
+    repeat_until("the room is read in time", read).await
 }
 
 #[tokio::test]
@@ -80,7 +80,7 @@ async fn all_phones_share_one_count_of_each_seat_until_the_stage_is_cleared() {
     assert_eq!(services.count("GET /v1/purchases/"), 4);
 
     door.http.delete(door.url("/v1/stage")).send().await.expect("an answer");
-    let room = read_room(&door).await;
+    let room = read_room_retrying(&door).await;
     assert_eq!((&room["event"], &room["repeated"]), (&Value::Null, &json!([])), "{room}");
 }
 
@@ -97,7 +97,7 @@ async fn no_seat_is_counted_after_one_has_returned() {
         Stub::with(Router::new().route("/v1/events", get(async move || Json(json!({"events": [event]})))));
     let urls = || vec![services.url()];
     let door = Door::open(Config { inventory_urls: urls(), checkout_urls: urls(), ..config() }).await;
-    let room = read_room(&door).await;
+    let room = read_room_retrying(&door).await;
     assert_eq!((&room["counted"], &room["repeated"]), (&json!(0), &json!([])), "{room}");
     assert_eq!(services.count("GET /v1/audit-records"), 0);
 }

@@ -38,7 +38,7 @@ for_each_engine! {
         tokio::spawn(shop.buying("k-1", &order("ann", 1)).send());
         let is_waiting = async || (shop.world.calls(Call::PlaceHold) > 0).then_some(());
         eventually(DEADLINE, "a hold that waits", is_waiting).await;
-        let retry = shop.buy("k-1", &order("ann", 1)).await;
+        let retry = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!(retry.outcome(), (409, "purchase-in-progress"));
         assert_that_it_survives_a_busy_inventory(&shop, &retry.id()).await;
     }
@@ -50,7 +50,7 @@ for_each_engine! {
         let pending = eventually(DEADLINE, "the answer 202", async || {
             key += 1;
             shop.world.next(Call::PlaceHold, Trouble::StuckThenBusy);
-            Some(shop.buy(&key.to_string(), &order("ann", 1)).await).filter(|answer| answer.status == 202)
+            Some(shop.buy_retrying(&key.to_string(), &order("ann", 1)).await).filter(|answer| answer.status == 202)
         })
         .await;
         assert_that_it_survives_a_busy_inventory(&shop, &pending.id()).await;

@@ -112,7 +112,7 @@ for_each_engine! {
         let shop = Shop::open(db, 100).await;
         let mut wish = order("ann", 1);
         wish["items"][0]["event_id"] = "nowhere".into();
-        let answer = shop.buy("k-1", &wish).await;
+        let answer = shop.buy_retrying("k-1", &wish).await;
         assert_eq!(answer.outcome(), (422, "unknown-event"));
     }
 }

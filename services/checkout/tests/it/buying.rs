@@ -13,7 +13,7 @@ use crate::world::{Call, HoldState, PRICE_MINOR, PaymentState, Trouble};
 for_each_engine! {
     async fn a_purchase_ends_with_tickets_and_one_charge(db: TestDb) {
         let shop = Shop::open(db, 10).await;
-        let bought = shop.buy("k-1", &order("ann", 2)).await;
+        let bought = shop.buy_retrying("k-1", &order("ann", 2)).await;
         assert_eq!(bought.status, 201, "{}", bought.text);
         let (id, body) = (bought.id(), bought.body.clone());
         assert_eq!(bought.header("location"), Some(format!("/v1/purchases/{id}").as_str()));
@@ -36,7 +36,7 @@ for_each_engine! {
     async fn a_steady_sale_captures_at_most_ten_times_a_second(db: TestDb) {
         let (shop, began) = (Shop::open(db, 30).await, std::time::Instant::now());
         for key in 0..30 {
-            assert_eq!(shop.buy(&key.to_string(), &order("ann", 1)).await.status, 201);
+            assert_eq!(shop.buy_retrying(&key.to_string(), &order("ann", 1)).await.status, 201);
         }
         shop.rest().await;
         assert_eq!(shop.world.captures(), 30);
@@ -48,7 +48,7 @@ for_each_engine! {
         let shop = Shop::open(db, 10).await;
         let mut wish = order("ann", 2);
         wish["card"] = "card_declined".into();
-        let declined = shop.buy("k-1", &wish).await;
+        let declined = shop.buy_retrying("k-1", &wish).await;
         assert_eq!(declined.outcome(), (402, "payment-declined"));
         assert_eq!(declined.header("content-type"), Some("application/problem+json"));
         assert_eq!(shop.world.hold(&declined.id()), Some(HoldState::Released));
@@ -58,7 +58,7 @@ for_each_engine! {
 
     async fn sold_out_says_which_lines_were_short(db: TestDb) {
         let shop = Shop::open(db, 1).await;
-        let refused = shop.buy("k-1", &order("ann", 2)).await;
+        let refused = shop.buy_retrying("k-1", &order("ann", 2)).await;
         assert_eq!(refused.outcome(), (409, "sold-out"));
         let lines = refused.body["lines"].clone();
         assert_eq!((&lines[0]["requested"], &lines[0]["available"]), (&json!(2), &json!(1)));
@@ -67,7 +67,7 @@ for_each_engine! {
 
     async fn an_event_that_is_sold_out_for_good_needs_no_more_calls_and_no_writes(db: TestDb) {
         let shop = Shop::open(db, 1).await;
-        let bought = shop.buy("first", &order("ann", 1)).await;
+        let bought = shop.buy_retrying("first", &order("ann", 1)).await;
         assert_eq!(bought.status, 201);
         shop.rest().await;
         // It is remembered for a second: a slow machine may need several tries.
@@ -75,11 +75,11 @@ for_each_engine! {
         let (told, remembered, again) =
             testkit::eventually(DEADLINE, "refusals without a call", async || {
                 turn += 1;
-                let told = shop.buy(&format!("told-{turn}"), &order("ann", 1)).await;
+                let told = shop.buy_retrying(&format!("told-{turn}"), &order("ann", 1)).await;
                 let (key, calls) = (format!("remembered-{turn}"), shop.world.seen().len());
-                let remembered = shop.buy(&key, &order("ann", 1)).await;
+                let remembered = shop.buy_retrying(&key, &order("ann", 1)).await;
                 // Those who have a ticket get their answer again.
-                let again = shop.buy("first", &order("ann", 1)).await;
+                let again = shop.buy_retrying("first", &order("ann", 1)).await;
                 (shop.world.seen().len() == calls).then_some((told, remembered, again))
             })
             .await;
@@ -98,7 +98,7 @@ for_each_engine! {
         for call in [Call::PlaceHold, Call::Authorize, Call::ConfirmHold, Call::Capture] {
             shop.world.next(call, Trouble::LostReply).next(call, Trouble::Busy);
         }
-        let bought = shop.buy("k-1", &order("ann", 1)).await;
+        let bought = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!(bought.status, 201, "{}", bought.text);
         shop.rest().await;
         assert_eq!(shop.world.calls(Call::Capture), 3);
@@ -109,13 +109,13 @@ for_each_engine! {
     async fn a_busy_inventory_is_503_and_the_same_key_may_start_again(db: TestDb) {
         let shop = Shop::open_with(db, 10, 2, |_| {}).await;
         shop.world.next(Call::PlaceHold, Trouble::Busy);
-        let busy = shop.buy("k-1", &order("ann", 1)).await;
+        let busy = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!(busy.outcome(), (503, "lock-wait-timeout"), "as inventory says");
         assert!(busy.header("retry-after").is_some());
 
-        let bought = shop.buy("k-1", &order("ann", 1)).await;
+        let bought = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!((bought.status, bought.replayed()), (201, false));
-        assert!(shop.buy("k-1", &order("ann", 1)).await.replayed());
+        assert!(shop.buy_retrying("k-1", &order("ann", 1)).await.replayed());
         shop.rest().await;
         let records = shop.get("/v1/audit-records/gala").await.body;
         assert_eq!(records["purchases"].as_array().unwrap().len(), 1);
@@ -125,18 +125,18 @@ for_each_engine! {
     async fn a_lock_lost_in_inventory_is_taken_again(db: TestDb) {
         let shop = Shop::open(db, 10).await;
         shop.world.next(Call::PlaceHold, Trouble::Stale).next(Call::PlaceHold, Trouble::Stale);
-        assert_eq!(shop.buy("k-1", &order("ann", 1)).await.status, 201);
+        assert_eq!(shop.buy_retrying("k-1", &order("ann", 1)).await.status, 201);
         for _ in 0..3 {
             shop.world.next(Call::PlaceHold, Trouble::Stale);
         }
-        let refused = shop.buy("k-2", &order("ann", 1)).await;
+        let refused = shop.buy_retrying("k-2", &order("ann", 1)).await;
         assert_eq!(refused.outcome(), (503, "lock-unavailable"));
     }
 
     async fn a_hold_that_ran_out_before_the_pivot_voids_the_payment(db: TestDb) {
         let shop = Shop::open(db, 10).await;
         shop.world.next(Call::ConfirmHold, Trouble::HoldExpires);
-        let late = shop.buy("k-1", &order("ann", 1)).await;
+        let late = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!(late.outcome(), (409, "hold-expired"));
         assert_eq!(shop.world.payment(&late.id()), Some(PaymentState::Voided));
         shop.world.assert_at_rest();
@@ -177,8 +177,8 @@ for_each_engine! {
     async fn another_program_at_a_url_rejects_no_purchase(db: TestDb) {
         let shop = Shop::open(db, 10).await;
         shop.world.next(Call::PlaceHold, Trouble::Misrouted).next(Call::Authorize, Trouble::Misrouted);
-        assert_eq!(shop.buy("k-1", &order("ann", 1)).await.outcome(), (503, "inventory-unavailable"));
-        assert_eq!(shop.buy("k-1", &order("ann", 1)).await.status, 201);
+        assert_eq!(shop.buy_retrying("k-1", &order("ann", 1)).await.outcome(), (503, "inventory-unavailable"));
+        assert_eq!(shop.buy_retrying("k-1", &order("ann", 1)).await.status, 201);
         assert_eq!(shop.world.calls(Call::Authorize), 2);
     }
 
@@ -187,7 +187,7 @@ for_each_engine! {
         for (key, trouble) in [("k-1", Trouble::Misrouted), ("k-2", Trouble::Misread)] {
             // Confirmed, only we were not told. What comes next says nothing about that.
             shop.world.next(Call::ConfirmHold, Trouble::LostReply).next(Call::ConfirmHold, trouble);
-            let bought = shop.buy(key, &order("ann", 1)).await;
+            let bought = shop.buy_retrying(key, &order("ann", 1)).await;
             assert_eq!(bought.status, 201, "{trouble:?}: {}", bought.text);
         }
         shop.rest().await;
@@ -199,7 +199,7 @@ for_each_engine! {
     async fn a_hold_that_was_closed_before_the_pivot_voids_the_payment(db: TestDb) {
         let shop = Shop::open(db, 10).await;
         shop.world.next(Call::ConfirmHold, Trouble::HoldCloses);
-        let refused = shop.buy("k-1", &order("ann", 1)).await;
+        let refused = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!(refused.outcome(), (422, "purchase-refused"));
         assert_eq!(shop.world.payment(&refused.id()), Some(PaymentState::Voided));
         shop.world.assert_at_rest();
@@ -212,18 +212,18 @@ for_each_engine! {
         })
         .await;
         shop.world.next(Call::Authorize, Trouble::Stuck);
-        let pending = shop.buy("k-1", &order("ann", 1)).await;
+        let pending = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!((pending.status, pending.state()), (202, "pending"));
         let (id, location) = (pending.id(), pending.header("location").unwrap().to_owned());
         assert_eq!(location, format!("/v1/purchases/{id}"));
         assert!(pending.header("retry-after").is_some());
-        let again = shop.buy("k-1", &order("ann", 1)).await;
+        let again = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!(again.outcome(), (409, "purchase-in-progress"));
         assert!(again.header("retry-after").is_some());
 
         shop.world.go_on();
         shop.wait_for_status(&id, "completed").await;
-        let replay = shop.buy("k-1", &order("ann", 1)).await;
+        let replay = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!((replay.status, replay.replayed(), replay.id()), (201, true, id));
         shop.rest().await;
         assert_eq!(shop.world.captures(), 1);
@@ -249,7 +249,7 @@ for_each_engine! {
         let request = shop.buying("k-1", &order("ann", 1)).header("traceparent", trace);
         let request = request.header("lock-strategy", "optimistic").header("payment-key", "fresh");
         assert_eq!(send(request).await.status, 201);
-        assert_eq!(shop.buy("k-2", &order("ann", 1)).await.status, 201);
+        assert_eq!(shop.buy_retrying("k-2", &order("ann", 1)).await.status, 201);
         // The captures come later, those of many purchases in one call.
         let seen: Vec<_> = shop.world.seen().into_iter().filter(|seen| seen.call != Call::Capture).collect();
         let (first, second) = seen.split_at(3);
@@ -270,8 +270,8 @@ for_each_engine! {
             { "event_id": "gala", "quantity": 1 }, { "event_id": "other", "quantity": 1 },
             { "event_id": "gala", "quantity": 1 },
         ]);
-        assert_eq!(shop.buy("k-1", &two_lines).await.status, 201);
-        assert_eq!(shop.buy("k-2", &order("bob", 1)).await.slug(), "sold-out");
+        assert_eq!(shop.buy_retrying("k-1", &two_lines).await.status, 201);
+        assert_eq!(shop.buy_retrying("k-2", &order("bob", 1)).await.slug(), "sold-out");
         let records = shop.get("/v1/audit-records/gala").await.body;
         let purchases = records["purchases"].as_array().unwrap();
         assert_eq!(purchases.len(), 2);

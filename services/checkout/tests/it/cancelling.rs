@@ -20,7 +20,7 @@ fn refunds(world: &World) -> usize {
 for_each_engine! {
     async fn a_completed_purchase_is_refunded_in_full_and_once(db: TestDb) {
         let shop = Shop::open_with(db, 5, 2, |_| {}).await;
-        let bought = shop.buy("k-1", &order("ann", 2)).await;
+        let bought = shop.buy_retrying("k-1", &order("ann", 2)).await;
         let id = bought.id();
         shop.world.next(Call::Refund, Trouble::LostReply);
         let cancelled = shop.cancel(&id).await;
@@ -34,7 +34,7 @@ for_each_engine! {
         assert_eq!((again.status, again.state()), (200, "cancelled"));
         assert_eq!(refunds(&shop.world), 2);
         // A retry gets the answer that the buyer got when the purchase was completed.
-        let replay = shop.buy("k-1", &order("ann", 2)).await;
+        let replay = shop.buy_retrying("k-1", &order("ann", 2)).await;
         assert_eq!((replay.status, &replay.text), (201, &bought.text));
         let records = shop.get("/v1/audit-records/gala").await.body;
         assert_eq!(records["purchases"][0]["status"], "cancelled");
@@ -42,7 +42,7 @@ for_each_engine! {
 
     async fn a_rejected_purchase_stays_as_it_is(db: TestDb) {
         let shop = Shop::open(db, 1).await;
-        let id = shop.buy("k-1", &order("ann", 2)).await.id();
+        let id = shop.buy_retrying("k-1", &order("ann", 2)).await.id();
         let cancelled = shop.cancel(&id).await;
         assert_eq!((cancelled.status, cancelled.state()), (200, "rejected"));
         assert_eq!(cancelled.body["reason"], "sold-out");
@@ -68,7 +68,7 @@ for_each_engine! {
         assert_eq!(shop.world.hold(&id), Some(HoldState::Released));
         shop.world.go_on();
         assert_eq!(shop.world.payment(&id), Some(PaymentState::Voided));
-        let replay = shop.buy("k-1", &order("ann", 1)).await;
+        let replay = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!(replay.outcome(), (409, "purchase-cancelled"));
         assert_eq!(shop.cancel(&id).await.status, 200);
         // The replaced driver has continued, and could change nothing.
@@ -81,14 +81,14 @@ for_each_engine! {
     async fn after_the_pivot_it_is_completed_first_and_then_refunded(db: TestDb) {
         let shop = patient(db).await;
         shop.world.next(Call::Capture, Trouble::Stuck);
-        let id = shop.buy("k-1", &order("ann", 1)).await.id();
+        let id = shop.buy_retrying("k-1", &order("ann", 1)).await.id();
         let captures = async || (shop.world.calls(Call::Capture) == 1).then_some(());
         testkit::eventually(DEADLINE, "a capture that is stuck", captures).await;
         let cancelled = shop.cancel(&id).await;
         assert_eq!((cancelled.status, cancelled.state()), (200, "cancelled"));
         shop.world.go_on();
         assert_eq!((shop.world.paid_minor(&id), refunds(&shop.world)), (0, 1));
-        assert_eq!(shop.buy("k-1", &order("ann", 1)).await.status, 201);
+        assert_eq!(shop.buy_retrying("k-1", &order("ann", 1)).await.status, 201);
     }
 
     async fn a_refund_that_does_not_come_through_goes_on_without_the_client(db: TestDb) {
@@ -99,13 +99,13 @@ for_each_engine! {
         .await;
         // On a slow machine, the first answers say that the purchase is in progress.
         let bought =
-            async || Some(shop.buy("k-1", &order("ann", 1)).await).filter(|answer| answer.status == 201);
+            async || Some(shop.buy_retrying("k-1", &order("ann", 1)).await).filter(|answer| answer.status == 201);
         let id = testkit::eventually(DEADLINE, "a ticket", bought).await.id();
         shop.world.next(Call::Refund, Trouble::Stuck);
         let cancelled = shop.cancel(&id).await;
         assert_eq!((cancelled.status, cancelled.state()), (202, "pending"));
         assert_eq!(cancelled.header("location"), Some(format!("/v1/purchases/{id}").as_str()));
-        let replay = shop.buy("k-1", &order("ann", 1)).await;
+        let replay = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!((replay.status, replay.replayed()), (201, true));
         shop.world.go_on();
         shop.wait_for_status(&id, "cancelled").await;
@@ -114,7 +114,7 @@ for_each_engine! {
 
     async fn ten_at_once_refund_once(db: TestDb) {
         let shop = Shop::open_with(db, 5, 2, |_| {}).await;
-        let id = shop.buy("k-1", &order("ann", 1)).await.id();
+        let id = shop.buy_retrying("k-1", &order("ann", 1)).await.id();
         let answers: Vec<Reply> = futures::future::join_all((0..10).map(|_| shop.cancel(&id))).await;
         assert!(answers.iter().all(|answer| matches!(answer.status, 200 | 202)));
         shop.wait_for_status(&id, "cancelled").await;
@@ -132,7 +132,8 @@ async fn the_answer_waits_until_the_cancellation_is_saved_also_beyond_the_budget
         (config.lock_wait, config.budget) = (Duration::ZERO, Duration::from_millis(50))
     })
     .await;
-    let bought = async || Some(shop.buy("k-1", &order("ann", 1)).await).filter(|answer| answer.status == 201);
+    let bought =
+        async || Some(shop.buy_retrying("k-1", &order("ann", 1)).await).filter(|answer| answer.status == 201);
     let id = testkit::eventually(DEADLINE, "a ticket", bought).await.id();
     shop.rest().await;
     // SQLite has one writer, so the cancellation waits for this transaction.

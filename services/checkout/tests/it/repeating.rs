@@ -28,12 +28,12 @@ for_each_engine! {
             ("declined", declined("ann"), 402),
             ("short", order("ann", 2), 409),
         ] {
-            let first = shop.buy(key, &wish).await;
+            let first = shop.buy_retrying(key, &wish).await;
             assert_eq!((first.status, first.replayed()), (status, false), "{}", first.text);
             shop.rest().await;
             let calls = shop.world.seen().len();
             for spelling in [key.to_owned(), format!("\"{key}\"")] {
-                let again = shop.buy(&spelling, &wish).await;
+                let again = shop.buy_retrying(&spelling, &wish).await;
                 assert_eq!((again.status, &again.text), (first.status, &first.text));
                 assert_eq!(again.header("content-type"), first.header("content-type"));
                 assert_eq!(again.header("location"), first.header("location"));
@@ -45,11 +45,11 @@ for_each_engine! {
 
     async fn a_decline_is_kept_and_a_new_key_on_the_same_cart_works(db: TestDb) {
         let shop = Shop::open(db, 5).await;
-        let first = shop.buy("k-1", &declined("ann")).await;
+        let first = shop.buy_retrying("k-1", &declined("ann")).await;
         assert_eq!(first.outcome(), (402, "payment-declined"));
-        let again = shop.buy("k-1", &declined("ann")).await;
+        let again = shop.buy_retrying("k-1", &declined("ann")).await;
         assert_eq!((again.status, again.replayed(), again.text), (402, true, first.text));
-        assert_eq!(shop.buy("k-2", &order("ann", 1)).await.status, 201);
+        assert_eq!(shop.buy_retrying("k-2", &order("ann", 1)).await.status, 201);
     }
 
     async fn a_key_with_another_order_is_refused_before_and_after_the_first_has_ended(db: TestDb) {
@@ -57,7 +57,7 @@ for_each_engine! {
         shop.world.next(Call::PlaceHold, Trouble::Stuck);
         let (wish, other) = (order("ann", 1), order("ann", 2));
         let first = async {
-            let answer = shop.buy("k-1", &wish).await;
+            let answer = shop.buy_retrying("k-1", &wish).await;
             assert_eq!(answer.status, 201, "{}", answer.text);
         };
         let meanwhile = async {
@@ -65,17 +65,17 @@ for_each_engine! {
                 (shop.world.calls(Call::PlaceHold) == 1).then_some(())
             })
             .await;
-            let reused = shop.buy("k-1", &other).await;
+            let reused = shop.buy_retrying("k-1", &other).await;
             assert_eq!(reused.outcome(), (422, "idempotency-key-reused"));
-            let running = shop.buy("k-1", &wish).await;
+            let running = shop.buy_retrying("k-1", &wish).await;
             assert_eq!(running.outcome(), (409, "purchase-in-progress"));
             assert_eq!(running.header("retry-after"), Some("1"));
             shop.world.go_on();
         };
         tokio::join!(first, meanwhile);
-        let reused = shop.buy("k-1", &other).await;
+        let reused = shop.buy_retrying("k-1", &other).await;
         assert_eq!(reused.outcome(), (422, "idempotency-key-reused"));
-        assert_eq!(shop.buy("k-1", &declined("ann")).await.slug(), "idempotency-key-reused");
+        assert_eq!(shop.buy_retrying("k-1", &declined("ann")).await.slug(), "idempotency-key-reused");
         shop.rest().await;
         assert_eq!(shop.world.captures(), 1);
     }
@@ -97,7 +97,7 @@ for_each_engine! {
                 (list["purchases"][0]["status"] == "completed").then_some(list)
             })
             .await;
-        let replay = shop.buy("k-1", &wish).await;
+        let replay = shop.buy_retrying("k-1", &wish).await;
         assert_eq!((replay.status, replay.replayed()), (201, true), "{}", replay.text);
         assert_eq!(listed["purchases"][0]["id"], replay.id());
         shop.rest().await;
@@ -109,14 +109,14 @@ for_each_engine! {
         assert!(crate::store::open(&db).await.insert(&stored).await.unwrap());
         let shop = Shop::open(db, 5).await;
         shop.rest().await;
-        let again = shop.buy("k-1", &order("ann ", 1)).await;
+        let again = shop.buy_retrying("k-1", &order("ann ", 1)).await;
         assert_eq!((again.status, again.replayed(), again.id()), (201, true, stored.id.to_string()));
     }
 
     async fn the_same_key_of_another_buyer_is_another_key(db: TestDb) {
         let shop = Shop::open(db, 5).await;
-        let ann = shop.buy("k-1", &order("ann", 1)).await;
-        let bob = shop.buy("k-1", &order("bob", 1)).await;
+        let ann = shop.buy_retrying("k-1", &order("ann", 1)).await;
+        let bob = shop.buy_retrying("k-1", &order("bob", 1)).await;
         assert_eq!((ann.status, bob.status), (201, 201));
         assert_ne!(ann.id(), bob.id());
         assert!(!bob.replayed());
@@ -165,7 +165,7 @@ for_each_engine! {
         assert_ne!(answers[0].id(), answers[1].id());
         shop.rest().await;
         assert_eq!(shop.world.captures(), 2);
-        let replay = shop.buy("k-1", &wish).await;
+        let replay = shop.buy_retrying("k-1", &wish).await;
         assert!(replay.replayed(), "{}", replay.text);
     }
 }
@@ -178,11 +178,11 @@ async fn a_commit_without_an_answer_is_an_unknown_outcome_and_the_same_key_tells
     let url = db.url().to_owned();
     let shop = Shop::open(db, 10).await;
     break_commits(&url, "purchase").await;
-    let unknown = shop.buy("k-1", &order("ann", 1)).await;
+    let unknown = shop.buy_retrying("k-1", &order("ann", 1)).await;
     assert_eq!(unknown.outcome(), (503, "outcome-unknown"), "{}", unknown.text);
     assert!(unknown.header("retry-after").is_some());
     mend_commits(&url, "purchase").await;
-    assert_eq!(shop.buy("k-1", &order("ann", 1)).await.status, 201);
+    assert_eq!(shop.buy_retrying("k-1", &order("ann", 1)).await.status, 201);
     shop.rest().await;
     assert_eq!((shop.world.sold(), shop.world.captures()), (1, 1));
     shop.close().await;

@@ -93,14 +93,16 @@ impl Shop {
         request.header("idempotency-key", key)
     }
 
-    pub(crate) async fn buy(&self, key: &str, order: &Value) -> Reply {
+    pub(crate) async fn buy_retrying(&self, key: &str, order: &Value) -> Reply {
         let calls = self.world.calls(Call::PlaceHold);
+        let watch = testkit::StallWatch::start();
         let sent = Instant::now();
         let reply = send(self.buying(key, order)).await;
         // If the machine stalls while checkout connects to inventory, nothing is done, and a buyer retries.
         if reply.outcome() == (503, "inventory-unavailable")
             && sent.elapsed() >= CONNECT_MAX
             && self.world.calls(Call::PlaceHold) == calls
+            && watch.excuses("checkout could not connect to inventory")
         {
             return send(self.buying(key, order)).await;
         }

@@ -182,7 +182,7 @@ testkit::for_each_engine! {
         }
         // The id is still good: none of these was a hold.
         let cart = crate::shop::cart("b", &[("e", 1)]);
-        shop.send(0, Method::PUT, hold, &[], Some(&cart)).await.is(201);
+        shop.send_retrying(0, Method::PUT, hold, &[], Some(&cart)).await.is(201);
         shop.close().await;
     }
 
@@ -191,10 +191,10 @@ testkit::for_each_engine! {
         shop.event("e", 10).await;
         let cart = crate::shop::cart("b", &[("e", 1)]);
         let unknown =
-            shop.send(0, Method::PUT, "/v1/holds/h", &[("lock-strategy", "mutex")], Some(&cart)).await;
+            shop.send_retrying(0, Method::PUT, "/v1/holds/h", &[("lock-strategy", "mutex")], Some(&cart)).await;
         let unknown = unknown.problem(400, "unknown-strategy");
         assert!(unknown.body["known"].as_array().is_some_and(|known| known.contains(&json!("raft"))));
-        let reply = shop.send(0, Method::PUT, "/v1/holds/h", &[("lock-strategy", "raft")], Some(&cart)).await;
+        let reply = shop.send_retrying(0, Method::PUT, "/v1/holds/h", &[("lock-strategy", "raft")], Some(&cart)).await;
         let reply = reply.problem(503, "strategy-unavailable");
         assert!(reply.headers.contains_key("retry-after"), "no lock cluster is configured");
         assert_eq!(shop.stock("e").await.available, 10);

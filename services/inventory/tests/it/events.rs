@@ -14,14 +14,14 @@ testkit::for_each_engine! {
             "id": "gala", "name": "Gala", "capacity": 3, "max_per_buyer": 2,
             "price": { "amount_minor": 1500, "currency": "JPY" },
         });
-        let created = shop.send(0, Method::POST, "/v1/events", &[], Some(&body)).await;
+        let created = shop.send_retrying(0, Method::POST, "/v1/events", &[], Some(&body)).await;
         let event = created.is(201).body;
         assert_eq!(event["available"], 3);
         assert_eq!((&event["held"], &event["sold"], &event["oversold"]), (&json!(0), &json!(0), &json!(0)));
         assert_eq!(event["availability"], "available");
         assert_eq!(event["max_per_buyer"], 2);
 
-        let again = shop.send(1, Method::POST, "/v1/events", &[], Some(&body)).await;
+        let again = shop.send_retrying(1, Method::POST, "/v1/events", &[], Some(&body)).await;
         assert_eq!(again.is(200).body, event);
 
         for (member, other) in [
@@ -32,12 +32,12 @@ testkit::for_each_engine! {
         ] {
             let mut body = body.clone();
             body[member] = other;
-            shop.send(0, Method::POST, "/v1/events", &[], Some(&body)).await.problem(409, "event-exists");
+            shop.send_retrying(0, Method::POST, "/v1/events", &[], Some(&body)).await.problem(409, "event-exists");
         }
-        let shown = shop.send(1, Method::GET, "/v1/events/gala", &[], None).await;
+        let shown = shop.send_retrying(1, Method::GET, "/v1/events/gala", &[], None).await;
         assert_eq!(shown.is(200).body, event);
-        shop.send(0, Method::GET, "/v1/events/ball", &[], None).await.problem(404, "event-not-found");
-        shop.send(0, Method::GET, "/v1/audit-records/ball", &[], None).await.problem(404, "event-not-found");
+        shop.send_retrying(0, Method::GET, "/v1/events/ball", &[], None).await.problem(404, "event-not-found");
+        shop.send_retrying(0, Method::GET, "/v1/audit-records/ball", &[], None).await.problem(404, "event-not-found");
         shop.close().await;
     }
 
@@ -51,7 +51,7 @@ testkit::for_each_engine! {
         };
         let replies = join_all((0..20).map(|n| {
             let (shop, body) = (&shop, body(n));
-            async move { shop.send(n / 2, Method::POST, "/v1/events", &[], Some(&body)).await }
+            async move { shop.send_retrying(n / 2, Method::POST, "/v1/events", &[], Some(&body)).await }
         }))
         .await;
         let count = |status| replies.iter().filter(|reply| reply.status == status).count();
@@ -62,7 +62,7 @@ testkit::for_each_engine! {
     async fn pages_have_each_event_once_while_others_are_created(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
         let list =
-            async |query: &str| shop.send(1, Method::GET, &format!("/v1/events?{query}"), &[], None).await;
+            async |query: &str| shop.send_retrying(1, Method::GET, &format!("/v1/events?{query}"), &[], None).await;
         let ids: Vec<_> = (0..104).map(|n| format!("{}-{n}", ["old", "other"][n % 2])).collect();
         // At once, so that several have the same time.
         for some in ids.chunks(26) {
@@ -106,14 +106,14 @@ testkit::for_each_engine! {
             let events = body["events"].as_array().expect("a list");
             events.iter().map(|event| event["id"].as_str().expect("an id").to_owned()).collect()
         };
-        let all = shop.send(0, Method::GET, "/v1/events", &[], None).await;
+        let all = shop.send_retrying(0, Method::GET, "/v1/events", &[], None).await;
         let all = ids(&all.is(200).body);
         assert_eq!(all, ["third", "second", "first"]);
-        let two = shop.send(0, Method::GET, "/v1/events?limit=2", &[], None).await;
+        let two = shop.send_retrying(0, Method::GET, "/v1/events?limit=2", &[], None).await;
         assert_eq!(ids(&two.is(200).body), all[..2]);
         for limit in ["0", "501", "-1", "x"] {
             let path = format!("/v1/events?limit={limit}");
-            let reply = shop.send(0, Method::GET, &path, &[], None).await;
+            let reply = shop.send_retrying(0, Method::GET, &path, &[], None).await;
             let reply = reply.problem(400, "invalid-request");
             assert_eq!(reply.body["errors"][0]["pointer"], "/limit");
         }

@@ -44,7 +44,7 @@ testkit::for_each_engine! {
             for event in [&a, &b] {
                 shop.stock(event).await.adds_up();
             }
-            let shown = shop.send(0, Method::GET, &format!("/v1/events/{b}"), &[], None).await;
+            let shown = shop.send_retrying(0, Method::GET, &format!("/v1/events/{b}"), &[], None).await;
             assert_eq!(shown.body["availability"], "reserved", "a hold may still return it");
         }
         shop.close().await;
@@ -172,12 +172,12 @@ testkit::for_each_engine! {
         shop.event("e", 5).await;
         let wish = cart("ann", &[("e", 1)]);
         let inside = [("fault", "inventory.critical-section=error=503")];
-        let reply = shop.send(0, Method::PUT, "/v1/holds/h1", &inside, Some(&wish)).await;
+        let reply = shop.send_retrying(0, Method::PUT, "/v1/holds/h1", &inside, Some(&wish)).await;
         reply.problem(503, "injected-fault");
         assert_eq!(shop.stock("e").await.available, 5);
 
         let after = [("fault", "inventory.after-hold=error=500")];
-        shop.send(0, Method::PUT, "/v1/holds/h1", &after, Some(&wish)).await.problem(500, "injected-fault");
+        shop.send_retrying(0, Method::PUT, "/v1/holds/h1", &after, Some(&wish)).await.problem(500, "injected-fault");
         assert_eq!(shop.stock("e").await.held, 1);
         shop.place(0, "h1", &wish, Strategy::Atomic).await.is(200);
 
@@ -203,7 +203,7 @@ async fn a_hold_says_what_its_section_has_read_and_how_many_milliseconds_it_took
     let (wish, delay) = (cart("ann", &[("e", 1)]), format!("{SECTION}=delay=20ms"));
     let headers = [("lock-strategy", "process"), ("fault", &delay)];
     let sent = Instant::now();
-    let placed = shop.send(0, Method::PUT, "/v1/holds/h1", &headers, Some(&wish)).await.is(201);
+    let placed = shop.send_retrying(0, Method::PUT, "/v1/holds/h1", &headers, Some(&wish)).await.is(201);
     let request_ms = sent.elapsed().as_secs_f64() * 1000.0;
     let timings = &placed.body["timings"];
     assert_eq!(timings["available_read"], 5);

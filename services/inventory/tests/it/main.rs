@@ -9,6 +9,5 @@ mod paused_holder;
 mod queue;
 mod races;
 mod raft;
-mod retry;
 mod shop;
 mod vanished_host;

@@ -75,7 +75,7 @@ testkit::for_each_engine! {
         cluster.start_all().await;
         for at in 0..2 {
             eventually(DEADLINE, "an instance that gets locks again", async || {
-                (shop.send(at, Method::GET, "/readyz", &[], None).await.status == 200).then_some(())
+                (shop.send_retrying(at, Method::GET, "/readyz", &[], None).await.status == 200).then_some(())
             })
             .await;
         }
@@ -144,7 +144,7 @@ testkit::for_each_engine! {
     async fn an_instance_that_gets_no_locks_is_not_ready_and_says_why(db: TestDb) {
         let mut cluster = LockCluster::start(1).await;
         let shop = open_shop(&cluster, &db).await;
-        let ready = async || shop.send(0, Method::GET, "/readyz", &[], None).await;
+        let ready = async || shop.send_retrying(0, Method::GET, "/readyz", &[], None).await;
         // On a busy machine, a check can time out although the cluster runs.
         eventually(DEADLINE, "a ready instance", async || (ready().await.status == 200).then_some(())).await;
         cluster.stop_all().await;

@@ -8,12 +8,10 @@ use reqwest::{Client, Method};
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{Running, ServiceArgs};
-use testkit::{Breakpoint, DEADLINE, Reply, TestDb, http_client};
+use testkit::{Breakpoint, DEADLINE, Reply, TestDb, http_client, send_retrying};
 use ticketing_types::Strategy;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-
-use crate::retry::send;
 
 /// The fault point between the read and the write.
 pub(crate) const SECTION: &str = "inventory.critical-section";
@@ -63,8 +61,8 @@ impl Shop {
         }
     }
 
-    /// Sends a request to instance `at` (counted from 0, and round again).
-    pub(crate) async fn send(
+    /// Sends a request to instance `at` (counted from 0, and round again), with [`send_retrying`].
+    pub(crate) async fn send_retrying(
         &self,
         at: usize,
         method: Method,
@@ -80,7 +78,7 @@ impl Shop {
         if let Some(body) = body {
             request = request.json(body);
         }
-        send(request).await
+        send_retrying(request).await
     }
 
     /// Creates an event, for 25.00 EUR a ticket.
@@ -94,13 +92,13 @@ impl Shop {
         for (name, value) in members.as_object().expect("an object") {
             body[name] = value.clone();
         }
-        self.send(0, Method::POST, "/v1/events", &[], Some(&body)).await.is(201).body
+        self.send_retrying(0, Method::POST, "/v1/events", &[], Some(&body)).await.is(201).body
     }
 
     /// Asks instance `at` for a hold.
     pub(crate) async fn place(&self, at: usize, id: &str, body: &Value, strategy: Strategy) -> Reply {
         let headers = [("lock-strategy", strategy.name())];
-        self.send(at, Method::PUT, &format!("/v1/holds/{id}"), &headers, Some(body)).await
+        self.send_retrying(at, Method::PUT, &format!("/v1/holds/{id}"), &headers, Some(body)).await
     }
 
     /// Asks instance `at` for a hold, which waits at this breakpoint.
@@ -113,20 +111,20 @@ impl Shop {
         strategy: Strategy,
     ) -> JoinHandle<Reply> {
         let request = self.client.put(format!("{}/v1/holds/{id}", self.urls[at % self.urls.len()]));
-        tokio::spawn(send(stop.holds(request).header("lock-strategy", strategy.name()).json(body)))
+        tokio::spawn(send_retrying(stop.holds(request).header("lock-strategy", strategy.name()).json(body)))
     }
 
     pub(crate) async fn confirm(&self, at: usize, id: &str) -> Reply {
-        self.send(at, Method::POST, &format!("/v1/holds/{id}/confirm"), &[], None).await
+        self.send_retrying(at, Method::POST, &format!("/v1/holds/{id}/confirm"), &[], None).await
     }
 
     pub(crate) async fn release(&self, at: usize, id: &str) -> Reply {
-        self.send(at, Method::DELETE, &format!("/v1/holds/{id}"), &[], None).await
+        self.send_retrying(at, Method::DELETE, &format!("/v1/holds/{id}"), &[], None).await
     }
 
     /// The event as it is now.
     pub(crate) async fn stock(&self, event: &str) -> Stock {
-        let reply = self.send(0, Method::GET, &format!("/v1/events/{event}"), &[], None).await;
+        let reply = self.send_retrying(0, Method::GET, &format!("/v1/events/{event}"), &[], None).await;
         let body = reply.is(200).body;
         let number = |name: &str| body[name].as_i64().expect("a number");
         Stock {
@@ -152,7 +150,8 @@ impl Shop {
 
     /// Inventory's book of the event.
     pub(crate) async fn records(&self, event: &str) -> Value {
-        let reply = self.send(0, Method::GET, &format!("/v1/audit-records/{event}"), &[], None).await;
+        let reply =
+            self.send_retrying(0, Method::GET, &format!("/v1/audit-records/{event}"), &[], None).await;
         reply.is(200).body
     }
 

@@ -5,7 +5,7 @@ use serde_json::Value;
 use service_kit::Secret;
 
 use crate::support::AllInOne;
-use crate::support::door::{Door, send, send_while};
+use crate::support::door::{Door, send_retrying};
 
 const TOKEN: &str = "what-the-presenter-knows";
 const LINK_CODE: &str = "what-the-link-ends-with";
@@ -27,7 +27,7 @@ async fn every_example_works_from_the_top_of_the_page_to_its_end() {
     for (path, method, operation) in operations {
         // For example, the shop is not ready during an election.
         let request = example(&shop.door, path, method, operation, &newest_id);
-        let reply = send_while(request, |reply| reply.status == 503).await;
+        let reply = testkit::send_with_retries(request, |reply, _| reply.status == 503).await;
         let is_described = operation["responses"].get(reply.status.to_string()).is_some();
         assert!(reply.status < 300 && is_described, "{method} {path}: {reply:?}");
         if let Some(location) = reply.header("location") {
@@ -51,9 +51,9 @@ async fn the_example_of_a_purchase_works_as_the_first_request_of_a_guest() {
     assert_eq!(document["servers"][0]["url"], "https://talk.example");
     let purchase = &mut document["paths"]["/v1/purchases"]["post"];
     purchase.as_object_mut().unwrap().remove("security");
-    send(example(&shop.door, "/v1/purchases", "post", purchase, "")).await.is(201);
+    send_retrying(example(&shop.door, "/v1/purchases", "post", purchase, "")).await.is(201);
     // The example that creates the event agrees with the event that the purchase has created.
-    send(example(&shop.door, "/v1/events", "post", &document["paths"]["/v1/events"]["post"], ""))
+    send_retrying(example(&shop.door, "/v1/events", "post", &document["paths"]["/v1/events"]["post"], ""))
         .await
         .is(200);
     shop.stop().await;

@@ -11,12 +11,12 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::support::door::{BEFORE_HOLDS_EXPIRE, assert_kept, send};
+use crate::support::door::{BEFORE_HOLDS_EXPIRE, assert_kept, send_retrying};
 use crate::support::{AllInOne, Door, Reply, free_ports, program};
 
 async fn buy(door: &Door, event: &EventId, buyer: &str, strategy: &str) -> Reply {
     let order = json!({ "buyer": buyer, "items": [{ "event_id": event, "quantity": 1 }], "card": "card_ok" });
-    send(door.purchase(buyer, &order).header("lock-strategy", strategy)).await
+    send_retrying(door.purchase(buyer, &order).header("lock-strategy", strategy)).await
 }
 
 /// Waits until `/readyz` of the front door and of each instance has this status.
@@ -26,7 +26,8 @@ async fn all_answer(door: &Door, status: u16) {
         [&ports.checkout[..], &ports.inventory, &ports.billing, &[ports.gateway, ports.front_door]].concat()
     {
         eventually(DEADLINE, &format!("{status} from /readyz on port {port}"), async || {
-            (send(door.request_on(port, Method::GET, "/readyz")).await.status == status).then_some(())
+            (send_retrying(door.request_on(port, Method::GET, "/readyz")).await.status == status)
+                .then_some(())
         })
         .await;
     }
@@ -179,7 +180,7 @@ async fn without_its_database_files_the_shop_sells_nothing_and_says_why() {
 
     all_answer(&door, 503).await;
     buy(&door, &event, "after", "raft").await.problem(503, "outcome-unknown");
-    let checks = send(door.request_on(ports.checkout[0], Method::GET, "/readyz")).await.body;
+    let checks = send_retrying(door.request_on(ports.checkout[0], Method::GET, "/readyz")).await.body;
     assert!(checks["checks"]["database"]["detail"].as_str().unwrap().contains("was deleted"), "{checks}");
 }
 

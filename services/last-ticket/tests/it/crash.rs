@@ -60,11 +60,11 @@ async fn after_kill_9_of_everything_the_books_are_in_order_by_themselves() {
     // Buyers without an answer retry under the same key, and get no second ticket.
     let unheard = seen.iter().filter(|record| record.answer.is_silent());
     let again = unheard.map(|record| orders[record.index as usize].clone()).collect();
-    let told = Crowd::release(&door.shop, again, Manner::UntilKnown).records().await;
+    let told = Crowd::release(&door.shop, again, Manner::RetryUntilKnown).records().await;
     assert_allowed(&told);
     // Seats of declined cards are available again; none is lost.
     let late = (0..CAPACITY).map(|index| order(Strategy::Raft, "late", index, &[(&event, 1)]));
-    let late = Crowd::release(&door.shop, late.collect(), Manner::UntilKnown);
+    let late = Crowd::release(&door.shop, late.collect(), Manner::RetryUntilKnown);
     assert_allowed(&late.records().await);
     let audit = door.at_rest(&event).await;
     assert_kept(&audit);
@@ -99,7 +99,7 @@ async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
     let mut program = program::start(dir.path(), &ports).await;
     assert_kept(&door.at_rest_within(&event, AFTER_FULL_DISK_WITHIN).await);
     assert_every_sale_stands(&door, &seen, FIRST_SALES as u64).await;
-    let mut again = Crowd::release(&door.shop, orders, Manner::UntilKnown).records().await;
+    let mut again = Crowd::release(&door.shop, orders, Manner::RetryUntilKnown).records().await;
     // On a slow machine, the disk is full for longer than a hold lasts. Such a purchase is rejected, and its
     // buyer begins a new one.
     let expired = again.iter().filter(|record| record.answer.slug.as_deref() == Some("hold-expired"));
@@ -107,7 +107,7 @@ async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
         expired.map(|record| order(Strategy::Atomic, "anew", record.index, &[(&event, 1)])).collect();
     let rejected = anew.len();
     assert!(rejected == 0 || began.elapsed() > HOLD_TTL, "{rejected} holds have expired early");
-    again.extend(Crowd::release(&door.shop, anew, Manner::UntilKnown).records().await);
+    again.extend(Crowd::release(&door.shop, anew, Manner::RetryUntilKnown).records().await);
     assert_allowed(&again);
     let audit = door.at_rest_within(&event, AFTER_FULL_DISK_WITHIN).await;
     assert_kept(&audit);

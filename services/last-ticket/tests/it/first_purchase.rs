@@ -5,8 +5,8 @@ use reqwest::Method;
 use serde_json::json;
 use service_kit::Secret;
 
-use crate::support::door::{cart, send};
-use crate::support::started::{Started, can_paste, paste};
+use crate::support::door::{cart, send_retrying};
+use crate::support::started::{Started, can_paste, paste_retrying};
 use crate::support::{AllInOne, Door, SharedShop, free_ports, program};
 
 const TOKEN: &str = "what-the-presenter-knows";
@@ -27,13 +27,13 @@ async fn the_printed_line_buys_the_last_ticket_after_each_start() {
         assert_eq!(events["events"].as_array().unwrap().len(), earlier_sales, "a start creates no event");
 
         let line = format!("curl {}", shop.after("curl "));
-        let (status, purchase) = paste(&line, "").await;
+        let (status, purchase) = paste_retrying(&line, "").await;
         assert_eq!((status, purchase["tickets"].as_array().map(Vec::len)), (201, Some(1)), "{purchase}");
-        let (status, refusal) = paste(&line.replace("ana", "ben"), "").await;
+        let (status, refusal) = paste_retrying(&line.replace("ana", "ben"), "").await;
         assert_eq!((status, &refusal["type"]), (409, &json!("/problems/sold-out")));
         let events = door.get("/v1/events").await.is(200).body;
         assert_eq!(events["events"].as_array().unwrap().len(), earlier_sales + 1, "the ticket is a new one");
-        assert_eq!(paste(&unused_line, "").await.0, 201, "the line of an earlier start still works");
+        assert_eq!(paste_retrying(&unused_line, "").await.0, 201, "the line of an earlier start still works");
         door.assert_shop_passes().await;
         shop.kill().await;
     }
@@ -46,11 +46,12 @@ async fn many_first_buyers_create_the_example_event_once() {
     door.post("/v1/purchases", &cart("keyless", "card_ok", &[event])).await.is(400);
     door.get(&format!("/v1/events/{event}")).await.is(404);
 
-    let buy = |buyer| send(door.purchase("k", &cart(&format!("first-{buyer}"), "card_ok", &[event])));
+    let buy =
+        |buyer| send_retrying(door.purchase("k", &cart(&format!("first-{buyer}"), "card_ok", &[event])));
     let mut statuses: Vec<_> = join_all((0..5).map(buy)).await.iter().map(|reply| reply.status).collect();
     statuses.sort_unstable();
     assert_eq!(statuses, [201, 409, 409, 409, 409]);
-    send(door.purchase("k", &cart("inventor", "card_ok", &["example-last-ticket-1"])))
+    send_retrying(door.purchase("k", &cart("inventor", "card_ok", &["example-last-ticket-1"])))
         .await
         .problem(422, "unknown-event");
 }
@@ -75,11 +76,11 @@ async fn an_error_about_a_request_shows_one_that_works() {
         (request(Method::PUT, "/v1/poll"), 415),
         (request(Method::PUT, "/v1/faults/inventory.after-hold").json(&json!({})), 400),
     ] {
-        let problem = send(wrong).await.is(status).body;
+        let problem = send_retrying(wrong).await.is(status).body;
         // As jq prints it, and as it stands in the JSON.
         let escaped = problem["example"].to_string();
         for command in [problem["example"].as_str().expect("an example"), escaped.trim_matches('"')] {
-            let (status, answer) = paste(command, TOKEN).await;
+            let (status, answer) = paste_retrying(command, TOKEN).await;
             assert!(status < 300, "{command}: {answer}");
         }
     }
@@ -91,7 +92,7 @@ async fn an_error_about_a_request_shows_one_that_works() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stored_refusal_says_that_it_is_the_earlier_answer_to_its_key() {
     let shop = SharedShop::join().await;
-    let buy = |key| send(shop.door.purchase(key, &cart("too-early", "card_ok", &["created-later"])));
+    let buy = |key| send_retrying(shop.door.purchase(key, &cart("too-early", "card_ok", &["created-later"])));
     let first = buy("k").await.problem(422, "unknown-event");
     shop.door.event("created-later", 1).await;
     let again = buy("k").await.problem(422, "unknown-event");

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use testkit::{DEADLINE, Program, end_of, eventually};
 use tokio::process::Command;
 
-use crate::support::door::{on, send};
+use crate::support::door::{on, send_retrying};
 use crate::support::{Door, free_ports};
 
 #[tokio::test]
@@ -26,7 +26,7 @@ async fn an_instance_is_found_announces_its_stop_and_is_replaced() {
 
     let mut first = start(gateway("gateway-abc", &ports, dir.path())).await;
     wait_for_gateways(&door, json!([["gateway-abc", "up"]])).await;
-    let ask = async |path| send(door.request_on(ports.gateway, Method::GET, path)).await;
+    let ask = async |path| send_retrying(door.request_on(ports.gateway, Method::GET, path)).await;
     assert_eq!(ask("/readyz").await.is(200).header("connection"), None);
 
     testkit::signal(first.pid().unwrap(), "TERM");

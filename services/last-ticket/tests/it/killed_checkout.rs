@@ -3,9 +3,9 @@
 use std::os::unix::process::ExitStatusExt as _;
 
 use reqwest::Method;
-use testkit::{DEADLINE, Reply, TestDb, eventually, for_each_engine, send};
+use testkit::{Reply, TestDb, for_each_engine, retry_provoked};
 
-use crate::support::door::{assert_kept, cart, send_while};
+use crate::support::door::{assert_kept, cart};
 use crate::support::programs::{Name, Programs, Wiring};
 
 const CHECKOUT: Name = ("checkout", 1);
@@ -37,17 +37,14 @@ for_each_engine! {
             shop.restart(CHECKOUT).await;
             if point == "critical-section" {
                 // Nothing was written: there is nothing to finish, and the key is free.
-                send_while(buy(), is_in_progress).await.is(201);
+                retry_provoked(buy(), is_in_progress).await.is(201);
             }
             // The other purchases are completed without any request of their buyers.
             let audit = door.at_rest(&event).await;
             assert_kept(&audit);
             assert_eq!(audit.sold, sales, "{point}");
             assert_eq!(door.charges_by_key(&event).await.values().sum::<i64>(), sales, "{point}");
-            let replay = eventually(DEADLINE, "the answer", async || {
-                Some(send(buy()).await).filter(|answer| answer.slug() != "purchase-in-progress")
-            })
-            .await;
+            let replay = retry_provoked(buy(), |answer| answer.slug() == "purchase-in-progress").await;
             assert_eq!((replay.status, replay.replayed()), (201, true), "{point}: {}", replay.text);
 
             assert!(shop.terminate(CHECKOUT).await.success());
@@ -57,7 +54,7 @@ for_each_engine! {
     }
 }
 
-/// After a stall of the machine, the quick recovery takes a purchase away from its request.
+/// The quick recovery provokes this: it takes a purchase away from a request that needs half a second.
 fn is_in_progress(reply: &Reply) -> bool {
     reply.status == 202 || reply.slug() == "purchase-in-progress"
 }

@@ -3,7 +3,7 @@
 use futures::StreamExt as _;
 use ticketing_types::Strategy;
 
-use crate::support::crowd::{assert_allowed, outcomes};
+use crate::support::crowd::{assert_allowed, assert_retries_are_excused, outcomes};
 use crate::support::{AllInOne, Crowd, Manner, order};
 
 const BUYERS: u32 = 50;
@@ -32,9 +32,10 @@ async fn one(shop: &AllInOne, buyers: u32, repetition: u32) {
         idempotency_key: format!("{}-{repetition}", order.idempotency_key),
         ..order
     });
-    // On a busy machine, the first answer of each buyer can be 202 or 503.
-    let records = Crowd::release(&shop.door.shop, orders.collect(), Manner::UntilKnown).records().await;
+    let watch = testkit::StallWatch::start();
+    let records = Crowd::release(&shop.door.shop, orders.collect(), Manner::RetryUntilKnown).records().await;
     assert_allowed(&records);
+    assert_retries_are_excused(&records, &watch);
     let sold = records.iter().filter(|record| record.answer.is_completed()).count();
     assert_eq!(sold, 1, "repetition {repetition}: {:?}", outcomes(&records));
 

@@ -5,7 +5,7 @@ use serde_json::json;
 use testkit::DEADLINE;
 use ticketing_types::EventId;
 
-use crate::support::door::{assert_kept, send};
+use crate::support::door::{assert_kept, send_retrying};
 use crate::support::{Door, free_ports, program};
 
 fn cart(event: &EventId, card: &str) -> serde_json::Value {
@@ -19,14 +19,14 @@ async fn a_second_start_goes_on_with_the_same_data() {
 
     let mut program = program::start(dir.path(), &ports).await;
     let event = door.event("kept", 10).await;
-    let first = send(door.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
+    let first = send_retrying(door.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
     assert!(program.terminate(DEADLINE).await.success(), "SIGTERM is a way to end well");
 
     let mut program = program::start(dir.path(), &ports).await;
-    let again = send(door.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
+    let again = send_retrying(door.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
     assert_eq!(again.header("idempotent-replayed"), Some("true"));
     assert_eq!(again.body, first.body);
-    send(door.purchase("k2", &cart(&event, "card_ok"))).await.is(201);
+    send_retrying(door.purchase("k2", &cart(&event, "card_ok"))).await.is(201);
     let audit = door.at_rest(&event).await;
     assert_kept(&audit); // tokens that started again from 1 would be refused, or fall (I8)
     assert_eq!((audit.sold, audit.available, audit.charged), (4, 6, 2));
@@ -41,17 +41,17 @@ async fn a_start_without_the_lock_clusters_data_sells_at_once() {
     // Higher than any token of the next cluster.
     let floor = json!({ "ttl_ms": 5000, "token_floor": 1_000_000 });
     let session = format!("/v1/sessions/{}", uuid::Uuid::new_v4());
-    let opened = door.ask_lock_leader(Method::PUT, &session, |request| request.json(&floor)).await;
+    let opened = door.retry_at_lock_leader(Method::PUT, &session, |request| request.json(&floor)).await;
     assert!(opened.is_success(), "{opened:?}");
     let event = door.event("kept", 10).await;
-    send(door.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
+    send_retrying(door.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
     assert!(program.terminate(DEADLINE).await.success());
 
     for member in 1..=3 {
         std::fs::remove_dir_all(dir.path().join(format!("lock-node-{member}"))).unwrap();
     }
     let mut program = program::start(dir.path(), &ports).await;
-    send(door.purchase("k2", &cart(&event, "card_ok"))).await.is(201);
+    send_retrying(door.purchase("k2", &cart(&event, "card_ok"))).await.is(201);
     let audit = door.at_rest(&event).await;
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.charged), (4, 2));
@@ -71,7 +71,7 @@ async fn a_stop_waits_neither_for_watchers_nor_for_slow_cards_and_loses_no_purch
     assert!(watcher.status().is_success());
     watcher.chunk().await.unwrap();
     // A purchase with a slow card.
-    let buyer = tokio::spawn(send(door.purchase("slow", &cart(&event, "card_slow"))));
+    let buyer = tokio::spawn(send_retrying(door.purchase("slow", &cart(&event, "card_slow"))));
     door.wait_for_a_charge(&event).await;
     assert!(program.terminate(DEADLINE).await.success());
     // A stream for which the stop had waited would be cut in the middle.
@@ -110,7 +110,9 @@ async fn the_whole_shop_answers_to_its_allowed_host_names() {
     let door = Door::at(&ports);
     for port in [ports.front_door, ports.billing[1], ports.lock_clients[0]] {
         for (host, status) in [("shop.example", 200), ("other.example", 421)] {
-            send(door.request_on(port, Method::GET, "/healthz").header("host", host)).await.is(status);
+            send_retrying(door.request_on(port, Method::GET, "/healthz").header("host", host))
+                .await
+                .is(status);
         }
     }
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use testkit::{DEADLINE, eventually};
 
 use crate::support::AllInOne;
-use crate::support::door::send;
+use crate::support::door::send_retrying;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
@@ -13,8 +13,10 @@ async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
     let door = &shop.door;
     let items = json!([{ "event_id": door.event("gala", 1).await, "quantity": 1 }]);
     let order = json!({ "buyer": "ana", "items": items, "card": "card_ok" });
-    let purchase = send(door.purchase("key", &order)).await.is(201).body;
-    let row = send(door.request_on(door.ports().inventory[0], Method::GET, "/v1/events/gala/row")).await.body;
+    let purchase = send_retrying(door.purchase("key", &order)).await.is(201).body;
+    let row = send_retrying(door.request_on(door.ports().inventory[0], Method::GET, "/v1/events/gala/row"))
+        .await
+        .body;
 
     let logs = eventually(DEADLINE, "the payment's lock on three nodes", async || {
         let logs = door.get("/v1/cluster/log").await.is(200).body["nodes"].as_array()?.clone();

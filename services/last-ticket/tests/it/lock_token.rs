@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use crate::support::AllInOne;
-use crate::support::door::{BEFORE_HOLDS_EXPIRE, Door, assert_kept, send};
+use crate::support::door::{BEFORE_HOLDS_EXPIRE, Door, assert_kept, send_retrying};
 
 const TOKEN: &str = "what-the-clients-say";
 
@@ -38,7 +38,7 @@ async fn the_shop_sells_over_a_cluster_that_wants_a_token_and_lends_it_to_nobody
     let event = door.event("gala", 3).await;
     let order =
         json!({ "buyer": "ann", "card": "card_ok", "items": [{ "event_id": "gala", "quantity": 2 }] });
-    let bought = send(door.purchase("k-1", &order).header("lock-strategy", "raft")).await;
+    let bought = send_retrying(door.purchase("k-1", &order).header("lock-strategy", "raft")).await;
     bought.is(201);
     assert_kept(&door.at_rest_within(&event, BEFORE_HOLDS_EXPIRE).await);
 
@@ -52,7 +52,7 @@ async fn the_shop_sells_over_a_cluster_that_wants_a_token_and_lends_it_to_nobody
                 let request = body.iter().fold(request, RequestBuilder::json);
                 token.into_iter().fold(request, RequestBuilder::bearer_auth)
             };
-            door.ask_lock_leader(method.clone(), path, complete).await
+            door.retry_at_lock_leader(method.clone(), path, complete).await
         };
         ask(None).await.problem(401, "unauthorized");
         ask(Some("a-guess")).await.problem(401, "unauthorized");
@@ -86,16 +86,16 @@ async fn an_instance_without_the_token_says_503_and_sells_by_what_needs_no_clust
             ..defaults()
         };
         let stranger = inventory::start(stranger, shutdown.clone()).await.unwrap();
-        let refused = send(hold(door, port(&stranger), "gala", "raft")).await;
+        let refused = send_retrying(hold(door, port(&stranger), "gala", "raft")).await;
         let refused = refused.problem(503, "lock-unavailable");
         assert_eq!(refused.header("retry-after"), Some("60"), "it does not pass by itself");
         assert!(refused.body["detail"].as_str().unwrap().contains("client token"), "{}", refused.body);
-        send(hold(door, port(&stranger), "gala", "atomic")).await.is(201);
+        send_retrying(hold(door, port(&stranger), "gala", "atomic")).await.is(201);
 
         let stranger_door = boxoffice::Config { listen: ([127, 0, 0, 1], 0).into(), cluster, ..defaults() };
         let stranger_door = boxoffice::start(stranger_door, shutdown.clone()).await.unwrap();
         let told = testkit::eventually(DEADLINE, "a front door that is refused to say so", async || {
-            let ready = send(door.request_on(port(&stranger_door), Method::GET, "/readyz")).await;
+            let ready = send_retrying(door.request_on(port(&stranger_door), Method::GET, "/readyz")).await;
             let why = ready.body["checks"]["suite"]["detail"].as_str().unwrap_or_default();
             why.contains("LOCK_CLIENT_TOKEN").then_some(ready.status)
         })

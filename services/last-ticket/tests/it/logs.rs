@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use crate::support::door::{cart, send};
+use crate::support::door::{cart, send_retrying};
 use crate::support::started::Started;
 use crate::support::{Door, free_ports, program};
 
@@ -24,7 +24,7 @@ async fn assert_warnings_name_their_requests(shop: &mut Started, door: &Door) {
         if let Some(traceparent) = traceparent {
             purchase = purchase.header("traceparent", traceparent);
         }
-        send(purchase.header("fault", "inventory.critical-section=delay=10ms")).await.is(201);
+        send_retrying(purchase.header("fault", "inventory.critical-section=delay=10ms")).await.is(201);
 
         let line = line_with(shop, "fault injected").await;
         let field = |name: &str| line["span"][name].as_str().unwrap_or_default();

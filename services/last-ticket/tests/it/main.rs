@@ -3,6 +3,7 @@
 //!
 //! | file | what it tests |
 //! |---|---|
+//! | [`without_faults`] | a healthy shop under light load gives no 503, and holds no election |
 //! | [`oversell`] | the same burst, with and without a guard |
 //! | [`retry_storm`] | the same purchase several times under one key |
 //! | [`three_locks`] | what the locks of checkout, inventory and billing prevent, each by itself |
@@ -88,3 +89,4 @@ mod switchover;
 mod three_locks;
 mod traces;
 mod tunnel;
+mod without_faults;

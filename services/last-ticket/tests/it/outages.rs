@@ -23,7 +23,7 @@ async fn sells_on_after(shop: &AllInOne, strategy: Strategy, fail: impl AsyncFnO
         let order = order(strategy, "outage", index, &[(&event, 1)]);
         buyers::Order { idempotency_key: format!("{event}-{index}"), ..order }
     });
-    let mut crowd = Crowd::release(&shop.door.shop, orders.collect(), Manner::UntilKnown);
+    let mut crowd = Crowd::release(&shop.door.shop, orders.collect(), Manner::RetryUntilKnown);
     crowd.has_sold(SALES).await;
     fail().await;
     let records = crowd.records().await;

@@ -8,7 +8,7 @@ use testkit::{DEADLINE, binary, closed_pipe, end_of, full_disk, full_pipe, wait_
 use tokio::io::AsyncReadExt as _;
 use tokio::process::{Child, Command};
 
-use crate::support::door::{assert_kept, send};
+use crate::support::door::{assert_kept, send_retrying};
 use crate::support::program::{self};
 use crate::support::{Door, free_ports};
 
@@ -41,7 +41,7 @@ async fn with_closed_outputs_an_open_purchase_is_answered_after_ctrl_c_and_lost_
     let dropped: Option<u64> = dropped.and_then(|line| line.rsplit(' ').next()?.parse().ok());
 
     let event = door.event("gala", 10).await;
-    let buyer = tokio::spawn(send(door.purchase("k", &cart("ana", "card_slow"))));
+    let buyer = tokio::spawn(send_retrying(door.purchase("k", &cart("ana", "card_slow"))));
     door.wait_for_a_charge(&event).await;
     assert_eq!(end_of(shop, Some("INT")).await.status.code(), Some(0));
     let answer = buyer.await.expect("an answer");
@@ -59,7 +59,7 @@ async fn with_stalled_outputs_the_shop_sells_and_sigterm_stops_it() {
     wait_ready(DEADLINE, &format!("http://127.0.0.1:{}", ports.front_door)).await;
     let event = door.event("gala", 10).await;
     for buyer in 0..10 {
-        send(door.purchase("k", &cart(&format!("buyer-{buyer}"), "card_ok"))).await.is(201);
+        send_retrying(door.purchase("k", &cart(&format!("buyer-{buyer}"), "card_ok"))).await.is(201);
     }
     assert_kept(&door.at_rest(&event).await);
     assert_eq!(end_of(shop, Some("TERM")).await.status.code(), Some(0));

@@ -1,11 +1,12 @@
 //! The same burst with every strategy. Those that promise to sell each seat once do, and the others oversell.
 
 use buyers::{Plan, Progress, RoundReport, RunId, StrategyVerdict, round};
-use testkit::repeat_until;
+use testkit::{StallWatch, repeat_until};
 use ticketing_types::Strategy;
+use ticketing_types::audit::Verdict;
 
-use crate::support::crowd::LOCK_UNAVAILABLE;
-use crate::support::door::{cart, send};
+use crate::support::crowd::CONTENDED;
+use crate::support::door::{cart, send_retrying};
 use crate::support::{AllInOne, Door};
 
 const CAPACITY: u32 = if thorough::enabled!() { 20 } else { 10 };
@@ -27,7 +28,7 @@ async fn without_a_lock_buyers_that_meet_oversell_and_the_report_counts_it() {
     let shop = AllInOne::on_sqlite().await;
     oversells(&shop.door, Strategy::None).await;
 
-    let report = run(&shop, Strategy::None, CAPACITY, BUYERS).await;
+    let report = run_retrying(&shop, Strategy::None, CAPACITY, BUYERS).await;
     assert_eq!(report.fault, None, "nothing was added to make it fail");
     let too_many = report.outcomes["201"] as i64 - i64::from(CAPACITY);
     assert_eq!(report.oversold, too_many, "{report:#?}");
@@ -46,21 +47,10 @@ async fn a_lock_in_each_process_does_not_help_two_processes() {
 
 /// A round that keeps all promises.
 pub(crate) async fn sells_every_seat_once(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32) {
-    let report = run(shop, strategy, capacity, buyers).await;
+    let report = run_retrying(shop, strategy, capacity, buyers).await;
     assert_eq!(report.verdict, StrategyVerdict::Pass, "{strategy}: {}\n{report:#?}", report.reason);
     assert_eq!(report.sold, i64::from(capacity), "{strategy}");
-    let broken = [
-        report.oversold,
-        report.undersold,
-        report.double_charged,
-        report.charged_without_ticket,
-        report.ticket_without_charge,
-        report.lost_201,
-    ];
-    assert_eq!(broken, [0; 6], "{strategy}: {report:#?}");
-    // I9 checks that each 503 has a Retry-After.
-    let expected = |label: &str| matches!(label, "201" | "409 sold-out") || label.starts_with("503 ");
-    assert!(report.outcomes.keys().all(|label| expected(label)), "{strategy}: {:?}", report.outcomes);
+    assert_eq!(report.undersold, 0, "{strategy}: {report:#?}");
 }
 
 /// Holds the buyers of the last seat until two of them have read that it is free. Then lets them write.
@@ -70,7 +60,7 @@ pub(crate) async fn oversells(door: &Door, strategy: Strategy) {
     // Enough for both instances of inventory to get one.
     let buyers = ["ana", "ben", "cem", "dan", "eva", "fay"].map(|buyer| {
         let purchase = door.purchase(event.as_str(), &cart(buyer, "card_ok", &[event.as_str()]));
-        tokio::spawn(send(stop.holds(purchase).header("lock-strategy", strategy.name())))
+        tokio::spawn(send_retrying(stop.holds(purchase).header("lock-strategy", strategy.name())))
     });
     stop.reached_by(2).await;
     stop.release().await;
@@ -82,8 +72,8 @@ pub(crate) async fn oversells(door: &Door, strategy: Strategy) {
     assert_eq!(door.at_rest(&event).await.oversold, tickets - 1, "{strategy}");
 }
 
-/// Runs a round. Its buyers do not retry, so it is repeated if an election has left too few for all seats.
-async fn run(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32) -> RoundReport {
+/// Runs a round. Its buyers do not retry, so it is repeated if a stall has left too few for all seats.
+async fn run_retrying(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32) -> RoundReport {
     let mut seed = 0;
     repeat_until("a round with a buyer for each seat", async || {
         seed += 1;
@@ -94,13 +84,39 @@ async fn run(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32) ->
             storm: None,
             ..Plan::new(RunId::named(strategy.name()), strategy)
         };
+        let watch = StallWatch::start();
         let report = round::run(&shop.door.shop, &plan, &Progress::default()).await.expect("a round");
-        let refused = report.outcomes.get(LOCK_UNAVAILABLE).copied().unwrap_or(0);
-        if refused <= u64::from(buyers - capacity) {
-            return Some(report);
+        assert_no_promise_is_broken(&report);
+        let refused = refused_buyers(&report);
+        if refused > 0 {
+            assert!(watch.has_seen_a_stall(), "{strategy}: refusals without a stall: {:?}", report.outcomes);
         }
-        shop.door.assert_shop_passes().await;
-        None
+        (refused <= u64::from(buyers - capacity)).then_some(report)
     })
     .await
+}
+
+/// Checks what holds however many buyers were served.
+fn assert_no_promise_is_broken(report: &RoundReport) {
+    assert_ne!(report.verdict, StrategyVerdict::Fail, "{report:#?}");
+    assert_eq!(report.lost_201, 0, "{report:#?}");
+    if !report.strategy.never_oversells() {
+        return;
+    }
+    let damage =
+        [report.oversold, report.double_charged, report.charged_without_ticket, report.ticket_without_charge];
+    assert_eq!(damage, [0; 4], "{report:#?}");
+    for (name, check) in report.checks.iter().filter(|(name, _)| name.starts_with('I')) {
+        assert_eq!(check.verdict, Verdict::Pass, "{name}: {report:#?}");
+    }
+    // I9 checks that each 503 has a Retry-After.
+    let expected = |label: &str| matches!(label, "201" | "409 sold-out") || label.starts_with("503 ");
+    assert!(report.outcomes.keys().all(|label| expected(label)), "{report:#?}");
+}
+
+/// Counts the answers 503 that the burst itself has not provoked.
+fn refused_buyers(report: &RoundReport) -> u64 {
+    let refusals =
+        report.outcomes.iter().filter(|(label, _)| label.starts_with("503 ") && *label != CONTENDED);
+    refusals.map(|(_, count)| count).sum()
 }

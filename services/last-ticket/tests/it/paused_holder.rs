@@ -8,7 +8,7 @@ use testkit::Breakpoint;
 use ticketing_types::audit::AuditReport;
 use ticketing_types::{EventId, Strategy};
 
-use crate::support::door::{assert_kept, on, send};
+use crate::support::door::{assert_kept, on, send_retrying};
 use crate::support::programs::{Name, Programs, Wiring};
 use crate::support::{Door, Reply};
 
@@ -56,16 +56,16 @@ async fn across_a_pause(
     let door = &programs.door;
     let paused = programs.get(PAUSED);
     let stop = Breakpoint::at(&[on(door.ports().inventory[1])], "inventory.critical-section").await;
-    let early = tokio::spawn(send(stop.holds(early).header("lock-strategy", strategy.name())));
+    let early = tokio::spawn(send_retrying(stop.holds(early).header("lock-strategy", strategy.name())));
     stop.reached_by(1).await;
     let lock = format!("/v1/locks/event/{event}");
-    let lock = door.ask_lock_leader(Method::GET, &lock, |request| request).await.is(200);
+    let lock = door.retry_at_lock_leader(Method::GET, &lock, |request| request).await.is(200);
     assert_eq!(lock.body["holder"]["label"], "inventory-2", "{}", lock.body);
     paused.pause().await;
 
     // Waits in the queue until the session of the paused instance has expired.
     let late = purchase_at(door, event, 0, "late").header("lock-strategy", strategy.name());
-    let late = send(late).await;
+    let late = send_retrying(late).await;
     paused.resume().await;
     stop.release().await;
     (early.await.expect("the first buyer's request"), late)

@@ -8,7 +8,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::time::timeout;
 
 use crate::support::AllInOne;
-use crate::support::door::send;
+use crate::support::door::send_retrying;
 
 const TOKEN: &str = "the-lasting-token";
 
@@ -41,7 +41,9 @@ async fn the_printed_link_gives_the_token_to_one_request() {
 
     let http = http_client();
     let post = |path: &str, secret: &str| {
-        send(http.post(format!("http://{listen}{path}")).header("host", "shop.example").bearer_auth(secret))
+        send_retrying(
+            http.post(format!("http://{listen}{path}")).header("host", "shop.example").bearer_auth(secret),
+        )
     };
     post("/v1/sign-in", "mistyped").await.problem(401, "unauthorized");
     post("/v1/rounds", &code).await.problem(401, "unauthorized");

@@ -3,7 +3,7 @@
 use reqwest::Method;
 use testkit::{DEADLINE, eventually};
 
-use crate::support::door::{Reply, cart, send};
+use crate::support::door::{Reply, cart, send_retrying};
 use crate::support::programs::{HOSTS, Programs, Wiring};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -61,12 +61,9 @@ async fn the_front_door_is_not_ready_while_an_instance_has_a_wrong_url() {
                 programs.door.request_on(port, Method::POST, "/v1/purchases").header("idempotency-key", "k")
             };
             let order = cart(&format!("buyer-{case}-{buyer}"), "card_ok", &[event]);
-            // A new instance may still lack its lock session.
-            let is_final = |reply: &Reply| reply.status != 503 && reply.status != 202 && reply.status != 409;
-            let reply = eventually(DEADLINE, "an answer", async || {
-                Some(send(buy().json(&order)).await).filter(is_final)
-            });
-            reply.await.is(201);
+            // The test has just restarted an instance, which may still lack its lock session.
+            let is_provoked = |reply: &Reply| matches!(reply.status, 202 | 409 | 503);
+            testkit::retry_provoked(buy().json(&order), is_provoked).await.is(201);
         }
         eventually(DEADLINE, why, async || {
             let answer = programs.door.get("/readyz").await;

@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use crate::support::door::{Door, assert_kept, send};
+use crate::support::door::{Door, assert_kept, send_retrying};
 use crate::support::{AllInOne, order};
 
 const TOKEN: &str = "what-the-presenter-knows";
@@ -205,7 +205,7 @@ async fn all_routes(door: &Door) -> Vec<(&'static str, String, String)> {
         ("gateway", ports.gateway),
         ("lock-node", ports.lock_clients[0]),
     ] {
-        let openapi = send(door.request_on(port, Method::GET, "/openapi.json")).await.is(200).body;
+        let openapi = send_retrying(door.request_on(port, Method::GET, "/openapi.json")).await.is(200).body;
         for (path, methods) in openapi["paths"].as_object().expect("paths") {
             let methods = methods.as_object().expect("methods").keys();
             routes.extend(methods.map(|method| (service, method.to_uppercase(), path.clone())));
@@ -259,11 +259,11 @@ async fn a_room_without_a_lock_in_the_cart_does_not_oversell_another_event() {
     let (room, gala) = (door.event("room-none-1", 100).await, door.event("gala", 1).await);
     // Without a lock, all buyers would read the stock before the first one writes it.
     let slow = door.request(Method::PUT, "/v1/faults/inventory.critical-section");
-    send(slow.json(&json!({ "effect": "delay=100ms" }))).await.is(200);
+    send_retrying(slow.json(&json!({ "effect": "delay=100ms" }))).await.is(200);
     let buy = |buyer: usize, events: &[&EventId]| {
         let items: Value = events.iter().map(|id| json!({ "event_id": id, "quantity": 1 })).collect();
         let body = json!({ "buyer": buyer.to_string(), "items": items, "card": "card_ok" });
-        send(
+        send_retrying(
             public
                 .http
                 .post(format!("{}/v1/purchases", public.url()))
@@ -292,11 +292,11 @@ async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_sessio
         (Method::PUT, path.clone(), json!({ "ttl_ms": 60_000, "label": "a-holder" })),
         (Method::POST, path + "/acquisitions", json!({ "acquire_id": 1, "names": names, "wait_ms": 0 })),
     ] {
-        let done = door.ask_lock_leader(method, &path, |request| request.json(&body)).await;
+        let done = door.retry_at_lock_leader(method, &path, |request| request.json(&body)).await;
         assert!(done.is_success(), "{done:?}");
     }
 
-    let get = |path: &str| send(public.http.get(format!("{}{path}", public.url())));
+    let get = |path: &str| send_retrying(public.http.get(format!("{}{path}", public.url())));
     for (path, shown) in [
         ("/v1/cluster", "members"),
         ("/v1/locks", event.as_str()),
@@ -306,7 +306,7 @@ async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_sessio
     ] {
         // The front door says 503 during an election.
         let read = async || Some(get(path).await).filter(|reply| reply.status != 503);
-        let text = eventually(DEADLINE, path, read).await.is(200).body.to_string();
+        let text = testkit::repeat_until("the lock cluster answers", read).await.is(200).body.to_string();
         assert!(
             text.contains(shown) && !text.contains(purchase) && !text.contains(&session),
             "{path}: {text}"

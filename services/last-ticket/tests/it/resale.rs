@@ -7,7 +7,7 @@ use ticketing_types::Strategy;
 
 use crate::mixed::Rivals;
 use crate::support::AllInOne;
-use crate::support::door::{Door, assert_kept, cart, send, try_send};
+use crate::support::door::{Door, assert_kept, cart, send_retrying, try_send};
 
 const SEATS: usize = 8;
 
@@ -28,7 +28,7 @@ testkit::for_each_engine! {
         door.post("/v1/events", &other).await.problem(409, "event-exists");
 
         let buy = async |buyer: &str, card: &str, events: &[&str]| {
-            send(door.purchase(events[0], &cart(buyer, card, events))).await
+            send_retrying(door.purchase(events[0], &cart(buyer, card, events))).await
         };
         let sold = buy("ann", "card_ok", &["again", "once"]).await.is(201).body;
         assert_eq!(sold["tickets"][0]["invalid"], Value::Null);
@@ -72,7 +72,7 @@ testkit::for_each_engine! {
         })
         .await;
         door.cancel(&door.purchase_of("ann").await.unwrap()["id"]).await.is(200);
-        assert_eq!(send(request()).await.is(201).body["tickets"][0]["invalid"], true);
+        assert_eq!(send_retrying(request()).await.is(201).body["tickets"][0]["invalid"], true);
         let audit = door.at_rest(&event).await;
         assert_kept(&audit);
         assert_eq!((audit.sold, audit.returned), (0, 1));
@@ -104,7 +104,7 @@ async fn cancellations_race_with_buyers(door: &Door, strategy: Strategy) {
                 .purchase(&format!("{strategy}-{tries}"), &order)
                 .header("lock-strategy", strategy.name());
             // So that seats return between the read and the write.
-            let answer = send(request.header("fault", "inventory.critical-section=delay=5ms")).await;
+            let answer = send_retrying(request.header("fault", "inventory.critical-section=delay=5ms")).await;
             assert!(answer.status == 201 || answer.slug() == "sold-out", "{strategy}: {}", answer.body);
             (answer.status == 201).then(|| answer.body["id"].clone())
         })
@@ -114,7 +114,7 @@ async fn cancellations_race_with_buyers(door: &Door, strategy: Strategy) {
     let cancel_all = async {
         for id in &first {
             let path = format!("/v1/holds/{}/cancel", id.as_str().unwrap());
-            let at_inventory = |port| send(door.request_on(port, reqwest::Method::POST, &path));
+            let at_inventory = |port| send_retrying(door.request_on(port, reqwest::Method::POST, &path));
             tokio::join!(door.cancel(id), join_all(door.ports().inventory.map(at_inventory)));
         }
     };

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use buyers::{Answer, Plan, Progress, RunId, StormPlan, storm};
+use buyers::{Answer, Plan, Progress, Record, RunId, StormPlan, storm};
 use reqwest::Method;
 use testkit::repeat_until;
 use ticketing_types::Strategy;
 
 use crate::support::crowd::{LOCK_UNAVAILABLE, outcomes};
-use crate::support::door::{assert_kept, cart, send};
+use crate::support::door::{assert_kept, cart, send_retrying};
 use crate::support::{AllInOne, Door};
 
 const BUYERS: u32 = if thorough::enabled!() { 20 } else { 5 };
@@ -31,7 +31,7 @@ async fn without_a_lock_each_click_is_charged() {
 /// With `raft`: one purchase and one charge per key.
 pub(crate) async fn charges_once(shop: &AllInOne, size: StormPlan) {
     let mut storms = 0;
-    let (event, records) = repeat_until("a storm without a long election", async || {
+    let (charges, records) = repeat_until("a storm without a long election", async || {
         storms += 1;
         let plan =
             Plan { storm: Some(size), ..Plan::new(RunId::named(&format!("raft{storms}")), Strategy::Raft) };
@@ -41,31 +41,41 @@ pub(crate) async fn charges_once(shop: &AllInOne, size: StormPlan) {
         let event = plan.storm_event_id();
         assert_kept(&shop.door.at_rest(&event).await);
         assert_eq!(storm::wrong_duplicates(&records), 0);
+        let charges = shop.door.charges_by_key(&event).await;
+        assert!(charges.values().all(|&captures| captures <= 1), "{charges:?}");
+        assert_eq!(shop.door.checkout_book(&event).await.purchases.len(), charges.len());
+        for (key, answers) in answers_by_key(&records) {
+            assert_one_sale_at_most(key, &answers);
+        }
         // A buyer who clicks three times does not retry, and may have bought nothing.
         let was_refused = outcomes(&records).contains_key(LOCK_UNAVAILABLE);
-        (!was_refused).then_some((event, records))
+        (!was_refused).then_some((charges, records))
     })
     .await;
 
-    let charges = shop.door.charges_by_key(&event).await;
     assert_eq!(charges.len() as u32, size.triples + size.lost_replies);
     assert!(charges.values().all(|&captures| captures == 1), "{charges:?}");
-    assert_eq!(shop.door.checkout_book(&event).await.purchases.len(), charges.len());
+    for (key, answers) in answers_by_key(&records) {
+        let has_ticket = answers.iter().any(|answer| answer.is_completed());
+        assert!(has_ticket, "{key} never learned of its ticket: {answers:#?}");
+        let waits = |answer: &Answer| answer.label() == "409 purchase-in-progress" || answer.is_silent();
+        assert!(answers.iter().all(|answer| answer.is_completed() || waits(answer)), "{key}: {answers:#?}");
+    }
+}
 
+fn answers_by_key(records: &[Record]) -> BTreeMap<&str, Vec<&Answer>> {
     let mut by_key: BTreeMap<&str, Vec<&Answer>> = BTreeMap::new();
-    for record in &records {
+    for record in records {
         by_key.entry(&record.idempotency_key).or_default().push(&record.answer);
     }
-    for (key, answers) in by_key {
-        let sold: Vec<_> = answers.iter().filter(|answer| answer.is_completed()).collect();
-        assert!(!sold.is_empty(), "{key} never learned of its ticket: {answers:#?}");
-        // A buyer who timed out may have missed the first answer.
-        assert!(sold.iter().filter(|answer| !answer.replayed).count() <= 1, "{key}: {answers:#?}");
-        assert!(sold.iter().all(|answer| answer.tickets == sold[0].tickets), "{key}: {answers:#?}");
-        let waits = |answer: &&&Answer| answer.label() == "409 purchase-in-progress" || answer.is_silent();
-        let others = answers.iter().filter(|answer| !answer.is_completed());
-        assert_eq!(others.filter(|answer| !waits(answer)).count(), 0, "{key}: {answers:#?}");
-    }
+    by_key
+}
+
+fn assert_one_sale_at_most(key: &str, answers: &[&Answer]) {
+    let sold: Vec<_> = answers.iter().filter(|answer| answer.is_completed()).collect();
+    // A buyer who timed out may have missed the first answer.
+    assert!(sold.iter().filter(|answer| !answer.replayed).count() <= 1, "{key}: {answers:#?}");
+    assert!(sold.iter().all(|answer| answer.tickets == sold[0].tickets), "{key}: {answers:#?}");
 }
 
 /// With `none`, the clicks of one buyer become several purchases. No reply is lost, so the payment key cannot
@@ -78,7 +88,7 @@ pub(crate) async fn charges_each_click(door: &Door, buyers: u32) {
         let order = cart(&format!("buyer-{}", number / 3), "card_ok", &["clicks"]);
         let purchase = door.request_on(checkout, Method::POST, "/v1/purchases").json(&order);
         let purchase = purchase.header("idempotency-key", "k").header("charge-strategy", "none");
-        tokio::spawn(send(stop.holds(purchase)))
+        tokio::spawn(send_retrying(stop.holds(purchase)))
     };
     let requests: Vec<_> = (0..clicks).map(click).collect();
     stop.reached_by(clicks).await;

@@ -8,12 +8,15 @@ use ticketing_types::EventId;
 use ticketing_types::inventory::InventoryRecords;
 
 use crate::support::AllInOne;
-use crate::support::door::{Door, LASTING_SESSIONS, Reply, assert_kept, send, send_while};
+use crate::support::door::{Door, LASTING_SESSIONS, Reply, assert_kept, send_retrying};
 use crate::support::programs::{Programs, Wiring};
 
 pub(crate) async fn start(door: &Door, challenge: &str, protection: &str, payment_key: &str) -> Reply {
     let setup = json!({ "challenge": challenge, "protection": protection, "payment_key": payment_key });
-    send_while(door.request(Method::PUT, "/v1/scene").json(&setup), |reply| reply.status == 503).await
+    testkit::send_with_retries(door.request(Method::PUT, "/v1/scene").json(&setup), |reply, _| {
+        reply.status == 503
+    })
+    .await
 }
 
 async fn act(door: &Door, action: &str) -> Reply {
@@ -56,7 +59,7 @@ async fn a_page_that_was_disconnected_repeats_its_scene_with_the_votes() {
     let door = &shop.door;
     let setup = json!({ "challenge": "sell-twice", "protection": "none", "payment_key": "stable" });
     let start = async || {
-        let started = send(door.request(Method::PUT, "/v1/scene?page=a").json(&setup)).await;
+        let started = send_retrying(door.request(Method::PUT, "/v1/scene?page=a").json(&setup)).await;
         started.is(200).body["scene"]["votes"]["yes"].clone()
     };
     let connect = async || door.request(Method::GET, "/v1/stream?page=a").send().await.unwrap();
@@ -158,7 +161,7 @@ async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
     }
     act(door, "step-first").await.problem(409, "action-refused");
     let setup = json!({ "challenge": "sell-twice", "protection": "none", "payment_key": "stable" });
-    let of_talk = send(door.request(Method::PUT, "/v1/scene?vote=false").json(&setup)).await.is(200);
+    let of_talk = send_retrying(door.request(Method::PUT, "/v1/scene?vote=false").json(&setup)).await.is(200);
     assert_eq!(of_talk.body["scene"]["has_vote"], false);
     let scene = start(door, "sell-twice", "raft", "stable").await.is(200).body["scene"].take();
     act(door, "expire-lock").await.problem(409, "action-refused");
@@ -182,7 +185,7 @@ async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
     assert_eq!(scene["votes"], json!({ "yes": 1, "no": 0, "is_closed": true }));
     // The seats stay held while the presenter talks.
     let path = format!("/v1/audit-records/{}", scene["event_id"].as_str().unwrap());
-    let records = send(door.request_on(door.ports().inventory[0], Method::GET, &path)).await.body;
+    let records = send_retrying(door.request_on(door.ports().inventory[0], Method::GET, &path)).await.body;
     let InventoryRecords { event, holds, .. } = serde_json::from_value(records).unwrap();
     assert!((holds[0].expires_at - event.created_at).num_minutes() >= 10, "{holds:?}");
     // Both requests still wait, which must not delay the shutdown.

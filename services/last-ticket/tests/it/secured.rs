@@ -3,7 +3,7 @@
 use serde_json::json;
 use testkit::{DEADLINE, LockServer, Program};
 
-use crate::support::door::send;
+use crate::support::door::send_retrying;
 use crate::support::program::command;
 use crate::support::{Door, free_ports};
 
@@ -20,7 +20,7 @@ async fn sells_with(strategy: &str, variables: &[(&str, &str)]) {
         "items": [{ "event_id": door.event("e", 1).await, "quantity": 1 }],
         "card": "card_ok"
     });
-    send(door.purchase("k", &order).header("lock-strategy", strategy)).await.is(201);
+    send_retrying(door.purchase("k", &order).header("lock-strategy", strategy)).await.is(201);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -11,7 +11,7 @@ use serde_json::Value;
 use testkit::{DEADLINE, TestDb, eventually, wait_ready};
 use tokio_util::sync::CancellationToken;
 
-use crate::support::door::{assert_kept, cart, on, send};
+use crate::support::door::{assert_kept, cart, on, send_retrying};
 use crate::support::{Door, free_ports, program};
 
 /// The strategy of each buyer.
@@ -99,8 +99,10 @@ impl Sale {
             let order = cart(&format!("buyer-{at}-{number}"), "card_ok", &[&self.event]);
             let answer = loop {
                 tokio::time::sleep(PAUSE).await;
-                let reply =
-                    send(self.door.purchase(&self.event, &order).header("lock-strategy", BUYERS[at])).await;
+                let reply = send_retrying(
+                    self.door.purchase(&self.event, &order).header("lock-strategy", BUYERS[at]),
+                )
+                .await;
                 if !matches!(reply.status, 202 | 503) && reply.slug() != "purchase-in-progress" {
                     break reply.is(201).body;
                 }

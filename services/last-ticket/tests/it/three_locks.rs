@@ -9,7 +9,7 @@ use serde_json::json;
 use testkit::{Breakpoint, DEADLINE, StallWatch, TestDb, eventually, for_each_engine};
 use ticketing_types::{EventId, PaymentId};
 
-use crate::support::door::{assert_kept, cart, on, send, send_once};
+use crate::support::door::{assert_kept, cart, on, send, send_retrying};
 use crate::support::{AllInOne, Door};
 
 const SERVICES: [&str; 3] = ["checkout", "inventory", "billing"];
@@ -133,7 +133,7 @@ async fn paused_holder(door: &Door, strategy: &str, first: First) -> Vec<i64> {
         .into_iter()
         .enumerate()
         {
-            let request = tokio::spawn(send(stop.holds(race.request(instance, strategy))));
+            let request = tokio::spawn(send_retrying(stop.holds(race.request(instance, strategy))));
             stop.reached_by(1).await;
             holders.push((stop, request));
         }
@@ -175,7 +175,7 @@ async fn twenty_at_once(door: &Door, service: &'static str, strategies: &[&str],
     // If a lock did not exclude the other requests, the delay would give them time to enter.
     let request = |at: usize| {
         let request = stop.holds(race.request(at, strategies[at % strategies.len()]));
-        tokio::spawn(send(request.header("fault", format!("{}=delay=100ms", race.point()))))
+        tokio::spawn(send_retrying(request.header("fault", format!("{}=delay=100ms", race.point()))))
     };
     let requests: Vec<_> = (0..20).map(request).collect();
     stop.reached_by(inside).await;
@@ -218,9 +218,9 @@ for_each_engine! {
             join_all(["checkout", "billing"].map(async |service| {
                 let race = Race::new(&shop.door, service, slow).await;
                 let stop = shop.door.breakpoint(&race.point()).await;
-                let slow = tokio::spawn(send(stop.holds(race.request(0, slow))));
+                let slow = tokio::spawn(send_retrying(stop.holds(race.request(0, slow))));
                 stop.reached_by(1).await;
-                let reply = send(race.request(1, fast)).await.is(201);
+                let reply = send_retrying(race.request(1, fast)).await.is(201);
                 assert_eq!(
                     reply.body["charge_strategy"].as_str().or(reply.header("charge-strategy")),
                     Some(fast)
@@ -260,8 +260,9 @@ async fn the_audit_counts_the_second_authorization_of_a_payment_request_that_is_
         let stop = door.breakpoint("billing.critical-section").await;
         let purchase = stop.holds(door.purchase(event.as_str(), &cart("ana", "card_ok", &[event.as_str()])));
         let purchase = purchase.header("fault", "checkout.payment-request=duplicate");
-        let purchase =
-            tokio::spawn(send(purchase.header("charge-strategy", strategy).header("payment-key", key)));
+        let purchase = tokio::spawn(send_retrying(
+            purchase.header("charge-strategy", strategy).header("payment-key", key),
+        ));
         stop.reached_by(inside).await;
         stop.release().await;
         purchase.await.unwrap().is(201);
@@ -280,17 +281,17 @@ async fn without_a_majority_each_service_refuses_new_requests_and_answers_retrie
     let door = &shop.door;
     let earlier = join_all(SERVICES.map(|service| Race::new(door, service, "earlier"))).await;
     for race in &earlier {
-        send(race.request(0, "raft")).await.is(201);
+        send_retrying(race.request(0, "raft")).await.is(201);
     }
     for (port, next) in door.ports().lock_clients.into_iter().zip([2, 3, 1]) {
         let cut = door.request_on(port, Method::PUT, &format!("/v1/faults/raft.peer/{next}"));
-        send(cut.json(&json!({ "effect": "error=503" }))).await.is(200);
+        send_retrying(cut.json(&json!({ "effect": "error=503" }))).await.is(200);
     }
     join_all(earlier.iter().map(async |earlier| {
         let race = Race::new(door, earlier.service, "new").await;
         // Shorter than the wait for a lock (30 s), and than ten refusals one after the other (40 s).
-        let new = (0..20).map(|at| send_once(race.request(at, "raft").timeout(Duration::from_secs(25))));
-        let (refused, retry) = tokio::join!(join_all(new), send_once(earlier.request(0, "raft")));
+        let new = (0..20).map(|at| send(race.request(at, "raft").timeout(Duration::from_secs(25))));
+        let (refused, retry) = tokio::join!(join_all(new), send(earlier.request(0, "raft")));
         for reply in refused {
             reply.problem(503, "lock-unavailable");
         }

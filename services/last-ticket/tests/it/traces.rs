@@ -70,7 +70,7 @@ async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_c
     let door = Door::at(&ports);
     let event = door.event("traced", 1).await;
     let order = order(Strategy::Raft, "buyer", 0, &[(&event, 1)]);
-    let records = Crowd::release(&door.shop, vec![order], Manner::UntilLocksAnswer).records().await;
+    let records = Crowd::release(&door.shop, vec![order], Manner::RetryAfterStall).records().await;
     assert!(records.last().unwrap().answer.is_completed(), "{records:?}");
 
     let (trace, paths) =
@@ -128,7 +128,7 @@ async fn a_5xx_is_exported_as_an_error_unless_the_sampler_is_off() {
         });
         let purchase =
             Door::at(&ports).purchase("k", &order).header("fault", "checkout.critical-section=error=503");
-        crate::support::door::send_once(purchase).await.is(503);
+        crate::support::door::send(purchase).await.is(503);
         assert!(program.terminate(DEADLINE).await.success());
         let spans = spans.lock().unwrap();
         assert_eq!(

@@ -5,7 +5,7 @@ use serde_json::json;
 use testkit::DEADLINE;
 
 use crate::public_port::presenters_routes;
-use crate::support::door::{cart, send};
+use crate::support::door::{cart, send_retrying};
 use crate::support::started::Started;
 use crate::support::{Door, free_ports, program};
 
@@ -18,12 +18,13 @@ async fn with_a_public_url_a_guest_answers_and_buys_but_does_not_present() {
     let shop = Started::with(command.args(["--public-url", "https://Talk.example/"])).await;
     assert_eq!(shop.after("for phones"), format!("{URL}/buy"));
     let code = shop.after("#code=").split(' ').next().unwrap();
-    let signed_in = send(door.request(Method::POST, "/v1/sign-in").bearer_auth(code)).await.is(200).body;
+    let signed_in =
+        send_retrying(door.request(Method::POST, "/v1/sign-in").bearer_auth(code)).await.is(200).body;
     let token = signed_in["token"].as_str().unwrap();
     assert!(!shop.message.contains(token));
     assert_eq!(std::fs::read_to_string(shop.after("in the file")).unwrap(), token);
     let poll = json!({ "id": "p", "question": "?", "options": ["a", "b"] });
-    send(door.request(Method::PUT, "/v1/poll").bearer_auth(token).json(&poll)).await.is(200);
+    send_retrying(door.request(Method::PUT, "/v1/poll").bearer_auth(token).json(&poll)).await.is(200);
 
     // Some tunnels pass the name on, and others replace it. An old phone sends `Origin`, but no
     // `Sec-Fetch-Site`.
@@ -31,18 +32,21 @@ async fn with_a_public_url_a_guest_answers_and_buys_but_does_not_present() {
         let guest =
             |method, path: &str| door.request(method, path).header("host", host).header("origin", URL);
         let answer = json!({ "poll": "p", "phone": "guest", "option": 1 });
-        send(guest(Method::POST, "/v1/poll/answers").json(&answer)).await.is(200);
+        send_retrying(guest(Method::POST, "/v1/poll/answers").json(&answer)).await.is(200);
         let order = cart("guest", "card_ok", &["example-last-ticket"]);
-        send(guest(Method::POST, "/v1/purchases").header("idempotency-key", "k").json(&order)).await.is(201);
+        send_retrying(guest(Method::POST, "/v1/purchases").header("idempotency-key", "k").json(&order))
+            .await
+            .is(201);
         for (method, path) in presenters_routes() {
-            send(guest(method, &path)).await.problem(401, "unauthorized");
+            send_retrying(guest(method, &path)).await.problem(401, "unauthorized");
         }
     }
-    let wrong =
-        send(door.request(Method::POST, "/v1/purchases").header("host", "talk.example")).await.is(400);
+    let wrong = send_retrying(door.request(Method::POST, "/v1/purchases").header("host", "talk.example"))
+        .await
+        .is(400);
     assert!(wrong.body["example"].as_str().unwrap().contains(URL), "{}", wrong.body);
     let foreign = door.request(Method::POST, "/v1/poll/answers").header("origin", "https://other.example");
-    send(foreign).await.problem(403, "cross-site-request");
+    send_retrying(foreign).await.problem(403, "cross-site-request");
 
     assert_eq!(door.get("/v1/room").await.is(200).body["public_url"], URL);
     let code_for = async |origin: &str| {
@@ -55,7 +59,7 @@ async fn with_a_public_url_a_guest_answers_and_buys_but_does_not_present() {
     // The presenter's page continues after a restart.
     shop.kill().await;
     let _shop = Started::with(&mut command).await;
-    send(door.request(Method::GET, "/v1/presenter").bearer_auth(token)).await.is(204);
+    send_retrying(door.request(Method::GET, "/v1/presenter").bearer_auth(token)).await.is(204);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -66,14 +70,14 @@ async fn without_a_public_url_the_errors_and_warnings_advise_it() {
     let mut shop = Started::with(&mut command).await;
 
     let open = || door.request(Method::GET, "/buy").header("host", "talk.example");
-    let problem = send(open()).await.problem(421, "unknown-host").body;
+    let problem = send_retrying(open()).await.problem(421, "unknown-host").body;
     let page = open().header("accept", "text/html,*/*").send().await.unwrap().text().await.unwrap();
     assert_eq!(problem["detail"], page);
     assert!(page.contains(&format!("--public-url {URL}")) && !page.contains("--allowed-hosts"), "{page}");
 
-    send(door.request(Method::GET, "/healthz").header("host", "abc.tunnel.example")).await.is(200);
+    send_retrying(door.request(Method::GET, "/healthz").header("host", "abc.tunnel.example")).await.is(200);
     let proxied = door.request(Method::GET, "/v1/presenter").header("x-forwarded-for", "192.0.2.7");
-    send(proxied.header("host", "shop.example")).await.is(204);
+    send_retrying(proxied.header("host", "shop.example")).await.is(204);
     let warnings = shop.warnings_until("a request came through a tunnel").await;
     for words in ["as shop.example can act as its presenter", "as *.tunnel.example can act as its presenter"]
     {

@@ -31,7 +31,7 @@ async fn a_node_with_a_client_token_answers_nobody_else_and_no_secret_is_ever_sh
         (Method::GET, "/v1/cluster"),
         (Method::POST, "/v1/cluster/members"),
     ] {
-        let reply = api.lead(method, path, None).await;
+        let reply = api.retry_at_leader(method, path, None).await;
         reply.expect_problem(401, "unauthorized");
     }
     for path in ["/healthz", "/readyz", "/openapi.json"] {

@@ -17,7 +17,7 @@ use ticketing_types::audit::{Invariant, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use super::tables::Database;
-use crate::support::door::{assert_kept, cart, on, send};
+use crate::support::door::{assert_kept, cart, on, send_retrying};
 use crate::support::{Door, free_ports};
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -188,7 +188,8 @@ impl<'a> QuietShop<'a> {
             items.iter().map(|(event, seats)| json!({"event_id": event, "quantity": seats})).collect();
         let request = self.door.purchase(buyer, &json!({"buyer": buyer, "items": items, "card": card}));
         let answer =
-            send(fault.into_iter().fold(request, |request, fault| request.header("fault", fault))).await;
+            send_retrying(fault.into_iter().fold(request, |request, fault| request.header("fault", fault)))
+                .await;
         let id = answer.body["id"].as_str().or(answer.body["purchase_id"].as_str());
         self.purchases.insert(buyer, id.unwrap_or_else(|| panic!("{buyer}: {}", answer.body)).to_owned());
         self.wait_for(buyer, "claimed_by is null").await;
@@ -196,8 +197,9 @@ impl<'a> QuietShop<'a> {
 
     async fn cancel_after_its_authorization(&mut self, buyer: &'static str) {
         let stop = Breakpoint::at(&[on(self.door.ports().checkout[0])], "checkout.after-authorize").await;
-        let request =
-            tokio::spawn(send(stop.holds(self.door.purchase(buyer, &cart(buyer, "card_ok", &["gala"])))));
+        let request = tokio::spawn(send_retrying(
+            stop.holds(self.door.purchase(buyer, &cart(buyer, "card_ok", &["gala"]))),
+        ));
         stop.reached_by(1).await;
         let purchase = self.door.purchase_of(buyer).await.unwrap();
         self.purchases.insert(buyer, purchase["id"].as_str().unwrap().to_owned());
@@ -208,7 +210,7 @@ impl<'a> QuietShop<'a> {
 
     pub(super) async fn cancel(&self, buyer: &str, status: &str) {
         let path = format!("/v1/purchases/{}/cancel", self.purchases[buyer]);
-        send(self.door.request(Method::POST, &path)).await;
+        send_retrying(self.door.request(Method::POST, &path)).await;
         self.wait_for(buyer, &format!("status = '{status}'")).await;
     }
 

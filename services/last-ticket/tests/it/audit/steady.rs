@@ -10,7 +10,7 @@ use testkit::TestDb;
 use ticketing_types::EventId;
 use tokio::sync::Notify;
 
-use crate::support::door::{assert_kept, send};
+use crate::support::door::{assert_kept, send_retrying};
 use crate::support::{AllInOne, Door};
 
 const AUDITS: usize = if thorough::enabled!() { 200 } else { 30 };
@@ -34,7 +34,7 @@ testkit::for_each_engine! {
                 let Some(id) = buy(door, &event, &format!("{name}-{number}"), card).await else { continue };
                 if number % 2 == 0 && audits_left.get() > 0 {
                     audit_begins.notified().await;
-                    send(door.request(Method::POST, &format!("/v1/purchases/{id}/cancel"))).await;
+                    send_retrying(door.request(Method::POST, &format!("/v1/purchases/{id}/cancel"))).await;
                     has_cancelled.set(true);
                 } else {
                     has_kept.set(true);
@@ -74,6 +74,6 @@ testkit::for_each_engine! {
 /// Returns the id of the purchase if it is completed.
 async fn buy(door: &Door, event: &EventId, buyer: &str, card: &str) -> Option<String> {
     let order = json!({"buyer": buyer, "items": [{"event_id": event, "quantity": 1}], "card": card});
-    let answer = send(door.purchase("key", &order)).await;
+    let answer = send_retrying(door.purchase("key", &order)).await;
     answer.body["id"].as_str().filter(|_| answer.status == 201).map(str::to_owned)
 }

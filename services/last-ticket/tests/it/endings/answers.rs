@@ -16,7 +16,7 @@ use ticketing_types::billing::Card;
 
 use super::rig::{BUDGET, Mishap, Point, Rig};
 use super::{ENDS_WITHIN, PROCESSORS, Purchase, says_nothing_was_done};
-use crate::support::door::{Door, Reply, send_once};
+use crate::support::door::{Door, Reply, send};
 
 const PRICE: i64 = 4900;
 /// Shops that run at the same time. Most cases wait for a claim to run out.
@@ -161,9 +161,7 @@ async fn refund_at_gateway(door: &Door, id: &Value, amount_minor: i64) {
         let amount = json!({ "amount_minor": amount_minor, "currency": "EUR" });
         let refund =
             json!({ "key": format!("support-{}", id.as_str().unwrap()), "reference": id, "amount": amount });
-        send_once(door.request_on(door.ports().gateway, Method::POST, "/v1/refunds").json(&refund))
-            .await
-            .is(201);
+        send(door.request_on(door.ports().gateway, Method::POST, "/v1/refunds").json(&refund)).await.is(201);
     }
 }
 
@@ -226,10 +224,10 @@ impl Buyer<'_> {
 
     /// Sends a request, and keeps the address in its answer.
     async fn send(&mut self, request: RequestBuilder) -> Reply {
-        let (began, mut reply) = (Instant::now(), send_once(request.try_clone().unwrap()).await);
+        let (began, mut reply) = (Instant::now(), send(request.try_clone().unwrap()).await);
         // That is the test's own answer, and not one of the shop.
         while reply.slug() == "checkout-relay-busy" {
-            reply = send_once(request.try_clone().unwrap()).await;
+            reply = send(request.try_clone().unwrap()).await;
         }
         self.has_late_try |=
             reply.status >= 500 && !says_nothing_was_done(&reply) && began.elapsed() >= BUDGET;

@@ -5,7 +5,7 @@ use serde_json::json;
 use testkit::{DEADLINE, eventually};
 
 use super::{ENDS_WITHIN, Purchase, says_nothing_was_done};
-use crate::support::door::{send, send_while};
+use crate::support::door::send_retrying;
 use crate::support::programs::{Programs, Wiring};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -66,7 +66,8 @@ async fn a_purchase_whose_authorization_is_lost_asks_for_a_person_who_can_end_it
     // The money is reserved and not captured yet, when the card gateway gets a database from before the sale.
     let stop = door.breakpoint("checkout.after-authorize").await;
     let request = stop.holds(purchase.request(door));
-    let buying = tokio::spawn(send_while(request, says_nothing_was_done));
+    // The short wait for a lock provokes refusals.
+    let buying = tokio::spawn(testkit::retry_provoked(request, says_nothing_was_done));
     stop.reached_by(1).await;
     programs.restart_with(("gateway", 1), "--database-url", &programs.database("empty")).await;
     stop.release().await;
@@ -80,7 +81,7 @@ async fn a_purchase_whose_authorization_is_lost_asks_for_a_person_who_can_end_it
     // What docs/operations.md advises.
     let void =
         json!({ "key": format!("by-hand-{}", stuck["id"].as_str().unwrap()), "reference": stuck["id"] });
-    send(door.request_on(door.ports().gateway, Method::POST, "/v1/voids").json(&void)).await.is(201);
+    send_retrying(door.request_on(door.ports().gateway, Method::POST, "/v1/voids").json(&void)).await.is(201);
     let is_cancelled =
         async || door.purchase_of(&purchase.name).await.filter(|it| it["status"] == "cancelled");
     let ended = eventually(ENDS_WITHIN, "its end", is_cancelled).await;

@@ -11,7 +11,7 @@ use ticketing_types::checkout::PurchaseStatus;
 use tokio::task::JoinSet;
 
 use super::{PROCESSORS, Purchase};
-use crate::support::door::{Door, send, try_send};
+use crate::support::door::{Door, send_retrying, try_send};
 use crate::support::programs::{Programs, Wiring};
 
 const SERVICES: [&str; 4] = ["checkout", "inventory", "billing", "gateway"];
@@ -88,7 +88,8 @@ testkit::for_each_engine! {
 async fn points(door: &Door) -> Vec<String> {
     let mut points = Vec::new();
     for service in SERVICES {
-        let faults = send(door.request_on(door.ports_of(service)[0], Method::GET, "/v1/faults")).await.body;
+        let faults =
+            send_retrying(door.request_on(door.ports_of(service)[0], Method::GET, "/v1/faults")).await.body;
         let names = faults["points"].as_array().unwrap().iter().map(|view| view["point"].as_str().unwrap());
         points.extend(names.map(str::to_owned));
     }

@@ -12,26 +12,27 @@ use tokio_util::sync::CancellationToken;
 
 use super::{ENDS_WITHIN, Purchase};
 use crate::releases::{Release, data::stored_shop};
-use crate::support::door::{Door, Reply, cart, send, try_send};
+use crate::support::door::{Door, Reply, cart, send_retrying, try_send};
 use crate::support::{free_ports, program};
 
 /// The start after a kill then waits one or two seconds for what was open, and not five. Not for the first
 /// start: on a busy machine, its recovery worker would take a purchase over and finish it without its fault.
 const QUICK_RECOVERY: [(&str, &str); 2] = [("RECOVERY_STALE_MS", "1000"), ("SETTLE_AFTER_MS", "1000")];
 
-/// Sends the request until it is held at the point. On a busy machine, it can end before that, without its
-/// lock.
-async fn hold_at(door: &Door, point: &str, request: reqwest::RequestBuilder) {
+/// Sends the request, and waits until it is held at the point. After a stall, it can end before that, without
+/// its lock.
+async fn retry_until_held_at(door: &Door, point: &str, request: reqwest::RequestBuilder) {
     let before = door.fired(point).await;
     let request = request.header("fault", format!("{point}=delay=300s"));
-    let send_once = || tokio::spawn(try_send(request.try_clone().unwrap()));
-    let mut sent = send_once();
-    eventually(DEADLINE, point, async || {
-        let (has_ended, is_held) = (sent.is_finished(), door.fired(point).await > before);
-        if has_ended && !is_held {
-            sent = send_once();
+    testkit::repeat_until(&format!("the request reaches {point}"), async || {
+        let sent = tokio::spawn(try_send(request.try_clone().unwrap()));
+        let is_held = async || (door.fired(point).await > before).then_some(());
+        // A success is no failure to reach the point: the money is captured after the answer.
+        let has_failed = async { !sent.await.unwrap().is_some_and(|reply| reply.is_success()) };
+        tokio::select! {
+            () = eventually(DEADLINE, point, is_held) => Some(()),
+            true = has_failed => is_held().await,
         }
-        is_held.then_some(())
     })
     .await;
 }
@@ -56,7 +57,7 @@ async fn a_purchase_whose_lock_service_is_gone_after_a_restart_is_rejected_unles
     let mut purchases = Vec::new();
     for point in ["inventory.critical-section", "inventory.after-hold"] {
         let purchase = Purchase::prepare(door, point, "card_ok").await;
-        hold_at(door, point, purchase.request(door).header("lock-strategy", "etcd")).await;
+        retry_until_held_at(door, point, purchase.request(door).header("lock-strategy", "etcd")).await;
         purchases.push(purchase);
     }
     shop.kill().await;
@@ -64,7 +65,7 @@ async fn a_purchase_whose_lock_service_is_gone_after_a_restart_is_rejected_unles
     let _shop = start(dir.path(), &ports, QUICK_RECOVERY).await;
     let without_seats = purchases[0].end(door).await;
     assert_eq!([&without_seats["status"], &without_seats["reason"]], ["rejected", "strategy-unavailable"]);
-    let answer = send(purchases[0].request(door)).await.problem(422, "purchase-refused");
+    let answer = send_retrying(purchases[0].request(door)).await.problem(422, "purchase-refused");
     assert!(answer.body["detail"].as_str().unwrap().contains("--etcd-urls"), "{}", answer.body);
     assert_eq!(purchases[1].end(door).await["status"], "completed");
 }
@@ -81,7 +82,12 @@ async fn a_purchase_whose_lock_service_stays_down_is_rejected() {
         .chain([("ETCD_URLS", url.as_str())]);
     let mut shop = start(dir.path(), &ports, variables.clone()).await;
     let purchase = Purchase::prepare(door, "down", "card_ok").await;
-    hold_at(door, "inventory.critical-section", purchase.request(door).header("lock-strategy", "etcd")).await;
+    retry_until_held_at(
+        door,
+        "inventory.critical-section",
+        purchase.request(door).header("lock-strategy", "etcd"),
+    )
+    .await;
     shop.kill().await;
     etcd.kill().await;
 
@@ -104,22 +110,29 @@ async fn after_a_restart_with_an_earlier_clock_purchases_holds_and_payments_end(
         ["checkout.after-hold", "checkout.after-confirm", "billing.after-authorize", "billing.after-capture"]
     {
         let purchase = Purchase::prepare(door, point, "card_ok").await;
-        hold_at(door, point, purchase.request(door)).await;
+        retry_until_held_at(door, point, purchase.request(door)).await;
         purchases.push(purchase);
     }
     // A payment, a refund and a hold that no purchase will finish.
     let billing = |method, path: &str| door.request_on(ports.billing[0], method, path);
     let payment =
         json!({ "buyer": "ann", "amount": { "amount_minor": 100, "currency": "EUR" }, "card": "card_ok" });
-    hold_at(door, "billing.after-authorize", billing(Method::PUT, "/v1/payments/open").json(&payment)).await;
-    send(billing(Method::PUT, "/v1/payments/paid").json(&payment)).await.is(201);
-    send(billing(Method::POST, "/v1/payments/paid/capture")).await.is(200);
+    retry_until_held_at(
+        door,
+        "billing.after-authorize",
+        billing(Method::PUT, "/v1/payments/open").json(&payment),
+    )
+    .await;
+    send_retrying(billing(Method::PUT, "/v1/payments/paid").json(&payment)).await.is(201);
+    send_retrying(billing(Method::POST, "/v1/payments/paid/capture")).await.is(200);
     let refund = billing(Method::POST, "/v1/payments/paid/refunds").json(&json!({ "id": "refund" }));
-    hold_at(door, "gateway.before-charge", refund).await;
+    retry_until_held_at(door, "gateway.before-charge", refund).await;
     door.event("held", 1).await;
     let mut hold = cart("ann", "card_ok", &["held"]);
     hold["ttl_ms"] = 4000.into();
-    send(door.request_on(ports.inventory[0], Method::PUT, "/v1/holds/alone").json(&hold)).await.is(201);
+    send_retrying(door.request_on(ports.inventory[0], Method::PUT, "/v1/holds/alone").json(&hold))
+        .await
+        .is(201);
     shop.kill().await;
 
     clock.set(-3600);
@@ -129,7 +142,8 @@ async fn after_a_restart_with_an_earlier_clock_purchases_holds_and_payments_end(
     }
     eventually(ENDS_WITHIN, "the end of the hold, the payment and the refund", async || {
         let is_free = door.get("/v1/events/held").await.body["available"] == 1;
-        let is_settled = send(billing(Method::GET, "/v1/payments/open")).await.body["status"] == "authorized";
+        let is_settled =
+            send_retrying(billing(Method::GET, "/v1/payments/open")).await.body["status"] == "authorized";
         let is_refunded = door.ledger(vec![PaymentId::parse("paid").unwrap()]).await[0].refunded_minor == 100;
         (is_free && is_settled && is_refunded).then_some(())
     })
@@ -159,7 +173,7 @@ testkit::for_each_engine! {
         assert_eq!(refunded.end(&door).await["status"], "cancelled");
 
         let unanswered = Purchase { name: "no-answer".to_owned(), card: "card_expiring" };
-        let has_answer = async || Some(send(unanswered.request(&door)).await).filter(Reply::replayed);
+        let has_answer = async || Some(send_retrying(unanswered.request(&door)).await).filter(Reply::replayed);
         eventually(ENDS_WITHIN, "an answer", has_answer).await.problem(409, "purchase-cancelled");
         door.assert_shop_passes().await;
         shop.stop().await.unwrap();

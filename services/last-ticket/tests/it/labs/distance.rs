@@ -6,7 +6,7 @@ use testkit::{DEADLINE, Program, eventually};
 use super::answer_first::assert_answers_first;
 use super::{TOKENS, command, shop_with_a_race};
 use crate::support::AllInOne;
-use crate::support::door::send;
+use crate::support::door::send_retrying;
 
 async fn is_delayed(shop: &AllInOne) -> bool {
     let faults = shop.door.get("/v1/faults").await.body;
@@ -23,7 +23,7 @@ async fn lab_3_sells_every_seat_once_and_pays_a_round_trip_for_each_lock() {
     let end_help = async {
         eventually(DEADLINE, "the delay", async || is_delayed(&shop).await.then_some(())).await;
         let rule = shop.door.request(Method::DELETE, "/v1/faults/inventory.critical-section");
-        send(rule.bearer_auth(TOKENS[0].1)).await.is(204);
+        send_retrying(rule.bearer_auth(TOKENS[0].1)).await.is(204);
     };
     let run = tokio::join!(lab.kill_on_drop(true).output(), end_help).0.unwrap();
     let said = String::from_utf8_lossy(&run.stdout).split_whitespace().collect::<Vec<_>>().join(" ");

@@ -21,7 +21,7 @@ use service_kit::Secret;
 use testkit::{DEADLINE, StallWatch};
 
 use crate::support::AllInOne;
-use crate::support::door::send;
+use crate::support::door::send_retrying;
 
 /// The variables of a learner who has the tokens of [`guarded_shop`].
 const TOKENS: [(&str, &str); 2] = [
@@ -54,17 +54,17 @@ fn lab(args: &[&str]) -> Output {
 
 /// Runs a lab again, as a learner would, if the machine has stalled and the lab has missed its effect. For
 /// example, a call to the card gateway has timed out, and its retry has charged a third time.
-fn run_despite_stalls(lab: &mut Command) -> Output {
+fn run_retrying(lab: &mut Command) -> Output {
     const RUNS_MAX: u32 = 3;
     for _ in 1..RUNS_MAX {
         let watch = StallWatch::start();
         let run = lab.output().unwrap();
         let output = String::from_utf8_lossy(&run.stdout);
         let asks_for_another_run = output.contains("Run it again.") || output.contains("Repítelo.");
-        if !asks_for_another_run || !watch.has_seen_a_stall() {
+        if !asks_for_another_run || !watch.excuses("the lab has missed its effect") {
             return run;
         }
-        eprintln!("the machine has stalled during this run: {run:?}");
+        eprintln!("{run:?}");
     }
     lab.output().unwrap()
 }
@@ -77,7 +77,7 @@ fn shows_its_effect(args: &[&str]) -> String {
 
 #[track_caller]
 fn shows_its_effect_with(args: &[&str], variables: &[(&str, &str)]) -> String {
-    let run = run_despite_stalls(command(args).arg("--no-pause").envs(variables.iter().copied()));
+    let run = run_retrying(command(args).arg("--no-pause").envs(variables.iter().copied()));
     let (said, errors) = (String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
     eprintln!("{said}\n{errors}");
     assert_eq!(run.status.code(), Some(0));
@@ -95,7 +95,7 @@ fn shows_its_effect_with(args: &[&str], variables: &[(&str, &str)]) -> String {
 async fn shop_with_a_race() -> (AllInOne, String) {
     let (shop, url) = guarded_shop().await;
     let rule = shop.door.request(Method::PUT, "/v1/faults/inventory.critical-section");
-    send(rule.bearer_auth(TOKENS[0].1).json(&json!({ "effect": "delay=30ms" }))).await.is(200);
+    send_retrying(rule.bearer_auth(TOKENS[0].1).json(&json!({ "effect": "delay=30ms" }))).await.is(200);
     (shop, url)
 }
 

@@ -11,7 +11,7 @@ use ticketing_types::EventId;
 use ticketing_types::checkout::PurchaseStatus;
 
 use self::sales::{Sale, double_charges, races};
-use crate::support::door::{LASTING_SESSIONS, cart, send};
+use crate::support::door::{LASTING_SESSIONS, cart, send_retrying};
 use crate::support::programs::{Programs, Wiring};
 use crate::support::{AllInOne, Door};
 
@@ -127,7 +127,7 @@ async fn a_killed_service_hides_only_its_own_numbers_and_they_return_unchanged()
     door.event("later", 1).await;
     programs.kill(("gateway", 1)).await;
     let unpaid = door.purchase("later", &cart("eva", "card_declined", &["later"]));
-    let unpaid = tokio::spawn(send(unpaid.header("lock-strategy", "atomic")));
+    let unpaid = tokio::spawn(send_retrying(unpaid.header("lock-strategy", "atomic")));
     scrape_until(door, "a stalled purchase, and no charges", |series| {
         sums(series) == [Some(2), Some(1), None]
             && sum(series, "purchases_pending") >= Some(1)

@@ -5,7 +5,7 @@ use reqwest::RequestBuilder;
 use serde_json::{Value, json};
 use ticketing_types::EventId;
 
-use crate::support::door::{cart, send};
+use crate::support::door::{cart, send_retrying};
 use crate::support::{Door, Reply};
 
 /// The series that these sales raise in each run.
@@ -34,7 +34,8 @@ pub(super) async fn together(
     inside: u64,
 ) -> Vec<Reply> {
     let stop = door.breakpoint(&format!("{service}.critical-section")).await;
-    let sent: Vec<_> = requests.into_iter().map(|request| tokio::spawn(send(stop.holds(request)))).collect();
+    let sent: Vec<_> =
+        requests.into_iter().map(|request| tokio::spawn(send_retrying(stop.holds(request)))).collect();
     stop.reached_by(inside).await;
     stop.release().await;
     join_all(sent).await.into_iter().map(Result::unwrap).collect()
@@ -83,13 +84,13 @@ async fn race(door: &Door, number: usize, strategies: [&str; 2], then: Then) -> 
     };
     let racers = vec![buy("ana", strategies[0], &items), buy("ben", strategies[1], &items)];
     together(door, "inventory", racers, 2).await;
-    send(buy("eva", "raft", &items)).await;
+    send_retrying(buy("eva", "raft", &items)).await;
     if then != Then::Nothing {
         door.at_rest(&events[0]).await;
         door.cancel(&json!(door.checkout_book(&events[0]).await.purchases[0].id)).await;
     }
     if then == Then::CancelAndBuy {
-        send(buy("max", "atomic", &items[1..])).await;
+        send_retrying(buy("max", "atomic", &items[1..])).await;
     }
     events
 }
@@ -142,7 +143,7 @@ pub(super) async fn double_charges(door: &Door) -> Vec<Sale> {
                 let twice = buy(strategy).header("fault", "checkout.payment-request=duplicate");
                 together(door, "billing", vec![twice], 2).await
             }
-            LostReply => vec![send(buy(strategy)).await],
+            LostReply => vec![send_retrying(buy(strategy)).await],
         };
         sales.push(Sale { events, labels: format!("{label} {key}") });
     }

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Release;
 use crate::support::Door;
-use crate::support::door::{LOCK_WAIT, assert_kept, send};
+use crate::support::door::{LOCK_WAIT, assert_kept, send_retrying};
 
 /// A line of `purchases.jsonl`.
 #[derive(Deserialize)]
@@ -38,7 +38,7 @@ pub(super) async fn assert_shop_continues(dir: &Path, config: ShopConfig) {
     let door = Door::at(&config.ports);
     let shop = Shop::start(config, CancellationToken::new()).await.unwrap();
 
-    let cluster = door.ask_lock_leader(Method::GET, "/v1/cluster", |request| request).await.body;
+    let cluster = door.retry_at_lock_leader(Method::GET, "/v1/cluster", |request| request).await.body;
     assert!(identity.contains(cluster["cluster_id"].as_str().unwrap()), "another cluster: {cluster}");
     let purchases = recorded(dir);
     assert!(purchases.iter().any(|purchase| purchase.status == 0), "no purchase was interrupted");
@@ -49,8 +49,10 @@ pub(super) async fn assert_shop_continues(dir: &Path, config: ShopConfig) {
     // A stored cart may have more than 10 tickets, and a new one may not.
     let line = json!({"event_id": "gala", "quantity": 6});
     let large = json!({"buyer": "large-cart", "items": [line, line], "card": "card_ok"});
-    send(door.purchase("new", &large)).await.problem(400, "invalid-request");
-    send(door.request_on(door.ports().inventory[0], Method::PUT, "/v1/holds/new").json(&large)).await.is(400);
+    send_retrying(door.purchase("new", &large)).await.problem(400, "invalid-request");
+    send_retrying(door.request_on(door.ports().inventory[0], Method::PUT, "/v1/holds/new").json(&large))
+        .await
+        .is(400);
 
     // An old purchase can be cancelled, and an old cancellation does not count for the buyer's limit.
     let finished = purchase_of(&door, "finished").await;
@@ -59,7 +61,7 @@ pub(super) async fn assert_shop_continues(dir: &Path, config: ShopConfig) {
     for (event, status) in [("gala", 201), ("one-each", 201), ("locked", 201), ("one-seat", 409)] {
         let items = json!([{"event_id": event, "quantity": 1}]);
         let order = json!({"buyer": "cancelled", "items": items, "card": "card_ok"});
-        send(door.purchase(event, &order)).await.is(status);
+        send_retrying(door.purchase(event, &order)).await.is(status);
         // The audit also checks that the new fencing token is not below the stored ones.
         assert_kept(&door.at_rest(&EventId::parse(event).unwrap()).await);
     }
@@ -79,7 +81,7 @@ async fn ends_and_replays(door: &Door, recorded: &Recorded) {
 
     // A purchase that was interrupted during its capture is `completed` a moment before it has an answer.
     let again = eventually(DEADLINE, &format!("an answer for {buyer}"), async || {
-        let again = send(door.purchase(buyer, &recorded.request)).await;
+        let again = send_retrying(door.purchase(buyer, &recorded.request)).await;
         (again.slug() != "purchase-in-progress").then_some(again)
     })
     .await;
@@ -159,7 +161,7 @@ fn recorded(dir: &Path) -> Vec<Recorded> {
 async fn purchase_of(door: &Door, buyer: &str) -> Value {
     let list =
         door.request_on(door.ports().checkout[0], Method::GET, &format!("/v1/purchases?buyer={buyer}"));
-    let list = send(list).await.is(200).body;
+    let list = send_retrying(list).await.is(200).body;
     let [purchase] = list["purchases"].as_array().unwrap().as_slice() else { panic!("{buyer}: {list}") };
     purchase.clone()
 }

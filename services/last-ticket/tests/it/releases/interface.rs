@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::Release;
 use crate::support::SharedShop;
-use crate::support::door::send;
+use crate::support::door::send_retrying;
 
 pub(super) async fn no_route_or_field_is_gone(release: Release) {
     let (documents, shop) = (release.unpack("openapi"), SharedShop::join().await);
@@ -29,7 +29,7 @@ pub(super) async fn no_route_or_field_is_gone(release: Release) {
         let then = fs::read_to_string(documents.path().join(format!("{part}.json"))).unwrap();
         let then = offers(&then.parse().unwrap());
         assert!(then.iter().any(|offer| offer.contains(" answer.")), "no field of {part} was found");
-        let today = send(shop.door.request_on(port, Method::GET, "/openapi.json")).await.is(200);
+        let today = send_retrying(shop.door.request_on(port, Method::GET, "/openapi.json")).await.is(200);
         gone.extend(then.difference(&offers(&today.body)).map(|offer| format!("{part} {offer}")));
     }
     let removed = fs::read_to_string(release.file("removed.txt")).unwrap_or_default();

@@ -4,7 +4,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use crate::support::SharedShop;
-use crate::support::door::{assert_kept, send};
+use crate::support::door::{assert_kept, send_retrying};
 
 const JSON: &str = "application/json";
 const BUY: &str = "/v1/purchases";
@@ -149,7 +149,7 @@ async fn every_bad_body_is_refused_where_it_is_wrong() {
         let case = format!("{} {} {} {start}", row.method, row.path, row.content_type);
         let request = door.request(row.method, row.path).header("idempotency-key", format!("row-{at}"));
         let request = request.header("content-type", row.content_type).body(row.body);
-        let reply = send(request).await;
+        let reply = send_retrying(request).await;
         assert_eq!((reply.status, reply.slug()), (row.status, row.slug), "{case}: {}", reply.body);
         if let Some(pointer) = row.pointer {
             assert_eq!(reply.body["errors"][0]["pointer"], pointer, "{case}: {}", reply.body);
@@ -162,7 +162,7 @@ async fn every_bad_body_is_refused_where_it_is_wrong() {
     door.get("/v1/events/refused").await.problem(404, "event-not-found");
     // The key of an invalid request can be used again.
     let request = door.request(Method::POST, BUY).header("idempotency-key", "row-0");
-    send(request.header("content-type", JSON).body(good())).await.is(201);
+    send_retrying(request.header("content-type", JSON).body(good())).await.is(201);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -175,7 +175,7 @@ async fn two_lines_of_one_event_are_one_wish() {
             { "event_id": "small", "quantity": a }, { "event_id": "small", "quantity": b }
         ] })
     };
-    let short = send(door.purchase("six", &lines(3, 3))).await.problem(409, "sold-out");
+    let short = send_retrying(door.purchase("six", &lines(3, 3))).await.problem(409, "sold-out");
     assert_eq!(
         short.body["lines"],
         json!([
@@ -184,7 +184,7 @@ async fn two_lines_of_one_event_are_one_wish() {
     );
     door.assert_untouched(&event).await;
 
-    let sold = send(door.purchase("five", &lines(2, 3))).await.is(201);
+    let sold = send_retrying(door.purchase("five", &lines(2, 3))).await.is(201);
     assert_eq!(sold.body["tickets"].as_array().map(Vec::len), Some(5));
     let audit = door.at_rest(&event).await;
     assert_kept(&audit);
@@ -194,6 +194,6 @@ async fn two_lines_of_one_event_are_one_wish() {
     let five = json!({ "buyer": "bob", "card": "card_ok", "items": [
         { "event_id": "limited", "quantity": 2 }, { "event_id": "limited", "quantity": 3 }
     ] });
-    send(door.purchase("limit", &five)).await.problem(422, "limit-reached");
+    send_retrying(door.purchase("limit", &five)).await.problem(422, "limit-reached");
     door.assert_untouched(&limited).await;
 }

@@ -18,7 +18,7 @@ async fn opposite_carts_are_all_sold_without_a_deadlock() {
         0 => order(Strategy::Raft, "cart", index, &[(&a, 1), (&b, 1)]),
         _ => order(Strategy::Raft, "cart", index, &[(&b, 1), (&a, 1)]),
     });
-    let records = Crowd::release(&shop.door.shop, orders.collect(), Manner::UntilLocksAnswer).records().await;
+    let records = Crowd::release(&shop.door.shop, orders.collect(), Manner::RetryAfterStall).records().await;
     let sold = records.iter().filter(|record| record.answer.is_completed()).count();
     assert_eq!(sold as u32, CARTS, "{:?}", outcomes(&records));
     assert_eq!(records.iter().filter(|record| record.answer.tickets.len() == 2).count(), sold);

@@ -4,7 +4,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use crate::support::SharedShop;
-use crate::support::door::{cart, send};
+use crate::support::door::{cart, send_retrying};
 
 const HEADER: &str = "ignored-input";
 
@@ -39,12 +39,12 @@ async fn unknown_fields_are_named_and_the_request_is_executed() {
     );
 
     let mut order = cart("ignacio", "card_ok", &["ignored"]);
-    let sale = send(door.purchase("usual", &order)).await.is(201);
+    let sale = send_retrying(door.purchase("usual", &order)).await.is(201);
     assert_eq!(sale.header(HEADER), None);
     order["items"][0]["seat"] = json!("A1");
     for (key, status) in [("new", 201), ("usual", 201), ("over-the-limit", 422)] {
         assert_eq!(
-            send(door.purchase(key, &order)).await.is(status).header(HEADER),
+            send_retrying(door.purchase(key, &order)).await.is(status).header(HEADER),
             Some("/items/0/seat"),
             "{key}"
         );

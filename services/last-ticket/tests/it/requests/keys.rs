@@ -5,7 +5,7 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
 use crate::support::SharedShop;
-use crate::support::door::{assert_kept, send};
+use crate::support::door::{assert_kept, send_retrying};
 
 /// One ticket for the event `headers`.
 fn wish() -> Value {
@@ -39,7 +39,7 @@ async fn every_bad_header_is_refused() {
         ("an unknown fault", with_key("a").header("fault", "nonsense"), "invalid-request"),
     ];
     for (case, request, slug) in table {
-        let reply = send(request).await;
+        let reply = send_retrying(request).await;
         assert_eq!((reply.status, reply.slug()), (400, slug), "{case}: {}", reply.body);
         if slug == "unknown-strategy" {
             let known = reply.body["known"].as_array().expect("a list");
@@ -51,8 +51,8 @@ async fn every_bad_header_is_refused() {
 
     // The longest key is valid, and quotes are not part of it.
     let longest = "k".repeat(255);
-    let first = send(with_key(&longest)).await.is(201);
-    let again = send(with_key(&format!("\"{longest}\""))).await.is(201);
+    let first = send_retrying(with_key(&longest)).await.is(201);
+    let again = send_retrying(with_key(&format!("\"{longest}\""))).await.is(201);
     assert_eq!((again.header("idempotent-replayed"), &again.body), (Some("true"), &first.body));
 }
 
@@ -68,11 +68,11 @@ async fn a_key_stands_for_one_order_of_one_buyer() {
             "card": card
         })
     };
-    let buy = |key: &str, body: Value| send(door.purchase(key, &body));
+    let buy = |key: &str, body: Value| send_retrying(door.purchase(key, &body));
 
     // While the first purchase is in progress.
     let stop = door.breakpoint("checkout.after-hold").await;
-    let first = tokio::spawn(send(stop.holds(door.purchase("k", &order("bob", 1, "card_ok")))));
+    let first = tokio::spawn(send_retrying(stop.holds(door.purchase("k", &order("bob", 1, "card_ok")))));
     stop.reached_by(1).await;
     buy("k", order("bob", 2, "card_ok")).await.problem(422, "idempotency-key-reused");
     let running = buy("k", order("bob", 1, "card_ok")).await.problem(409, "purchase-in-progress");

@@ -22,7 +22,7 @@ async fn thirty_purchases_at_once_do_not_pass_a_limit_of_two() {
             ..order(strategy, "limit", index, &[(&event, 1)])
         });
         let records =
-            Crowd::release(&shop.door.shop, orders.collect(), Manner::UntilLocksAnswer).records().await;
+            Crowd::release(&shop.door.shop, orders.collect(), Manner::RetryAfterStall).records().await;
         let outcomes = outcomes(&records);
         // No seat is released here, so the two that fit are sold.
         assert_eq!(outcomes.get("201"), Some(&2), "{strategy}: {outcomes:?}");

@@ -8,7 +8,7 @@ use reqwest::Method;
 use serde_json::Value;
 
 use crate::support::SharedShop;
-use crate::support::door::send;
+use crate::support::door::send_retrying;
 
 const UPDATE: &str = "UPDATE_OPENAPI=1 cargo test --workspace --test it openapi_files::";
 
@@ -25,7 +25,8 @@ async fn each_service_serves_the_document_in_its_file() {
         ("gateway", ports.gateway),
         ("lock-node", ports.lock_clients[0]),
     ] {
-        let mut served = send(shop.door.request_on(port, Method::GET, "/openapi.json")).await.is(200).body;
+        let mut served =
+            send_retrying(shop.door.request_on(port, Method::GET, "/openapi.json")).await.is(200).body;
         // This is the address of the running shop.
         served.as_object_mut().unwrap().remove("servers");
         served.sort_all_objects();

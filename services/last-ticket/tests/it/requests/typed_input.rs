@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use ticketing_types::context::FAULT_POINTS;
 
 use crate::support::SharedShop;
-use crate::support::door::send;
+use crate::support::door::send_retrying;
 
 fn order(buyer: &str, event: &Value) -> Value {
     json!({
@@ -29,10 +29,13 @@ async fn other_spellings_are_the_same_event_and_the_same_buyer() {
     assert_eq!((&event["price"]["currency"], &event["max_per_buyer"]), (&json!("EUR"), &json!(1)));
 
     let buy = |key, buyer| door.purchase(key, &order(buyer, &event["id"])).header("lock-strategy", "Raft");
-    let first = send(buy("k", "José").header("fault", "inventory.after-hold=delay=0.01s")).await.is(201).body;
+    let first = send_retrying(buy("k", "José").header("fault", "inventory.after-hold=delay=0.01s"))
+        .await
+        .is(201)
+        .body;
     for buyer in ["José ", " José\u{a0}", "Jose\u{301}"] {
-        assert_eq!(send(buy("k", buyer)).await.body, first, "{buyer:?}");
-        send(buy("another", buyer)).await.problem(422, "limit-reached");
+        assert_eq!(send_retrying(buy("k", buyer)).await.body, first, "{buyer:?}");
+        send_retrying(buy("another", buyer)).await.problem(422, "limit-reached");
     }
 }
 
@@ -54,7 +57,7 @@ async fn what_would_be_misread_is_refused_with_its_cause() {
             "inventory.critical-section",
         ),
     ] {
-        let refusal = send(request).await.problem(400, "invalid-request").body;
+        let refusal = send_retrying(request).await.problem(400, "invalid-request").body;
         assert!(refusal["detail"].as_str().unwrap().contains(cause), "{refusal}");
     }
     door.assert_untouched(&event).await;

@@ -14,7 +14,7 @@ use serde_json::json;
 use tokio::process::Command;
 
 use crate::support::Door;
-use crate::support::door::send;
+use crate::support::door::send_retrying;
 
 /// Shorter than the time after which a shop that is not ready gives up.
 const REFUSED_WITHIN: Duration = Duration::from_secs(25);
@@ -30,5 +30,5 @@ async fn refusal(command: &mut Command) -> String {
 /// Buys one ticket of the event `gala`.
 async fn buy(door: &Door, buyer: &str) {
     let cart = json!({ "buyer": buyer, "items": [{ "event_id": "gala", "quantity": 1 }], "card": "card_ok" });
-    send(door.purchase("k", &cart)).await.is(201);
+    send_retrying(door.purchase("k", &cart)).await.is(201);
 }

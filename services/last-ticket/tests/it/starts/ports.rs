@@ -15,7 +15,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
 use super::{buy, refusal};
-use crate::support::door::{assert_kept, send};
+use crate::support::door::{assert_kept, send_retrying};
 use crate::support::program::{self};
 use crate::support::{Door, free_ports};
 
@@ -79,7 +79,7 @@ async fn cluster_at_its_ports(door: &Door) -> String {
     let mut id = String::new();
     for port in ports {
         let cluster = testkit::eventually(DEADLINE, "the node to know its cluster", async || {
-            let cluster = send(door.request_on(port, Method::GET, "/v1/cluster")).await.body;
+            let cluster = send_retrying(door.request_on(port, Method::GET, "/v1/cluster")).await.body;
             cluster["cluster_id"].is_string().then_some(cluster)
         })
         .await;

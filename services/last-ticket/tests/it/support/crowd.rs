@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use buyers::{Order, Record, Shop};
-use testkit::DEADLINE;
+use testkit::{DEADLINE, Retries, StallWatch};
 use ticketing_types::billing::Card;
 use ticketing_types::{Buyer, Cart, EventId, Line, Quantity, Strategy};
 use tokio::sync::{Barrier, watch};
@@ -18,16 +18,19 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The label of the answer to a purchase during a long election. Nothing was done.
 pub(crate) const LOCK_UNAVAILABLE: &str = "503 lock-unavailable";
+/// A burst provokes this answer from a strategy without a queue: other buyers were faster in each try.
+pub(crate) const CONTENDED: &str = "503 contended";
 
 /// How the buyers behave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Manner {
     /// One request each.
     Once,
-    /// One request each, but a buyer retries if the lock cluster did not answer, as during an election.
-    UntilLocksAnswer,
-    /// Each buyer retries under the same key until the answer is final.
-    UntilKnown,
+    /// One request each, but a buyer retries if the lock cluster did not answer after a stall.
+    RetryAfterStall,
+    /// Each buyer retries under the same key until the answer is final. This is for a test that provokes
+    /// other answers, for example by killing a service.
+    RetryUntilKnown,
 }
 
 /// Buyers in progress.
@@ -67,25 +70,38 @@ impl Crowd {
 async fn buy(shop: &Shop, order: &Order, manner: Manner, sold: &watch::Sender<u64>) -> Vec<Record> {
     let started = Instant::now();
     let mut records = Vec::new();
+    let mut retries = Retries::start();
     for attempt in 0.. {
         let sent = Instant::now();
         let answer = shop.buy(order, PATIENCE).await;
         if answer.is_completed() {
             sold.send_modify(|sold| *sold += 1);
         }
-        let must_retry = match manner {
-            Manner::Once => false,
-            Manner::UntilLocksAnswer => answer.label() == LOCK_UNAVAILABLE,
-            Manner::UntilKnown => !answer.is_final(),
-        };
-        let pause = answer.retry_after_s.map_or(Duration::from_millis(100), Duration::from_secs);
-        records.push(Record::new(order, attempt, sent - started, sent.elapsed(), answer));
-        if !must_retry || started.elapsed() > DEADLINE {
+        let record = Record::new(order, attempt, sent - started, sent.elapsed(), answer);
+        let must_retry =
+            started.elapsed() < DEADLINE && waits_for_a_retry(manner, &record, &mut retries).await;
+        records.push(record);
+        if !must_retry {
             break;
         }
-        tokio::time::sleep(pause.min(PAUSE_MAX)).await;
     }
     records
+}
+
+/// Whether the buyer retries after this request. If so, returns after the pause before the retry.
+async fn waits_for_a_retry(manner: Manner, record: &Record, retries: &mut Retries) -> bool {
+    let answer = &record.answer;
+    let failure = format!("{} got {}", record.idempotency_key, answer.label());
+    match manner {
+        Manner::RetryAfterStall if answer.label() == LOCK_UNAVAILABLE => retries.excuses(&failure).await,
+        Manner::RetryUntilKnown if !answer.is_final() => {
+            eprintln!("repeated, because {failure}");
+            let pause = answer.retry_after_s.map_or(Duration::from_millis(100), Duration::from_secs);
+            tokio::time::sleep(pause.min(PAUSE_MAX)).await;
+            true
+        }
+        _ => false,
+    }
 }
 
 /// The order of buyer `index` of a group, with a card that works.
@@ -115,6 +131,15 @@ pub(crate) fn outcomes(records: &[Record]) -> BTreeMap<String, usize> {
         *outcomes.entry(record.answer.label()).or_insert(0) += 1;
     }
     outcomes
+}
+
+/// Fails if a buyer had to retry, although the machine has not stalled.
+#[track_caller]
+pub(crate) fn assert_retries_are_excused(records: &[Record], watch: &StallWatch) {
+    let needs_excuse = |record: &Record| !record.answer.is_final() && record.answer.label() != CONTENDED;
+    if records.iter().any(needs_excuse) {
+        assert!(watch.has_seen_a_stall(), "buyers had to retry without a stall: {:?}", outcomes(records));
+    }
 }
 
 /// Fails if a request has no answer, or one that contention must not cause (I9).

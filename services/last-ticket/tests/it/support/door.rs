@@ -1,5 +1,7 @@
 //! Requests to the front door, also invalid ones, and the records behind it: a test that only read the audit
 //! would trust it.
+//!
+//! Short forms such as [`Door::get`] use [`send_retrying`]. To see a refusal in any case, use [`send`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,14 +11,12 @@ use last_ticket::Ports;
 use reqwest::{Method, RequestBuilder};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use testkit::{Breakpoint, DEADLINE, eventually, http_client};
-pub(crate) use testkit::{Reply, send as send_once, try_send};
+use testkit::{Breakpoint, DEADLINE, eventually, http_client, repeat_until};
+pub(crate) use testkit::{Reply, send, send_retrying, try_send};
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::checkout::{CheckoutRecords, PurchaseStatus};
 use ticketing_types::gateway::{Ledger, LedgerLookup, LedgerTotals};
 use ticketing_types::{EventId, PaymentId};
-
-pub(crate) use super::retry::{send, send_while};
 
 /// For a test in which the shop must end each hold itself. After 60 seconds, a forgotten hold would expire.
 pub(crate) const BEFORE_HOLDS_EXPIRE: Duration = Duration::from_secs(40);
@@ -58,11 +58,11 @@ impl Door {
     }
 
     pub(crate) async fn post(&self, path: &str, body: &Value) -> Reply {
-        send(self.request(Method::POST, path).json(body)).await
+        send_retrying(self.request(Method::POST, path).json(body)).await
     }
 
     pub(crate) async fn get(&self, path: &str) -> Reply {
-        send(self.request(Method::GET, path)).await
+        send_retrying(self.request(Method::GET, path)).await
     }
 
     /// Creates an event; tickets cost 49.00 EUR.
@@ -124,14 +124,14 @@ impl Door {
     /// Returns checkout's records of an event.
     pub(crate) async fn checkout_book(&self, event: &EventId) -> CheckoutRecords {
         let path = format!("/v1/audit-records/{event}");
-        read(send(self.request_on(self.ports.checkout[0], Method::GET, &path)).await.is(200))
+        read(send_retrying(self.request_on(self.ports.checkout[0], Method::GET, &path)).await.is(200))
     }
 
     /// Returns the gateway's ledger of these payments.
     pub(crate) async fn ledger(&self, references: Vec<PaymentId>) -> Vec<LedgerTotals> {
         let lookup = self.request_on(self.ports.gateway, Method::POST, "/v1/ledger/lookup");
         let lookup = lookup.json(&LedgerLookup { references });
-        let ledger: Ledger = read(send(lookup).await.is(200));
+        let ledger: Ledger = read(send_retrying(lookup).await.is(200));
         ledger.totals
     }
 
@@ -172,7 +172,8 @@ impl Door {
 
     /// Asks to cancel a purchase.
     pub(crate) async fn cancel(&self, id: &Value) -> Reply {
-        send(self.request(Method::POST, &format!("/v1/purchases/{}/cancel", id.as_str().unwrap()))).await
+        send_retrying(self.request(Method::POST, &format!("/v1/purchases/{}/cancel", id.as_str().unwrap())))
+            .await
     }
 
     /// Arms a fault point in all instances.
@@ -184,7 +185,7 @@ impl Door {
     pub(crate) async fn fired(&self, point: &str) -> u64 {
         let mut fired = 0;
         for port in self.ports_of(point) {
-            let faults = send(self.request_on(*port, Method::GET, "/v1/faults")).await.is(200).body;
+            let faults = send_retrying(self.request_on(*port, Method::GET, "/v1/faults")).await.is(200).body;
             let view = faults["points"].as_array().unwrap().iter().find(|view| view["point"] == point);
             fired += view.unwrap()["fired"].as_u64().unwrap();
         }
@@ -207,15 +208,15 @@ impl Door {
         }
     }
 
-    /// Sends a request to the leader of the lock cluster, and again if an election was in the way.
+    /// Sends a request to the leader of the lock cluster, and again if a stall has caused an election.
     /// `complete` adds a body or headers.
-    pub(crate) async fn ask_lock_leader(
+    pub(crate) async fn retry_at_lock_leader(
         &self,
         method: Method,
         path: &str,
         complete: impl Fn(RequestBuilder) -> RequestBuilder,
     ) -> Reply {
-        eventually(DEADLINE, &format!("the lock cluster's leader to answer {method} {path}"), async || {
+        repeat_until(&format!("the lock cluster's leader answers {method} {path}"), async || {
             let port = self.ports.lock_clients[self.lock_leader().await as usize - 1];
             let reply = send(complete(self.request_on(port, method.clone(), path))).await;
             (!matches!(reply.slug(), "not-leader" | "no-leader" | "outcome-unknown")).then_some(reply)

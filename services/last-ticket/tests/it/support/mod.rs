@@ -9,15 +9,12 @@
 //! | [`programs`] | every service as a separate program, to kill them one by one |
 //! | [`door`] | requests to the front door, and the records behind it |
 //! | [`crowd`] | buyers who buy at the same time |
-//! | [`retry`] | repeats a request that was refused because a server was late |
-//! | [`stalls`] | notices that the machine has stood still |
 
 pub(crate) mod all_in_one;
 pub(crate) mod crowd;
 pub(crate) mod door;
 pub(crate) mod program;
 pub(crate) mod programs;
-mod retry;
 pub(crate) mod shared;
 pub(crate) mod started;
 

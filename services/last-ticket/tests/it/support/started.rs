@@ -59,15 +59,15 @@ impl Started {
     }
 }
 
-/// Whether [`paste`] can work. If it cannot, the test is reported as skipped.
+/// Whether [`paste_retrying`] can work. If it cannot, the test is reported as skipped.
 pub(crate) fn can_paste() -> bool {
     [testkit::Tool::BASH, testkit::Tool::CURL].iter().all(|tool| tool.find().is_some())
 }
 
 /// Runs a curl command in bash. Returns the status and the body of the answer.
-/// Repeats it if the lock cluster did not answer, as during an election.
-pub(crate) async fn paste(command: &str, presenter_token: &str) -> (u16, Value) {
-    testkit::eventually(DEADLINE, "the lock cluster to answer", async || {
+/// Repeats it if the lock cluster did not answer after a stall of the machine.
+pub(crate) async fn paste_retrying(command: &str, presenter_token: &str) -> (u16, Value) {
+    testkit::repeat_until("the lock cluster answers", async || {
         let (status, body) = paste_once(command, presenter_token).await;
         (body["type"] != "/problems/lock-unavailable").then_some((status, body))
     })
