@@ -69,3 +69,4 @@ release!(of_f5e0f62, "f5e0f62");
 release!(of_66f674d, "66f674d");
 release!(of_6293b5d, "6293b5d");
 release!(of_a53a03f, "a53a03f");
+release!(of_6bdbf38, "6bdbf38");
