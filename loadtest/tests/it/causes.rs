@@ -125,6 +125,7 @@ async fn the_lock_alone_fails(service: &str, experiment: &str, damage: &str) -> 
     shop
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_lock_alone_fails_in_inventory_if_its_instances_lock_in_different_clusters() {
     let shop = the_lock_alone_fails("inventory", "last-tickets", "oversold").await;
@@ -132,6 +133,7 @@ async fn the_lock_alone_fails_in_inventory_if_its_instances_lock_in_different_cl
     assert!(checked["refused_writes"]["inventory"].as_u64().unwrap() > 0, "the check has done the work");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_lock_alone_fails_in_checkout_if_its_instances_lock_in_different_clusters() {
     the_lock_alone_fails("checkout", "double-click", "double_charged").await;
@@ -143,6 +145,7 @@ async fn the_lock_alone_fails_in_billing_if_its_instances_lock_in_different_clus
     the_lock_alone_fails("billing", "delivered-twice", "double_charged").await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_service_without_a_lock_cluster_is_not_counted_as_a_lock() {
     let shop = Programs::start(|service, _, clusters| match service {
@@ -156,6 +159,7 @@ async fn a_service_without_a_lock_cluster_is_not_counted_as_a_lock() {
     assert!(text.contains("has not used the charge strategy raft-unfenced"));
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_shop_without_faults_skips_the_experiments_that_need_one() {
     let shop = Programs::start(|_, _, clusters| format!("--lock-urls {}", clusters[0])).await;

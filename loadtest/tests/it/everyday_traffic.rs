@@ -6,6 +6,7 @@ use crate::{for_each_at_once, has_row, loadtest, report, says};
 
 const SHORT: &str = "compare --experiments traffic --quick --rates 100";
 
+#[thorough::only]
 #[tokio::test]
 async fn traffic_fails_if_the_lock_is_broken_and_is_unknown_if_the_shop_does_not_keep_up() {
     let cases = [(Defect::SellsForever, 1, "fail"), (Defect::IsBusyAtFirst, 2, "unknown")];

@@ -28,6 +28,7 @@ async fn wait_for_cut(shop: &Shop, is_wanted: bool) {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_sale_continues_under_a_new_leader_and_the_old_one_is_reconnected() {
     let ((target, words), out) = (start().await, tempfile::tempdir().unwrap());

@@ -43,6 +43,7 @@ async fn with_closed_outputs_a_comparison_writes_its_report_and_gives_its_status
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn with_closed_outputs_a_sale_gives_its_status() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
@@ -52,6 +53,7 @@ async fn with_closed_outputs_a_sale_gives_its_status() {
     assert_eq!(end_of(run, None).await.status.code(), Some(4));
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn with_stalled_outputs_a_comparison_writes_its_report_and_waits_for_the_reader_or_a_signal() {
     let compare = async |signal: Option<&str>| {
@@ -102,6 +104,7 @@ async fn a_slow_reader_gets_every_line() {
     assert!(end_of(run, None).await.status.success());
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn each_line_is_written_or_counted_as_dropped() {
     let out = tempfile::tempdir().unwrap();

@@ -38,6 +38,7 @@ async fn a_shop_that_does_not_name_its_profile_is_unknown() {
     assert_eq!(report(out.path())["profiles"], serde_json::json!({ "shop": "unknown", "loadtest": own() }));
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn throughput_names_the_profile_of_each_side() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
@@ -48,6 +49,7 @@ async fn throughput_names_the_profile_of_each_side() {
     assert!(names(&text, &format!("this unknown, against {}", own())));
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn each_round_of_a_comparison_has_a_new_shop_and_the_ratio_has_its_error() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());

@@ -107,6 +107,7 @@ async fn an_error_of_goose_names_the_flags() {
     );
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_variable_of_another_project_is_named_or_ignored() {
     let (out, port) = (tempfile::tempdir().unwrap(), testkit::free_ports(1)[0]);

@@ -37,6 +37,7 @@ async fn until_waiting(url: &str, count: &str) {
     eventually(DEADLINE, &format!("{count} waiting sessions"), has_count).await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn callers_that_give_up_behind_a_locked_table_cause_no_further_sessions() {
     let Some(database) = testkit::postgres().await else { return };

@@ -4,6 +4,7 @@ use service_db::per_service_url;
 
 use crate::support::{New, connect, owners, refusal};
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stray_slash_or_space_leads_to_the_same_data_or_to_a_refusal() {
     let Some(server) = testkit::postgres().await else { return };

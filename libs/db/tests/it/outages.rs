@@ -70,6 +70,7 @@ async fn a_session_that_was_idle_for_too_long_is_replaced() {
     works_after(&db, let_sessions_expire).await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_connection_that_a_proxy_has_closed_or_forgotten_is_replaced() {
     let check = async |cut, idle| {
@@ -161,6 +162,7 @@ async fn a_database_without_room_is_not_ready_until_a_write_succeeds() {
     db.ping().await.unwrap();
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_several_hosts_the_one_that_accepts_writes_is_used_also_after_a_failover() {
     const PORT: &str = "select inet_server_port()";
@@ -188,6 +190,7 @@ async fn of_several_hosts_the_one_that_accepts_writes_is_used_also_after_a_failo
     db.ping().await.unwrap();
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_role_that_cannot_write_is_not_ready_and_cannot_start() {
     let Some(database) = testkit::own_postgres().await else { return };

@@ -85,6 +85,7 @@ fn a_url_is_shown_without_its_password() {
     }
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn no_refusal_of_a_url_shows_its_password() {
     for seed in 0..100 {

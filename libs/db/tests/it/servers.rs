@@ -10,6 +10,7 @@ use tokio::net::TcpStream;
 
 use crate::support::{MIGRATIONS, New, address_of, ask, connect, refusal, run};
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_url_can_require_tls() {
     let (Some(db), Some(openssl)) = (testkit::own_postgres().await, Tool::OPENSSL.find()) else { return };
@@ -82,6 +83,7 @@ async fn a_certificate_of_version_1_is_refused_with_remedies_that_work(server: &
     eventually(DEADLINE, "a connection", async || Db::check(server.url(), MIGRATIONS).await.ok()).await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_role_without_createdb_learns_what_to_ask_for_and_then_works() {
     let Some(db) = testkit::own_postgres().await else { return };
@@ -144,6 +146,7 @@ async fn pgbouncer_is_named_as_the_cause_in_each_mode_and_nothing_is_changed() {
     assert_eq!(ask(db.url(), "select count(*)::text from pg_tables where schemaname = 'public'").await, "0");
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_database_is_created_in_utf8_also_on_a_latin1_server_and_without_the_database_postgres() {
     let Some(db) = testkit::own_postgres().await else { return };

@@ -7,6 +7,7 @@ use tokio::sync::Barrier;
 use crate::relay::Relay;
 use crate::support::{New, address_of, ask, connect, owners};
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_connections_follow_the_primary_and_none_returns_to_the_old_one() {
     let (Some(old), Some(new)) = tokio::join!(testkit::own_postgres(), testkit::own_postgres()) else {

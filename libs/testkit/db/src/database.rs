@@ -145,9 +145,15 @@ pub async fn each_engine() -> Vec<TestDb> {
 ///     }
 /// }
 /// ```
+///
+/// If the first line in the braces is `on_postgres: #[thorough::only];`, only the tests on PostgreSQL get
+/// that attribute.
 #[macro_export]
 macro_rules! for_each_engine {
-    ($($(#[$attr:meta])* async fn $name:ident($db:ident: $ty:ty) $body:block)+) => {$(
+    (
+        on_postgres: #[$on_postgres:meta];
+        $($(#[$attr:meta])* async fn $name:ident($db:ident: $ty:ty) $body:block)+
+    ) => {$(
         mod $name {
             #[allow(unused_imports)]
             use super::*;
@@ -161,6 +167,7 @@ macro_rules! for_each_engine {
             }
 
             $(#[$attr])*
+            #[$on_postgres]
             #[::tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn on_postgres() {
                 if let Some(db) = $crate::postgres().await {
@@ -169,4 +176,10 @@ macro_rules! for_each_engine {
             }
         }
     )+};
+    ($($(#[$attr:meta])* async fn $name:ident($db:ident: $ty:ty) $body:block)+) => {
+        $crate::for_each_engine! {
+            on_postgres: #[cfg(test)];
+            $($(#[$attr])* async fn $name($db: $ty) $body)+
+        }
+    };
 }

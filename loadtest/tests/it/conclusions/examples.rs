@@ -46,6 +46,7 @@ pub(super) async fn proxy(
     url
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_report_of_a_sale_shows_a_missed_count_of_the_audit() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
@@ -63,6 +64,7 @@ async fn the_report_of_a_sale_shows_a_missed_count_of_the_audit() {
     assert_eq!(text(out.path(), "again.html").matches("<svg").count(), 5, "it has the charts, too");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_report_of_a_comparison_shows_a_missed_latency() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
@@ -99,6 +101,7 @@ async fn a_script_that_fails_without_a_threshold_has_no_green_report() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn only_damage_excuses_the_missed_threshold_of_a_strategy_that_promises_nothing() {
     for_each_at_once(
@@ -115,6 +118,7 @@ async fn only_damage_excuses_the_missed_threshold_of_a_strategy_that_promises_no
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_sale_can_demand_that_there_are_no_errors() {
     for_each_at_once([(None, 0, "met"), (Some(Defect::IsBusyAtFirst), 2, "missed")], async |case| {

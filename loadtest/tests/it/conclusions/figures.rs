@@ -202,6 +202,7 @@ async fn check_script(seed: u64) {
     assert_eq!((page.matches("<svg").count(), page.matches("d=\"\"").count()), (4, 0), "no chart is empty");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_terminal_and_each_report_have_the_same_true_counts_rates_and_errors() {
     tokio::join!(for_each_at_once(0..SEEDS, check_sale), for_each_at_once(0..SEEDS, check_script));
@@ -226,6 +227,7 @@ async fn exceptions_in_iterations_prevent_a_pass_but_not_the_status_0() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_report_of_an_earlier_release_is_still_a_baseline_and_can_be_rendered() {
     let (toy, out) = (ToyShop::start(None).await, folder_with(""));

@@ -29,6 +29,7 @@ async fn another_server() -> String {
     url
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_comparison_that_cannot_reach_its_shop_replaces_the_green_report() {
     let (toy, out, (_port, stopped)) = (ToyShop::start(None).await, folder_with(""), stopped_shop());
@@ -65,6 +66,7 @@ async fn each_command_that_fails_early_writes_its_error_into_its_reports() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_run_that_is_interrupted_or_killed_leaves_no_green_report() {
     let sale = format!("sale --users 1 --run-time 10m --threshold oversold==0 {REPORTS} --target");
@@ -119,6 +121,7 @@ async fn a_mistyped_command_changes_no_report() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_report_that_is_also_the_baseline_keeps_its_figures_when_the_run_fails() {
     for_each_at_once(["r.json", "r.json.gz"], async |name| {
@@ -141,6 +144,7 @@ async fn a_report_that_is_also_the_baseline_keeps_its_figures_when_the_run_fails
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_script_can_open_the_export_of_its_previous_run() {
     let out = folder_with(
@@ -159,6 +163,7 @@ async fn a_script_can_open_the_export_of_its_previous_run() {
     }
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_link_stays_a_link_and_an_output_gets_one_report() {
     let out = folder_with("export default () => {}; export const handleSummary = () => ({});");
@@ -183,6 +188,7 @@ async fn a_report_that_cannot_be_written_fails_the_run_and_the_other_reports() {
     assert_eq!(agreed(out.path(), GOOSE).result(), ("incomplete", Some(255)));
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn reports_without_a_path_get_a_new_folder_with_the_logs_of_their_run() {
     let (toy, out) = (ToyShop::start(None).await, folder_with(""));

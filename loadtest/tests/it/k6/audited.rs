@@ -53,6 +53,7 @@ async fn create(shop: &Shop, id: &str, capacity: u32) {
     shop.create_event(&EventId::parse(id).unwrap(), id, capacity).await.unwrap();
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn an_event_that_existed_before_is_audited_and_its_earlier_damage_is_named_but_not_blamed() {
     let toy = ToyShop::start(Some(Defect::SellsForever)).await;
@@ -66,6 +67,7 @@ async fn an_event_that_existed_before_is_audited_and_its_earlier_damage_is_named
     assert!(words.contains("before this run, the audit of old said fail, with 25 oversold"));
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn each_event_of_a_cart_is_audited_wherever_it_was_made() {
     let target = start().await;
@@ -83,6 +85,7 @@ async fn each_event_of_a_cart_is_audited_wherever_it_was_made() {
     assert_eq!((status, words.contains("has bought nothing: 30 × 409 sold-out")), (Some(2), true));
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn purchases_that_are_turned_away_make_a_run_unknown() {
     let target = start().await;
@@ -127,6 +130,7 @@ async fn a_busy_shop_makes_a_run_unknown_unless_the_script_retries() {
     }
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_note_explains_a_verdict_that_the_numbers_do_not() {
     let target = start().await;
@@ -156,6 +160,7 @@ async fn a_note_explains_a_verdict_that_the_numbers_do_not() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_shop_that_dies_is_named_as_the_cause_in_a_few_lines() {
     let target = start().await;

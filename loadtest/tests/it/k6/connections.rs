@@ -98,16 +98,19 @@ async fn same_code(code: &str, server: &str, status: i32) {
     assert_same(&script(code).path().join("s.js"), &format!("-e BASE_URL={server}"), status, |_| true).await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_same_requests_are_repeated_when_the_server_closes_a_kept_alive_connection() {
     same_file("stale.js").await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_same_bodies_are_unpacked_and_the_same_are_failures() {
     same_file("encodings.js").await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn each_vu_has_its_own_connections() {
     let cases = ["", "noVUConnectionReuse: true", "noConnectionReuse: true"];
@@ -178,6 +181,7 @@ async fn a_report_counts_a_corrupt_body_as_a_failure() {
     assert_eq!(report["raw_metrics"]["requests"]["GET /bytes/200/ff"]["fail_count"], 1, "{report}");
 }
 
+#[thorough::only]
 #[tokio::test]
 #[cfg_attr(target_os = "macos", ignore = "needs SSL_CERT_FILE, and macOS uses its keychain")]
 async fn a_certificate_needs_a_known_issuer_unless_the_option_accepts_any() {

@@ -133,6 +133,7 @@ fn without_ids(line: &str) -> String {
     parts.fold(first, |line, part| format!("{line}/v1/audit/ID{}", &part[part.find('\'').unwrap()..]))
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_files_have_the_metrics_fields_tags_and_counts_of_k6() {
     let (own, echo) = (script(TAGS), echo_server().await);
@@ -160,6 +161,7 @@ async fn the_files_have_the_metrics_fields_tags_and_counts_of_k6() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn counts_and_percentiles_from_the_files_equal_those_of_the_summary() {
     let folder = script(
@@ -215,6 +217,7 @@ async fn counts_and_percentiles_from_the_files_equal_those_of_the_summary() {
     assert_eq!(summary["metrics"]["http_req_sending"]["values"]["count"], 150);
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_file_grows_during_the_test_and_is_whole_after_ctrl_c() {
     let folder = script("export const options = { duration: '10m' }; export default () => sleep(0.01);");
@@ -231,6 +234,7 @@ async fn a_file_grows_during_the_test_and_is_whole_after_ctrl_c() {
     }
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_slow_reader_gets_each_sample_from_the_standard_output() {
     let folder = script(
@@ -253,6 +257,7 @@ async fn a_slow_reader_gets_each_sample_from_the_standard_output() {
     assert!(end_of(test, None).await.status.success());
 }
 
+#[thorough::only]
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
 async fn a_full_disk_fails_the_run_and_says_so() {
@@ -274,6 +279,7 @@ async fn a_full_disk_fails_the_run_and_says_so() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn each_way_to_name_an_output_works_and_a_wrong_one_is_refused_before_the_first_iteration() {
     let cases = [

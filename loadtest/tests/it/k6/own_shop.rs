@@ -6,6 +6,7 @@ use crate::{command, for_each_at_once, loadtest, run};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/own-shop.js");
 
+#[thorough::only]
 #[tokio::test]
 async fn both_programs_give_the_verdict_and_miss_a_threshold_unless_it_is_a_pass() {
     let correct = Traits { ids: Ids::Text, refusal: Refusal::OkInOtherWords, ..CORRECT };
@@ -34,6 +35,7 @@ async fn both_programs_give_the_verdict_and_miss_a_threshold_unless_it_is_a_pass
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_shop_that_is_down_fails_also_under_k6() {
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
@@ -42,6 +44,7 @@ async fn a_shop_that_is_down_fails_also_under_k6() {
     assert_same(SCRIPT.as_ref(), &flags, 99, |_| true).await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn variables_set_the_body_and_the_headers_of_each_buyer() {
     let cases = [
@@ -71,6 +74,7 @@ async fn variables_set_the_body_and_the_headers_of_each_buyer() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_wrong_variable_is_named_and_nothing_is_bought() {
     let shop = Shop::start(Traits { seats: 1, ..CORRECT }).await;
@@ -95,6 +99,7 @@ async fn a_wrong_variable_is_named_and_nothing_is_bought() {
     assert!(shop.requests.lock().unwrap().is_empty());
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_command_for_our_shop_points_to_this_script_if_the_server_is_another_one() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -92,6 +92,7 @@ async fn the_life_cycle_passes_the_same_data() {
     same_file("life-cycle.js", 0).await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn modules_return_the_same_and_a_later_scenario_reuses_the_vu() {
     same_file("modules.js", 0).await;
@@ -140,6 +141,7 @@ async fn options_and_flags_mean_the_same() {
     same_options(0.0, &cases).await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_test_ends_early_with_the_same_status() {
     let cases = [

@@ -26,6 +26,7 @@ const PLAIN: &str = "
       if (__ENV.THROW) throw 1;
     };";
 
+#[thorough::only]
 #[tokio::test]
 async fn the_scripts_of_this_repository_give_the_same_results_as_under_k6() {
     let target = crate::real_shop().await;
@@ -105,6 +106,7 @@ async fn a_comparison_passes_only_if_the_script_has_tested_the_strategy() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn many_buyers_lose_no_purchase_when_new_connections_are_closed() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());

@@ -203,6 +203,7 @@ async fn an_overlap_in_an_earlier_step_is_enough_but_one_in_setup_is_not() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn requests_that_still_wait_when_their_scenario_ends_are_in_the_evidence() {
     let code = "export default () => (__VU === 1 ? sleep(600) : send('buy', 'buy'));";
@@ -211,6 +212,7 @@ async fn requests_that_still_wait_when_their_scenario_ends_are_in_the_evidence()
     assert_eq!(run.summary["meeting_points"][0]["requests"], 3);
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn an_arrival_rate_does_not_wait_for_its_idle_vus() {
     let scenario = "executor: 'constant-arrival-rate', maxDuration: undefined, rate: 2, duration: '1s', \

@@ -37,6 +37,7 @@ fn in_turn(purchase: usize, answers: &[(usize, u16, &str)]) -> (u16, String) {
     (*status, (*text).to_owned())
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn an_answer_with_the_text_of_a_sale_is_a_sale() {
     let both = ["--sold-text=yours", "--refused-text=none remain"];
@@ -80,6 +81,7 @@ async fn an_answer_with_the_text_of_a_sale_is_a_sale() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_sale_with_other_words_does_not_cost_the_last_seat() {
     let answer: Answer =
@@ -88,6 +90,7 @@ async fn a_sale_with_other_words_does_not_cost_the_last_seat() {
     assert!(exit == 0 && text.contains("contested once"), "{text}");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_rush_at_several_seats_is_no_pass() {
     // The shop refuses one buyer of the crowd, and also the lone buyer after it.
@@ -97,6 +100,7 @@ async fn a_rush_at_several_seats_is_no_pass() {
     assert!(exit == 2 && text.contains("2 free seats instead of one"), "{text}");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn advice_names_only_what_the_run_has_seen() {
     let dies: Answer = |n, _| in_turn(n, &[(3, 200, "Booked"), (99, 0, "")]);
@@ -126,6 +130,7 @@ async fn advice_names_only_what_the_run_has_seen() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_suggested_text_is_no_name_of_a_buyer() {
     let sent: Answer = |n, body| match n {

@@ -31,6 +31,7 @@ async fn race(
     loadtest(words.trim(), "/".as_ref()).await
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_sale_is_told_from_a_similar_refusal() {
     let shops: [Answers; 10] = [
@@ -71,6 +72,7 @@ async fn a_third_shape_is_unknown_until_its_flag_is_pasted() {
     assert!(exit == Some(1) && text.contains("sold 4 tickets"), "{text}");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn an_answer_that_differs_from_a_sale_only_by_a_code_or_a_missing_id_is_unknown() {
     let shops = [(r#"{"updated":1}"#, r#"{"updated":0}"#), (r#"{"order":#}"#, r#"{"order":0}"#)];
@@ -81,6 +83,7 @@ async fn an_answer_that_differs_from_a_sale_only_by_a_code_or_a_missing_id_is_un
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_shop_that_never_refuses_or_decides_later_is_unknown_unless_a_sale_is_named() {
     let cases = [

@@ -35,6 +35,7 @@ async fn the_number_of_a_command_decides() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn an_unclear_count_is_refused_before_the_first_purchase_and_shows_no_password() {
     let shop = Shop::start(ONE_SEAT).await;
@@ -55,6 +56,7 @@ async fn an_unclear_count_is_refused_before_the_first_purchase_and_shows_no_pass
     assert!(shop.requests.lock().unwrap().is_empty());
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn only_the_origin_of_the_purchase_gets_the_cookie() {
     for_each_at_once([true, false], async |is_same_origin| {
@@ -69,6 +71,7 @@ async fn only_the_origin_of_the_purchase_gets_the_cookie() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_count_is_read_until_it_is_stable() {
     let shop = Shop::start(Traits { stock: Stock::Race, ..ONE_SEAT }).await;
@@ -77,6 +80,7 @@ async fn the_count_is_read_until_it_is_stable() {
     assert!(exit == Some(1) && text.contains("sold 4 tickets"), "{text}");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_repeats_stop_at_the_first_second_ticket_with_and_without_a_count() {
     for_each_at_once([true, false], async |has_count| {

@@ -5,6 +5,7 @@ use crate::{command, for_each_at_once, loadtest, run};
 
 const ONE_SEAT: Traits = Traits { seats: 1, ..CORRECT };
 
+#[thorough::only]
 #[tokio::test]
 async fn the_flags_of_curl_describe_the_purchase_and_other_variables_do_not() {
     let cases = [
@@ -32,6 +33,7 @@ async fn the_flags_of_curl_describe_the_purchase_and_other_variables_do_not() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_request_that_is_copied_from_a_browser_is_sent_as_curl_sends_it() {
     let cases = [
@@ -84,6 +86,7 @@ async fn init_fails_if_a_folder_has_the_name_of_a_module() {
     assert!(status == Some(3) && !text.contains("Wrote"), "{text}");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_script_with_other_modules_runs_with_a_warning() {
     for_each_at_once(["", "// another release"], async |change| {
@@ -133,6 +136,7 @@ async fn a_wrong_flag_is_named_and_nothing_is_bought() {
     assert!(shop.requests.lock().unwrap().is_empty());
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn buyers_who_each_want_another_seat_prove_nothing() {
     let shop = Shop::start(ONE_SEAT).await;
@@ -141,6 +145,7 @@ async fn buyers_who_each_want_another_seat_prove_nothing() {
     assert!(status == Some(2) && text.contains("Write {seat}"), "{text}");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn init_writes_a_script_for_more_steps_and_overwrites_none() {
     let login = "prepare(buyer) { buyer.post(`/login/${buyer.number}`); },";

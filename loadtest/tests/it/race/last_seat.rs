@@ -24,6 +24,7 @@ async fn check_twins(racy: Plan, safe: Write, flags: &[&str]) {
     );
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_generated_shop_with_few_workers_passes_only_if_it_is_safe() {
     for_each_at_once(0..if thorough::enabled!() { 8 } else { 2 }, async |seed| {
@@ -48,6 +49,7 @@ async fn all_shops_with_few_workers_pass_only_if_they_are_safe() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn seats_that_go_in_full_turns_of_the_workers_do_not_hide_the_race() {
     // After the first buyer, three workers would sell the other three seats in one turn.
@@ -68,6 +70,7 @@ async fn a_lost_update_is_found_although_the_last_seat_is_safe() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_shop_with_other_seats_than_the_flag_says_does_not_pass() {
     let cases =

@@ -21,6 +21,7 @@ async fn expect(traits: Traits, has_count: bool, status: i32, words: &str) {
     assert!(exit == status && text.replace('\n', " ").contains(words), "{traits:?}\n{text}");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_count_with_one_row_for_each_seat_does_not_hide_a_seat_that_was_sold_twice() {
     tokio::join!(
@@ -31,6 +32,7 @@ async fn a_count_with_one_row_for_each_seat_does_not_hide_a_seat_that_was_sold_t
     );
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_shop_does_not_pass_if_errors_after_a_sale_can_hide_an_oversell() {
     let always = Traits { trouble: Trouble::FailsAfterSale, ..OVERWRITES };
@@ -43,6 +45,7 @@ async fn a_shop_does_not_pass_if_errors_after_a_sale_can_hide_an_oversell() {
     );
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_count_that_includes_a_waiting_list_accuses_only_a_shop_whose_answers_show_an_oversell() {
     let right = Traits { rows: Rows::WithWaitingList, ..CORRECT };
@@ -52,6 +55,7 @@ async fn a_count_that_includes_a_waiting_list_accuses_only_a_shop_whose_answers_
     );
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_buyer_who_is_refused_for_another_reason_has_not_competed() {
     let stops_bots = Traits { stock: Stock::Race, trouble: Trouble::StopsBots(403), ..CORRECT };
@@ -72,12 +76,14 @@ async fn a_buyer_who_is_refused_for_another_reason_has_not_competed() {
     );
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_rush_without_a_free_seat_does_not_rule_out_an_oversell() {
     let traits = Traits { seats: 2, keys: Keys::Ignores, stock: Stock::Race, ..CORRECT };
     expect(traits, true, 1, "An oversell was not tested").await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_shop_that_queues_its_orders_passes_with_a_202_or_with_the_flag() {
     let cases = [
@@ -115,6 +121,7 @@ async fn race_with(answer: fn() -> Response) -> (usize, String) {
     (purchases.load(Ordering::Relaxed), text.replace('\n', " "))
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_run_stops_after_one_retry_if_the_first_purchase_gets_an_error() {
     let (purchases, text) =
@@ -123,6 +130,7 @@ async fn a_run_stops_after_one_retry_if_the_first_purchase_gets_an_error() {
     assert!(text.contains("answered: 500 no such table") && !text.contains("--seats"), "{text}");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_refused_first_purchase_shows_the_missing_field_and_no_advice_to_count() {
     let (purchases, text) = race_with(|| {
@@ -137,6 +145,7 @@ async fn a_refused_first_purchase_shows_the_missing_field_and_no_advice_to_count
     assert_eq!(purchases, 1);
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_redirect_to_a_login_page_is_reported_as_a_login() {
     let answers: [fn() -> Response; 2] =

@@ -8,6 +8,7 @@ use crate::{for_each_at_once, loadtest};
 const SAFE: Plan = Plan { write: Write::Atomic, race: Duration::ZERO, ..RACY };
 const ROUNDS: [&str; 3] = ["--rounds=3", "--reset=SHOP/reset", "--twice=0"];
 
+#[thorough::only]
 #[tokio::test]
 async fn a_pass_says_how_often_the_last_seat_was_contested() {
     let cases = [
@@ -25,6 +26,7 @@ async fn a_pass_says_how_often_the_last_seat_was_contested() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_first_oversell_ends_the_run_and_its_tickets_stay() {
     // Only the rush of round 2 has more buyers than seats while several are free.
@@ -37,6 +39,7 @@ async fn the_first_oversell_ends_the_run_and_its_tickets_stay() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_shop_that_caches_its_stock_is_oversold_in_one_run_and_also_in_rounds() {
     let shop = Shop::start(Plan { write: Write::Cached, ..SAFE }).await;
@@ -49,6 +52,7 @@ async fn a_shop_that_caches_its_stock_is_oversold_in_one_run_and_also_in_rounds(
     }
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_shop_that_shows_a_buyer_the_same_ticket_again_needs_no_count_if_its_reset_works() {
     for_each_at_once([(SAFE, 0), (Plan { workers: 8, ..RACY }, 1)], async |(plan, status)| {
@@ -59,6 +63,7 @@ async fn a_shop_that_shows_a_buyer_the_same_ticket_again_needs_no_count_if_its_r
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_wrong_reset_gives_neither_a_pass_nor_an_oversell() {
     let cases = [
@@ -86,6 +91,7 @@ async fn a_wrong_reset_gives_neither_a_pass_nor_an_oversell() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_count_shows_that_a_ticket_which_the_reset_has_kept_is_not_a_new_one() {
     let shop =
@@ -94,6 +100,7 @@ async fn a_count_shows_that_a_ticket_which_the_reset_has_kept_is_not_a_new_one()
     assert!(exit == 2 && text.contains("Round 1 of 1") && text.contains("1 ticket, but 2 sales"), "{text}");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_sale_that_begins_only_after_the_rush_is_no_pass() {
     let shop = Shop::start(Plan { reset: Reset::Late, seats: 1, ..SAFE }).await;
@@ -101,6 +108,7 @@ async fn a_sale_that_begins_only_after_the_rush_is_no_pass() {
     assert!(exit == 2 && text.contains("Is the reset late?"), "{text}");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_command_resets_the_shop_and_shows_no_password() {
     let cases = [
@@ -116,6 +124,7 @@ async fn a_command_resets_the_shop_and_shows_no_password() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_reset_of_a_script_runs_before_each_round() {
     let (shop, folder) = (Shop::start(SAFE).await, tempfile::tempdir().unwrap());

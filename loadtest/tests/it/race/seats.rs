@@ -49,6 +49,7 @@ async fn expect(sale: &'static str, seats: &[u8], flags: &str, status: i32, word
     assert!(exit == Some(status) && says(&text, words), "{sale} {seats:?} {flags}\n{text}");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn one_seat_for_several_buyers_is_unknown_until_its_field_is_named_and_the_safe_twin_passes() {
     for_each_at_once(["", COUNT, ROUNDS], async |flags| {
@@ -62,6 +63,7 @@ async fn one_seat_for_several_buyers_is_unknown_until_its_field_is_named_and_the
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_generated_hall_passes_only_if_its_seats_differ() {
     let sales = [
@@ -93,6 +95,7 @@ async fn a_generated_hall_passes_only_if_its_seats_differ() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn only_the_fields_of_a_seat_are_compared() {
     let no_seat = r#"{"id": ID, "seats": 1, "price_per_seat": 9, "seat_type": "A", "seat": null,
@@ -110,6 +113,7 @@ async fn only_the_fields_of_a_seat_are_compared() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_hall_whose_rows_repeat_their_numbers_is_decided_by_both_fields() {
     let sale = r#"{"id": ID, "ticket": {"row": ROW, "seat": SEAT}}"#;

@@ -124,6 +124,7 @@ fn seeds_or(usual: &str) -> std::ops::Range<u64> {
     first.parse().unwrap()..end.parse().unwrap()
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_generated_shop_gets_a_true_verdict() {
     for_each_at_once(seeds(), async |seed| {
@@ -160,6 +161,7 @@ async fn a_generated_shop_gets_a_true_verdict() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_generated_shop_passes_only_if_buyers_competed_and_its_count_agrees() {
     let kinds = [
@@ -189,6 +191,7 @@ async fn a_generated_shop_passes_only_if_buyers_competed_and_its_count_agrees() 
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn rounds_say_no_less_about_a_generated_shop_than_one_run() {
     for_each_at_once(seeds_or(if thorough::enabled!() { "0..24" } else { "0..2" }), async |seed| {
@@ -224,6 +227,7 @@ async fn rounds_say_no_less_about_a_generated_shop_than_one_run() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_generated_safe_shop_passes_although_its_answers_repeat_a_row_a_price_and_a_quantity() {
     for_each_at_once(seeds_or(if thorough::enabled!() { "0..24" } else { "0..2" }), async |seed| {
@@ -236,6 +240,7 @@ async fn a_generated_safe_shop_passes_although_its_answers_repeat_a_row_a_price_
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_typical_shop_gets_its_sentence() {
     let without_keys = Traits { keys: Keys::Ignores, ..CORRECT };

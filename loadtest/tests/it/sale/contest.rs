@@ -11,6 +11,7 @@ async fn sale(defect: Option<Defect>, flags: &str) -> (Option<i32>, String, serd
     (status, text, report(out.path()))
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_sale_without_a_contest_is_untested_and_the_flags_that_it_names_make_it_a_test() {
     let cases = [
@@ -46,6 +47,7 @@ async fn a_sale_without_a_contest_is_untested_and_the_flags_that_it_names_make_i
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn one_user_who_buys_all_seats_has_tested_nothing_but_damage_needs_no_contest() {
     let cases = [(None, 0, "untested"), (Some(Defect::SellsForever), 1, "fail")];
@@ -58,6 +60,7 @@ async fn one_user_who_buys_all_seats_has_tested_nothing_but_damage_needs_no_cont
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_advice_names_a_throttle_that_keeps_the_buyers_apart() {
     let (_, _, report) = sale(None, "--users 4 --iterations 1 --throttle-requests 10").await;
@@ -66,6 +69,7 @@ async fn the_advice_names_a_throttle_that_keeps_the_buyers_apart() {
     );
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_flag_replaces_the_seats_of_a_script_also_with_the_value_of_its_default() {
     let cases = [("", None, 21), (" --capacity 100", None, 300), ("", Some("20"), 140)];

@@ -48,6 +48,7 @@ async fn the_threshold_on_double_charges_needs_a_buyer_who_has_bought_with_a_dou
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn only_without_the_lock_on_the_money_are_cards_charged_twice_as_often_as_the_ledger_says() {
     let (target, out) = (real_shop().await, tempfile::tempdir().unwrap());

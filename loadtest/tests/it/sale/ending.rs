@@ -43,6 +43,7 @@ async fn a_sale_first_says_what_happened_and_the_command_that_it_suggests_works(
     );
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn tickets_and_refusals_are_timed_apart_and_no_time_has_the_wait_for_a_rival() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
@@ -74,6 +75,7 @@ async fn tickets_and_refusals_are_timed_apart_and_no_time_has_the_wait_for_a_riv
     assert!(times.len() > 2 && times.iter().all(|ms| *ms < ticket.max(sold_out) + 1400.0), "{times:?}");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_threshold_on_the_rate_is_judged_by_the_rate_that_is_shown() {
     // The second plan has no steady stage.

@@ -81,6 +81,7 @@ async fn a_terminal_shows_the_tickets_pass_the_seats_and_ends_with_one_screen() 
     assert!(!text.contains("\"level\""), "goose has logged a line: {text}");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn in_a_terminal_details_add_the_tables_of_goose_and_quiet_draws_nothing() {
     let text = in_terminal("--iterations 1 --details --quiet --threshold max<0.001", None).await;
@@ -91,6 +92,7 @@ async fn in_a_terminal_details_add_the_tables_of_goose_and_quiet_draws_nothing()
     );
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_log_gets_a_plain_line_every_few_seconds() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
@@ -107,6 +109,7 @@ async fn a_log_gets_a_plain_line_every_few_seconds() {
     end_of(sale, Some("INT")).await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_dashboard_is_closed_by_default_needs_no_network_and_does_not_hold_up_the_result() {
     for_each_at_once(["sale --users 2 --run-time 2s --host", "run s.js --tag"], async |words| {

@@ -24,8 +24,17 @@ thread_local! {
 
 #[test]
 fn the_state_behaves_like_the_simple_model() {
+    compare_with_the_model(number("LOCK_CORE_CASES").unwrap_or(2_000) as u32);
+}
+
+#[thorough::only]
+#[test]
+fn the_state_behaves_like_the_simple_model_also_in_rare_cases() {
+    compare_with_the_model(10_000);
+}
+
+fn compare_with_the_model(cases: u32) {
     let seed = number("LOCK_CORE_SEED").unwrap_or(1);
-    let cases = number("LOCK_CORE_CASES").unwrap_or(10_000) as u32;
     println!("{cases} histories; repeat them with LOCK_CORE_SEED={seed} LOCK_CORE_CASES={cases}");
 
     // ChaCha would need more time than the test itself in a debug build.

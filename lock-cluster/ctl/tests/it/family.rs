@@ -108,6 +108,7 @@ async fn however_a_job_ends_none_of_its_processes_meets_the_next_holder() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stopped_job_keeps_its_lock() {
     let shell = Shell::start().await;
@@ -121,6 +122,7 @@ async fn a_stopped_job_keeps_its_lock() {
     assert_eq!(job.exit_code().await, Some(0));
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn whatever_its_input_is_a_command_can_ask_at_the_terminal_and_gets_each_signal_once() {
     let shell = Shell::start().await;

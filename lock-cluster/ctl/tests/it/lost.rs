@@ -87,6 +87,7 @@ async fn a_command_that_ignores_sigterm_is_gone_before_the_next_one_holds_the_lo
     assert_eq!(status.code(), Some(70));
 }
 
+#[thorough::only]
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_command_that_reads_from_a_terminal_is_killed_with_its_children_as_well() {

@@ -25,6 +25,7 @@ async fn status_and_members_are_printed_as_tables_and_as_json() {
     assert_eq!(shell.json(&["members", "list"]).await[0]["id"], 1);
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_succeeds_only_while_a_majority_runs() {
     let mut cluster = LockCluster::start(3).await;

@@ -46,6 +46,7 @@ async fn on_this_thread<T>(work: impl Future<Output = T>) -> (T, Duration) {
 }
 
 /// On one thread, as a node has by default.
+#[thorough::only]
 #[tokio::test]
 async fn a_large_snapshot_delays_no_other_task() {
     let state = large_state().snapshot();

@@ -170,6 +170,7 @@ async fn a_refused_copy_elects_no_leader_with_a_member_that_was_down() {
     live.restart_with(restored, vec![restored, 2, leader]).await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_that_have_moved_one_by_one_start_with_their_lists_after_the_third_was_replaced() {
     let mut live = Site::found().await;
@@ -218,11 +219,13 @@ async fn a_copy_whose_list_lacks_a_member_does_not_call_its_original_also_after_
     assert!(original.accept().now_or_never().is_none(), "the original was called");
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_trial_with_copies_at_other_ports_leaves_the_originals_alone() {
     operate(0, vec![Step::TryCopyFirst, Step::RestartAll]).await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_a_move_the_log_has_the_new_addresses_and_a_copy_can_use_the_old_ones() {
     let mut live = Site::found().await;
@@ -266,6 +269,7 @@ async fn a_copy_of_one_member_that_calls_the_others_gets_none_of_their_clients()
     }
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sample_of_generated_operations_stops_no_member_and_lowers_no_token() {
     operate_with(testkit::sample(SEEDS, if thorough::enabled!() { 12 } else { 2 })).await;

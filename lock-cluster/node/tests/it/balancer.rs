@@ -48,6 +48,7 @@ impl Balanced {
     }
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_find_the_leader_also_during_a_rolling_restart() {
     let mut balanced = Balanced::start().await;

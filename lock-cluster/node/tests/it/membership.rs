@@ -13,6 +13,7 @@ const SESSIONS: usize = if thorough::enabled!() { 50 } else { 5 };
 /// Grants between two changes: enough to know that each state of the cluster works.
 const A_WHILE: u64 = if thorough::enabled!() { 50 } else { 10 };
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_three_five_three_members_under_load_lose_no_session_and_grant_nothing_twice() {
     let mut cluster = Cluster::start_with_guests(1, 5).await;

@@ -20,6 +20,7 @@ fn assert_works(round_trips: [u64; 3], flushes: [u64; 3], loss: Loss, failover_m
     (1..=if thorough::enabled!() { 2 } else { 1 }).map(run).collect()
 }
 
+#[thorough::only]
 #[test]
 fn a_killed_leader_is_replaced_within_three_seconds_at_any_supported_distance() {
     for round_trips in [[2; 3], [80; 3], [150; 3], [300; 3], [2, 80, 2], [2, 2, 300]] {
@@ -27,6 +28,7 @@ fn a_killed_leader_is_replaced_within_three_seconds_at_any_supported_distance() 
     }
 }
 
+#[thorough::only]
 #[test]
 fn slow_disks_delay_an_election_but_do_not_prevent_it() {
     assert_works([2; 3], [0, 300, 0], Loss::Crash, 4_000);
@@ -34,6 +36,7 @@ fn slow_disks_delay_an_election_but_do_not_prevent_it() {
     assert_works([300; 3], [300; 3], Loss::Crash, 8_000);
 }
 
+#[thorough::only]
 #[test]
 fn a_command_does_not_wait_for_the_round_trips_of_other_commands() {
     for result in assert_works([150; 3], FAST, Loss::Crash, 4_000) {
@@ -42,12 +45,14 @@ fn a_command_does_not_wait_for_the_round_trips_of_other_commands() {
 }
 
 /// An election after a crash would take more than 2.2 seconds.
+#[thorough::only]
 #[test]
 fn a_distant_leader_that_stops_hands_over() {
     assert_works([300; 3], FAST, Loss::Stop, 1_800);
 }
 
 /// If the leader asked a second follower while the first writes its vote, they would split the votes.
+#[thorough::only]
 #[test]
 fn a_leader_that_stops_gives_a_slow_disk_time() {
     assert_works([2; 3], [300; 3], Loss::Stop, 2_600);
@@ -59,6 +64,7 @@ fn a_leader_that_sends_but_receives_nothing_is_replaced() {
 }
 
 /// Its heartbeats still come often enough for the followers, but each answer is too old to rely on.
+#[thorough::only]
 #[test]
 fn a_leader_whose_answers_are_all_too_late_is_replaced() {
     assert_works([2; 3], FAST, Loss::Far(Duration::from_millis(1_020)), 6_000);

@@ -2,6 +2,7 @@
 
 use lock_sim::{Plan, run};
 
+#[thorough::only]
 #[test]
 fn a_seed_repeats_bit_for_bit() {
     let seeds: &[u64] = if thorough::enabled!() { &[1, 7, 42] } else { &[1] };
@@ -13,6 +14,7 @@ fn a_seed_repeats_bit_for_bit() {
     }
 }
 
+#[thorough::only]
 #[test]
 fn keeping_the_text_changes_nothing() {
     let plan = Plan::new(3);
@@ -23,6 +25,7 @@ fn keeping_the_text_changes_nothing() {
     assert_eq!(told.lines.len() as u64, told.events);
 }
 
+#[thorough::only]
 #[test]
 fn another_seed_is_another_run() {
     assert_ne!(run(&Plan::new(1)).hash, run(&Plan::new(2)).hash);

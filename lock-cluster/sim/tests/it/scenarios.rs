@@ -6,6 +6,7 @@ use lock_sim::scenarios::{
     Loss, Mishap, distance, elections, hand_overs, keep_alives, stop_leader, unanswered_leader,
 };
 
+#[thorough::only]
 #[test]
 fn elections_every_half_ttl_end_no_live_session_and_spare_no_dead_one() {
     let runs = (1..=20).map(|seed| (seed, 3)).chain((21..=30).map(|seed| (seed, 5)));
@@ -36,6 +37,7 @@ fn an_acquire_that_has_to_wait_shares_the_log_entry_of_the_release_before_it() {
     assert!(entries <= 60, "50 hand-overs needed {entries} entries");
 }
 
+#[thorough::only]
 #[test]
 fn a_leader_that_stops_hands_over_also_if_any_follower_has_just_failed() {
     for nodes in [3, 5] {
@@ -65,6 +67,7 @@ fn a_new_leader_that_is_never_answered_is_soon_not_ready() {
 }
 
 /// A session with the default time to live survives two thirds of it without a commit.
+#[thorough::only]
 #[test]
 fn the_cluster_commits_again_after_large_messages_or_open_connections_are_lost() {
     for (loss, within_ms) in [(Loss::LargeMessages, 6_000), (Loss::Connections, 3_300)] {

@@ -1,5 +1,5 @@
-//! Three hundred seeds, in tests that run at the same time. The quick run tries a sample of them.
-//! For thousands: `lock-sim run --seeds 1..5000`.
+//! Three hundred seeds, in tests that run at the same time. Without `THOROUGH`, each test tries a fixed
+//! sample. For thousands: `lock-sim run --seeds 1..5000`.
 
 use std::ops::RangeInclusive;
 
@@ -28,31 +28,37 @@ fn assert_no_violations(seeds: RangeInclusive<u64>, nodes: u64) {
     assert!(counts["windows of history explained"] > counts["windows of history skipped"], "{counts:?}");
 }
 
+#[thorough::only]
 #[test]
 fn three_nodes_with_seeds_between_1_and_60() {
     assert_no_violations(1..=60, 3);
 }
 
+#[thorough::only]
 #[test]
 fn three_nodes_with_seeds_between_61_and_120() {
     assert_no_violations(61..=120, 3);
 }
 
+#[thorough::only]
 #[test]
 fn three_nodes_with_seeds_between_121_and_180() {
     assert_no_violations(121..=180, 3);
 }
 
+#[thorough::only]
 #[test]
 fn three_nodes_with_seeds_between_181_and_240() {
     assert_no_violations(181..=240, 3);
 }
 
+#[thorough::only]
 #[test]
 fn five_nodes_with_seeds_between_241_and_270() {
     assert_no_violations(241..=270, 5);
 }
 
+#[thorough::only]
 #[test]
 fn five_nodes_with_seeds_between_271_and_300() {
     assert_no_violations(271..=300, 5);

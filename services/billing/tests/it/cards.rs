@@ -9,6 +9,8 @@ use crate::support::{Ask, ONCE, Totals, World};
 const STRATEGIES: [&str; 4] = ["none", "process", "optimistic", "atomic"];
 
 testkit::for_each_engine! {
+    on_postgres: #[thorough::only];
+
     async fn every_card_that_pays_is_charged_once_with_stable_keys(db: TestDb) {
         let world = World::start(&db).await;
         let cards = ["card_ok", "card_slow", "card_lost_reply", "card_flaky"];
@@ -31,19 +33,6 @@ testkit::for_each_engine! {
             assert_eq!(world.ledger(&id).await, ONCE, "{id}");
         }))
         .await;
-        world.stop().await;
-    }
-
-    async fn one_request_can_name_a_thousand_payments_with_the_longest_ids(db: TestDb) {
-        let world = World::start(&db).await;
-        let ids: Vec<_> = (0..1000).map(|number| format!("{number:064}")).collect();
-        for some in ids[..400].chunks(50) {
-            futures::future::join_all(some.iter().map(|id| world.put(id, "card_ok").answer_retrying())).await;
-        }
-        let all = serde_json::json!({ "payment_ids": ids });
-        let captured = world.call(reqwest::Method::POST, "/v1/captures").json(&all).answer().await;
-        assert_eq!(captured.body["payment_ids"].as_array().map(Vec::len), Some(400), "{captured:?}");
-        assert_eq!(world.ledger(&ids[399]).await, ONCE);
         world.stop().await;
     }
 
@@ -78,6 +67,22 @@ testkit::for_each_engine! {
             let twice = Totals { authorizations: 2, captures: 2, captured_minor: 1000, refunded_minor: 0 };
             assert_eq!(world.ledger(&id).await, twice, "{strategy}");
         }
+        world.stop().await;
+    }
+}
+
+testkit::for_each_engine! {
+    #[thorough::only]
+    async fn one_request_can_name_a_thousand_payments_with_the_longest_ids(db: TestDb) {
+        let world = World::start(&db).await;
+        let ids: Vec<_> = (0..1000).map(|number| format!("{number:064}")).collect();
+        for some in ids[..400].chunks(50) {
+            futures::future::join_all(some.iter().map(|id| world.put(id, "card_ok").answer_retrying())).await;
+        }
+        let all = serde_json::json!({ "payment_ids": ids });
+        let captured = world.call(reqwest::Method::POST, "/v1/captures").json(&all).answer().await;
+        assert_eq!(captured.body["payment_ids"].as_array().map(Vec::len), Some(400), "{captured:?}");
+        assert_eq!(world.ledger(&ids[399]).await, ONCE);
         world.stop().await;
     }
 }

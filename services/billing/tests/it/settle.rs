@@ -12,6 +12,8 @@ fn atomic(call: RequestBuilder) -> RequestBuilder {
 }
 
 testkit::for_each_engine! {
+    on_postgres: #[thorough::only];
+
     async fn an_unknown_outcome_is_never_a_decline_and_can_be_asked_again(db: TestDb) {
         let world = World::start(&db).await;
         for strategy in ["process", "optimistic", "atomic"] {

@@ -150,6 +150,7 @@ async fn an_event_that_nobody_knows_is_404() {
     assert_eq!(door.get("/v1/audit/NOT-AN-ID").await.status(), 400);
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn payments_are_looked_up_a_thousand_at_a_time() {
     let purchase = |n: u32| {

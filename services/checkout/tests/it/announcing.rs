@@ -31,6 +31,8 @@ async fn assert_that_it_survives_a_busy_inventory(shop: &Shop, id: &str) {
 }
 
 for_each_engine! {
+    on_postgres: #[thorough::only];
+
     async fn an_id_that_a_retry_has_got_stays_valid(db: TestDb) {
         let shop = open(db, LONG_LIMIT).await;
         // The second entry is for the recovery worker, if the claim runs out on a busy machine.

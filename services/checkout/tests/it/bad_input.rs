@@ -56,6 +56,8 @@ const JSON: (&str, &[u8]) = ("content-type", b"application/json");
 const KEY: (&str, &[u8]) = ("idempotency-key", b"k-1");
 
 for_each_engine! {
+    on_postgres: #[thorough::only];
+
     async fn bad_input_is_refused_by_name_and_leaves_nothing_behind(db: TestDb) {
         let shop = Shop::open(db, 100).await;
         for (body, pointer) in bodies() {

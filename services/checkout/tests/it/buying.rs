@@ -11,6 +11,8 @@ use crate::shop::{LONG_LIMIT, Shop, order};
 use crate::world::{Call, HoldState, PRICE_MINOR, PaymentState, Trouble};
 
 for_each_engine! {
+    on_postgres: #[thorough::only];
+
     async fn a_purchase_ends_with_tickets_and_one_charge(db: TestDb) {
         let shop = Shop::open(db, 10).await;
         let bought = shop.buy_retrying("k-1", &order("ann", 2)).await;
@@ -229,20 +231,6 @@ for_each_engine! {
         assert_eq!(shop.world.captures(), 1);
     }
 
-    async fn a_drive_that_takes_long_is_not_taken_away(db: TestDb) {
-        let shop = Shop::open_with(db, 10, 2, |config| {
-            // A shorter claim would rightly run out if the machine stalled for two seconds.
-            config.recovery_stale = Duration::from_millis(4500);
-            config.recovery_every = Duration::from_millis(20);
-        })
-        .await;
-        let request =
-            shop.buying("k-1", &order("ann", 1)).header("fault", "checkout.after-hold=delay=5500ms");
-        let bought = send(request).await;
-        assert_eq!(bought.status, 201, "{}", bought.text);
-        assert_eq!((shop.world.calls(Call::PlaceHold), shop.world.calls(Call::Authorize)), (1, 1));
-    }
-
     async fn every_call_carries_the_terms_of_the_request(db: TestDb) {
         let shop = Shop::open(db, 10).await;
         let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
@@ -283,6 +271,23 @@ for_each_engine! {
         );
         let none = shop.get("/v1/audit-records/nothing").await.body;
         assert_eq!(none["purchases"], json!([]));
+    }
+}
+
+for_each_engine! {
+    #[thorough::only]
+    async fn a_drive_that_takes_long_is_not_taken_away(db: TestDb) {
+        let shop = Shop::open_with(db, 10, 2, |config| {
+            // A shorter claim would rightly run out if the machine stalled for two seconds.
+            config.recovery_stale = Duration::from_millis(4500);
+            config.recovery_every = Duration::from_millis(20);
+        })
+        .await;
+        let request =
+            shop.buying("k-1", &order("ann", 1)).header("fault", "checkout.after-hold=delay=5500ms");
+        let bought = send(request).await;
+        assert_eq!(bought.status, 201, "{}", bought.text);
+        assert_eq!((shop.world.calls(Call::PlaceHold), shop.world.calls(Call::Authorize)), (1, 1));
     }
 }
 

@@ -18,6 +18,8 @@ fn refunds(world: &World) -> usize {
 }
 
 for_each_engine! {
+    on_postgres: #[thorough::only];
+
     async fn a_completed_purchase_is_refunded_in_full_and_once(db: TestDb) {
         let shop = Shop::open_with(db, 5, 2, |_| {}).await;
         let bought = shop.buy_retrying("k-1", &order("ann", 2)).await;

@@ -141,6 +141,8 @@ fn outcomes(answers: &[Reply]) -> BTreeMap<String, usize> {
 }
 
 for_each_engine! {
+    on_postgres: #[thorough::only];
+
     async fn every_card_is_charged_once_or_not_at_all(db: TestDb) {
         let shop = Shop::start(db).await;
         shop.event("gala", 100, json!({})).await;

@@ -103,6 +103,7 @@ for_each_engine! {
         assert_eq!((world.captures(), world.sold(), world.seen().len() - calls), (20, 20, 20 * 4));
     }
 
+    #[thorough::only]
     async fn a_purchase_that_cannot_progress_is_tried_once_and_then_left_alone_for_a_while(db: TestDb) {
         let world = World::with_stock(100).await;
         let store = open(&db).await;

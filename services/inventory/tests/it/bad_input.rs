@@ -34,6 +34,8 @@ type Row<'a> = (Method, &'a str, &'a str, String, u16, &'a str, Option<&'a str>)
 const JSON: &str = "application/json";
 
 testkit::for_each_engine! {
+    on_postgres: #[thorough::only];
+
     async fn every_bad_body_is_refused_where_it_is_wrong_and_holds_nothing(db: TestDb) {
         let shop = Shop::open(&db, 1).await;
         shop.event("e", 10).await;

@@ -8,6 +8,8 @@ use testkit::TestDb;
 use crate::shop::Shop;
 
 testkit::for_each_engine! {
+    on_postgres: #[thorough::only];
+
     async fn an_event_is_created_once_and_the_same_request_finds_it(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
         let body = json!({

@@ -60,6 +60,8 @@ async fn a_holder_is_paused(shop: &Shop, event: &str, strategy: Strategy) -> Rep
 }
 
 testkit::for_each_engine! {
+    on_postgres: #[thorough::only];
+
     async fn sales_continue_when_the_lock_cluster_has_lost_its_data(db: TestDb) {
         let mut cluster = LockCluster::start(1).await;
         raise_tokens(&cluster).await;

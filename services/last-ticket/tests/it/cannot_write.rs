@@ -95,6 +95,7 @@ fn with_a_small_disk(folder: &Path, script: &str) -> Command {
     command
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_a_full_disk_nothing_is_done_and_no_part_is_ready() {
     // A lock node stops on a full disk, so theirs is another one.
@@ -124,6 +125,7 @@ async fn on_a_full_disk_nothing_is_done_and_no_part_is_ready() {
     pauses(&Door::at(&ports), "full", &["raft", "atomic"], fill, empty).await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_start_on_a_disk_with_too_little_room_says_so() {
     // The shop runs once, so that its files exist. Then the disk is filled, except for so many KiB.
@@ -154,6 +156,7 @@ async fn a_start_on_a_disk_with_too_little_room_says_so() {
     futures::future::join_all(cases).await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shop_whose_files_cannot_grow_is_not_ready() {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
@@ -184,6 +187,7 @@ async fn without_its_database_files_the_shop_sells_nothing_and_says_why() {
     assert!(checks["checks"]["database"]["detail"].as_str().unwrap().contains("was deleted"), "{checks}");
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shop_whose_folder_is_emptied_or_removed_exits_and_says_why() {
     for keeps_folder in [true, false] {

@@ -43,6 +43,7 @@ async fn a_data_folder_can_have_any_name() {
     }
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_empty_variable_counts_as_not_set() {
     let dir = tempfile::tempdir().unwrap();
@@ -63,6 +64,7 @@ async fn an_empty_variable_counts_as_not_set() {
     assert!(dir.path().join("data/gateway.db").exists());
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_variables_of_psql_complete_a_url_and_empty_ones_do_not() {
     let Some(db) = testkit::postgres().await else { return };

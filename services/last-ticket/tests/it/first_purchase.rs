@@ -11,6 +11,7 @@ use crate::support::{AllInOne, Door, SharedShop, free_ports, program};
 
 const TOKEN: &str = "what-the-presenter-knows";
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_printed_line_buys_the_last_ticket_after_each_start() {
     if !can_paste() {
@@ -56,6 +57,7 @@ async fn many_first_buyers_create_the_example_event_once() {
         .problem(422, "unknown-event");
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_error_about_a_request_shows_one_that_works() {
     if !can_paste() {

@@ -26,6 +26,7 @@ fn flags(help: &str) -> impl Iterator<Item = &str> {
     entries.filter_map(|line| line.split(' ').find(|word| word.starts_with("--")))
 }
 
+#[thorough::only]
 #[test]
 fn the_short_help_fits_on_one_screen_and_the_long_one_has_headings() {
     let mut commands = ["last-ticket", "loadtest", "lock-node", "lockctl"].map(String::from).to_vec();

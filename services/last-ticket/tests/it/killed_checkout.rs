@@ -19,6 +19,7 @@ const QUICK_RECOVERY: &[(&str, &str)] =
     &[("STRATEGY", "atomic"), ("RECOVERY_STALE_MS", "500"), ("RECOVERY_EVERY_MS", "50")];
 
 for_each_engine! {
+    #[thorough::only]
     async fn killed_after_any_step_the_purchase_is_finished_without_the_client(db: TestDb) {
         let mut shop = Programs::start_with(Wiring::Any, Some(db), NO_RECOVERY).await;
         let (door, event) = (shop.door.clone(), shop.door.event("gala", 10).await);

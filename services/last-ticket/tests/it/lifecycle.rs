@@ -33,6 +33,7 @@ async fn a_second_start_goes_on_with_the_same_data() {
     assert!(program.interrupt(DEADLINE).await.success(), "so is Ctrl-C");
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_start_without_the_lock_clusters_data_sells_at_once() {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
@@ -100,6 +101,7 @@ async fn a_taken_port_is_named() {
     }
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_whole_shop_answers_to_its_allowed_host_names() {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());

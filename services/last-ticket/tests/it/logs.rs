@@ -34,6 +34,7 @@ async fn assert_warnings_name_their_requests(shop: &mut Started, door: &Door) {
     }
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_misspelled_level_is_reported_and_each_warning_names_its_request() {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
@@ -44,6 +45,7 @@ async fn a_misspelled_level_is_reported_and_each_warning_names_its_request() {
     assert_warnings_name_their_requests(&mut shop, &Door::at(&ports)).await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_traces_a_warning_names_its_request_too_and_a_failed_export_its_cause() {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());

@@ -13,6 +13,7 @@ use crate::scene;
 use crate::support::AllInOne;
 use crate::support::door::{Door, LASTING_SESSIONS, LOCK_WAIT, assert_kept, cart, on, send, send_retrying};
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_stranger_buys_the_event_of_a_scene() {
     let shop = AllInOne::on_sqlite().await;
@@ -30,6 +31,7 @@ async fn no_stranger_buys_the_event_of_a_scene() {
 }
 
 testkit::for_each_engine! {
+    #[thorough::only]
     async fn a_cart_behind_a_breakpoint_leaves_the_queue_of_its_other_event(db: TestDb) {
         let has_row_locks = db.url().starts_with("postgres");
         let shop = AllInOne::in_database(db).await;
@@ -151,6 +153,8 @@ async fn fence_rows(url: &str) -> Vec<String> {
 }
 
 testkit::for_each_engine! {
+    on_postgres: #[thorough::only];
+
     async fn a_request_that_has_done_nothing_leaves_no_row_in_a_fence(db: TestDb) {
         let urls = ["checkout", "billing"].map(|service| db.url_for(service));
         let shop = AllInOne::in_database(db).await;

@@ -28,6 +28,7 @@ fn cart(buyer: &str, card: &str) -> Value {
     json!({ "buyer": buyer, "items": [{ "event_id": "gala", "quantity": 1 }], "card": card })
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_closed_outputs_an_open_purchase_is_answered_after_ctrl_c_and_lost_lines_are_counted() {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
@@ -65,6 +66,7 @@ async fn with_stalled_outputs_the_shop_sells_and_sigterm_stops_it() {
     assert_eq!(end_of(shop, Some("TERM")).await.status.code(), Some(0));
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_single_server_needs_no_output() {
     let (_reader, stalled) = full_pipe().await;
@@ -113,6 +115,7 @@ async fn a_result_on_a_full_disk_fails_its_command() {
     }
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn an_error_keeps_its_exit_status_without_a_standard_error() {
     let (_reader, stalled) = full_pipe().await;
@@ -134,6 +137,7 @@ async fn an_error_keeps_its_exit_status_without_a_standard_error() {
     }
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn sigterm_stops_a_judge_whose_verdict_is_not_read() {
     let (_reader, stdout) = full_pipe().await;

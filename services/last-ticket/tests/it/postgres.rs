@@ -17,6 +17,7 @@ const BUYERS: u32 = if thorough::enabled!() { 80 } else { 30 };
 const STORM: StormPlan = StormPlan { triples: 10, lost_replies: 10 };
 const LAST_TICKETS: u32 = if thorough::enabled!() { 30 } else { 2 };
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_postgres_too_the_guarded_sell_every_seat_once_and_the_others_oversell() {
     let Some(shop) = AllInOne::on_postgres().await else {
@@ -31,6 +32,7 @@ async fn on_postgres_too_the_guarded_sell_every_seat_once_and_the_others_oversel
     shop.stop().await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_postgres_too_a_card_is_charged_twice_only_without_a_lock() {
     let Some(shop) = AllInOne::on_postgres().await else {
@@ -41,6 +43,7 @@ async fn on_postgres_too_a_card_is_charged_twice_only_without_a_lock() {
     shop.stop().await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_postgres_too_the_last_ticket_is_sold_once() {
     let Some(shop) = AllInOne::on_postgres().await else {

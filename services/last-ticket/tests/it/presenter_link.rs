@@ -12,6 +12,7 @@ use crate::support::door::send_retrying;
 
 const TOKEN: &str = "the-lasting-token";
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_printed_link_gives_the_token_to_one_request() {
     let shop = AllInOne::on_sqlite().await;

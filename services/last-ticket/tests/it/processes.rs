@@ -3,7 +3,7 @@
 use reqwest::Method;
 use testkit::{DEADLINE, eventually};
 
-use crate::support::door::{Reply, cart, send_retrying};
+use crate::support::door::{Reply, cart};
 use crate::support::programs::{HOSTS, Programs, Wiring};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -27,6 +27,7 @@ async fn three_services_are_the_lock_cluster_and_none_runs_without_its_member() 
     assert_eq!(programs.run_without_lock_data(2).await.code(), Some(1), "a refused member stops its service");
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_front_door_is_not_ready_while_an_instance_has_a_wrong_url() {
     let mut programs = Programs::start(Wiring::Embedded).await;

@@ -252,6 +252,7 @@ async fn phones_reach_the_front_door_only() {
     shop.stop().await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_room_without_a_lock_in_the_cart_does_not_oversell_another_event() {
     let shop = AllInOne::on_sqlite().await;
@@ -280,6 +281,7 @@ async fn a_room_without_a_lock_in_the_cart_does_not_oversell_another_event() {
     shop.stop().await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_session() {
     let shop = AllInOne::on_sqlite().await;

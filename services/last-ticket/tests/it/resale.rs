@@ -17,6 +17,8 @@ async fn numbers(door: &Door, event: &str) -> Value {
 }
 
 testkit::for_each_engine! {
+    on_postgres: #[thorough::only];
+
     async fn only_an_event_with_the_setting_gets_its_seats_back(db: TestDb) {
         let shop = AllInOne::in_database(db).await;
         let door = &shop.door;
@@ -79,7 +81,9 @@ testkit::for_each_engine! {
         first.abort();
         shop.stop().await;
     }
+}
 
+testkit::for_each_engine! {
     #[thorough::only]
     async fn under_each_correct_strategy_cancellations_race_with_buyers(db: TestDb) {
         let Some(rivals) = Rivals::start().await else { return };

@@ -121,6 +121,7 @@ async fn the_steps_work_across_processes() {
 /// matter.
 const ORDERS: [&str; 6] = ["aabbba", "ababab", "aaabbb", "bbaaab", "bababa", "abbbaa"];
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transaction_sells_twice_in_each_order_with_an_outdated_read_unless_it_is_serializable() {
     let Some(db) = testkit::postgres().await else { return };
@@ -192,6 +193,7 @@ async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
     shop.stop().await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shop_without_faults_has_no_scenes() {
     let shop = AllInOne::with(|config| config.no_faults = true).await;

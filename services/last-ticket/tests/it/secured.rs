@@ -23,6 +23,7 @@ async fn sells_with(strategy: &str, variables: &[(&str, &str)]) {
     send_retrying(door.purchase("k", &order).header("lock-strategy", strategy)).await.is(201);
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn consul_gets_the_token_of_its_variable() {
     let token = LockServer::CONSUL_TOKEN;
@@ -33,6 +34,7 @@ async fn consul_gets_the_token_of_its_variable() {
     sells_with("consul", &[("CONSUL_URL", &consul.url()), ("CONSUL_HTTP_TOKEN", token)]).await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn redis_is_reached_over_tls() {
     let (dir, port) = (tempfile::tempdir().unwrap(), testkit::free_ports(1)[0]);

@@ -188,6 +188,8 @@ async fn twenty_at_once(door: &Door, service: &'static str, strategies: &[&str],
 }
 
 for_each_engine! {
+    on_postgres: #[thorough::only];
+
     async fn twenty_identical_requests_charge_once_only_with_a_protection(db: TestDb) {
         let shop = start_shop(db, LONG_SESSIONS).await;
         for (strategies, inside, expected) in [

@@ -59,6 +59,7 @@ fn field(of: &Value, name: &str) -> Option<String> {
     Some(field["value"].as_object()?.values().next()?.to_string().trim_matches('"').to_owned())
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_cluster() {
     let spans = Spans::default();
@@ -112,6 +113,7 @@ async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_c
     assert_eq!(Vec::from_iter(services), expected);
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_5xx_is_exported_as_an_error_unless_the_sampler_is_off() {
     for (sampler, errors) in [("always_on", &["503", "503"][..]), ("always_off", &[])] {

@@ -11,6 +11,7 @@ use crate::support::{Door, free_ports, program};
 
 const URL: &str = "https://talk.example";
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_a_public_url_a_guest_answers_and_buys_but_does_not_present() {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
@@ -62,6 +63,7 @@ async fn with_a_public_url_a_guest_answers_and_buys_but_does_not_present() {
     send_retrying(door.request(Method::GET, "/v1/presenter").bearer_auth(token)).await.is(204);
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_public_url_the_errors_and_warnings_advise_it() {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());

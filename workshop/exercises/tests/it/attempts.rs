@@ -24,6 +24,7 @@ fn the_race_needs_a_shared_lock_or_a_version() {
     check(1, &wrong, &["optimistic"]);
 }
 
+#[thorough::only]
 #[test]
 fn the_lock_must_cover_the_read_and_the_write() {
     let wrong = [
@@ -34,6 +35,7 @@ fn the_lock_must_cover_the_read_and_the_write() {
     check(2, &wrong, &["reads_again_under_the_lock"]);
 }
 
+#[thorough::only]
 #[test]
 fn no_check_by_the_paused_holder_helps() {
     check(
@@ -43,6 +45,7 @@ fn no_check_by_the_paused_holder_helps() {
     );
 }
 
+#[thorough::only]
 #[test]
 fn a_token_on_the_write_does_not_stop_the_holder_who_writes_first() {
     check(
@@ -52,6 +55,7 @@ fn a_token_on_the_write_does_not_stop_the_holder_who_writes_first() {
     );
 }
 
+#[thorough::only]
 #[test]
 fn a_double_click_needs_something_that_both_clicks_share() {
     let wrong = [("looks_twice", TWICE, 6), ("locked random pay", TWICE, 6), ("charges random 1", TWICE, 2)];
@@ -68,6 +72,7 @@ fn a_lost_reply_needs_retries_with_one_key_for_each_purchase() {
     check(6, &wrong, &["charges random 1000"]);
 }
 
+#[thorough::only]
 #[test]
 fn a_buyer_must_not_keep_one_lock_and_wait_for_the_other() {
     let wrong = [
@@ -78,16 +83,19 @@ fn a_buyer_must_not_keep_one_lock_and_wait_for_the_other() {
     check(7, &wrong, &[]);
 }
 
+#[thorough::only]
 #[test]
 fn a_buyer_may_poll_the_second_lock_if_it_releases_the_first() {
     check(7, &[], &["polls_the_second_lock released"]);
 }
 
+#[thorough::only]
 #[test]
 fn a_loop_that_ends_is_followed_to_its_end() {
     check(1, &[("reads 10", OVERSOLD, 22), ("polls 20", OVERSOLD, 25)], &[]);
 }
 
+#[thorough::only]
 #[test]
 fn a_program_must_serve_each_buyer_while_there_are_seats() {
     Folder::new().run("1 -- true").shows(1, "no ticket was sold");
@@ -99,6 +107,7 @@ fn a_program_must_serve_each_buyer_while_there_are_seats() {
     folder.run("1 -- python3 attempts.py only_ana").shows(1, "must also work for 2 seats");
 }
 
+#[thorough::only]
 #[test]
 fn a_lock_must_be_released_on_every_path() {
     const KEPT: &str = "Ana ended and still holds a lock";
@@ -122,6 +131,7 @@ fn merged_orders_are_all_counted() {
     folder.sh("5", script).shows(0, "Orders tried: 40.");
 }
 
+#[thorough::only]
 #[test]
 fn random_names_look_the_same_in_each_run() {
     let Some(folder) = Folder::with_python() else { return };
@@ -129,12 +139,14 @@ fn random_names_look_the_same_in_each_run() {
     assert_eq!(judge().shows(1, "lock (random name #2)").out, judge().out);
 }
 
+#[thorough::only]
 #[test]
 fn a_key_from_the_clock_does_not_pass() {
     let Some(folder) = Folder::with_python() else { return };
     folder.run("5 -- python3 attempts.py charges clock 1").shows(1, TWICE);
 }
 
+#[thorough::only]
 #[test]
 fn a_client_that_gives_up_on_a_held_call_gets_the_same_verdict() {
     let Some(folder) = Folder::with_curl() else { return };
@@ -149,6 +161,7 @@ fn a_client_that_gives_up_on_a_held_call_gets_the_same_verdict() {
     assert!(folder.path("gave-up").exists());
 }
 
+#[thorough::only]
 #[test]
 fn a_sleep_that_the_judge_cannot_wait_for_makes_the_verdict_unknown() {
     let Some(folder) = Folder::with_curl() else { return };

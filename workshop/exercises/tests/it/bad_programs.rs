@@ -28,6 +28,7 @@ fn a_flood_of_output_is_ended() {
     }
 }
 
+#[thorough::only]
 #[test]
 fn endless_retries_are_ended() {
     let Some(folder) = Folder::with_python() else { return };

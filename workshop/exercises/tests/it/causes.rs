@@ -10,6 +10,7 @@ fn blames_the_clock(run: &Run, word: &str) {
     assert!([1, 3].contains(&run.status) && said.contains(word) && !said.contains("loop"), "{run:?}");
 }
 
+#[thorough::only]
 #[test]
 fn two_calls_at_once_are_named() {
     let Some(folder) = Folder::with_python() else { return };
@@ -22,6 +23,7 @@ fn two_calls_at_once_are_named() {
     }
 }
 
+#[thorough::only]
 #[test]
 fn a_key_that_changes_only_in_some_runs_is_named() {
     // The first run gets no timeout, and the second repeats its key. Later runs act as if a second had
@@ -36,6 +38,7 @@ fn a_key_that_changes_only_in_some_runs_is_named() {
     }
 }
 
+#[thorough::only]
 #[test]
 fn a_key_or_a_lock_from_the_clock_does_not_pass() {
     let Some(folder) = Folder::with_python() else { return };
@@ -52,6 +55,7 @@ fn a_key_or_a_lock_from_the_clock_does_not_pass() {
     });
 }
 
+#[thorough::only]
 #[test]
 fn a_fine_clock_alone_does_not_tell_two_purchases_apart() {
     let Some(folder) = Folder::with_python() else { return };
@@ -66,12 +70,14 @@ fn a_fine_clock_alone_does_not_tell_two_purchases_apart() {
     });
 }
 
+#[thorough::only]
 #[test]
 fn a_key_from_the_clock_that_cannot_matter_passes() {
     let Some(folder) = Folder::with_python() else { return };
     folder.run("5 -- python3 attempts.py locked gala looks_and_charges_by_the_clock").shows(0, "solved");
 }
 
+#[thorough::only]
 #[test]
 fn a_token_from_the_clock_is_named() {
     let Some(folder) = Folder::with_python() else { return };
@@ -80,6 +86,7 @@ fn a_token_from_the_clock_is_named() {
         .shows(3, "A number changes from run to run");
 }
 
+#[thorough::only]
 #[test]
 fn a_deadline_is_named_with_the_advice_to_count_attempts() {
     for (lang, cause, advice) in
@@ -91,6 +98,7 @@ fn a_deadline_is_named_with_the_advice_to_count_attempts() {
     }
 }
 
+#[thorough::only]
 #[test]
 fn a_failure_says_what_really_happened() {
     let Some(folder) = Folder::with_python() else { return };
@@ -107,6 +115,7 @@ fn a_failure_says_what_really_happened() {
     }
 }
 
+#[thorough::only]
 #[test]
 fn the_line_ends_of_windows_are_named_where_they_break_a_script() {
     let Some(folder) = Folder::with_python() else { return };

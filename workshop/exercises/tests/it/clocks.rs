@@ -57,6 +57,7 @@ fn with_real_clock() -> Option<Folder> {
     Some(folder)
 }
 
+#[thorough::only]
 #[test]
 fn the_judge_controls_the_clock_of_python() {
     let Some(folder) = Folder::with_python_starters() else { return };
@@ -102,6 +103,7 @@ fn the_judge_controls_the_clock_of_rust() {
     check(&folder, "target/debug/01-race", cases);
 }
 
+#[thorough::only]
 #[test]
 fn a_key_from_the_real_clock_does_not_pass() {
     let Some(folder) = with_real_clock() else { return };

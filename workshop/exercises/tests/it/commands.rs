@@ -13,6 +13,7 @@ fn each_flag_has_help_and_a_variable() {
     testkit::check_flags(exercises::ExerciseArgs::command());
 }
 
+#[thorough::only]
 #[test]
 fn texts_and_starters_exist_in_both_languages() {
     for (lang, title, hint, comment, foreign) in [

@@ -8,6 +8,7 @@ fn judge(folder: &Folder, arguments: &str, code: &str) -> Run {
     folder.run(&format!("{arguments} -- node mine.mjs"))
 }
 
+#[thorough::only]
 #[test]
 fn the_starters_run_beside_a_package_of_either_type() {
     let Some(folder) = Folder::with_node("es") else { return };
@@ -19,6 +20,7 @@ fn the_starters_run_beside_a_package_of_either_type() {
     assert!(helper.contains(" * Espera el bloqueo") && !helper.contains(" the "), "{helper}");
 }
 
+#[thorough::only]
 #[test]
 fn a_forgotten_await_is_named_with_its_line() {
     let Some(folder) = Folder::with_node("en") else { return };
@@ -41,6 +43,7 @@ fn a_forgotten_await_is_named_with_its_line() {
         .shows(3, "| mine.mjs:2: a esta llamada le falta \"await\"");
 }
 
+#[thorough::only]
 #[test]
 fn an_exception_shows_the_line_of_the_learner() {
     let Some(folder) = Folder::with_node("en") else { return };
@@ -69,6 +72,7 @@ fn the_calls_that_no_solution_uses_work_too() {
     judge(&folder, "1", code).shows(3, "| 1 null true false\n  | { seats: 1, version: 1 }");
 }
 
+#[thorough::only]
 #[test]
 fn the_helper_loads_if_the_clock_is_read_only_as_in_node_18() {
     let Some(folder) = Folder::with_node("en") else { return };

@@ -6,6 +6,7 @@ use crate::support::Folder;
 const ALL_TRIED: &str = "solved: each order has the right outcome";
 const NOT_ALL_TRIED: &str = "but not all orders were tried";
 
+#[thorough::only]
 #[test]
 fn buyers_who_retry_in_step_and_give_up_sell_nothing() {
     let Some(folder) = Folder::with_python() else { return };
@@ -18,6 +19,7 @@ fn buyers_who_retry_in_step_and_give_up_sell_nothing() {
     }
 }
 
+#[thorough::only]
 #[test]
 fn many_reads_under_the_lock_do_not_protect_a_later_write() {
     let Some(folder) = Folder::with_python() else { return };
@@ -27,6 +29,7 @@ fn many_reads_under_the_lock_do_not_protect_a_later_write() {
     }
 }
 
+#[thorough::only]
 #[test]
 fn a_loop_is_also_interrupted_where_the_copies_are_not_in_step() {
     let Some(folder) = Folder::with_python() else { return };
@@ -37,6 +40,7 @@ fn a_loop_is_also_interrupted_where_the_copies_are_not_in_step() {
     }
 }
 
+#[thorough::only]
 #[test]
 fn the_verdict_says_whether_all_orders_of_a_loop_were_tried() {
     let Some(folder) = Folder::with_python() else { return };

@@ -56,6 +56,7 @@ fn is_expected(kind: &str, run: &Run) -> bool {
     }
 }
 
+#[thorough::only]
 #[test]
 fn mutants_of_the_race() {
     agrees(1);
@@ -79,6 +80,7 @@ fn mutants_of_the_holder_who_writes_first() {
     agrees(4);
 }
 
+#[thorough::only]
 #[test]
 fn mutants_of_the_double_click() {
     agrees(5);

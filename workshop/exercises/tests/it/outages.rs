@@ -2,6 +2,7 @@
 
 use crate::support::{Folder, for_each_in_parallel};
 
+#[thorough::only]
 #[test]
 fn a_charge_without_a_reply_is_neither_paid_nor_failed() {
     const CASES: usize = if thorough::enabled!() { usize::MAX } else { 3 };

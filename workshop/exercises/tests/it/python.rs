@@ -24,6 +24,7 @@ fn old_helper(own: &str, foreign: &str) -> String {
     lines.filter(|line| !line.contains(foreign)).collect::<String>().replace(own, "#")
 }
 
+#[thorough::only]
 #[test]
 fn a_block_releases_its_locks_however_it_ends() {
     let Some(folder) = Folder::with_python_starters() else { return };
@@ -34,6 +35,7 @@ fn a_block_releases_its_locks_however_it_ends() {
         .shows(3, "RuntimeError: Call shop.lock for each block");
 }
 
+#[thorough::only]
 #[test]
 fn an_old_helper_is_updated_unless_the_learner_has_changed_it() {
     let Some(folder) = Folder::with_python_starters() else { return };

@@ -21,6 +21,7 @@ fn exercises() -> impl Iterator<Item = (usize, &'static str, &'static str)> {
     (0..FILES.len()).map(move |index| (index + 1, FILES[index], failures[index]))
 }
 
+#[thorough::only]
 #[test]
 fn python_starters_fail_and_solutions_pass() {
     let (Some(folder), Some(fast)) = (Folder::with_python_starters(), Folder::with_python()) else { return };
@@ -51,6 +52,7 @@ fn each_call_of_the_python_helper_works() {
         .shows(3, "| False True True True False True");
 }
 
+#[thorough::only]
 #[test]
 fn javascript_starters_fail_and_solutions_pass_and_lead_back_into_the_plan() {
     const EXERCISES: usize = if thorough::enabled!() { FILES.len() } else { 1 };
@@ -101,6 +103,7 @@ fn rust_starters_fail_the_same_in_20_runs_and_solutions_pass() {
     });
 }
 
+#[thorough::only]
 #[test]
 fn an_older_rust_file_that_replaces_the_program_is_compiled() {
     let folder = Folder::new();
@@ -115,6 +118,7 @@ fn an_older_rust_file_that_replaces_the_program_is_compiled() {
     Run::of(folder.command("1 --").args(cargo).envs(for_cargo(&folder))).shows(3, "status 7");
 }
 
+#[thorough::only]
 #[test]
 fn the_example_with_curl_passes_also_if_a_proxy_is_set() {
     let Some(folder) = Folder::with_curl() else { return };

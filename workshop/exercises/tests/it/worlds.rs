@@ -10,6 +10,7 @@ fn check(attempts: &[(usize, &str, i32, &str)]) {
     }
 }
 
+#[thorough::only]
 #[test]
 fn a_lost_update_shows_with_more_seats() {
     let lost = "the stock ends at 1, and should be 0. The program must also work for 2 seats";
@@ -20,6 +21,7 @@ fn a_lost_update_shows_with_more_seats() {
     ]);
 }
 
+#[thorough::only]
 #[test]
 fn numbers_that_are_equal_only_in_a_new_shop_are_not_interchangeable() {
     check(&[
@@ -28,6 +30,7 @@ fn numbers_that_are_equal_only_in_a_new_shop_are_not_interchangeable() {
     ]);
 }
 
+#[thorough::only]
 #[test]
 fn each_purchase_needs_its_own_key() {
     let free =
@@ -40,6 +43,7 @@ fn each_purchase_needs_its_own_key() {
     ]);
 }
 
+#[thorough::only]
 #[test]
 fn each_event_has_its_own_stock() {
     check(&[
@@ -49,6 +53,7 @@ fn each_event_has_its_own_stock() {
     ]);
 }
 
+#[thorough::only]
 #[test]
 fn carts_that_share_one_event_must_share_a_lock() {
     let cause = "Both want rock, but their locks have different names";
@@ -62,6 +67,7 @@ fn carts_that_share_one_event_must_share_a_lock() {
     }
 }
 
+#[thorough::only]
 #[test]
 fn a_buyer_who_takes_both_locks_together_passes_with_each_pair_of_stocks() {
     let Some(folder) = Folder::with_python() else { return };
@@ -72,6 +78,7 @@ fn a_buyer_who_takes_both_locks_together_passes_with_each_pair_of_stocks() {
     }
 }
 
+#[thorough::only]
 #[test]
 fn one_buyer_may_give_up_in_a_conflict_but_not_both() {
     check(&[
@@ -81,6 +88,7 @@ fn one_buyer_may_give_up_in_a_conflict_but_not_both() {
     ]);
 }
 
+#[thorough::only]
 #[test]
 fn the_verdict_says_what_was_tried_and_mentions_repeated_calls_only_if_there_are_any() {
     let Some(folder) = Folder::with_python() else { return };

@@ -29,6 +29,7 @@ const WITHOUT_VERSION: &str =
     "update event set available = available - 1 where event_id = $event_id and available >= 1";
 
 /// The quick run tries one pair of ways for each story, and another pair for the next story.
+#[thorough::only]
 #[tokio::test]
 async fn seats_tickets_and_money_stay_right_whichever_two_recipes_meet() {
     // A story mostly waits for its database, so several run at once, each in its own one.
@@ -52,6 +53,7 @@ async fn seats_tickets_and_money_stay_right_whichever_two_recipes_meet() {
     futures::stream::iter(STORIES.iter().enumerate()).for_each_concurrent(STORIES_AT_ONCE, &judge).await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_job_ends_what_a_crash_at_any_step_has_left() {
     let Some(db) = testkit::postgres().await else { return };
@@ -63,6 +65,7 @@ async fn the_job_ends_what_a_crash_at_any_step_has_left() {
 
 /// Each row takes one rule out of one block. It names the story that must then fail, and a word of the
 /// finding.
+#[thorough::only]
 #[tokio::test]
 async fn the_shop_fails_without_any_one_of_its_rules() {
     use Way::*;
@@ -244,6 +247,7 @@ async fn the_race_of_the_readme_oversells_and_the_short_answer_does_not() {
 
 /// Each combination of these parts of a write. It is right if it names its row, and notices an outdated read.
 /// Beside a writer that raises no version, only a relative update with its condition is right.
+#[thorough::only]
 #[tokio::test]
 async fn generated_writes_get_the_right_verdict() {
     let Some(db) = testkit::postgres().await else { return };

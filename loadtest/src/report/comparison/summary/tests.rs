@@ -74,6 +74,7 @@ fn experiment(name: Experiment, mut rounds: impl FnMut(&str) -> Vec<RoundReport>
     }
 }
 
+#[thorough::only]
 #[test]
 fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_screen() {
     let (names, mut zeros) = (testkit::parse_flags::<CompareArgs>(["compare"]).experiments, 0);

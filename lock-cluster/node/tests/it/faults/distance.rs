@@ -49,6 +49,7 @@ async fn assert_grants_and_fails_over(cluster: Cluster, round_trip_ms: u32) {
     before.release().await.expect("the lock has survived the election");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn members_300_ms_apart_grant_locks_and_replace_their_leader() {
     assert_grants_and_fails_over(Cluster::start().await, 300).await;
@@ -61,6 +62,7 @@ async fn one_setting_makes_a_slower_network_work() {
     assert_grants_and_fails_over(Cluster::start_with(setting).await, 1_100).await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_log_names_a_slow_member_and_a_stalled_disk_with_the_setting() {
     let cluster = Cluster::start().await;

@@ -89,6 +89,7 @@ async fn strangers_are_disconnected_from_the_peer_port() {
     fleet.grants().await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_crowd_of_silent_connections_keeps_no_member_out() {
@@ -110,6 +111,7 @@ async fn a_crowd_of_silent_connections_keeps_no_member_out() {
     drop(crowd);
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_crowd_of_idle_connections_makes_room_for_requests() {

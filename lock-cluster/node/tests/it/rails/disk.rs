@@ -205,6 +205,7 @@ async fn what_was_acknowledged_survives_kill_9_of_all_nodes_again_and_again() {
     assert_kept(&sessions, &acknowledged).await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_without_room_on_its_disk_says_so_and_stops_and_has_lost_nothing() {
     let mut fleet = Fleet::of(1);
@@ -254,6 +255,7 @@ async fn a_node_on_a_file_system_that_is_full_stops_and_goes_on_when_there_is_ro
     fleet.kill(0).await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_goes_on_when_the_disk_of_one_member_is_full() {
     let mut fleet = Fleet::new();

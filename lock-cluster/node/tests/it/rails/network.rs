@@ -45,6 +45,7 @@ async fn a_leader_whose_entries_are_lost_says_why_is_not_ready_and_recovers() {
     fleet.grants().await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_catches_up_although_one_request_takes_longer_than_an_answer_may() {
     let (mut fleet, proxies) = Fleet::behind_proxies().await;

@@ -27,6 +27,8 @@ use self::shop::{QuietShop, Scope};
 use self::trial::{Outcome, try_all};
 
 testkit::for_each_engine! {
+    on_postgres: #[thorough::only];
+
     async fn each_edit_of_a_database_fails_the_audit_or_is_harmless(db: TestDb) {
         let (shop, harmless) = (QuietShop::after_sale(&db).await, harmless_edits());
         let rule_of = |name: &str| harmless.iter().find(|rule| name.starts_with(*rule));

@@ -29,6 +29,8 @@ const PAYMENT: Loss = (
 const ENTRIES: Loss = ("gateway", "delete from entry where reference = ID");
 
 testkit::for_each_engine! {
+    on_postgres: #[thorough::only];
+
     async fn each_edit_of_several_tables_fails_the_audit(db: TestDb) {
         let mut shop = QuietShop::after_sale(&db).await;
         generated_edits_are_found(&shop).await;

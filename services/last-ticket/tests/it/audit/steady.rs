@@ -19,6 +19,7 @@ const AUDITS: usize = if thorough::enabled!() { 200 } else { 30 };
 const AUDITS_PER_EVENT: usize = 10;
 
 testkit::for_each_engine! {
+    #[thorough::only]
     async fn a_correct_shop_never_fails_while_it_sells_and_cancels(db: TestDb) {
         let shop = AllInOne::in_database(db).await;
         let (door, gala) = (&shop.door, shop.door.event("gala", 10_000).await);

@@ -54,6 +54,7 @@ async fn a_cancellation_that_billing_refuses_asks_for_a_person_and_ends_after_th
     );
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_purchase_whose_authorization_is_lost_asks_for_a_person_who_can_end_it() {
     // With a quicker recovery, the other checkout could take the purchase over on a busy machine, and pass

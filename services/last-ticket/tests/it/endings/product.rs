@@ -47,6 +47,7 @@ impl Mishap {
 }
 
 testkit::for_each_engine! {
+    #[thorough::only]
     async fn a_purchase_ends_after_a_lost_reply_an_error_or_a_cancel_at_each_point(db: TestDb) {
         let _turn = PROCESSORS.acquire().await.unwrap();
         let programs = Programs::start_with(Wiring::Any, Some(db), IMPATIENT).await;
@@ -73,6 +74,7 @@ testkit::for_each_engine! {
         join_all(points.iter().map(one_by_one)).await;
     }
 
+    #[thorough::only]
     async fn a_purchase_ends_after_a_kill_at_each_point(db: TestDb) {
         let _turn = PROCESSORS.acquire().await.unwrap();
         let mut programs = Programs::start_with(Wiring::Any, Some(db), IMPATIENT).await;

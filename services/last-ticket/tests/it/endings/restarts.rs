@@ -97,7 +97,6 @@ async fn a_purchase_whose_lock_service_stays_down_is_rejected() {
     assert_eq!(purchase.end(door).await["reason"], "strategy-unavailable");
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_a_restart_with_an_earlier_clock_purchases_holds_and_payments_end() {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
@@ -151,6 +150,8 @@ async fn after_a_restart_with_an_earlier_clock_purchases_holds_and_payments_end(
 }
 
 testkit::for_each_engine! {
+    on_postgres: #[thorough::only];
+
     async fn the_purchases_that_70437ec_has_left_stuck_end_after_the_upgrade(db: TestDb) {
         let (_dir, config) = stored_shop(Release("70437ec/stuck"), &db).await;
         let door = Door::at(&config.ports);

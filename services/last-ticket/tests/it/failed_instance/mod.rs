@@ -47,6 +47,7 @@ const SETTINGS: &[(&str, &str)] = &[
     ("SETTLE_AFTER_MS", "2000"),
 ];
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn buyers_get_tickets_during_each_outage_on_sqlite() {
     let plan = if chosen_seeds().is_some() { Outage::full_plan } else { Outage::short_plan };

@@ -64,6 +64,7 @@ async fn each_lab_also_answers_first_in_its_other_language() {
     }
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_single_lab_waits_before_each_further_table_even_in_a_tall_terminal() {
     let Some(folder) = folder() else { return };

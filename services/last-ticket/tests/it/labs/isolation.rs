@@ -79,6 +79,7 @@ fn tickets(row: &[String]) -> String {
     row[1..].iter().map(|cell| &cell[..1]).collect::<Vec<_>>().join(", ")
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn two_learners_measure_the_published_tables_beside_the_tables_of_a_user() {
     let Some((_db, url, mut user)) = database().await else { return };
@@ -183,6 +184,7 @@ async fn an_installed_server_is_private_and_ends_with_a_killed_lab() {
     eventually(DEADLINE, "the end of the server", async || is_gone().then_some(())).await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn without_a_server_the_lab_runs_on_sqlite_and_says_what_it_has_not_measured() {
     let programs = open_folder();

@@ -120,6 +120,7 @@ async fn page_receives(shop: &AllInOne, text: &str) -> String {
     String::from_utf8_lossy(&received).into_owned()
 }
 
+#[thorough::only]
 #[test]
 fn lab_1_sells_seats_twice_without_a_lock() {
     let said = shows_its_effect(&["1", "--guess", "1"]);
@@ -136,6 +137,7 @@ async fn lab_2_needs_more_than_a_mutex_with_two_instances() {
     assert!(said.contains("No acertaste. La respuesta correcta es la B: 10 con una, más de 10 con dos."));
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lab_4_shows_the_log_on_the_page_and_loses_no_purchase_with_the_leader() {
     let (shop, url) = guarded_shop().await;
@@ -222,6 +224,7 @@ fn the_worksheet_leads_to_the_own_service_in_both_languages() {
     }
 }
 
+#[thorough::only]
 #[test]
 fn lab_6_charges_twice_without_a_stable_key() {
     assert!(
@@ -277,6 +280,7 @@ async fn lab_11_waits_for_the_session_of_a_killed_program_in_a_shop_with_tokens(
     shop.stop().await;
 }
 
+#[thorough::only]
 #[test]
 fn lab_12_charges_a_double_click_twice_without_the_lock() {
     let said = shows_its_effect(&["12"]);
@@ -322,6 +326,7 @@ fn a_lab_that_does_not_exist_is_refused_before_anything_starts() {
     assert!(plan::labs().all(|number| list.contains(&format!(" {number}  "))), "{list}");
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_page_of_the_target_shows_the_result() {
     let shop = AllInOne::on_sqlite().await;

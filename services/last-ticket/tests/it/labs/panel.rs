@@ -14,6 +14,7 @@ const PANEL: (usize, usize) = (60, 14);
 const STEPS_IN_PANEL: usize = 11;
 const IN_COMPOSE: (&str, &str) = ("WORKSHOP_IN_COMPOSE", "true");
 
+#[thorough::only]
 #[tokio::test]
 async fn each_question_verdict_and_hint_fits_a_panel() {
     for (lang, not_yet, hint) in [("en", "not yet:", "Hint"), ("es", "todavía no:", "Pista")] {
@@ -92,6 +93,7 @@ async fn a_hint_stays_after_a_save_that_changes_neither_time_nor_size() {
     learner.enters("", "Hint 1 of 3").await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn under_compose_the_paths_and_commands_are_those_of_the_host() {
     let Some(folder) = folder() else { return };

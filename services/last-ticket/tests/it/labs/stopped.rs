@@ -52,6 +52,7 @@ async fn stop_with(signal: &str) -> (Option<i32>, usize) {
     (status.code(), fs::read_dir(temporary.path()).unwrap().count())
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn sigkill_leaves_no_shop_and_no_program() {
     assert_eq!(stop_with("KILL").await.0, None);
@@ -63,6 +64,7 @@ async fn sigterm_also_leaves_no_files() {
     assert_eq!(stop_with("TERM").await, (Some(3), 0));
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn ctrl_c_also_leaves_no_files() {
     assert_eq!(stop_with("INT").await, (Some(3), 0));

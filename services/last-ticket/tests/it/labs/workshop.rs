@@ -181,6 +181,7 @@ async fn an_old_runtime_is_named_before_the_first_step_and_blocks_nothing() {
     }
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_save_replaces_an_endless_program_and_the_tick_follows_the_verdict() {
     let Some(folder) = folder() else { return };
@@ -204,6 +205,7 @@ async fn a_save_replaces_an_endless_program_and_the_tick_follows_the_verdict() {
     assert_eq!(read(folder, "01-race.py"), "");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_last_lines_say_where_the_learner_stands() {
     let Some(folder) = folder() else { return };
@@ -272,6 +274,7 @@ async fn a_damaged_progress_file_loses_no_code_and_no_readable_line() {
     assert_eq!(fs::read(folder.join("workshop-progress.damaged.txt")).unwrap(), damaged);
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn among_other_files_the_workshop_has_its_own_folder_and_remembers_the_flags() {
     let Some(folder) = folder() else { return };

@@ -87,6 +87,7 @@ async fn audited(door: &Door, sales: &[Sale]) -> Series {
 }
 
 for_each_engine! {
+    #[thorough::only]
     async fn each_series_begins_at_0_and_then_has_the_number_of_the_audit(db: TestDb) {
         let shop = AllInOne::start(Some(db), |config| config.session_ttl = LASTING_SESSIONS).await;
         let door = &shop.door;
@@ -113,6 +114,7 @@ for_each_engine! {
     }
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_service_hides_only_its_own_numbers_and_they_return_unchanged() {
     let mut programs = Programs::start(Wiring::Embedded).await;

@@ -14,6 +14,8 @@ use super::data::{assert_node_continues, assert_shop_continues, execute, stored_
 const FIRST: Release = Release("432e785");
 
 testkit::for_each_engine! {
+    on_postgres: #[thorough::only];
+
     async fn one_newer_store_keeps_all_stores_as_they_are(db: TestDb) {
         let (dir, config) = stored_shop(Release("77b3d8f"), &db).await;
         let identity = dir.path().join("lock-node-3/identity");
@@ -35,7 +37,9 @@ testkit::for_each_engine! {
         }
         assert!(files_in(&dir.path().join("lock-node-1/log")) == log, "a lock node has started");
     }
+}
 
+testkit::for_each_engine! {
     #[thorough::only]
     async fn an_upgrade_that_stops_inside_a_database_continues(db: TestDb) {
         let (dir, config) = stored_shop(FIRST, &db).await;

@@ -30,6 +30,7 @@ testkit::for_each_engine! {
         assert_opens(CHECKSUMS[0], &db).await;
     }
 
+    #[thorough::only]
     async fn a_later_release_with_crlf_continues(db: TestDb) {
         assert_opens(CHECKSUMS[1], &db).await;
     }

@@ -32,11 +32,13 @@ impl Release {
 }
 
 macro_rules! release {
-    ($module:ident, $commit:literal) => {
+    ($module:ident, $commit:literal $(, interface: #[$interface:meta])?) => {
         mod $module {
             use super::*;
 
             testkit::for_each_engine! {
+                on_postgres: #[thorough::only];
+
                 async fn the_shop_continues(db: testkit::TestDb) {
                     let (dir, config) = data::stored_shop(Release($commit), &db).await;
                     data::assert_shop_continues(dir.path(), config).await;
@@ -48,11 +50,13 @@ macro_rules! release {
                 data::assert_node_continues(Release($commit).unpack("lock-node").path()).await;
             }
 
+            $(#[$interface])?
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn no_route_or_field_is_gone() {
                 interface::no_route_or_field_is_gone(Release($commit)).await;
             }
 
+            $(#[$interface])?
             #[test]
             fn no_flag_or_variable_is_gone() {
                 interface::no_flag_or_variable_is_gone(Release($commit));
@@ -61,12 +65,13 @@ macro_rules! release {
     };
 }
 
-release!(of_432e785, "432e785");
-release!(of_77b3d8f, "77b3d8f");
-release!(of_70437ec, "70437ec");
-release!(of_138fb7f, "138fb7f");
-release!(of_f5e0f62, "f5e0f62");
-release!(of_66f674d, "66f674d");
-release!(of_6293b5d, "6293b5d");
-release!(of_a53a03f, "a53a03f");
+// The newest release has the routes and flags of all others, so the quick run compares only those.
+release!(of_432e785, "432e785", interface: #[thorough::only]);
+release!(of_77b3d8f, "77b3d8f", interface: #[thorough::only]);
+release!(of_70437ec, "70437ec", interface: #[thorough::only]);
+release!(of_138fb7f, "138fb7f", interface: #[thorough::only]);
+release!(of_f5e0f62, "f5e0f62", interface: #[thorough::only]);
+release!(of_66f674d, "66f674d", interface: #[thorough::only]);
+release!(of_6293b5d, "6293b5d", interface: #[thorough::only]);
+release!(of_a53a03f, "a53a03f", interface: #[thorough::only]);
 release!(of_6bdbf38, "6bdbf38");

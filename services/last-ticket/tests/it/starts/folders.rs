@@ -46,6 +46,7 @@ async fn follow_advice(error: &str, dir: &Path, ports: &Ports) {
     shop.kill().await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_lock_folder_is_named_and_the_advice_works() {
     let (temp, ports) = (tempfile::tempdir().unwrap(), free_ports());
@@ -90,6 +91,7 @@ async fn a_lock_folder_that_was_replaced_by_a_new_one_is_refused_and_the_advice_
     follow_advice(&error, &dir, &ports).await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_first_start_that_was_killed_is_finished_by_the_next() {
     let dir = tempfile::tempdir().unwrap();
@@ -114,6 +116,7 @@ async fn a_second_shop_in_the_same_folder_is_refused_and_the_first_continues() {
     first.kill().await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_database_file_that_cannot_be_written_is_named() {
     let (temp, ports) = (tempfile::tempdir().unwrap(), free_ports());

@@ -79,6 +79,7 @@ impl Pods {
     }
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_without_its_volume_returns_by_the_steps_in_its_refusal() {
     let Some(db) = testkit::postgres().await else { return };

@@ -145,6 +145,7 @@ async fn shops_replace_default_ports_that_are_taken_and_keep_their_clusters() {
     assert_eq!(back.0 == default_ports, are_all_ours, "{back:?}");
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shop_never_calls_the_ports_that_its_lock_cluster_had_before() {
     let (dir, before, now) = (tempfile::tempdir().unwrap(), free_ports(), free_ports());

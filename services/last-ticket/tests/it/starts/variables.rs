@@ -79,6 +79,7 @@ async fn an_error_names_the_variable_of_another_project() {
     }
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_start_message_names_the_variables_and_where_the_data_goes() {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());

@@ -42,6 +42,7 @@ async fn answer_starting_up(mut client: TcpStream) -> std::io::Result<()> {
     client.write_all(&[&b"E"[..], &(FIELDS.len() as u32 + 4).to_be_bytes(), FIELDS].concat()).await
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_service_starts_when_its_server_has_started() {
     let Some(db) = testkit::postgres().await else { return };
@@ -79,6 +80,7 @@ async fn the_wait_names_the_server_and_ends_at_sigterm_or_at_its_limit() {
     }
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_refused_login_or_a_malformed_url_fails_without_a_wait() {
     let Some(db) = testkit::postgres().await else { return };
