@@ -1,7 +1,8 @@
 //! Chooses the size of a test run. `cargo test` is the quick run, and `THOROUGH=1 cargo test` is the thorough
 //! run.
 //!
-//! * [`macro@only`] marks a test that the quick run leaves out.
+//! * [`macro@only`] marks a test that the quick run leaves out. `.ci/run` still runs it for each submission
+//!   if `.ci/safety-tests` names it.
 //! * [`enabled!`] lets a test choose how many cases it tries.
 //!
 //! Rust's test runner counts each test that returns as passed. It reports a test as left out only if the test

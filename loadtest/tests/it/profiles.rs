@@ -24,7 +24,8 @@ pub(crate) fn names(text: &str, shops: &str) -> bool {
 /// Returns the output of `throughput`, unless it has served no buyer. A short measurement may consist of one
 /// purchase, and that can get a 503 during an election.
 async fn measure(command: &mut tokio::process::Command) -> Option<String> {
-    let (_, text) = run(command).await;
+    let (status, text) = run(command).await;
+    assert_ne!(status, crate::stalls::BROKEN_PROMISE, "{text}");
     (!text.contains("buyers was served")).then_some(text)
 }
 

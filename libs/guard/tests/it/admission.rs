@@ -7,6 +7,8 @@ use service_db::Db;
 use testkit::{DEADLINE, LockCluster, TestDb, eventually};
 use ticketing_types::Strategy;
 
+use crate::stalls::enter_retrying;
+
 /// The longest wait for a lock that the cluster accepts.
 const WAIT: Duration = Duration::from_secs(60);
 
@@ -15,7 +17,8 @@ async fn start(cluster: &LockCluster, db: &Db) -> anyhow::Result<Guards> {
     guards.require_one_cluster(db, None).await.map(|()| guards)
 }
 
-async fn gets_a_lock(guards: &Guards) {
+/// Waits until an instance is admitted after a change of the cluster, or of the other instances.
+async fn eventually_gets_a_lock(guards: &Guards) {
     let names = ["event/1".to_owned()];
     eventually(DEADLINE, "a lock", async || guards.enter(Strategy::Raft, &names, WAIT).await.ok().map(drop))
         .await;
@@ -26,14 +29,14 @@ testkit::for_each_engine! {
         let db = Db::connect(database.url(), ticketing_migrations::BILLING).await.expect("a database");
         let (mut ours, mut other) = tokio::join!(LockCluster::start(1), LockCluster::start(1));
         let first = start(&ours, &db).await.expect("the first instance");
-        gets_a_lock(&first).await;
+        drop(enter_retrying(&first, Strategy::Raft, &["event/1".to_owned()], WAIT).await.expect("a lock"));
 
         // A cluster that has lost its data has a new id, and is still the only one.
         ours.stop(0).await;
         ours.lose_disk(0);
         ours.start_all().await;
         let second = eventually(DEADLINE, "a second instance", async || start(&ours, &db).await.ok()).await;
-        gets_a_lock(&second).await;
+        eventually_gets_a_lock(&second).await;
 
         other.stop(0).await;
         let stranger = start(&other, &db).await.expect("its cluster is not known yet");
@@ -50,6 +53,6 @@ testkit::for_each_engine! {
         );
 
         tokio::join!(first.close(), second.close());
-        gets_a_lock(&stranger).await;
+        eventually_gets_a_lock(&stranger).await;
     }
 }

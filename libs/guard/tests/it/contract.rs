@@ -87,7 +87,7 @@ impl World {
     /// Takes a lock that stays held until the result is dropped. Without the setting, PostgreSQL would end
     /// the idle transaction after two seconds.
     async fn hold(&self, guards: &Guards, event: &str) -> (Entry, Option<Tx>) {
-        testkit::eventually(DEADLINE, "a transaction without that limit", async || {
+        testkit::repeat_until("the transaction lasts until that setting", async || {
             let mut entry = self.enter(guards, &[event], LONG).await.expect("free");
             let Some(mut tx) = entry.transaction().await.expect("a lock") else { return Some((entry, None)) };
             let no_limit = "set local idle_in_transaction_session_timeout = 0";

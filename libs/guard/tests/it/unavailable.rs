@@ -9,6 +9,8 @@ use ticketing_types::Strategy;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
 
+use crate::stalls::enter_retrying;
+
 const RIVALS: [Strategy; 3] = [Strategy::Redis, Strategy::Etcd, Strategy::Consul];
 /// A request that does not notice the failure ends after this time, with another error.
 const WAIT: Duration = Duration::from_secs(30);
@@ -83,12 +85,8 @@ async fn a_wait_for_a_lock_ends_when_the_server_hangs_and_works_again_afterwards
         let address = server.url().split_once("//").expect("a URL").1.to_owned();
         let (one, two) = (guards(&address), guards(&address));
         let names = ["event/a".to_owned()];
-        // A busy machine can make a server look unavailable, too.
-        let enter = async |guards: &Guards| {
-            eventually(DEADLINE, "the lock", async || guards.enter(strategy, &names, WAIT).await.ok()).await
-        };
-        drop(enter(&two).await);
-        let held = enter(&one).await;
+        drop(enter_retrying(&two, strategy, &names, WAIT).await.expect("the lock"));
+        let held = enter_retrying(&one, strategy, &names, WAIT).await.expect("the lock");
         // The request must end in the same way if the server hangs before the request has arrived.
         let hangs = async {
             tokio::time::sleep(Duration::from_millis(200)).await;
@@ -97,7 +95,8 @@ async fn a_wait_for_a_lock_ends_when_the_server_hangs_and_works_again_afterwards
         tokio::join!(is_unavailable(&two, strategy, "it hangs"), hangs);
         server.resume().await;
         drop(held);
-        drop(enter(&two).await);
+        let works_again = async || two.enter(strategy, &names, WAIT).await.ok().map(drop);
+        eventually(DEADLINE, "the lock", works_again).await;
     }))
     .await;
 }

@@ -30,13 +30,25 @@ static PROBES: LazyLock<Arc<Mutex<Probes>>> = LazyLock::new(start_probing);
 /// Tells whether a stall can have disturbed what a test has done since [`StallWatch::start`].
 pub struct StallWatch {
     since: Instant,
+    stalled_before: Duration,
     probes: Arc<Mutex<Probes>>,
 }
 
 impl StallWatch {
     /// Starts watching.
     pub fn start() -> Self {
-        Self { since: Instant::now(), probes: Arc::clone(&PROBES) }
+        Self::reading(Arc::clone(&PROBES))
+    }
+
+    fn reading(probes: Arc<Mutex<Probes>>) -> Self {
+        let since = Instant::now();
+        let stalled_before = probes.lock().stalled_until(since);
+        Self { since, stalled_before, probes }
+    }
+
+    /// Returns the sum of all stalls since the start. A short stall does not explain a long wait.
+    pub fn stalled_for(&self) -> Duration {
+        self.probes.lock().stalled_until(Instant::now()).saturating_sub(self.stalled_before)
     }
 
     /// Whether there was a stall since the start, or so shortly before it that the shop had not recovered.
@@ -61,7 +73,7 @@ impl StallWatch {
     }
 
     pub(crate) fn restart(&mut self) {
-        self.since = Instant::now();
+        *self = Self::reading(Arc::clone(&self.probes));
     }
 }
 
@@ -85,6 +97,7 @@ pub(crate) fn measure() {
 struct Probes {
     last_ended: Instant,
     last_stall: Option<Stall>,
+    stalled_in_all: Duration,
 }
 
 #[derive(Clone, Copy)]
@@ -94,26 +107,37 @@ struct Stall {
 }
 
 impl Probes {
+    fn new(began: Instant) -> Self {
+        Self { last_ended: began, last_stall: None, stalled_in_all: Duration::ZERO }
+    }
+
     fn record(&mut self, ended: Instant) {
-        self.last_stall = self.newest_stall(ended);
+        if let Some(stall) = self.overdue(ended) {
+            self.last_stall = Some(stall);
+            self.stalled_in_all += stall.length;
+        }
         self.last_ended = ended;
     }
 
-    /// An overdue probe counts, too: after a stall, the test may wake up before the probe does.
-    fn newest_stall(&self, now: Instant) -> Option<Stall> {
+    /// An overdue probe counts at once: after a stall, the test may wake up before the probe does.
+    fn overdue(&self, now: Instant) -> Option<Stall> {
         let gap = now.saturating_duration_since(self.last_ended);
-        if gap > GAP_MAX { Some(Stall { ended: now, length: gap }) } else { self.last_stall }
+        (gap > GAP_MAX).then_some(Stall { ended: now, length: gap })
+    }
+
+    fn stalled_until(&self, now: Instant) -> Duration {
+        self.stalled_in_all + self.overdue(now).map_or(Duration::ZERO, |stall| stall.length)
     }
 
     fn stall_between(&self, since: Instant, now: Instant) -> Option<Duration> {
-        let stall = self.newest_stall(now)?;
+        let stall = self.overdue(now).or(self.last_stall)?;
         (stall.ended + RECOVERY >= since).then_some(stall.length)
     }
 }
 
 /// The thread runs until the process ends. A busy runtime does not delay it.
 fn start_probing() -> Arc<Mutex<Probes>> {
-    let probes = Arc::new(Mutex::new(Probes { last_ended: Instant::now(), last_stall: None }));
+    let probes = Arc::new(Mutex::new(Probes::new(Instant::now())));
     let results = Arc::clone(&probes);
     // The tests keep their data in the same temporary folder.
     let mut file = tempfile::tempfile().expect("a temporary file");
@@ -141,8 +165,9 @@ impl StallWatch {
     /// A watch that always finds a stall of this length, or never finds one, whatever the machine does.
     pub(crate) fn finding(length: Option<Duration>) -> Self {
         let ended = Instant::now() + Duration::from_secs(3600);
-        let probes = Probes { last_ended: ended, last_stall: length.map(|length| Stall { ended, length }) };
-        Self { since: Instant::now(), probes: Arc::new(Mutex::new(probes)) }
+        let probes =
+            Probes { last_stall: length.map(|length| Stall { ended, length }), ..Probes::new(ended) };
+        Self::reading(Arc::new(Mutex::new(probes)))
     }
 }
 
@@ -154,7 +179,7 @@ mod tests {
     fn stall_ms(probes_ended: impl IntoIterator<Item = u64>, since: u64, now: u64) -> Option<u128> {
         let began = Instant::now();
         let at = |ms| began + Duration::from_millis(ms);
-        let mut probes = Probes { last_ended: began, last_stall: None };
+        let mut probes = Probes::new(began);
         for ended in probes_ended {
             probes.record(at(ended));
         }
@@ -181,6 +206,18 @@ mod tests {
         let probes = || (2_000..=9_000).step_by(100);
         assert_eq!(stall_ms(probes(), 7_000, 9_000), Some(2_000));
         assert_eq!(stall_ms(probes(), 7_001, 9_000), None);
+    }
+
+    #[test]
+    fn only_late_probes_add_to_the_sum_of_the_stalls() {
+        let began = Instant::now();
+        let at = |ms| began + Duration::from_millis(ms);
+        let mut probes = Probes::new(began);
+        for ended in [400, 1_000, 1_100, 3_100] {
+            probes.record(at(ended));
+        }
+        assert_eq!(probes.stalled_until(at(3_200)).as_millis(), 2_600);
+        assert_eq!(probes.stalled_until(at(4_100)).as_millis(), 3_600);
     }
 
     #[tokio::test]

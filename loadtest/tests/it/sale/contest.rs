@@ -38,7 +38,8 @@ async fn a_sale_without_a_contest_is_untested_and_the_flags_that_it_names_make_i
         // During a stall, the buyer of the last seat stops waiting for a rival.
         let (status, report) = testkit::repeat_until("the advice lets buyers compete", async || {
             let (status, _, report) = sale(defect, &format!("{flags} {advice}")).await;
-            (report["figures"]["tickets"]["contested"] != 0).then_some((status, report))
+            let had_contest = report["figures"]["tickets"]["contested"] != 0;
+            (had_contest || status == crate::stalls::BROKEN_PROMISE).then_some((status, report))
         })
         .await;
         assert_eq!((status, &report["figures"]["tickets"]["contested"]), (Some(status_of_test), &1.into()));

@@ -50,12 +50,14 @@ impl Reply {
 pub(crate) struct Api {
     http: Client,
     urls: Vec<String>,
+    /// A lone member holds no elections, so only a stall excuses an unknown outcome.
+    pub(crate) is_lone_member: bool,
 }
 
 impl Api {
     pub(crate) fn new(urls: Vec<String>) -> Self {
         let http = Client::builder().no_proxy().build().expect("a client without TLS");
-        Self { http, urls }
+        Self { http, urls, is_lone_member: false }
     }
 
     /// One request to one node, once.
@@ -72,11 +74,12 @@ impl Api {
         read(request.send().await?).await
     }
 
-    /// One request to the leader: tries all nodes until one answers as the leader. This needs no stall,
-    /// because the tests provoke elections by starting, stopping and cutting off members.
+    /// One request to the leader: tries all nodes until one answers as the leader. With several members,
+    /// this needs no stall: the tests provoke elections by starting, stopping and cutting off members.
     pub(crate) async fn retry_at_leader(&self, method: Method, path: &str, body: Option<&Value>) -> Reply {
         // Not `eventually`: its closure borrows, and such a future cannot be spawned.
         let begun = Instant::now();
+        let watch = testkit::StallWatch::start();
         loop {
             for url in &self.urls {
                 let Ok(reply) = self.once(method.clone(), &format!("{url}{path}"), body).await else {
@@ -85,7 +88,9 @@ impl Api {
                 if !matches!(reply.slug(), "not-leader" | "no-leader" | "outcome-unknown" | "shutting-down") {
                     return reply;
                 }
-                if reply.slug() != "not-leader" {
+                if self.is_lone_member && reply.slug() == "outcome-unknown" {
+                    assert!(watch.excuses(&format!("{method} {path} has an unknown outcome")), "{reply:?}");
+                } else if reply.slug() != "not-leader" {
                     eprintln!("repeated, because {method} {url}{path} got {}", reply.slug());
                 }
             }

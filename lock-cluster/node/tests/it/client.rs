@@ -68,7 +68,7 @@ async fn a_paused_holder_hears_of_the_loss_before_anybody_else_is_granted() {
     let client = cluster.client("paused", ttl).await;
     let heir = cluster.client("heir", TTL).await;
     // On a busy machine, a session can expire before its acquire arrives.
-    let grant = eventually(DEADLINE, "a grant", async || client.acquire(&gate(), WAIT).await.ok()).await;
+    let grant = testkit::repeat_until("a grant", async || client.acquire(&gate(), WAIT).await.ok()).await;
     let pause = grant.pause_keep_alive();
     let (lost, next) = tokio::join!(timeout(DEADLINE, grant.lost()), async {
         let next = heir.acquire(&gate(), WAIT).await.expect("granted in the end");

@@ -76,7 +76,9 @@ impl Cluster {
             config.admin_token = Secret::new(ADMIN_TOKEN);
             config.enable_faults = true;
         });
-        Self { api: Api::new(nodes.urls()), nodes }
+        let mut api = Api::new(nodes.urls());
+        api.is_lone_member = founders + guests == 1;
+        Self { api, nodes }
     }
 
     /// Starts a guest on an empty disk and takes it in.

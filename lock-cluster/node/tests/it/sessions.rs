@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use reqwest::Method;
 use serde_json::json;
-use testkit::{DEADLINE, eventually};
 use uuid::Uuid;
 
 use crate::api::until_waiters;
@@ -40,7 +39,7 @@ async fn a_session_that_is_not_kept_alive_dies_and_frees_its_locks() {
     let ttl = Duration::from_millis(900);
     let heir = cluster.session().await;
     // On a busy machine, a session can expire before its acquire arrives.
-    let (before, dying) = eventually(DEADLINE, "a short session that holds the lock", async || {
+    let (before, dying) = testkit::repeat_until("a short session that holds the lock", async || {
         let (before, dying) = (Instant::now(), cluster.session_with(ttl).await);
         (dying.acquire(1, &["gate"], 0).await.status == 201).then_some((before, dying))
     })

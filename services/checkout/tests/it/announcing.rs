@@ -52,7 +52,8 @@ for_each_engine! {
         let pending = eventually(DEADLINE, "the answer 202", async || {
             key += 1;
             shop.world.next(Call::PlaceHold, Trouble::StuckThenBusy);
-            Some(shop.buy_retrying(&key.to_string(), &order("ann", 1)).await).filter(|answer| answer.status == 202)
+            Some(shop.buy_retrying(&key.to_string(), &order("ann", 1)).await)
+                .filter(|answer| answer.status == 202)
         })
         .await;
         assert_that_it_survives_a_busy_inventory(&shop, &pending.id()).await;

@@ -72,10 +72,10 @@ for_each_engine! {
         let bought = shop.buy_retrying("first", &order("ann", 1)).await;
         assert_eq!(bought.status, 201);
         shop.rest().await;
-        // It is remembered for a second: a slow machine may need several tries.
+        // It is remembered for a second: after a stall, it may be forgotten too early.
         let mut turn = 0;
         let (told, remembered, again) =
-            testkit::eventually(DEADLINE, "refusals without a call", async || {
+            testkit::repeat_until("refusals without a call", async || {
                 turn += 1;
                 let told = shop.buy_retrying(&format!("told-{turn}"), &order("ann", 1)).await;
                 let (key, calls) = (format!("remembered-{turn}"), shop.world.seen().len());
@@ -179,7 +179,8 @@ for_each_engine! {
     async fn another_program_at_a_url_rejects_no_purchase(db: TestDb) {
         let shop = Shop::open(db, 10).await;
         shop.world.next(Call::PlaceHold, Trouble::Misrouted).next(Call::Authorize, Trouble::Misrouted);
-        assert_eq!(shop.buy_retrying("k-1", &order("ann", 1)).await.outcome(), (503, "inventory-unavailable"));
+        let refused = shop.buy_retrying("k-1", &order("ann", 1)).await;
+        assert_eq!(refused.outcome(), (503, "inventory-unavailable"));
         assert_eq!(shop.buy_retrying("k-1", &order("ann", 1)).await.status, 201);
         assert_eq!(shop.world.calls(Call::Authorize), 2);
     }

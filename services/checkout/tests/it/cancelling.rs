@@ -100,8 +100,9 @@ for_each_engine! {
         })
         .await;
         // On a slow machine, the first answers say that the purchase is in progress.
-        let bought =
-            async || Some(shop.buy_retrying("k-1", &order("ann", 1)).await).filter(|answer| answer.status == 201);
+        let bought = async || {
+            Some(shop.buy_retrying("k-1", &order("ann", 1)).await).filter(|answer| answer.status == 201)
+        };
         let id = testkit::eventually(DEADLINE, "a ticket", bought).await.id();
         shop.world.next(Call::Refund, Trouble::Stuck);
         let cancelled = shop.cancel(&id).await;

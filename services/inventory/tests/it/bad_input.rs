@@ -192,11 +192,12 @@ testkit::for_each_engine! {
         let shop = Shop::open(&db, 1).await;
         shop.event("e", 10).await;
         let cart = crate::shop::cart("b", &[("e", 1)]);
-        let unknown =
-            shop.send_retrying(0, Method::PUT, "/v1/holds/h", &[("lock-strategy", "mutex")], Some(&cart)).await;
+        let headers = [("lock-strategy", "mutex")];
+        let unknown = shop.send_retrying(0, Method::PUT, "/v1/holds/h", &headers, Some(&cart)).await;
         let unknown = unknown.problem(400, "unknown-strategy");
         assert!(unknown.body["known"].as_array().is_some_and(|known| known.contains(&json!("raft"))));
-        let reply = shop.send_retrying(0, Method::PUT, "/v1/holds/h", &[("lock-strategy", "raft")], Some(&cart)).await;
+        let headers = [("lock-strategy", "raft")];
+        let reply = shop.send_retrying(0, Method::PUT, "/v1/holds/h", &headers, Some(&cart)).await;
         let reply = reply.problem(503, "strategy-unavailable");
         assert!(reply.headers.contains_key("retry-after"), "no lock cluster is configured");
         assert_eq!(shop.stock("e").await.available, 10);

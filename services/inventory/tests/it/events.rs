@@ -34,12 +34,18 @@ testkit::for_each_engine! {
         ] {
             let mut body = body.clone();
             body[member] = other;
-            shop.send_retrying(0, Method::POST, "/v1/events", &[], Some(&body)).await.problem(409, "event-exists");
+            shop.send_retrying(0, Method::POST, "/v1/events", &[], Some(&body))
+                .await
+                .problem(409, "event-exists");
         }
         let shown = shop.send_retrying(1, Method::GET, "/v1/events/gala", &[], None).await;
         assert_eq!(shown.is(200).body, event);
-        shop.send_retrying(0, Method::GET, "/v1/events/ball", &[], None).await.problem(404, "event-not-found");
-        shop.send_retrying(0, Method::GET, "/v1/audit-records/ball", &[], None).await.problem(404, "event-not-found");
+        shop.send_retrying(0, Method::GET, "/v1/events/ball", &[], None)
+            .await
+            .problem(404, "event-not-found");
+        shop.send_retrying(0, Method::GET, "/v1/audit-records/ball", &[], None)
+            .await
+            .problem(404, "event-not-found");
         shop.close().await;
     }
 
@@ -63,8 +69,9 @@ testkit::for_each_engine! {
 
     async fn pages_have_each_event_once_while_others_are_created(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
-        let list =
-            async |query: &str| shop.send_retrying(1, Method::GET, &format!("/v1/events?{query}"), &[], None).await;
+        let list = async |query: &str| {
+            shop.send_retrying(1, Method::GET, &format!("/v1/events?{query}"), &[], None).await
+        };
         let ids: Vec<_> = (0..104).map(|n| format!("{}-{n}", ["old", "other"][n % 2])).collect();
         // At once, so that several have the same time.
         for some in ids.chunks(26) {

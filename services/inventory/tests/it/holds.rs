@@ -177,7 +177,9 @@ testkit::for_each_engine! {
         assert_eq!(shop.stock("e").await.available, 5);
 
         let after = [("fault", "inventory.after-hold=error=500")];
-        shop.send_retrying(0, Method::PUT, "/v1/holds/h1", &after, Some(&wish)).await.problem(500, "injected-fault");
+        shop.send_retrying(0, Method::PUT, "/v1/holds/h1", &after, Some(&wish))
+            .await
+            .problem(500, "injected-fault");
         assert_eq!(shop.stock("e").await.held, 1);
         shop.place(0, "h1", &wish, Strategy::Atomic).await.is(200);
 

@@ -35,7 +35,7 @@ async fn one(shop: &AllInOne, buyers: u32, repetition: u32) {
     let watch = testkit::StallWatch::start();
     let records = Crowd::release(&shop.door.shop, orders.collect(), Manner::RetryUntilKnown).records().await;
     assert_allowed(&records);
-    assert_retries_are_excused(&records, &watch);
+    assert_retries_are_excused(&records, &[], &watch);
     let sold = records.iter().filter(|record| record.answer.is_completed()).count();
     assert_eq!(sold, 1, "repetition {repetition}: {:?}", outcomes(&records));
 

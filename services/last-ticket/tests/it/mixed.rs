@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use testkit::{LockServer, TestDb};
 use ticketing_types::Strategy;
 
-use crate::support::crowd::{assert_allowed, assert_retries_are_excused, outcomes};
+use crate::support::crowd::{CONTENDED, assert_allowed, assert_retries_are_excused, outcomes};
 use crate::support::door::assert_kept;
 use crate::support::{AllInOne, Crowd, Manner, order};
 
@@ -47,7 +47,7 @@ async fn sells_every_seat_once(shop: AllInOne) {
         let watch = testkit::StallWatch::start();
         let records =
             Crowd::release(&shop.door.shop, orders.collect(), Manner::RetryUntilKnown).records().await;
-        assert_retries_are_excused(&records, &watch);
+        assert_retries_are_excused(&records, &[CONTENDED], &watch);
         assert_allowed(&records);
         let mut sold_under = BTreeMap::new();
         for record in records.iter().filter(|record| record.answer.is_completed()) {

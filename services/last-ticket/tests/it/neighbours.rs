@@ -19,7 +19,7 @@ async fn no_stranger_buys_the_event_of_a_scene() {
     let shop = AllInOne::on_sqlite().await;
     let door = &shop.door;
     door.event("gala", 10).await;
-    let started = scene::start(door, "sell-twice", "raft", "stable").await.is(200).body;
+    let started = scene::start_retrying(door, "sell-twice", "raft", "stable").await.is(200).body;
     scene::click(door, "aa").await;
     let event = started["scene"]["event_id"].as_str().unwrap();
     for events in [&["gala", event][..], &[event, "gala"], &[event]] {
@@ -86,7 +86,7 @@ async fn gala_sells_while_opera_is_at_a_breakpoint(door: &Door, strategy: &str) 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_votes_of_one_client_neither_close_the_vote_nor_replace_those_of_others() {
     let shop = AllInOne::on_sqlite().await;
-    scene::start(&shop.door, "sell-twice", "raft", "stable").await.is(200);
+    scene::start_retrying(&shop.door, "sell-twice", "raft", "stable").await.is(200);
     let vote = async |door: &Door, voter: String, guess: bool| {
         let counted = door.post("/v1/scene/votes", &json!({ "voter": voter, "guess": guess })).await.is(200);
         counted.body["scene"]["votes"].clone()

@@ -91,7 +91,13 @@ async fn run_retrying(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers
         if refused > 0 {
             assert!(watch.has_seen_a_stall(), "{strategy}: refusals without a stall: {:?}", report.outcomes);
         }
-        (refused <= u64::from(buyers - capacity)).then_some(report)
+        if refused <= u64::from(buyers - capacity) {
+            return Some(report);
+        }
+        if strategy.never_oversells() {
+            shop.door.assert_shop_passes().await;
+        }
+        None
     })
     .await
 }
@@ -116,7 +122,8 @@ fn assert_no_promise_is_broken(report: &RoundReport) {
 
 /// Counts the answers 503 that the burst itself has not provoked.
 fn refused_buyers(report: &RoundReport) -> u64 {
-    let refusals =
-        report.outcomes.iter().filter(|(label, _)| label.starts_with("503 ") && *label != CONTENDED);
+    let may_contend = matches!(report.strategy, Strategy::Optimistic | Strategy::Serializable);
+    let needs_excuse = |label: &str| label.starts_with("503 ") && !(may_contend && label == CONTENDED);
+    let refusals = report.outcomes.iter().filter(|(label, _)| needs_excuse(label));
     refusals.map(|(_, count)| count).sum()
 }

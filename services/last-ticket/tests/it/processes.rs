@@ -63,7 +63,9 @@ async fn the_front_door_is_not_ready_while_an_instance_has_a_wrong_url() {
             };
             let order = cart(&format!("buyer-{case}-{buyer}"), "card_ok", &[event]);
             // The test has just restarted an instance, which may still lack its lock session.
-            let is_provoked = |reply: &Reply| matches!(reply.status, 202 | 409 | 503);
+            let is_provoked = |reply: &Reply| {
+                reply.status == 202 || matches!(reply.slug(), "lock-unavailable" | "purchase-in-progress")
+            };
             testkit::retry_provoked(buy().json(&order), is_provoked).await.is(201);
         }
         eventually(DEADLINE, why, async || {

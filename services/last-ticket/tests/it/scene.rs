@@ -11,7 +11,12 @@ use crate::support::AllInOne;
 use crate::support::door::{Door, LASTING_SESSIONS, Reply, assert_kept, send_retrying};
 use crate::support::programs::{Programs, Wiring};
 
-pub(crate) async fn start(door: &Door, challenge: &str, protection: &str, payment_key: &str) -> Reply {
+pub(crate) async fn start_retrying(
+    door: &Door,
+    challenge: &str,
+    protection: &str,
+    payment_key: &str,
+) -> Reply {
     let setup = json!({ "challenge": challenge, "protection": protection, "payment_key": payment_key });
     testkit::send_with_retries(door.request(Method::PUT, "/v1/scene").json(&setup), |reply, _| {
         reply.status == 503
@@ -86,7 +91,7 @@ async fn the_steps_work_across_processes() {
     let door = &programs.door;
 
     // The expired holder writes first, so its token is still the newest. Only the version stops Ben.
-    start(door, "sell-twice", "raft", "stable").await.is(200);
+    start_retrying(door, "sell-twice", "raft", "stable").await.is(200);
     let scene = finish(door, "aaxbbabaabb").await;
     let [ana, ben] = [0, 1].map(|at| &scene["columns"][at]);
     assert_eq!(
@@ -100,7 +105,7 @@ async fn the_steps_work_across_processes() {
     assert_eq!(scene["row"], json!({ "table": "event", "available": 0, "version": 1, "token": token }));
 
     for (payment_key, charges) in [("fresh", 2), ("stable", 1)] {
-        start(door, "pay-twice", "raft", payment_key).await.is(200);
+        start_retrying(door, "pay-twice", "raft", payment_key).await.is(200);
         let scene = finish(door, "laaaaabbb").await;
         assert_eq!(scene["result"], json!({ "sold": 1, "oversold": 0, "double_charged": charges - 1 }));
         assert_eq!(scene["statements"][0]["charges"].as_array().unwrap().len(), charges);
@@ -108,7 +113,7 @@ async fn the_steps_work_across_processes() {
     for (challenge, condition) in
         [("sell-twice", "available >= $quantity"), ("pay-twice", "fence.owner is null")]
     {
-        start(door, challenge, "database", "stable").await.is(200);
+        start_retrying(door, challenge, "database", "stable").await.is(200);
         let scene = finish(door, "aabbbbbaa").await;
         assert_eq!(scene["columns"][0]["steps"][2]["step"], "refused_change");
         assert!(scene["columns"][0]["sql"].as_str().unwrap().ends_with(condition), "{scene}");
@@ -128,9 +133,9 @@ async fn a_transaction_sells_twice_in_each_order_with_an_outdated_read_unless_it
     let shop = AllInOne::start(Some(db), |_| {}).await;
     let orders = if thorough::enabled!() { &ORDERS[..] } else { &ORDERS[..1] };
     for (protection, late_write) in [("transaction", "written"), ("serializable", "refused_change")] {
-        start(&shop.door, "pay-twice", protection, "stable").await.problem(409, "action-refused");
+        start_retrying(&shop.door, "pay-twice", protection, "stable").await.problem(409, "action-refused");
         for order in orders {
-            start(&shop.door, "sell-twice", protection, "stable").await.is(200);
+            start_retrying(&shop.door, "sell-twice", protection, "stable").await.is(200);
             let scene = finish(&shop.door, &format!("{order}abab")).await;
 
             let last = usize::from(order.ends_with('b'));
@@ -158,13 +163,13 @@ async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
     let shop = AllInOne::with(|config| config.session_ttl = LASTING_SESSIONS).await;
     let door = &shop.door;
     for needs_postgres in ["transaction", "serializable"] {
-        start(door, "sell-twice", needs_postgres, "stable").await.problem(409, "action-refused");
+        start_retrying(door, "sell-twice", needs_postgres, "stable").await.problem(409, "action-refused");
     }
     act(door, "step-first").await.problem(409, "action-refused");
     let setup = json!({ "challenge": "sell-twice", "protection": "none", "payment_key": "stable" });
     let of_talk = send_retrying(door.request(Method::PUT, "/v1/scene?vote=false").json(&setup)).await.is(200);
     assert_eq!(of_talk.body["scene"]["has_vote"], false);
-    let scene = start(door, "sell-twice", "raft", "stable").await.is(200).body["scene"].take();
+    let scene = start_retrying(door, "sell-twice", "raft", "stable").await.is(200).body["scene"].take();
     act(door, "expire-lock").await.problem(409, "action-refused");
     click(door, "aa").await;
     let ana = door.get("/v1/scene").await.body["scene"]["columns"][0].take();
@@ -173,7 +178,7 @@ async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
     act(door, "step-second").await.is(200);
     act(door, "step-second").await.problem(409, "action-refused");
 
-    start(door, "sell-twice", "none", "stable").await.is(200);
+    start_retrying(door, "sell-twice", "none", "stable").await.is(200);
     let audit = door.at_rest(&EventId::parse(scene["event_id"].as_str().unwrap()).unwrap()).await;
     assert_kept(&audit);
     assert_eq!(audit.sold, 1);
@@ -197,7 +202,7 @@ async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shop_without_faults_has_no_scenes() {
     let shop = AllInOne::with(|config| config.no_faults = true).await;
-    start(&shop.door, "sell-twice", "none", "stable").await.problem(403, "faults-disabled");
+    start_retrying(&shop.door, "sell-twice", "none", "stable").await.problem(403, "faults-disabled");
     assert_eq!(shop.door.get("/v1/events").await.body, json!({ "events": [] }));
     shop.stop().await;
 }

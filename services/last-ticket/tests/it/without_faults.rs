@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use reqwest::Method;
-use testkit::{Retries, send, try_send};
+use testkit::{Retries, StallWatch, send, try_send};
 use ticketing_types::EventId;
 
 use crate::support::door::{assert_kept, cart};
@@ -20,7 +20,9 @@ const ROUNDS: u32 = 10;
 const BUYERS: u32 = 12;
 const BUYERS_AT_ONCE: usize = 2;
 /// A purchase that takes a hundred times as long as usual has hung, even if it succeeds in the end.
-const HAS_HUNG_AFTER: Duration = Duration::from_secs(10);
+const HAS_HUNG_AFTER: Duration = Duration::from_secs(15);
+/// Only this much of stalls excuses such a purchase. The shop recovers sooner from a single short one.
+const STALLS_OF_A_HANG: Duration = Duration::from_secs(4);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_healthy_shop_under_light_load_gives_no_503_and_holds_no_election() {
@@ -53,10 +55,15 @@ async fn sell(door: &Door, event: &EventId) -> Vec<String> {
     let buy = async |_| {
         let buyer = uuid::Uuid::new_v4().to_string();
         let purchase = door.purchase("k", &cart(&buyer, "card_ok", &[event.as_str()]));
+        let watch = StallWatch::start();
         match try_send(purchase.header("lock-strategy", "raft").timeout(HAS_HUNG_AFTER)).await {
             Some(reply) if reply.status == 201 => None,
             Some(reply) => Some(format!("{} {}", reply.status, reply.slug())),
-            None => Some(format!("no answer within {HAS_HUNG_AFTER:?}")),
+            None => {
+                let stalled = watch.stalled_for();
+                assert!(stalled >= STALLS_OF_A_HANG, "a purchase got no answer, with {stalled:?} of stalls");
+                Some(format!("no answer within {HAS_HUNG_AFTER:?}"))
+            }
         }
     };
     let results: Vec<_> =

@@ -3,8 +3,6 @@
 //!
 //! Exempt are programs that loop without a call: the judge can only wait for their timeout, which
 //! `bad_programs` tests.
-//!
-//! The quick run tries one exercise about seats and one about payments.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;

@@ -25,7 +25,7 @@ fn exercises() -> impl Iterator<Item = (usize, &'static str, &'static str)> {
 #[test]
 fn python_starters_fail_and_solutions_pass() {
     let (Some(folder), Some(fast)) = (Folder::with_python_starters(), Folder::with_python()) else { return };
-    // A pass needs hundreds of starts, so the quick run gives the solutions the `shop.py` that loads quickly.
+    // A pass needs hundreds of starts, so a smaller run gives the solutions the `shop.py` that loads quickly.
     let for_solutions = if thorough::enabled!() { &folder } else { &fast };
     for_each_in_parallel(exercises(), |(number, file, failure)| {
         folder.run(&format!("{number} -- python3 {file}.py")).shows(1, failure);

@@ -28,7 +28,7 @@ use stories::{STORIES, Story};
 const WITHOUT_VERSION: &str =
     "update event set available = available - 1 where event_id = $event_id and available >= 1";
 
-/// The quick run tries one pair of ways for each story, and another pair for the next story.
+/// Without `THOROUGH`, this tries one pair of ways for each story, and another pair for the next story.
 #[thorough::only]
 #[tokio::test]
 async fn seats_tickets_and_money_stay_right_whichever_two_recipes_meet() {

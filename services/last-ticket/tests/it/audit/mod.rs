@@ -109,7 +109,7 @@ testkit::for_each_engine! {
     }
 }
 
-/// Returns the edits that this run tries. The quick run tries only those that must fail: on SQLite each kind
+/// Returns the edits that this run tries. Without `THOROUGH`, only those that must fail: on SQLite each kind
 /// in one row, and on PostgreSQL a few. The audit's rules are the same for both.
 fn chosen(edits: Vec<Edit>, harmless: &[String], db: &TestDb) -> Vec<Edit> {
     if thorough::enabled!() {

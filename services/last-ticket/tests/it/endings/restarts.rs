@@ -174,7 +174,8 @@ testkit::for_each_engine! {
         assert_eq!(refunded.end(&door).await["status"], "cancelled");
 
         let unanswered = Purchase { name: "no-answer".to_owned(), card: "card_expiring" };
-        let has_answer = async || Some(send_retrying(unanswered.request(&door)).await).filter(Reply::replayed);
+        let has_answer =
+            async || Some(send_retrying(unanswered.request(&door)).await).filter(Reply::replayed);
         eventually(ENDS_WITHIN, "an answer", has_answer).await.problem(409, "purchase-cancelled");
         door.assert_shop_passes().await;
         shop.stop().await.unwrap();

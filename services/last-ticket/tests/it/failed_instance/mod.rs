@@ -8,9 +8,8 @@
 //! that stays at a frozen instance gets no answer, on a fast machine as on a slow one.
 //!
 //! A seed chooses the outages and what the buyers do. It cannot choose the instruction at which a process
-//! stops, so a failure may need several runs to appear again. The quick run has a short plan on SQLite, and
-//! the thorough run adds a full one on PostgreSQL. This runs the full plans of the seeds 1 to 30 on each
-//! database:
+//! stops, so a failure may need several runs to appear again. By default, there is a short plan on SQLite,
+//! and a full one on PostgreSQL. This runs the full plans of the seeds 1 to 30 on each database:
 //!
 //! ```sh
 //! SEEDS=1..30 cargo test --workspace --test it failed_instance:: -- --include-ignored

@@ -18,7 +18,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The label of the answer to a purchase during a long election. Nothing was done.
 pub(crate) const LOCK_UNAVAILABLE: &str = "503 lock-unavailable";
-/// A burst provokes this answer from a strategy without a queue: other buyers were faster in each try.
+/// A burst provokes this answer if its buyers share no queue: others were faster in each try.
 pub(crate) const CONTENDED: &str = "503 contended";
 
 /// How the buyers behave.
@@ -133,12 +133,13 @@ pub(crate) fn outcomes(records: &[Record]) -> BTreeMap<String, usize> {
     outcomes
 }
 
-/// Fails if a buyer had to retry, although the machine has not stalled.
+/// Fails if a buyer had to retry, unless the machine has stalled, or the test has `provoked` that answer.
 #[track_caller]
-pub(crate) fn assert_retries_are_excused(records: &[Record], watch: &StallWatch) {
-    let needs_excuse = |record: &Record| !record.answer.is_final() && record.answer.label() != CONTENDED;
-    if records.iter().any(needs_excuse) {
-        assert!(watch.has_seen_a_stall(), "buyers had to retry without a stall: {:?}", outcomes(records));
+pub(crate) fn assert_retries_are_excused(records: &[Record], provoked: &[&str], watch: &StallWatch) {
+    let mut retried = records.iter().filter(|record| !record.answer.is_final());
+    if retried.any(|record| !provoked.contains(&record.answer.label().as_str())) {
+        let failure = format!("buyers had to retry: {:?}", outcomes(records));
+        assert!(watch.excuses(&failure), "{failure}");
     }
 }
 
