@@ -4,11 +4,12 @@ use std::future::pending;
 
 use lock_api::frame::{FrameReader, decode, put};
 use lock_api::{Granted, Opened, REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX, Request};
-use lock_core::{FencingToken, SessionId};
+use lock_core::{FencingToken, SessionId, TtlMs};
 use tokio::io::{AsyncWriteExt as _, DuplexStream, duplex, split};
+use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::LockClient;
+use crate::{LockClient, rules, session};
 
 const SECOND: Duration = Duration::from_secs(1);
 const LONG: Duration = Duration::from_secs(300);
@@ -64,6 +65,27 @@ async fn a_late_answer_counts_from_the_sending_of_its_try() {
     let received = received.lock().unwrap();
     assert_eq!(received.len(), 1, "a slow leader gets the call once");
     assert!(answered.sent_at <= received[0].1);
+}
+
+/// The cluster counts from the arrival of a keep-alive, so the client must not count from any later moment.
+#[tokio::test(start_paused = true)]
+async fn a_session_lives_from_the_sending_of_its_keep_alive_and_not_from_the_answer() {
+    let (transport, received) = far_leader(Duration::ZERO, SECOND / 10);
+    // The first keep-alive is due after a third of the time to live.
+    let opened_at = clock::now().saturating_sub(20 * SECOND);
+    let id = SessionId::new(uuid::Uuid::nil());
+    let opened = rules::Session::new(id, TtlMs::new(60_000).unwrap(), opened_at);
+    let first_end = opened.lost_at();
+    let kept = Arc::new(session::Session::new(opened));
+    tokio::spawn(session::run(kept.clone(), Arc::new(transport), CancellationToken::new()));
+    while kept.look(rules::Session::lost_at) == first_end {
+        sleep(SECOND).await;
+    }
+
+    assert!(!kept.is_lost());
+    let arrived_at = received.lock().unwrap()[0].1;
+    let relied_on = first_end - opened_at;
+    assert!(kept.look(rules::Session::lost_at) <= arrived_at + relied_on);
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,7 +3,7 @@
 use futures::future::join_all;
 use reqwest::Method;
 use serde_json::json;
-use testkit::TestDb;
+use testkit::{Breakpoint, TestDb};
 
 use crate::support::{Ask, World, eur};
 
@@ -52,6 +52,28 @@ testkit::for_each_engine! {
             assert_eq!(world.get("p-1").await.body["refunded_minor"], 500 - left);
         }
         assert_eq!(world.ledger("p-1").await.refunded_minor, 200);
+        world.stop().await;
+    }
+
+    async fn two_tries_of_a_refused_refund_free_its_amount_once(db: TestDb) {
+        let world = World::start(&db).await;
+        world.captured("p-1").await;
+        world.refund("p-1", "r-1", 200).answer_retrying().await;
+        let by_hand = json!({"key": "support", "reference": "p-1", "amount": eur(250)});
+        world.http.post(format!("{}/v1/refunds", world.gateway_url)).json(&by_hand).answer().await.is(201);
+
+        // Both tries find the refund pending, before the gateway refuses it.
+        let stop = Breakpoint::at(std::slice::from_ref(&world.gateway_url), "gateway.before-charge").await;
+        let tries = [(); 2].map(|()| stop.holds(world.refund("p-1", "r-2", 100)).answer_retrying());
+        let refuse_both = async {
+            stop.reached_by(2).await;
+            stop.release().await;
+        };
+        let (answers, ()) = futures::join!(join_all(tries), refuse_both);
+        for answer in answers {
+            answer.problem(422, "over-refund");
+        }
+        assert_eq!(world.get("p-1").await.body["refunded_minor"], 450);
         world.stop().await;
     }
 

@@ -273,6 +273,16 @@ mod tests {
     }
 
     #[test]
+    fn the_key_of_a_capture_or_a_refund_is_refused_with_another_amount() {
+        let mut history = History::default();
+        play(&mut history, &authorize("a", Card::CardOk)).expect("authorized");
+        play(&mut history, &capture("c", "a", 500)).expect("captured");
+        assert_eq!(play(&mut history, &capture("c", "a", 400)), Err(Refusal::KeyReused));
+        play(&mut history, &refund("r", 100)).expect("refunded");
+        assert_eq!(play(&mut history, &refund("r", 200)), Err(Refusal::KeyReused));
+    }
+
+    #[test]
     fn a_void_of_the_reference_also_refuses_a_later_authorization() {
         let mut history = History::default();
         play(&mut history, &authorize("a", Card::CardOk)).expect("authorized");

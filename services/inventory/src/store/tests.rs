@@ -22,6 +22,7 @@ impl Fixture {
         let store = Store::connect(db.url()).await.expect("a store");
         let request: CreateEvent = serde_json::from_value(serde_json::json!({
             "id": "e", "name": "e", "capacity": capacity, "price": { "amount_minor": 1, "currency": "EUR" },
+            "resell_cancelled": true,
         }))
         .expect("an event");
         assert!(store.insert_event(&request, now()).await.expect("an event"));
@@ -122,6 +123,32 @@ testkit::for_each_engine! {
         }
         let event = fixture.store.event(&fixture.event).await.expect("a look").expect("an event");
         assert_eq!((event.available, event.held), (50, 0));
+        fixture.store.db.close().await;
+    }
+
+    async fn a_write_does_not_overwrite_a_seat_that_was_cancelled_since_its_read(db: TestDb) {
+        let fixture = Fixture::new(&db, 5).await;
+        for (id, rule) in [("fenced", WriteRule::Fenced(1)), ("compared", WriteRule::CompareVersion)] {
+            assert_eq!(fixture.place(id, rule).await, HoldWrite::Written);
+            let id = HoldId::parse(id).expect("an id");
+            fixture.store.confirm(&id).await.expect("a write");
+            let read = fixture.read().await;
+            assert!(fixture.store.cancel_tickets(&id, now()).await.expect("a write"));
+            assert_eq!(fixture.place_having_read("late", rule, read).await, HoldWrite::StockChanged);
+            assert_eq!(fixture.read().await.available, 5);
+        }
+        fixture.store.db.close().await;
+    }
+
+    async fn holds_that_expire_together_return_all_their_seats(db: TestDb) {
+        let fixture = Fixture::new(&db, 5).await;
+        for id in ["h1", "h2", "h3"] {
+            assert_eq!(fixture.place(id, WriteRule::Conditional).await, HoldWrite::Written);
+        }
+        let later = now() + Duration::from_secs(3600);
+        let due = fixture.store.due_holds(later, 10).await.expect("a look");
+        assert_eq!(fixture.store.expire_if_placed(&due, later).await.expect("a write"), 3);
+        assert_eq!(fixture.read().await.available, 5);
         fixture.store.db.close().await;
     }
 
