@@ -1,8 +1,10 @@
-"""Checks when .ci/run installs programs, and that it notices a test that connects to a server of
-the shell.
+"""Checks which stages .ci/run chooses, when it installs programs, and that it notices a test that connects to
+a server of the shell.
 """
 
 import os
+import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -38,6 +40,43 @@ class Installing(unittest.TestCase):
     def test_it_installs_in_ci_or_when_asked(self):
         self.assertIn("python3-venv", self.calls_of_apt(ci="true"))
         self.assertIn("python3-venv", self.calls_of_apt("--install", ci=""))
+
+
+class Sizes(unittest.TestCase):
+    """A copy of the script gets an installer that prints THOROUGH and the stages, and ends the run."""
+
+    ROOT = Path(__file__).resolve().parent.parent
+    ALWAYS = frozenset({"lint", "docs", "compose", "page", "examples"})
+
+    def chosen(self, *arguments, thorough=""):
+        with tempfile.TemporaryDirectory() as folder:
+            scripts = Path(folder, ".ci")
+            scripts.mkdir()
+            shutil.copy(self.ROOT / "README.md", folder)
+            shutil.copy(self.ROOT / ".ci/run", scripts)
+            (scripts / "install").write_text('#!/bin/sh\necho "THOROUGH=$THOROUGH" "$@"\nexit 1\n')
+            (scripts / "install").chmod(0o755)
+            env = {**os.environ, "CI": "true", "THOROUGH": thorough}
+            run = subprocess.run([scripts / "run", *arguments], env=env, capture_output=True, text=True)
+            return set(run.stdout.split()) if run.returncode == 1 else None
+
+    def test_a_submission_does_not_compile_the_thorough_tests(self):
+        self.assertEqual(self.chosen(), self.ALWAYS | {"THOROUGH=", "quick", "safety"})
+
+    def test_the_thorough_run_replaces_the_smaller_ones(self):
+        self.assertEqual(self.chosen(thorough="Yes"), self.ALWAYS | {"THOROUGH=1", "test"})
+        self.assertEqual(self.chosen("quick", "test", thorough="0"), {"THOROUGH=1", "test"})
+        self.assertEqual(self.chosen("docs", thorough="1"), {"THOROUGH=1", "docs"})
+
+    def test_an_unknown_stage_or_size_is_refused(self):
+        self.assertIsNone(self.chosen("al"))
+        self.assertIsNone(self.chosen(thorough="all"))
+
+    def test_a_release_and_the_workflow_get_all_stages(self):
+        more = {"test", "machines", "compare", "openapi", "your-service", "oscar", "clone", "go"}
+        self.assertEqual(self.chosen("all"), self.ALWAYS | more | {"THOROUGH=1"})
+        jobs = re.findall(r"- stages: ([a-z -]+)", (self.ROOT / ".github/workflows/ci.yml").read_text())
+        self.assertLessEqual(self.ALWAYS | more, set(" ".join(jobs).split()))
 
 
 class ForeignVariables(unittest.TestCase):

@@ -19,6 +19,7 @@ env:
 
 jobs:
   # Together, these jobs run each stage of .ci/run except `browsers` and `recipes`, which need both Debian and conda.
+  # `test` is the thorough run, which contains the tests of `quick` and `safety`.
   # GitHub sets CI, so the script installs the programs that they need, and fails if one is missing.
   check:
     name: .ci/run ${{ matrix.stages }}
