@@ -1,7 +1,7 @@
 //! Repeats a request or a scenario, but only with an excuse. Otherwise a shop that hangs now and then would
 //! pass. There are two excuses:
 //!
-//! * **The machine has stalled**, and [`StallWatch`] has measured that. A slow answer is no evidence. Each
+//! * **The machine has stalled**, and [`StallWatch`] has measured that. A slow answer is not enough. Each
 //!   such repeat prints a line with `REPEATED`, also if the test passes.
 //! * **The test has provoked the answer**, for example with a very short time limit. These repeats are
 //!   expected, so they appear only in the test's own output.

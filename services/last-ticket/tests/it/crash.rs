@@ -79,13 +79,15 @@ async fn after_kill_9_of_everything_the_books_are_in_order_by_themselves() {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
+    /// The same in each size of the tests, because the disk has room for the purchases of a small burst.
+    const BUYERS_TO_FILL: u32 = 200;
     service_kit::limits::raise_nofile();
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
     let door = Door::at(&ports);
     let mut program = program::start_without_room(dir.path(), &ports).await;
-    let event = door.event("full", BUYERS).await;
+    let event = door.event("full", BUYERS_TO_FILL).await;
     let orders: Vec<Order> =
-        (0..BUYERS).map(|index| order(Strategy::Atomic, "full", index, &[(&event, 1)])).collect();
+        (0..BUYERS_TO_FILL).map(|index| order(Strategy::Atomic, "full", index, &[(&event, 1)])).collect();
 
     // A burst can fill the disk before it has sold anything, so the first buyers come before it.
     let (mut seen, began) = (Vec::new(), Instant::now());
@@ -111,14 +113,14 @@ async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
     assert_allowed(&again);
     let audit = door.at_rest_within(&event, AFTER_FULL_DISK_WITHIN).await;
     assert_kept(&audit);
-    assert_eq!(audit.sold, i64::from(BUYERS), "everyone has one ticket: {:?}", outcomes(&again));
+    assert_eq!(audit.sold, i64::from(BUYERS_TO_FILL), "everyone has one ticket: {:?}", outcomes(&again));
     let charges = door.charges_by_key(&event).await;
     let keys_with = |captures| charges.values().filter(|&&count| count == captures).count();
     assert_eq!(
         (keys_with(1), keys_with(0), charges.len()),
-        (BUYERS as usize, rejected, BUYERS as usize + rejected)
+        (BUYERS_TO_FILL as usize, rejected, BUYERS_TO_FILL as usize + rejected)
     );
-    assert_every_sale_stands(&door, &[seen, again].concat(), BUYERS.into()).await;
+    assert_every_sale_stands(&door, &[seen, again].concat(), BUYERS_TO_FILL.into()).await;
     assert!(program.terminate(DEADLINE).await.success());
 }
 

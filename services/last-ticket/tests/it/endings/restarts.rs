@@ -27,7 +27,7 @@ async fn retry_until_held_at(door: &Door, point: &str, request: reqwest::Request
     testkit::repeat_until(&format!("the request reaches {point}"), async || {
         let sent = tokio::spawn(try_send(request.try_clone().unwrap()));
         let is_held = async || (door.fired(point).await > before).then_some(());
-        // A success is no failure to reach the point: the money is captured after the answer.
+        // After a success, the point may still come, because the money is captured after the answer.
         let has_failed = async { !sent.await.unwrap().is_some_and(|reply| reply.is_success()) };
         tokio::select! {
             () = eventually(DEADLINE, point, is_held) => Some(()),

@@ -217,9 +217,18 @@ impl Door {
         complete: impl Fn(RequestBuilder) -> RequestBuilder,
     ) -> Reply {
         repeat_until(&format!("the lock cluster's leader answers {method} {path}"), async || {
-            let port = self.ports.lock_clients[self.lock_leader().await as usize - 1];
-            let reply = send(complete(self.request_on(port, method.clone(), path))).await;
-            (!matches!(reply.slug(), "not-leader" | "no-leader" | "outcome-unknown")).then_some(reply)
+            // Just after a start, the front door may still name an earlier leader.
+            let mut ports = self.ports.lock_clients.to_vec();
+            ports.rotate_left(self.lock_leader().await as usize - 1);
+            for port in ports {
+                let reply = send(complete(self.request_on(port, method.clone(), path))).await;
+                match reply.slug() {
+                    "not-leader" | "no-leader" => {}
+                    "outcome-unknown" => return None,
+                    _ => return Some(reply),
+                }
+            }
+            None
         })
         .await
     }
