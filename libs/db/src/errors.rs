@@ -163,8 +163,7 @@ pub fn problem_after_effect(error: &sqlx::Error) -> Problem {
 }
 
 fn outcome_unknown() -> Problem {
-    Problem::busy("outcome-unknown", Duration::from_secs(1))
-        .detail("the request may have been executed; send the same request again")
+    Problem::outcome_unknown().detail("the request may have been executed; send the same request again")
 }
 
 /// The answer to a request that met this error. A busy database is 503, and so is a commit without an answer.

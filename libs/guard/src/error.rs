@@ -35,7 +35,7 @@ impl GuardError {
 
     /// The member of a problem which says that no retry succeeds until the settings of the service are
     /// changed.
-    pub const PERMANENT: &'static str = "permanent";
+    pub const PERMANENT: &'static str = service_kit::problem::PERMANENT;
 
     /// The slug and the detail for the client, and when a retry makes sense. The status is always 503.
     pub fn answer(&self) -> (&'static str, Cow<'static, str>, Duration) {

@@ -346,7 +346,7 @@ fn injected(point: &str, status: u16) -> Problem {
     let mut problem = Problem::new(status, "injected-fault").detail(format!("armed at {point}"));
     // The work before such a point is done. The status alone would say that it is not.
     if point.contains(".after-") {
-        problem = problem.with("outcome", "unknown");
+        problem = problem.with_unknown_outcome();
     }
     match status {
         StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS => {

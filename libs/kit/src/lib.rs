@@ -84,7 +84,7 @@ pub use metrics::Metrics;
 pub use outgoing::{NoResponse, Outgoing};
 pub use peer::{Answer, CallError, Peer, http_client, http_client_builder};
 pub use ports::free_ports;
-pub use problem::{FieldError, Problem};
+pub use problem::{Failure, FieldError, Problem};
 pub use reserved::ReservedPort;
 pub use server::{Remote, Running, Starting, bind, serve};
 pub use service::HttpService;

@@ -4,8 +4,7 @@
 //! **not done**, or the outcome is **unknown** (a timeout, a reset, a 5xx). After an unknown outcome the
 //! caller sends *the same request* again; the other service recognizes it by the id that the caller chose.
 //!
-//! A 503 with `Retry-After` promises that nothing was done, unless its slug ends in `-unknown`. A problem
-//! with `"outcome": "unknown"` promises nothing, whatever its status is.
+//! [`Problem::failure`] says which of these an error response means.
 //!
 //! A peer has several instances over one database. [`Instances`] knows which there are, and how healthy each
 //! is. The healthiest take turns, and one that refuses the connection is skipped.
@@ -27,8 +26,11 @@ use crate::attempts::Attempts;
 pub use crate::client::{causes, http_client, http_client_builder};
 use crate::instances::{Instances, is_dns_url};
 use crate::outgoing::{NoResponse, Outgoing};
-use crate::problem::Problem;
+use crate::problem::{Failure, Problem};
 use crate::traces;
+
+/// When to retry, if no service has named a time.
+const RETRY_SOON: Duration = Duration::from_secs(1);
 
 /// Why a call did not succeed, by what the caller can do next.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -71,14 +73,13 @@ impl CallError {
 /// Passes the problem of the other service on. Without one, the response is a 503.
 impl From<CallError> for Problem {
     fn from(error: CallError) -> Self {
-        let retry_after = Duration::from_secs(1);
         let text = error.to_string();
         match error {
             CallError::Refused { problem, .. } | CallError::Busy { problem, .. } => problem,
             CallError::Unreachable { peer, .. } => {
-                Self::busy(format!("{peer}-unavailable"), retry_after).detail(text)
+                Self::busy(format!("{peer}-unavailable"), RETRY_SOON).detail(text)
             }
-            CallError::Unknown { .. } => Self::busy("outcome-unknown", retry_after).detail(text),
+            CallError::Unknown { .. } => Self::outcome_unknown().detail(text),
         }
     }
 }
@@ -315,19 +316,14 @@ fn classify<T: DeserializeOwned>(
             }
         });
     }
-    let problem = Problem::decode(status, headers, body);
-    let may_retry = headers.contains_key(RETRY_AFTER);
-    Err(match status {
-        _ if problem.extensions.get("outcome").is_some_and(|outcome| outcome == "unknown") => {
-            CallError::Unknown { peer, reason: problem.to_string(), answer: Some(problem) }
-        }
-        StatusCode::SERVICE_UNAVAILABLE if problem.slug.ends_with("-unknown") => {
-            CallError::Unknown { peer, reason: problem.to_string(), answer: Some(problem) }
-        }
-        StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS if may_retry => {
-            CallError::Busy { peer, problem }
-        }
-        _ if status.is_client_error() => CallError::Refused { peer, problem },
-        _ => CallError::Unknown { peer, reason: problem.to_string(), answer: Some(problem) },
+    let mut problem = Problem::decode(status, headers, body);
+    // A proxy may send a date in place of seconds.
+    if headers.contains_key(RETRY_AFTER) && problem.retry_after.is_none() {
+        problem = problem.retry_after(RETRY_SOON);
+    }
+    Err(match problem.failure() {
+        Failure::Refused => CallError::Refused { peer, problem },
+        Failure::Later(_) | Failure::Permanent(_) => CallError::Busy { peer, problem },
+        Failure::Unknown => CallError::Unknown { peer, reason: problem.to_string(), answer: Some(problem) },
     })
 }

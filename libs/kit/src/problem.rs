@@ -21,6 +21,9 @@ use serde_json::{Map, Value};
 /// The media type of a problem.
 pub const MEDIA_TYPE: &str = "application/problem+json";
 
+/// The member that is `true` in a [`Failure::Permanent`].
+pub const PERMANENT: &str = "permanent";
+
 /// An error response, to send or received. Boxed, because it is the `Err` of many functions.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Problem(Box<Parts>);
@@ -42,6 +45,21 @@ pub struct Parts {
     pub extensions: Map<String, Value>,
     /// When to retry; sent as `Retry-After`.
     pub retry_after: Option<Duration>,
+}
+
+/// What an error response means for the request that got it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Failure {
+    /// Not done, and a retry would not change that.
+    Refused,
+    /// Not done. A retry after this time may succeed.
+    Later(Duration),
+    /// Not done, and no retry succeeds until an operator changes the settings. A client that retries all the
+    /// same should wait for this time.
+    Permanent(Duration),
+    /// Done or not done: send the same request again to find out.
+    Unknown,
 }
 
 /// An invalid field of a request.
@@ -143,6 +161,35 @@ impl Problem {
     /// 503 with `Retry-After`: nothing was done.
     pub fn busy(slug: impl Into<Cow<'static, str>>, wait: Duration) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, slug).retry_after(wait)
+    }
+
+    /// 503 `outcome-unknown`: the request may have been executed.
+    pub fn outcome_unknown() -> Self {
+        Self::busy("outcome-unknown", Duration::from_secs(1)).with_unknown_outcome()
+    }
+
+    /// Says that the request may have been executed, whatever the status is.
+    pub fn with_unknown_outcome(self) -> Self {
+        self.with("outcome", "unknown")
+    }
+
+    /// Returns what this answer means for its request. Only a 4xx, or a 503 with `Retry-After`, promises that
+    /// nothing was done.
+    pub fn failure(&self) -> Failure {
+        let is_unavailable = self.status == StatusCode::SERVICE_UNAVAILABLE;
+        let is_marked_unknown = self.extensions.get("outcome").is_some_and(|outcome| outcome == "unknown");
+        // A service of a version before 0.9 may say so only by its slug.
+        let is_named_unknown = is_unavailable && self.slug.ends_with("-unknown");
+        if is_marked_unknown || is_named_unknown {
+            return Failure::Unknown;
+        }
+        let is_busy = is_unavailable || self.status == StatusCode::TOO_MANY_REQUESTS;
+        match self.retry_after {
+            Some(wait) if is_busy && self.member(PERMANENT) == Some(true) => Failure::Permanent(wait),
+            Some(wait) if is_busy => Failure::Later(wait),
+            _ if self.status.is_client_error() => Failure::Refused,
+            _ => Failure::Unknown,
+        }
     }
 
     /// Returns an additional member, if it exists and can be parsed.
@@ -299,6 +346,27 @@ mod tests {
         let body = Problem::new(StatusCode::CONFLICT, "x").with("status", 200).with("type", "y").to_json();
         assert_eq!(body["status"], 409);
         assert_eq!(body["type"], "/problems/x");
+    }
+
+    #[test]
+    fn each_answer_says_what_has_become_of_its_request() {
+        let wait = Duration::from_secs(7);
+        let of = |status| Problem::new(StatusCode::from_u16(status).expect("a status"), "x");
+        for (problem, failure) in [
+            (of(409), Failure::Refused),
+            (of(409).retry_after(wait), Failure::Refused),
+            (of(429).retry_after(wait), Failure::Later(wait)),
+            (of(503).retry_after(wait), Failure::Later(wait)),
+            (of(503).retry_after(wait).with(PERMANENT, false), Failure::Later(wait)),
+            (of(503).retry_after(wait).with(PERMANENT, true), Failure::Permanent(wait)),
+            (of(503), Failure::Unknown),
+            (of(500).retry_after(wait), Failure::Unknown),
+            (of(409).with_unknown_outcome(), Failure::Unknown),
+            (of(503).retry_after(wait).with_unknown_outcome(), Failure::Unknown),
+            (Problem::busy("payment-unknown", wait), Failure::Unknown),
+        ] {
+            assert_eq!(problem.failure(), failure, "{problem:?}");
+        }
     }
 
     #[test]

@@ -277,7 +277,7 @@ fn close_if_stopping(response: &mut Response) {
 /// Answers 503 on a connection that has lost its slot. Its request may have begun in that moment, so the
 /// outcome is unknown.
 async fn refuse(mut stream: TcpStream) -> io::Result<()> {
-    let problem = Problem::busy("outcome-unknown", Duration::from_secs(1));
+    let problem = Problem::outcome_unknown();
     let body = problem
         .detail("this port has too many connections; send the same request again")
         .to_json()

@@ -26,7 +26,6 @@ use parking_lot::Mutex;
 use reqwest::Url;
 use service_kit::instances::is_dns_url;
 use service_kit::{NoResponse, Outgoing, Peer, Problem};
-use ticketing_types::ProblemKind;
 
 pub(crate) use self::backend::Backend;
 pub(crate) use self::filter::copy;
@@ -147,7 +146,7 @@ impl Upstream {
         let name = self.name;
         // After one copy was sent, refused connections of other instances do not make the outcome known.
         Err(match why_no_response {
-            Some(why) => ProblemKind::OutcomeUnknown.problem().retry_after(RETRY_AFTER).detail(format!(
+            Some(why) => Problem::outcome_unknown().detail(format!(
                 "{name} received the request and did not respond ({why}). It may have been executed: send it \
                  again with the same ids"
             )),

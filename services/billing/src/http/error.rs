@@ -36,7 +36,7 @@ impl From<PaymentError> for Problem {
         };
         let mut problem = kind.problem().detail(detail);
         if kind.status() == StatusCode::SERVICE_UNAVAILABLE {
-            problem = problem.retry_after(Duration::from_secs(1)).with("outcome", "unknown");
+            problem = problem.retry_after(Duration::from_secs(1)).with_unknown_outcome();
         }
         if is_gateway_refusal {
             problem = problem.with(GATEWAY_REFUSED_FIELD, true);
