@@ -132,7 +132,7 @@ impl Payments {
     /// Makes the claims last through a try with this timeout. For a short try, they already do.
     async fn extend_claims_for(&self, timeout: Duration, claimed: &[PaymentId]) -> sqlx::Result<()> {
         if timeout > SHORT_TRY {
-            self.store.move_claims(claimed, Utc::now() + timeout + TIME_TO_RECORD).await?;
+            self.store.extend_claims(claimed, Utc::now() + timeout + TIME_TO_RECORD).await?;
         }
         Ok(())
     }

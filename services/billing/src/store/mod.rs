@@ -19,10 +19,15 @@ pub const MIGRATIONS: Migrations = ticketing_migrations::BILLING;
 pub(crate) struct Store {
     pub(crate) db: Db,
     updates: Arc<Batch<Payment, Option<Payment>>>,
+    extensions: Arc<Batch<payments::Extension, ()>>,
 }
 
 impl Store {
     pub(crate) fn new(db: Db) -> Self {
-        Self { updates: Batch::start(db.clone(), |db, rows| Box::pin(payments::update(db, rows))), db }
+        Self {
+            updates: Batch::start(db.clone(), |db, rows| Box::pin(payments::update(db, rows))),
+            extensions: Batch::start(db.clone(), |db, rows| Box::pin(payments::extend(db, rows))),
+            db,
+        }
     }
 }

@@ -62,15 +62,17 @@ impl Store {
         payment_ids: &[PaymentId],
         until: DateTime<Utc>,
     ) -> sqlx::Result<()> {
-        if payment_ids.is_empty() {
-            return Ok(());
-        }
-        with_writer!(self.db, c => {
-            let mut sql = QueryBuilder::new("update payment set claimed_until = ");
-            sql.push_bind(until).push(" where claimed_until is not null");
-            push_ids(&mut sql, payment_ids);
-            sql.build().execute(c).await.map(|_| ())
-        })
+        move_claims(&self.db, payment_ids, until).await
+    }
+
+    /// Makes these claims last at least until this time. A slow gateway makes all requests do this at once,
+    /// so they share one statement: many single ones would delay the records of its answers.
+    pub(crate) async fn extend_claims(
+        &self,
+        payment_ids: &[PaymentId],
+        until: DateTime<Utc>,
+    ) -> sqlx::Result<()> {
+        self.extensions.write(Extension { payment_ids: payment_ids.to_vec(), until }).await
     }
 
     /// Ends captures that the gateway has executed.
@@ -161,6 +163,33 @@ where
         sql.push(", ").push_bind(payment_id);
     }
     sql.push(")");
+}
+
+/// The claims of one request, and their new end.
+#[derive(Debug)]
+pub(super) struct Extension {
+    payment_ids: Vec<PaymentId>,
+    until: DateTime<Utc>,
+}
+
+/// Gives all claims the latest of the ends, which are only moments apart.
+pub(super) async fn extend(db: &Db, extensions: &[Extension]) -> sqlx::Result<Vec<()>> {
+    let payment_ids: Vec<_> = extensions.iter().flat_map(|it| &it.payment_ids).cloned().collect();
+    let until = extensions.iter().map(|it| it.until).max().expect("a batch is never empty");
+    move_claims(db, &payment_ids, until).await?;
+    Ok(vec![(); extensions.len()])
+}
+
+async fn move_claims(db: &Db, payment_ids: &[PaymentId], until: DateTime<Utc>) -> sqlx::Result<()> {
+    if payment_ids.is_empty() {
+        return Ok(());
+    }
+    with_writer!(db, c => {
+        let mut sql = QueryBuilder::new("update payment set claimed_until = ");
+        sql.push_bind(until).push(" where claimed_until is not null");
+        push_ids(&mut sql, payment_ids);
+        sql.build().execute(c).await.map(|_| ())
+    })
 }
 
 #[cfg(test)]
