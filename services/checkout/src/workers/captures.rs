@@ -9,6 +9,7 @@ use futures::future::join_all;
 use service_kit::traces;
 use ticketing_types::{CallContext, PaymentKey};
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use crate::domain::driver::Driver;
@@ -21,6 +22,9 @@ pub const QUEUE_MAX: usize = 1000;
 /// Purchases in one call.
 const BATCH_MAX: usize = 100;
 
+/// Calls at the same time. With only one, a rush would fill the queue, and single captures cost far more.
+const CALLS_MAX: usize = 4;
+
 /// The shortest wait for more purchases, if a call is not full.
 const BATCHING_DELAY: Duration = Duration::from_millis(20);
 
@@ -31,6 +35,7 @@ const CALL_EVERY: Duration = Duration::from_millis(100);
 /// Works until the shutdown, and then captures what is left.
 pub async fn run(checkout: Checkout, mut sold: mpsc::Receiver<Purchase>) {
     let mut batch = Vec::new();
+    let mut calls = JoinSet::new();
     let mut next_call = Instant::now();
     loop {
         let received = tokio::select! {
@@ -54,11 +59,20 @@ pub async fn run(checkout: Checkout, mut sold: mpsc::Receiver<Purchase>) {
         {
             batch.push(purchase);
         }
-        // One call has one `Payment-Key` header.
-        for &payment_key in PaymentKey::ALL {
-            let these = batch.extract_if(.., |purchase| purchase.terms.payment_key == payment_key).collect();
-            capture(&checkout, payment_key, these).await;
+        // If the next call is full already, this worker is falling behind the sales, and does not wait.
+        let may_stay_open = if sold.len() >= BATCH_MAX { CALLS_MAX - 1 } else { 0 };
+        calls.spawn(capture_batch(checkout.clone(), std::mem::take(&mut batch)));
+        while calls.len() > may_stay_open {
+            calls.join_next().await;
         }
+    }
+}
+
+async fn capture_batch(checkout: Checkout, mut batch: Vec<Purchase>) {
+    // One call has one `Payment-Key` header.
+    for &payment_key in PaymentKey::ALL {
+        let these = batch.extract_if(.., |purchase| purchase.terms.payment_key == payment_key).collect();
+        capture(&checkout, payment_key, these).await;
     }
 }
 
