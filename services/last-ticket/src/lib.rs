@@ -152,8 +152,8 @@ impl Shop {
         // While a request is in a critical section of inventory, other buyers wait. With its own thread it
         // does not wait for the rest of the shop, which sells more under `raft`. The front door's thread
         // answers more buyers when an event is sold out.
-        let inventory = self.start_thread("inventory")?;
-        let front_door = self.start_thread("front-door")?;
+        let inventory = self.keep_thread(OwnThread::start("inventory")?);
+        let front_door = self.keep_thread(OwnThread::preferring_answers("front-door")?);
         let main = Handle::current();
         let stop = || self.shutdown.clone();
         // The lock of the data folder protects only the databases in that folder.
@@ -206,12 +206,11 @@ impl Shop {
         Ok(())
     }
 
-    /// Starts a thread with its own runtime.
-    fn start_thread(&mut self, name: &str) -> std::io::Result<Handle> {
-        let thread = OwnThread::start(name)?;
+    /// Keeps a thread as long as the shop, and returns its runtime.
+    fn keep_thread(&mut self, thread: OwnThread) -> Handle {
         let runtime = thread.runtime.clone();
         self.threads.push(thread);
-        Ok(runtime)
+        runtime
     }
 }
 
