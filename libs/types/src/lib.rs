@@ -14,6 +14,7 @@
 //! | [`context`], [`idempotency`], [`header`] | the headers that travel with a request |
 //! | [`inventory`], [`billing`], [`gateway`], [`checkout`] | requests and answers of the services |
 //! | [`ProblemKind`] | the kinds of errors that the services answer |
+//! | [`purchase_api`] | the description of a purchase in `/openapi.json` |
 //! | [`audit`] | the report of the audit |
 //! | [`counts`] | what the services count for the metrics |
 //! | [`default`] | the defaults of the flags that several services have |
@@ -38,6 +39,7 @@ pub mod inventory;
 pub mod money;
 mod plural;
 mod problem_kind;
+pub mod purchase_api;
 pub mod stepping;
 pub mod strategy;
 mod text_column;

@@ -36,6 +36,7 @@ mod http;
 mod page_files;
 mod public_url;
 mod records;
+mod rush;
 mod stage;
 mod state;
 mod upstream;
@@ -80,7 +81,9 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let known_input = http::KnownInput::of(&document);
     let valid_requests = http::ValidRequests::of(&document, config.public_url.fixed());
     let counts = Counts::new(state.clone());
-    let router = HttpService::new("boxoffice", &config.instance)
+    let service = HttpService::new("boxoffice", &config.instance);
+    state.rush.register(&service.metrics);
+    let router = service
         .documented_at("/docs")
         .samples(move || counts.clone().samples())
         .ready_if("suite", state.clone(), |state| async move {
@@ -91,8 +94,9 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let router = valid_requests.add_to_errors(known_input.report_others(router));
     let router = http::add_origin_to_document(router, config.public_url.fixed());
     let hosts = config.hosts.with_public_url(config.public_url.fixed());
-    let prober = tokio::spawn(workers::prober::run(state, config.probe_every));
-    let door = service_kit::serve(listener, router, hosts, shutdown).also(prober);
+    let prober = tokio::spawn(workers::prober::run(state.clone(), config.probe_every));
+    let overload = tokio::spawn(async move { state.rush.report(&state.shutdown).await });
+    let door = service_kit::serve(listener, router, hosts, shutdown).also(prober).also(overload);
     Ok(stage.start_workers(door))
 }
 

@@ -43,14 +43,15 @@ use service_kit::{Faults, HttpService, Peer, Running, Starting, Tasks, http_clie
 use ticketing_types::Strategy;
 use ticketing_types::inventory::StrategyList;
 use ticketing_types::strategy::Server;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use crate::domain::entrance::Entrance;
 use crate::domain::sold_out::SoldOut;
 use crate::domain::{Checkout, FAULT_POINTS, Settings};
 use crate::store::{Driving, Store};
-use crate::workers::captures;
 use crate::workers::recovery::Recovery;
+use crate::workers::{captures, overload};
 
 /// How long a call may take beyond its wait for a lock.
 const WORK: Duration = Duration::from_secs(5);
@@ -70,6 +71,8 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
     };
     let http = http_client();
     let guards = config.locks.guards(&service.instance);
+    let entrance = Entrance::new(shutdown.clone());
+    #[expect(deprecated, reason = "the field `beginning` needs a value")]
     Ok(Checkout {
         store: Store::open(&service.database_url, driving).await?,
         inventory: Peer::new(&http, "inventory", &config.inventory_urls, config.call_timeout)?
@@ -79,7 +82,8 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
         sold: mpsc::channel(1).0,
         faults: Faults::new(service.enable_faults, &FAULT_POINTS),
         tasks: Tasks::default(),
-        beginning: Semaphore::new(domain::buy::BEGINNING_MAX).into(),
+        beginning: entrance.places(),
+        entrance,
         mutexes: guards.mutexes(),
         guards,
         lock_wait: config.lock_wait,
@@ -117,6 +121,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         });
     }
     checkout.guards.register(&http.metrics);
+    checkout.entrance.register(&http.metrics);
     let router = http
         .faults(checkout.faults.clone())
         .ready_if("database", checkout.store.db.clone(), |db| async move { db.ping().await })
@@ -154,6 +159,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         .also(tokio::spawn(connections))
         .also(tokio::spawn(recovery))
         .also(tokio::spawn(captures::run(checkout.clone(), captures)))
+        .also(tokio::spawn(overload::report(checkout.clone(), config.service.instance)))
         .also(tokio::spawn(drives))
         .finally(async move {
             checkout.guards.close().await;

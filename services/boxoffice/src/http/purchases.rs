@@ -2,16 +2,16 @@
 //!
 //! Each sale is also reported to the stage, which is what the presenter's page shows.
 
-use std::time::Duration;
-
-use axum::body::to_bytes;
+use axum::body::{Bytes, to_bytes};
 use axum::extract::{Request, State};
+use axum::http::response::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
 use service_kit::{Problem, extract};
 use ticketing_types::checkout::{BuyTickets, PurchaseView};
 use ticketing_types::header::{CHARGE_STRATEGY, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, LOCK_STRATEGY};
-use ticketing_types::{Cart, ChargeStrategy, IdempotencyKey, PaymentKey, ProblemKind, PurchaseId, Strategy};
+use ticketing_types::purchase_api::{PurchaseAnswers, PurchaseHeaders};
+use ticketing_types::{Cart, IdempotencyKey, PurchaseId};
 
 use super::ignored::{Ignored, Parsed};
 use crate::stage::{Stage, room_strategies};
@@ -35,80 +35,33 @@ const SALE_LEN_MAX: usize = 1024 * 1024;
     request_body(content = BuyTickets, example = json!({
         "buyer": "alice", "items": [{"event_id": "example-gala", "quantity": 1}], "card": "card_ok"
     })),
-    params(
-        ("Idempotency-Key" = String, Header, example = "example-key-1",
-         pattern = r#"^([!#-+\--\[\]-~]{1,255}|"[!#-+\--\[\]-~]{1,255}")$"#,
-         description = "1 to 255 visible ASCII characters without commas or backslashes; random for each \
-             purchase, the same for its retries"),
-        (
-            "Lock-Strategy" = Option<Strategy>,
-            Header,
-            nullable = false,
-            example = "raft",
-            description = "How the seats are protected"
-        ),
-        ("Charge-Strategy" = Option<ChargeStrategy>, Header, nullable = false, example = "raft",
-         description = "How the money is protected"),
-        (
-            "Payment-Key" = Option<PaymentKey>,
-            Header,
-            nullable = false,
-            example = "stable",
-            description = "How billing makes its keys"
-        ),
-        ("Fault" = Option<String>, Header, nullable = false, example = "",
-         description = "A fault for this request alone, such as `inventory.critical-section=delay=1s`; empty \
-             for none"),
-    ),
-    responses(
-        (status = 201, body = PurchaseView,
-            description = "Bought; the money is reserved, and captured soon", headers(
-            ("Location" = String, description = "The address of the purchase"),
-            (
-                "Idempotent-Replayed" = String,
-                description = "`true` if this is the stored answer to an earlier request"
-            ),
-        )),
-        (
-            status = 202,
-            body = PurchaseView,
-            description = "Not known yet. The purchase continues: look at `Location`"
-        ),
-        (
-            status = 400,
-            description = "`invalid-request`, `idempotency-key-missing`, `idempotency-key-invalid`, \
-                `unknown-strategy`"
-        ),
-        (status = 402, description = "`payment-declined`"),
-        (
-            status = 409,
-            description = "`sold-out`, `hold-expired`, `purchase-cancelled`, `purchase-in-progress`"
-        ),
-        (
-            status = 422,
-            description = "`idempotency-key-reused`, `limit-reached`, `unknown-event`, `mixed-currencies`, \
-                `purchase-refused`"
-        ),
-    )
+    params(PurchaseHeaders), responses(PurchaseAnswers)
 )]
 pub(super) async fn buy(
     State(state): State<AppState>,
     State(stage): State<Stage>,
     request: Request,
 ) -> Result<Response, Problem> {
+    let _open = state.rush.open()?;
     let mut request = upstream::copy(request).await?;
+    let key = key_of(&request.headers);
 
-    // 1. Refuse an event that the presenter is selling step by step, create an example event if the cart
-    //    names one, and add the strategies of a room (the sale for phones). An invalid body is sent as it is,
-    //    and checkout explains the error. Unknown fields, such as a misspelled one, are no error: `ignored`
-    //    collects them, and step 2 names them to the buyer in the response header `Ignored-Input`.
+    // 1. Refuse an event that the presenter is selling step by step, and add the strategies of a room (the
+    //    sale for phones). Refuse a newcomer whose queue is full, and create an example event if the cart
+    //    names one. An invalid request is sent as it is, and checkout explains the error. Unknown fields,
+    //    such as a misspelled one, are no error: `ignored` collects them, and step 2 names them to the buyer
+    //    in the response header `Ignored-Input`.
     let mut ignored = Ignored::default();
-    if let Ok(Parsed(BuyTickets { items: cart, .. }, unknown_fields)) = extract::parse(&request.body) {
-        stage.admit(&cart)?;
-        if extract::is_json(&request.headers) && key_of(&request.headers).is_some() {
-            example::create_events(state.inventory(), &cart).await?;
+    let mut passed_on = None;
+    if let Ok(Parsed::<BuyTickets>(order, unknown_fields)) = extract::parse(&request.body) {
+        stage.admit(&order.items)?;
+        add_room_strategies(&mut request.headers, &order.items);
+        if extract::is_json(&request.headers)
+            && let Some(key) = &key
+        {
+            passed_on = Some(state.rush.admit(&order, key, &request.headers)?);
+            example::create_events(state.inventory(), &order.items).await?;
         }
-        add_room_strategies(&mut request.headers, &cart);
         ignored = unknown_fields;
     }
 
@@ -116,11 +69,21 @@ pub(super) async fn buy(
     //    copy.
     let is_repeatable = request.headers.contains_key(IDEMPOTENCY_KEY);
     let response = ignored.attach_to(state.checkout().send(&request, is_repeatable).await?);
+    let (head, body) = read(response).await?;
 
     // 3. Show a new sale on the pages. The stored answer to a retry is not a new sale.
-    let is_new_sale =
-        response.status() == StatusCode::CREATED && !response.headers().contains_key(IDEMPOTENT_REPLAYED);
-    if is_new_sale { show_sale(&stage, &request.headers, response).await } else { Ok(response) }
+    let is_new_sale = head.status == StatusCode::CREATED && !head.headers.contains_key(IDEMPOTENT_REPLAYED);
+    if is_new_sale && let Ok(purchase) = serde_json::from_slice(&body) {
+        stage.show_sale(&purchase, key.as_ref());
+    }
+
+    // 4. Note a full queue, for step 1 of the next requests.
+    if head.status == StatusCode::SERVICE_UNAVAILABLE
+        && let Some(purchase) = &passed_on
+    {
+        state.rush.learn(purchase, Problem::decode(head.status, &head.headers, &body));
+    }
+    Ok(Response::from_parts(head, body.into()))
 }
 
 /// Show a purchase.
@@ -179,20 +142,12 @@ fn add_room_strategies(headers: &mut HeaderMap, cart: &Cart) {
     }
 }
 
-/// Gives the purchase in checkout's response to the stage. Returns the same response, for the buyer.
-async fn show_sale(
-    stage: &Stage,
-    request_headers: &HeaderMap,
-    response: Response,
-) -> Result<Response, Problem> {
-    let (parts, body) = response.into_parts();
+async fn read(response: Response) -> Result<(Parts, Bytes), Problem> {
+    let (head, body) = response.into_parts();
     let body = to_bytes(body, SALE_LEN_MAX).await.map_err(|error| {
-        ProblemKind::OutcomeUnknown.problem().retry_after(Duration::from_secs(1)).detail(format!(
+        Problem::outcome_unknown().detail(format!(
             "the response of checkout was lost ({error}); send the request again with the same key"
         ))
     })?;
-    if let Ok(purchase) = serde_json::from_slice(&body) {
-        stage.show_sale(&purchase, key_of(request_headers).as_ref());
-    }
-    Ok(Response::from_parts(parts, body.into()))
+    Ok((head, body))
 }

@@ -317,3 +317,45 @@ async fn a_fault_is_disarmed_if_its_page_has_closed_before_the_answer() {
     }
     receives("DELETE").await;
 }
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn waiting_purchases_leave_room_for_other_requests() {
+    service_kit::limits::raise_nofile();
+    let routes = Router::new().route("/v1/purchases", post(std::future::pending::<()>));
+    let checkout = Stub::with(routes.route("/v1/purchases/p/cancel", post(async || "cancelled")));
+    let door =
+        Door::open(Config { checkout_urls: vec![checkout.url()], answer_within: DEADLINE, ..config() }).await;
+    let posting = |path| door.http.post(door.url(path));
+    for sent in 1..=3584 {
+        tokio::spawn(posting("/v1/purchases").send());
+        // macOS keeps only 128 new connections waiting.
+        if sent % 128 == 0 {
+            let have_arrived = async || (checkout.count("POST") == sent).then_some(());
+            testkit::eventually(DEADLINE, "open purchases", have_arrived).await;
+        }
+    }
+    testkit::send(posting("/v1/purchases")).await.problem(503, "overloaded");
+    testkit::send(posting("/v1/purchases/p/cancel")).await.is(200);
+    assert_eq!(door.get("/").await.status(), 200);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_front_door_repeats_the_answer_of_a_full_queue() {
+    let full =
+        service_kit::Problem::busy("overloaded", std::time::Duration::from_secs(7)).with("queue_full", true);
+    let checkout = Stub::with(Router::new().route("/v1/purchases", post(move || async move { full })));
+    let door = Door::open(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
+    let order =
+        json!({ "buyer": "ana", "card": "card_ok", "items": [{ "event_id": "gala", "quantity": 1 }] });
+    testkit::eventually(DEADLINE, "a refusal without a call to checkout", async || {
+        let calls = checkout.count("POST");
+        for key in ["first", "second"] {
+            let purchase = door.http.post(door.url("/v1/purchases")).header("idempotency-key", key);
+            let refused = testkit::send(purchase.json(&order)).await.problem(503, "overloaded");
+            assert_eq!(refused.header("retry-after"), Some("7"));
+        }
+        (checkout.count("POST") < calls + 2).then_some(())
+    })
+    .await;
+}

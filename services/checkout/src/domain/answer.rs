@@ -57,11 +57,7 @@ pub(crate) fn problem_of(why: &Rejection) -> Problem {
         Some(kind) if SHOWN_TO_BUYERS.contains(&kind) => kind,
         _ => ProblemKind::PurchaseRefused,
     };
-    let mut problem = kind.problem().detail(&why.detail);
-    for (name, value) in &why.members {
-        problem = problem.with(name, value);
-    }
-    problem
+    why.explain(kind.problem())
 }
 
 /// Returns the address at which the buyer finds a purchase.

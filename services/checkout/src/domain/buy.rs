@@ -3,8 +3,9 @@
 //! Each request has an *idempotency key*, which the buyer sends again with each retry. The first
 //! request with a key begins a purchase, and the later ones get the answer of that purchase.
 //!
-//! The purchase runs in its own task, and the request only waits for that task. So a purchase is not
-//! left half done if the buyer disconnects, or if the request must answer "still in progress".
+//! A request first waits at the entrance (`entrance.rs`). Then its purchase runs in its own task, and the
+//! request only waits for that task. So a purchase is not left half done if the buyer disconnects, or if the
+//! request must answer "still in progress".
 
 use std::time::{Duration, Instant};
 
@@ -13,24 +14,22 @@ use guard::{ClientConnection, fence};
 use service_db::is_outcome_unknown;
 use ticketing_types::checkout::PurchaseView;
 use ticketing_types::{Buyer, CallContext, ProblemKind, PurchaseId};
-use tokio::time::{timeout, timeout_at};
+use tokio::time::timeout_at;
 
 use super::begin::Begun;
 pub use super::begin::CRITICAL_SECTION;
 use super::driver::{Driver, Stop};
+use super::entrance::{Admission, NotAdmitted};
 pub use super::error::CheckoutError;
 use super::purchase::{Order, Purchase, Terms};
 use super::saga::{Rejection, State};
 use super::{Checkout, handover, stepping};
 
-/// Purchases that an instance works on at the same time.
-const PURCHASES_MAX: usize = 8192;
 /// How often a request enters the critical section, if it loses its lock each time.
 const TRIES_MAX: u32 = 3;
-/// The number of permits: how many purchases an instance begins at the same time.
-pub(crate) const BEGINNING_MAX: usize = 32;
-/// How long a purchase waits for a permit.
-const PERMIT_WAIT: Duration = Duration::from_millis(500);
+/// The time that a purchase still gets if it has used up its budget at the entrance. Otherwise each buyer at
+/// the front of a long queue would begin a purchase, and leave without its answer.
+const TIME_TO_FINISH: Duration = Duration::from_secs(10);
 
 /// What the buyer gets.
 #[derive(Debug)]
@@ -41,6 +40,23 @@ pub enum Bought {
     InProgress(Box<PurchaseView>),
 }
 
+/// How a request has left the entrance.
+enum Arrival {
+    Admitted(Admission),
+    /// Its key is in use, so it begins nothing.
+    Retry,
+    Refused(NotAdmitted),
+}
+
+/// What one try to save a new purchase has done.
+enum Tried {
+    Saved,
+    /// The key is in use, or this request has lost its lock.
+    NotSaved,
+    /// Nothing was saved. The buyer gets this error, unless her request is a retry.
+    Refused(CheckoutError),
+}
+
 impl Checkout {
     /// Buys, or returns the answer of an earlier request with the same key.
     pub async fn buy(&self, order: Order, context: CallContext) -> Result<Bought, CheckoutError> {
@@ -49,22 +65,65 @@ impl Checkout {
         let purchase = Purchase::new(order, terms);
         tracing::Span::current().record("strategy", purchase.terms.strategy.name());
 
-        // The server limits only open requests. Purchases outlive them, so they need their own limit.
-        if self.tasks.count() >= PURCHASES_MAX {
-            let why = Rejection::of_kind(ProblemKind::Overloaded, "too many purchases are in progress");
-            return Err(CheckoutError::Busy(why));
+        let arrived = Instant::now();
+        // The later parts are boxed, so that a request that waits needs little memory.
+        match self.wait_at_entrance(&purchase, &context).await {
+            Arrival::Admitted(admission) => {
+                Box::pin(self.run_in_task(purchase, context, admission, arrived.elapsed())).await
+            }
+            Arrival::Retry => Box::pin(self.find_and_answer(&purchase.order)).await,
+            Arrival::Refused(why) => Err(self.overloaded(why)),
         }
+    }
+
+    /// Waits until the purchase may begin. Writes nothing, so a buyer who disconnects leaves nothing behind.
+    async fn wait_at_entrance(&self, purchase: &Purchase, context: &CallContext) -> Arrival {
+        // The first would keep its turn for minutes, and the second needs only one read.
+        if context.is_step_by_step() || self.sold_out.refusal_of(purchase).is_some() {
+            return Arrival::Admitted(Admission::default());
+        }
+        // A retry must get its stored answer, also if the queue is full or stands still. So the key is read
+        // during the wait. A request that is admitted at once never starts this read.
+        let is_retry = || async { self.store.is_key_in_use(&purchase.order).await == Some(true) };
+        let entered = tokio::select! {
+            biased;
+            entered = self.entrance.enter(purchase, self.settings.budget) => entered,
+            true = is_retry() => return Arrival::Retry,
+        };
+        match entered {
+            Ok(admission) => Arrival::Admitted(admission),
+            // A copy of this request may also have bought during the wait.
+            Err(NotAdmitted::QueueFull | NotAdmitted::WaitedTooLong) if is_retry().await => Arrival::Retry,
+            Err(why) => Arrival::Refused(why),
+        }
+    }
+
+    fn overloaded(&self, why: NotAdmitted) -> CheckoutError {
+        let detail = format!("{why}, so this request was not executed; send it again with the same key");
+        let retry_after = self.entrance.refuse(why);
+        let problem = ProblemKind::Overloaded.problem().retry_after(retry_after).detail(detail);
+        CheckoutError::Busy(problem.with("queue_full", why == NotAdmitted::QueueFull).into())
+    }
+
+    /// Starts the task of a purchase, and waits for it until the budget of the request is used up.
+    async fn run_in_task(
+        &self,
+        purchase: Purchase,
+        context: CallContext,
+        admission: Admission,
+        waited: Duration,
+    ) -> Result<Bought, CheckoutError> {
         let id = purchase.id.clone();
         let mut this = self.clone();
         let _patience = context.is_step_by_step().then(|| stepping::be_patient(&mut this, &id));
-        let deadline = Instant::now() + this.settings.budget;
+        let deadline = Instant::now() + time_left(this.settings.budget, waited);
 
         // `client` tells the task if the buyer disconnects. The task then stops only if it still waits
         // for its first lock, and so has done nothing.
         let client = ClientConnection::default();
         let task = self.tasks.finish({
             let client = client.clone();
-            async move { this.begin_and_drive(purchase, context, &client, deadline).await }
+            async move { this.begin_and_drive(purchase, context, admission, &client, deadline).await }
         });
         match client.watch_during(timeout_at(deadline.into(), task)).await {
             Ok(bought) => bought,
@@ -76,6 +135,7 @@ impl Checkout {
         &self,
         purchase: Purchase,
         context: CallContext,
+        mut admission: Admission,
         client: &ClientConnection,
         deadline: Instant,
     ) -> Result<Bought, CheckoutError> {
@@ -83,6 +143,7 @@ impl Checkout {
             return self.answer_retry(earlier, &purchase.order).await;
         }
         let mut driver = Driver::new(self, purchase, context, deadline);
+        driver.turn = admission.turn.take();
         let stop = handover::drive(&mut driver).await;
         let purchase = driver.purchase;
         match (stop, purchase.saga.state(), purchase.saga.rejection()) {
@@ -93,48 +154,54 @@ impl Checkout {
         }
     }
 
-    /// Saves the new purchase (`begin.rs`), or returns the earlier one with its key.
+    /// Saves the new purchase, or returns the earlier one with its key.
     async fn begin_or_find(
         &self,
         purchase: &Purchase,
         context: &CallContext,
         client: &ClientConnection,
     ) -> Result<Option<Purchase>, CheckoutError> {
-        // Only a few purchases begin at once. So the first buyers of a burst finish early, and most others
-        // find the event sold out before they lock or write anything. That only saves work, so the wait
-        // is short: the requests with the permits may wait for locks that this one does not need.
-        let _permit = timeout(PERMIT_WAIT, self.beginning.acquire()).await;
         for _ in 0..TRIES_MAX {
-            let begun = match self.sold_out.refusal_of(purchase) {
-                Some(why) => Err(CheckoutError::SoldOut(why)),
-                None => self.begin(purchase, context, client).await,
-            };
-            if let Err(error) = &begun {
-                self.clean_up_after(error, purchase).await;
+            let tried = self.try_to_begin(purchase, context, client).await?;
+            if let Tried::Saved = tried {
+                return Ok(None);
             }
-            let refusal = match begun {
-                Ok(Begun::Saved) => return Ok(None),
-                Ok(Begun::KeyInUse | Begun::WriteRefused) => None,
-                // The purchase may have been saved, even if the read below would not find it yet.
-                Err(CheckoutError::Unknown(Some(error))) if is_outcome_unknown(&error) => {
-                    return Err(error.into());
-                }
-                Err(CheckoutError::Unknown(Some(error))) => Some(CheckoutError::Database(error)),
-                Err(refusal) => Some(refusal),
-            };
             // Only this read shows that nothing was done with the key. And a retry must get its stored
             // answer, also if the event is sold out or the lock cluster is down.
-            match (self.store.find(&purchase.order).await?, refusal) {
-                (Some(earlier), _) => return Ok(Some(earlier)),
-                (None, Some(refusal)) => return Err(refusal),
-                // This request had lost its lock, or the earlier purchase was just deleted.
-                (None, None) => {}
+            if let Some(earlier) = self.store.find(&purchase.order).await? {
+                return Ok(Some(earlier));
             }
+            if let Tried::Refused(refusal) = tried {
+                return Err(refusal);
+            }
+            // This request had lost its lock, or the earlier purchase was just deleted.
         }
-        Err(CheckoutError::Busy(Rejection::of_kind(
-            ProblemKind::Busy,
-            "too many requests use this key; nothing was done",
-        )))
+        Err(key_is_busy())
+    }
+
+    /// Runs the critical section (`begin.rs`) once. Fails only if the purchase may have been saved.
+    async fn try_to_begin(
+        &self,
+        purchase: &Purchase,
+        context: &CallContext,
+        client: &ClientConnection,
+    ) -> sqlx::Result<Tried> {
+        // Most buyers of a burst end here, because the event has sold out while they waited.
+        if let Some(why) = self.sold_out.refusal_of(purchase) {
+            return Ok(Tried::Refused(CheckoutError::SoldOut(why)));
+        }
+        let error = match self.begin(purchase, context, client).await {
+            Ok(Begun::Saved) => return Ok(Tried::Saved),
+            Ok(Begun::KeyInUse | Begun::WriteRefused) => return Ok(Tried::NotSaved),
+            Err(error) => error,
+        };
+        self.clean_up_after(&error, purchase).await;
+        match error {
+            // The commit got no answer. It may still succeed, even if a read does not find the purchase yet.
+            CheckoutError::DatabaseAfterEffect(error) if is_outcome_unknown(&error) => Err(error),
+            CheckoutError::DatabaseAfterEffect(error) => Ok(Tried::Refused(CheckoutError::Database(error))),
+            refusal => Ok(Tried::Refused(refusal)),
+        }
     }
 
     /// Removes what a failed begin has left.
@@ -145,7 +212,7 @@ impl Checkout {
             CheckoutError::Injected(_) => fence::delete_unused(&self.store.db, &name).await,
             // In the background, because the database may be down. If the purchase was saved, the first
             // step leaves it to the recovery worker. If not, the second one deletes the row.
-            CheckoutError::Unknown(Some(_)) => {
+            CheckoutError::DatabaseAfterEffect(_) => {
                 let this = self.clone();
                 let purchase = purchase.clone();
                 self.tasks.spawn(async move {
@@ -155,6 +222,13 @@ impl Checkout {
             }
             _ => {}
         }
+    }
+
+    /// Answers a request that was recognized as a retry at the entrance.
+    async fn find_and_answer(&self, order: &Order) -> Result<Bought, CheckoutError> {
+        // The earlier purchase is missing if inventory was busy, and it was just deleted.
+        let earlier = self.store.find(order).await?.ok_or_else(key_is_busy)?;
+        self.answer_retry(earlier, order).await
     }
 
     /// Answers a request whose key an earlier purchase has.
@@ -175,7 +249,7 @@ impl Checkout {
     /// unsaved decision may still change.
     async fn answer_as_saved(&self, id: &PurchaseId) -> Result<Bought, CheckoutError> {
         // A purchase that is missing may still be inserted.
-        let purchase = self.store.get(id).await?.ok_or(CheckoutError::Unknown(None))?;
+        let purchase = self.store.get(id).await?.ok_or(CheckoutError::PurchaseMissing)?;
         Ok(match purchase.answer_status {
             Some(_) => Bought::Ended { purchase: Box::new(purchase), replayed: false },
             None => Bought::InProgress(Box::new(self.announce(purchase).await?.view())),
@@ -193,11 +267,35 @@ impl Checkout {
 
     /// Keeps an unfinished purchase, before the buyer gets its id.
     async fn announce(&self, purchase: Purchase) -> Result<Purchase, CheckoutError> {
-        if self.keep(&purchase).await? { Ok(purchase) } else { Err(CheckoutError::Unknown(None)) }
+        if self.keep(&purchase).await? { Ok(purchase) } else { Err(CheckoutError::PurchaseMissing) }
     }
 
     /// Makes sure that an unfinished purchase is never deleted. Returns `false` if it is already gone.
     async fn keep(&self, purchase: &Purchase) -> sqlx::Result<bool> {
         Ok(purchase.was_taken_over() || self.store.announce(&purchase.id).await?)
+    }
+}
+
+/// Returns how long a request waits for its purchase, after it has waited at the entrance.
+fn time_left(budget: Duration, waited: Duration) -> Duration {
+    budget.saturating_sub(waited).max(TIME_TO_FINISH).min(budget)
+}
+
+fn key_is_busy() -> CheckoutError {
+    CheckoutError::Busy(Rejection::for_now(
+        ProblemKind::Busy,
+        "too many requests use this key; nothing was done",
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_wait_at_the_entrance_counts_but_leaves_time_to_finish() {
+        for (budget, waited, left) in [(45, 0, 45), (45, 20, 25), (45, 45, 10), (2, 1, 2)] {
+            assert_eq!(time_left(Duration::from_secs(budget), Duration::from_secs(waited)).as_secs(), left);
+        }
     }
 }

@@ -19,9 +19,10 @@ use std::time::Instant;
 use chrono::TimeDelta;
 use guard::GuardError;
 use service_db::is_outcome_unknown;
-use service_kit::Attempts;
+use service_kit::{Attempts, Failure};
 use ticketing_types::CallContext;
 
+use super::entrance::Turn;
 use super::purchase::{Purchase, now};
 use super::saga::{Outcome, Rejection, State};
 pub use super::steps::{AFTER_AUTHORIZE, AFTER_CAPTURE, AFTER_CONFIRM, AFTER_HOLD};
@@ -39,6 +40,8 @@ pub struct Driver<'a> {
     pub(super) context: CallContext,
     /// Until when a step that fails is repeated.
     deadline: Instant,
+    /// What a new purchase got at the entrance.
+    pub(super) turn: Option<Turn>,
 }
 
 /// Where a driver has stopped.
@@ -65,7 +68,7 @@ impl<'a> Driver<'a> {
     /// Takes a purchase that this process has just inserted or claimed.
     pub fn new(checkout: &'a Checkout, purchase: Purchase, context: CallContext, deadline: Instant) -> Self {
         // Every driver uses the strategies of the buyer's first request.
-        Self { checkout, context: purchase.terms.apply(context), purchase, deadline }
+        Self { checkout, context: purchase.terms.apply(context), purchase, deadline, turn: None }
     }
 
     /// Goes from one saved state of the purchase to the next.
@@ -104,10 +107,7 @@ impl<'a> Driver<'a> {
         let mut attempts = self.attempts();
         while !self.purchase.saga.is_over() {
             let before = self.purchase.saga.state();
-            let outcome = match steps::try_next(self.checkout, &mut self.purchase, &self.context).await {
-                Outcome::Busy(why) if self.is_lock_service_gone(&why) => Outcome::Rejected(why),
-                outcome => outcome,
-            };
+            let outcome = self.try_step().await;
             let is_decided = matches!(outcome, Outcome::Done { .. } | Outcome::Rejected(_));
             self.purchase.saga.record(outcome);
             if self.purchase.saga.must_be_saved(before) {
@@ -124,6 +124,17 @@ impl<'a> Driver<'a> {
             }
         }
         Steps::MustBeSaved
+    }
+
+    /// Executes the next step once.
+    async fn try_step(&mut self) -> Outcome {
+        let outcome = steps::try_next(self.checkout, &mut self.purchase, &self.context).await;
+        // The first step is the hold. After it, the next buyer of the event can begin.
+        self.turn = None;
+        match steps::pass_fault_point(self.checkout, &self.purchase, &self.context, outcome).await {
+            Outcome::Busy(why) if self.is_lock_service_gone(&why) => Outcome::Rejected(why),
+            outcome => outcome,
+        }
     }
 
     /// Saves the purchase, and keeps the claim.
@@ -166,7 +177,7 @@ impl<'a> Driver<'a> {
     fn is_lock_service_gone(&self, why: &Rejection) -> bool {
         // The buyer's own request does not decide this. It answers "busy" or "in progress".
         let may_undo = self.purchase.was_taken_over() && self.purchase.saga.goes_forward();
-        let needs_other_settings = why.members.contains_key(GuardError::PERMANENT);
+        let needs_other_settings = matches!(why.failure, Failure::Permanent(_));
         // The age is negative if the clock was set back.
         let has_failed_too_long = (now() - self.purchase.created_at).abs() > LOCK_RETRIES_WITHIN;
         may_undo

@@ -6,9 +6,11 @@
 //! | [`saga`] | the steps of a purchase, as a pure state machine |
 //! | [`buy`] | the request to buy, and its retries |
 //! | `cancel` | the request to cancel |
+//! | [`entrance`] | lets new purchases wait until the shop can finish them |
 //! | [`begin`] | the critical section: one purchase per buyer and key |
 //! | [`driver`] | runs the steps of a purchase and saves it |
 //! | [`steps`] | each step as a call to inventory or billing |
+//! | `rejection` | why a step was not done |
 //! | `answer` | the answer that is stored with a purchase |
 //! | `handover` | leaves the capture of the money to a worker |
 //! | `compat` | earlier names |
@@ -22,9 +24,11 @@ pub mod buy;
 mod cancel;
 mod compat;
 pub mod driver;
+pub mod entrance;
 pub mod error;
 pub(crate) mod handover;
 pub mod purchase;
+mod rejection;
 pub mod saga;
 pub mod sold_out;
 mod stepping;
@@ -63,7 +67,9 @@ pub struct Checkout {
     pub faults: Faults,
     /// The purchases that this instance runs for its clients.
     pub tasks: Tasks,
-    /// One permit for each purchase that is being begun.
+    pub entrance: entrance::Entrance,
+    /// One permit for each purchase that has begun: the places of the entrance.
+    #[deprecated(since = "0.9.0", note = "use `entrance`")]
     pub beginning: Arc<Semaphore>,
     pub guards: Guards,
     /// How long a request waits for the lock of its key.

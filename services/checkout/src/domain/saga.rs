@@ -48,9 +48,10 @@ mod tests;
 mod world;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
 use ticketing_types::checkout::{NEEDS_DECISION, PurchaseStatus};
 use ticketing_types::{Money, ProblemKind, inventory::Ticket};
+
+pub use super::rejection::Rejection;
 
 /// How far a purchase has come. Stored as JSON in the purchase's row.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -116,31 +117,6 @@ pub enum Outcome {
     Busy(Rejection),
     /// No answer: the step may have been executed.
     Unknown,
-}
-
-/// Why a service has refused a step: the slug, the detail and the other members of its problem.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Rejection {
-    #[serde(rename = "reason")]
-    pub slug: String,
-    pub detail: String,
-    #[serde(flatten)]
-    pub members: Map<String, Value>,
-}
-
-impl Rejection {
-    pub fn new(slug: &str, detail: &str) -> Self {
-        Self { slug: slug.to_owned(), detail: detail.to_owned(), members: Map::new() }
-    }
-
-    pub(crate) fn of_kind(kind: ProblemKind, detail: &str) -> Self {
-        Self::new(kind.slug(), detail)
-    }
-
-    /// Returns `None` for a slug that only another release knows.
-    pub(crate) fn kind(&self) -> Option<ProblemKind> {
-        ProblemKind::from_slug(&self.slug)
-    }
 }
 
 impl Saga {

@@ -32,7 +32,7 @@ const LOST_LOCK_RETRIES_MAX: u32 = 2;
 
 type Called = Result<Outcome, CallError>;
 
-/// Executes the next step once, with its breakpoint, its span and the fault point after it.
+/// Executes the next step once, with its breakpoint and its span.
 pub(super) async fn try_next(checkout: &Checkout, purchase: &mut Purchase, context: &CallContext) -> Outcome {
     let state = purchase.saga.state();
     if state == State::Authorizing {
@@ -46,8 +46,17 @@ pub(super) async fn try_next(checkout: &Checkout, purchase: &mut Purchase, conte
         trace.id = context.trace_id(),
     );
     traces::join(&span, "checkout", context.traceparent.as_deref());
-    let outcome = call(checkout, purchase, context).instrument(span).await;
-    let point = match (&outcome, state) {
+    call(checkout, purchase, context).instrument(span).await
+}
+
+/// Passes the fault point after a step that is done, and not recorded yet.
+pub(super) async fn pass_fault_point(
+    checkout: &Checkout,
+    purchase: &Purchase,
+    context: &CallContext,
+    outcome: Outcome,
+) -> Outcome {
+    let point = match (&outcome, purchase.saga.state()) {
         (Outcome::Done { .. }, State::PlacingHold) => AFTER_HOLD,
         (Outcome::Done { .. }, State::Authorizing) => AFTER_AUTHORIZE,
         (Outcome::Done { .. }, State::ConfirmingHold) => AFTER_CONFIRM,
@@ -158,7 +167,7 @@ fn failed(purchase: &mut Purchase, error: CallError) -> Outcome {
         // The call was not executed.
         (_, None) => Outcome::Busy(rejection(error)),
         // Nothing was done, and the same request can succeed. So the buyer gets "busy", not a rejection.
-        (_, Some(Refusal::LockLost)) => Outcome::Busy(Rejection::of_kind(
+        (_, Some(Refusal::LockLost)) => Outcome::Busy(Rejection::for_now(
             ProblemKind::LockUnavailable,
             "the lock was lost during each try; no seats were held",
         )),
@@ -169,7 +178,7 @@ fn failed(purchase: &mut Purchase, error: CallError) -> Outcome {
                 State::PlacingHold => ProblemKind::InventoryUnavailable,
                 _ => ProblemKind::BillingUnavailable,
             };
-            Outcome::Busy(Rejection::of_kind(kind, &error.to_string()))
+            Outcome::Busy(Rejection::for_now(kind, &error.to_string()))
         }
         // These are decisions of the service about this step, which the saga must follow.
         (State::PlacingHold | State::Authorizing, Some(refusal)) if refusal != Refusal::ByGateway => {
@@ -195,7 +204,5 @@ fn failed(purchase: &mut Purchase, error: CallError) -> Outcome {
 }
 
 fn rejection(error: CallError) -> Rejection {
-    let problem = Problem::from(error);
-    let why = Rejection::new(&problem.slug, problem.detail.as_deref().unwrap_or_default());
-    Rejection { members: problem.extensions.clone(), ..why }
+    Problem::from(error).into()
 }

@@ -8,13 +8,15 @@ use std::time::Duration;
 
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use service_kit::{Problem, problem::MEDIA_TYPE};
+use service_kit::problem::MEDIA_TYPE;
+use service_kit::{Failure, Problem};
 use ticketing_types::header::IDEMPOTENT_REPLAYED;
 use ticketing_types::{ProblemKind, PurchaseId};
 
 use crate::domain::answer::{path, problem_of};
 use crate::domain::buy::CheckoutError;
 use crate::domain::purchase::Purchase;
+use crate::domain::saga::Rejection;
 
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
 
@@ -50,15 +52,27 @@ impl From<CheckoutError> for Problem {
                 .detail(detail)
                 .with("purchase_id", &id)
                 .retry_after(RETRY_AFTER),
-            CheckoutError::Busy(why) => Self::busy(why.slug, RETRY_AFTER).detail(detail),
+            CheckoutError::Busy(why) => busy(&why),
             CheckoutError::SoldOut(why) => problem_of(&why),
             CheckoutError::NotFound => ProblemKind::PurchaseNotFound.problem().detail(detail),
             CheckoutError::Injected(problem) => problem,
             CheckoutError::Database(error) => service_db::problem(&error),
-            CheckoutError::Unknown(Some(error)) => service_db::problem_after_effect(&error),
-            CheckoutError::Unknown(None) => {
-                ProblemKind::OutcomeUnknown.problem().retry_after(RETRY_AFTER).detail(detail)
+            CheckoutError::DatabaseAfterEffect(error) => service_db::problem_after_effect(&error),
+            CheckoutError::PurchaseMissing => Self::outcome_unknown().detail(detail),
+            #[expect(deprecated, reason = "other programs may still make it")]
+            CheckoutError::Unknown(cause) => {
+                cause.map_or(CheckoutError::PurchaseMissing, CheckoutError::from).into()
             }
         }
     }
+}
+
+/// Returns a 503 that says the same about a retry as the part of the shop that was busy.
+fn busy(why: &Rejection) -> Problem {
+    let retry_after = match why.failure {
+        Failure::Later(wait) | Failure::Permanent(wait) => wait,
+        // Each 503 has a `Retry-After`: the audit and our clients rely on that.
+        _ => RETRY_AFTER,
+    };
+    why.explain(Problem::busy(why.slug.clone(), retry_after))
 }

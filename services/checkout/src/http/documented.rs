@@ -27,7 +27,8 @@ fn answered() -> Vec<Problem> {
         CheckoutError::InProgress(PurchaseId::parse("p-1").expect("an id")).into(),
         CheckoutError::Busy(Rejection::new("busy", "")).into(),
         CheckoutError::Database(sqlx::Error::PoolTimedOut).into(),
-        CheckoutError::Unknown(None).into(),
+        CheckoutError::PurchaseMissing.into(),
+        CheckoutError::Busy(Rejection::new("overloaded", "")).into(),
         CheckoutError::NotFound.into(),
     ]);
     answered
@@ -36,8 +37,11 @@ fn answered() -> Vec<Problem> {
 #[test]
 fn every_error_is_documented_and_nothing_else_is() {
     let openapi = serde_json::to_value(super::routes().get_openapi()).expect("JSON");
-    let inventory_errors = GuardError::SLUGS.into_iter().chain(["contended"]).map(|slug| (503, slug));
+    let of_inventory = ["contended", "inventory-unavailable"];
+    let of_front_door = ["event-on-stage", "checkout-unavailable"];
+    let unavailable =
+        GuardError::SLUGS.into_iter().chain(of_inventory).chain(of_front_door).map(|slug| (503, slug));
     let header_errors =
         [(400, "unknown-strategy"), (400, "idempotency-key-missing"), (400, "idempotency-key-invalid")];
-    check_documented(&openapi, answered(), inventory_errors.chain(header_errors));
+    check_documented(&openapi, answered(), unavailable.chain(header_errors));
 }

@@ -8,6 +8,7 @@ mod order;
 mod purchases;
 mod section;
 
+use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -15,11 +16,14 @@ use utoipa_axum::routes;
 use crate::domain::Checkout;
 
 #[derive(OpenApi)]
-#[openapi(info(
-    title = "checkout",
-    description = "Buys tickets: holds the seats, reserves the money, confirms, captures. A purchase that \
-        has begun is completed or undone, also without its client."
-))]
+#[openapi(
+    info(
+        title = "checkout",
+        description = "Buys tickets: holds the seats, reserves the money, confirms, captures. A purchase \
+            that has begun is completed or undone, also without its client."
+    ),
+    components(schemas(Strategy, ChargeStrategy, PaymentKey))
+)]
 struct ApiDoc;
 
 /// The routes and their description.

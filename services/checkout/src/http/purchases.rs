@@ -10,6 +10,7 @@ use serde_json::value::RawValue;
 use service_kit::{ApiJson, ApiPath, ApiQuery, Problem};
 use ticketing_types::audit::StoredIds;
 use ticketing_types::checkout::{BuyTickets, CheckoutRecords, PurchaseList, PurchaseStatus, PurchaseView};
+use ticketing_types::purchase_api::{PurchaseAnswers, PurchaseHeaders};
 use ticketing_types::{Buyer, CallContext, EventId, IdempotencyKey, PurchaseId};
 use tracing::Span;
 
@@ -23,45 +24,7 @@ const LIST_LIMIT_DEFAULT: u32 = 20;
 /// Buy all tickets of a cart, or none. A request with the same key is the same purchase.
 #[utoipa::path(
     post, path = "/v1/purchases", tag = "checkout", request_body = BuyTickets,
-    params(
-        (
-            "Idempotency-Key" = String,
-            Header,
-            description = "1 to 255 visible ASCII characters, quoted or bare; new and random for each \
-                purchase, the same for its retries"
-        ),
-        ("Lock-Strategy" = Option<String>, Header, description = "How the seats are protected"),
-        (
-            "Charge-Strategy" = Option<String>,
-            Header,
-            description = "How the money is protected: `none`, `process`, `raft`, `raft-unfenced` or `unique`"
-        ),
-        ("Payment-Key" = Option<String>, Header, description = "`stable` or `fresh`"),
-    ),
-    responses(
-        (status = 201, body = PurchaseView, description = "Bought; the money is reserved, and captured soon"),
-        (
-            status = 202,
-            body = PurchaseView,
-            description = "Not known yet. The purchase continues: look at `Location`"
-        ),
-        (
-            status = 400,
-            description = "`invalid-request`, `idempotency-key-missing`, `idempotency-key-invalid`, \
-                `unknown-strategy`"
-        ),
-        (status = 402, description = "`payment-declined`"),
-        (status = 409, description = "`sold-out` with `lines`; `hold-expired`; `purchase-cancelled`; \
-            `purchase-in-progress`: send the same request again later"),
-        (
-            status = 422,
-            description = "`idempotency-key-reused`, `limit-reached`, `unknown-event`, `mixed-currencies`; \
-                `purchase-refused`: for another reason"
-        ),
-        (status = 503, description = "`busy`, `database-busy`, `lock-wait-timeout`, `lock-unavailable`, \
-            `strategy-unavailable` or `contended`: nothing was done, send the same request again; \
-            `outcome-unknown`: it may be in progress, send the same request again"),
-    )
+    params(PurchaseHeaders), responses(PurchaseAnswers)
 )]
 pub(super) async fn buy(
     State(checkout): State<Checkout>,

@@ -2,12 +2,14 @@
 //! as a condition.
 //!
 //! This file finds and inserts purchases. `progress.rs` has the writes of a driver, `drivers.rs` the
-//! statements that continue, cancel and list purchases, and `audit.rs` what the audit reads.
+//! statements that continue, cancel and list purchases, and `audit.rs` what the audit reads. `keys.rs`
+//! finds the retries among the requests that wait.
 
 mod audit;
 mod compat;
 mod counts;
 mod drivers;
+mod keys;
 mod progress;
 
 use std::sync::Arc;
@@ -18,6 +20,7 @@ use service_db::{Batch, Db, Migrations, NewRow, UniqueIndex, Value, is_outcome_u
 use ticketing_types::PurchaseId;
 
 use crate::domain::purchase::{Order, Purchase, now};
+use keys::KeyReader;
 pub use progress::PurchaseWrite;
 use progress::{Update, update_all};
 
@@ -46,13 +49,15 @@ pub struct Store {
     pub db: Db,
     driving: Driving,
     updates: Arc<Batch<Update, PurchaseWrite>>,
+    keys: KeyReader,
 }
 
 impl Store {
     pub async fn open(database_url: &str, driving: Driving) -> anyhow::Result<Self> {
         let db = Db::connect(database_url, MIGRATIONS).await?;
         let updates = Batch::start(db.clone(), |db, updates| Box::pin(update_all(db, updates)));
-        Ok(Self { db, driving, updates })
+        let keys = KeyReader::start(db.clone());
+        Ok(Self { db, driving, updates, keys })
     }
 
     /// Finds the purchase with the buyer and the key of this order. After a race there can be several: then

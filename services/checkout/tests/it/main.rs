@@ -9,6 +9,7 @@ mod announcing;
 mod bad_input;
 mod buying;
 mod cancelling;
+mod entrance;
 mod real;
 mod recovery;
 mod repeating;

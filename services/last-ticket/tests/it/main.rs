@@ -81,6 +81,7 @@ mod releases;
 mod requests;
 mod resale;
 mod retry_storm;
+mod rush;
 mod scene;
 mod secured;
 mod starts;

@@ -65,6 +65,19 @@ async fn sales_continue_after_redis_was_flushed_and_etcd_and_consul_were_killed(
     shop.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_buyer_learns_that_no_retry_helps_with_a_server_that_is_not_configured() {
+    let shop = AllInOne::on_sqlite().await;
+    let event = shop.door.event("gala", SEATS).await;
+    let purchase = shop.door.purchase("k", &crate::support::door::cart("ana", "card_ok", &["gala"]));
+    let refused = testkit::send_retrying(purchase.header("lock-strategy", "redis")).await;
+    let refused = refused.problem(503, "strategy-unavailable");
+    assert_eq!(refused.body["permanent"], true);
+    assert_eq!(refused.header("retry-after"), Some("60"));
+    shop.door.assert_untouched(&event).await;
+    shop.stop().await;
+}
+
 async fn servers_of<const N: usize>(
     starting: [impl Future<Output = Option<LockServer>>; N],
 ) -> [Option<LockServer>; N] {

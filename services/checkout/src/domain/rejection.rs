@@ -1,0 +1,65 @@
+//! [`Rejection`]: why a step was not done. It carries the answer of inventory, billing or a lock to the buyer.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use service_kit::{Failure, Problem};
+use ticketing_types::ProblemKind;
+
+/// Why a service has refused a step: the slug, the detail and the other members of its problem.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Rejection {
+    #[serde(rename = "reason")]
+    pub slug: String,
+    pub detail: String,
+    #[serde(flatten)]
+    pub members: Map<String, Value>,
+    /// Whether a retry can help, and when. It is not stored, because a saga stores only final refusals.
+    #[serde(skip, default = "refused")]
+    pub failure: Failure,
+}
+
+impl Rejection {
+    /// A final refusal.
+    pub fn new(slug: &str, detail: &str) -> Self {
+        Self { slug: slug.to_owned(), detail: detail.to_owned(), members: Map::new(), failure: refused() }
+    }
+
+    pub(crate) fn of_kind(kind: ProblemKind, detail: &str) -> Self {
+        Self::new(kind.slug(), detail)
+    }
+
+    /// Nothing was done, and the same request may succeed in a moment.
+    pub(crate) fn for_now(kind: ProblemKind, detail: &str) -> Self {
+        Self { failure: Failure::Later(Duration::from_secs(1)), ..Self::of_kind(kind, detail) }
+    }
+
+    /// Adds the detail and the members to the buyer's error.
+    pub(crate) fn explain(&self, mut problem: Problem) -> Problem {
+        for (name, value) in &self.members {
+            problem = problem.with(name, value);
+        }
+        problem.detail(&self.detail)
+    }
+
+    /// Returns `None` for a slug that only another release knows.
+    pub(crate) fn kind(&self) -> Option<ProblemKind> {
+        ProblemKind::from_slug(&self.slug)
+    }
+}
+
+impl From<Problem> for Rejection {
+    fn from(problem: Problem) -> Self {
+        Self {
+            slug: problem.slug.to_string(),
+            detail: problem.detail.clone().unwrap_or_default(),
+            members: problem.extensions.clone(),
+            failure: problem.failure(),
+        }
+    }
+}
+
+fn refused() -> Failure {
+    Failure::Refused
+}

@@ -1,0 +1,199 @@
+//! Buyers who must wait at the entrance, because inventory or billing does not answer the earlier ones.
+
+use std::time::Duration;
+
+use serde_json::Value;
+use testkit::{DEADLINE, Reply, TestDb, eventually, for_each_engine, send, send_retrying};
+use tokio::task::{JoinHandle, JoinSet};
+
+use crate::shop::{LONG_LIMIT, Shop, order};
+use crate::world::{Call, Trouble};
+
+const TURNS: usize = 32;
+/// The most buyers who can wait for one event.
+const QUEUE_MAX: usize = 1024;
+/// macOS keeps only 128 new connections waiting.
+const CONNECTING_MAX: usize = 100;
+
+async fn patient_shop(db: TestDb, seats: i64) -> Shop {
+    testkit::allow_many_files();
+    Shop::open_with(db, seats, 1, |config| {
+        config.lock_wait = LONG_LIMIT;
+        config.call_timeout = LONG_LIMIT;
+        config.budget = LONG_LIMIT;
+    })
+    .await
+}
+
+async fn metric(shop: &Shop, name: &str) -> usize {
+    let text = shop.get("/metrics").await.text;
+    let line = text.lines().find(|line| line.starts_with(name)).unwrap();
+    line.rsplit(' ').next().unwrap().parse().unwrap()
+}
+
+async fn until_waiting(shop: &Shop, buyers: usize) {
+    let are_waiting = async || (metric(shop, "buyers_waiting").await == buyers).then_some(());
+    eventually(DEADLINE, &format!("{buyers} buyers at the entrance"), are_waiting).await;
+}
+
+/// Begins purchases that stop at this call.
+async fn stuck_at(shop: &Shop, call: Call, buyers: usize) -> JoinSet<Reply> {
+    let calls = shop.world.calls(call) + buyers;
+    let mut stuck = JoinSet::new();
+    for at in 0..buyers {
+        shop.world.next(call, Trouble::Stuck);
+        stuck.spawn(send_retrying(shop.buying(&format!("k-{at}"), &order("stuck", 1))));
+    }
+    eventually(DEADLINE, "stuck calls", async || (shop.world.calls(call) >= calls).then_some(())).await;
+    stuck
+}
+
+async fn queue_up(shop: &Shop, buyers: usize) -> JoinSet<Reply> {
+    let mut queue = JoinSet::new();
+    for at in 1..=buyers {
+        queue.spawn(send(shop.buying(&format!("k-{at}"), &order("waiter", 1))));
+        if at % CONNECTING_MAX == 0 || at == buyers {
+            until_waiting(shop, at).await;
+        }
+    }
+    queue
+}
+
+async fn one_waiter(shop: &Shop) -> JoinHandle<Reply> {
+    let waiter = tokio::spawn(send(shop.buying("k", &order("waiter", 1))));
+    until_waiting(shop, 1).await;
+    waiter
+}
+
+async fn purchases_of(shop: &Shop, buyer: &str) -> usize {
+    shop.get(&format!("/v1/purchases?buyer={buyer}")).await.body["purchases"].as_array().unwrap().len()
+}
+
+fn order_of(event: &str) -> Value {
+    let mut wish = order("ann", 1);
+    wish["items"][0]["event_id"] = event.into();
+    wish
+}
+
+fn assert_overloaded(reply: Reply) {
+    let reply = reply.problem(503, "overloaded");
+    assert_eq!(reply.header("retry-after"), Some("1"));
+    assert!(reply.text.contains("with the same key"), "{}", reply.text);
+}
+
+for_each_engine! {
+    async fn a_full_queue_refuses_a_newcomer_answers_a_retry_and_serves_all_who_wait(db: TestDb) {
+        let shop = patient_shop(db, 5).await;
+        // The keys are read through JSON, which escapes this name.
+        let early = order(r#"Zoë "O'Neil" \ 1"#, 1);
+        let bought = shop.buy_retrying("007", &early).await.is(201);
+        let _stuck = stuck_at(&shop, Call::PlaceHold, TURNS).await;
+        assert_eq!(send(shop.buying("007", &early)).await.text, bought.text, "a retry does not wait");
+
+        let queue = queue_up(&shop, QUEUE_MAX).await;
+        assert_overloaded(send(shop.buying("007", &order("late", 1))).await);
+        assert_overloaded(send(shop.buying("7", &early)).await);
+        assert_eq!(send(shop.buying("007", &early)).await.text, bought.text, "a retry is not refused");
+        assert_eq!(metric(&shop, "buyers_refused_total").await, 2);
+        assert_eq!(purchases_of(&shop, "late").await, 0);
+        assert_eq!(purchases_of(&shop, "waiter").await, 0);
+
+        let watch = testkit::StallWatch::start();
+        shop.world.go_on();
+        for reply in queue.join_all().await {
+            let is_served = matches!(reply.outcome(), (201, _) | (409, "sold-out"));
+            assert_ne!(reply.slug(), "overloaded");
+            assert!(is_served || watch.excuses(&reply.text), "{}", reply.text);
+        }
+        shop.rest().await;
+        assert_eq!(shop.world.sold(), 5);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slow_lock_keeps_out_no_buyer_of_another_event_or_strategy_and_no_presenter() {
+    let shop = patient_shop(testkit::sqlite(), 100).await;
+    let _stuck = stuck_at(&shop, Call::PlaceHold, TURNS).await;
+    let waiter = one_waiter(&shop).await;
+    shop.buy_retrying("event", &order_of("opera")).await.is(201);
+    send_retrying(shop.buying("strategy", &order("ann", 1)).header("lock-strategy", "optimistic"))
+        .await
+        .is(201);
+    let stop = shop.breakpoint().await;
+    let step_by_step = tokio::spawn(send_retrying(stop.holds(shop.buying("steps", &order("ann", 1)))));
+    stop.reached_by(1).await;
+    stop.release().await;
+    step_by_step.await.unwrap().is(201);
+    assert!(!waiter.is_finished());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn slow_cards_keep_out_no_buyer_of_their_event() {
+    let shop = patient_shop(testkit::sqlite(), 100).await;
+    let mut paying = stuck_at(&shop, Call::Authorize, TURNS + 1).await;
+    shop.buy_retrying("k", &order("ann", 1)).await.is(201);
+    assert!(paying.try_join_next().is_none());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_buyer_of_an_event_that_is_sold_out_does_not_wait() {
+    let shop = patient_shop(testkit::sqlite(), 0).await;
+    let _stuck = stuck_at(&shop, Call::PlaceHold, TURNS).await;
+    // It is remembered for a second: after a stall, it may be forgotten too early.
+    let refused = testkit::repeat_until("a refusal without a wait", async || {
+        let key = uuid::Uuid::now_v7().to_string();
+        let in_other_queue = shop.buying(&key, &order("ann", 1)).header("lock-strategy", "optimistic");
+        send_retrying(in_other_queue).await.problem(409, "sold-out");
+        until_waiting(&shop, 0).await;
+        tokio::select! {
+            reply = send(shop.buying(&key, &order("bob", 1))) => Some(reply),
+            () = until_waiting(&shop, 1) => None,
+        }
+    });
+    refused.await.problem(409, "sold-out");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_buyer_who_disconnects_leaves_the_queue_and_buys_nothing() {
+    let shop = patient_shop(testkit::sqlite(), 100).await;
+    let stuck = stuck_at(&shop, Call::PlaceHold, TURNS).await;
+    one_waiter(&shop).await.abort();
+    until_waiting(&shop, 0).await;
+    shop.world.go_on();
+    stuck.join_all().await;
+    assert_eq!(purchases_of(&shop, "waiter").await, 0);
+    assert_eq!(metric(&shop, "buyers_refused_total").await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shutdown_tells_those_who_wait_to_retry() {
+    let shop = patient_shop(testkit::sqlite(), 100).await;
+    let _stuck = stuck_at(&shop, Call::PlaceHold, TURNS).await;
+    let waiter = one_waiter(&shop).await;
+    let world = shop.world.clone();
+    tokio::join!(shop.close(), async {
+        assert_overloaded(waiter.await.unwrap());
+        world.go_on();
+    });
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_buyer_whose_time_ends_in_the_queue_is_told_to_retry() {
+    let shop = Shop::open_with(testkit::sqlite(), 100, 1, |config| {
+        config.lock_wait = Duration::ZERO;
+        config.budget = Duration::from_millis(200);
+    })
+    .await;
+    // These purchases outlive their requests, and keep their turns.
+    for at in 0..TURNS {
+        let slow = shop.buying(&format!("k-{at}"), &order("stuck", 1));
+        tokio::spawn(slow.header("fault", "checkout.critical-section=delay=300s").send());
+    }
+    eventually(DEADLINE, "purchases in their critical section", async || {
+        let faults = shop.get("/v1/faults").await.body;
+        faults["points"].as_array()?.iter().any(|point| point["fired"] == TURNS).then_some(())
+    })
+    .await;
+    assert_overloaded(send(shop.buying("k", &order("waiter", 1))).await);
+    assert_eq!(purchases_of(&shop, "waiter").await, 0);
+}

@@ -1,0 +1,99 @@
+//! More buyers come than the queues of the shop can take, while a request at a breakpoint holds their lock.
+
+use reqwest::Method;
+use testkit::{DEADLINE, StallWatch, eventually, send, send_retrying};
+use tokio::task::JoinSet;
+
+use crate::support::door::{assert_kept, cart};
+use crate::support::started::Started;
+use crate::support::{Door, Reply, free_ports, program};
+
+const SEATS: u32 = 10;
+/// Each of the two instances of checkout lets 32 begin, and 1,024 wait.
+const BEGUN: u64 = 64;
+const BUYERS: u64 = 2200;
+/// macOS keeps only 128 new connections waiting.
+const CONNECTING_MAX: u64 = 100;
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_rest_of_the_shop_answers_while_the_queues_are_full() {
+    testkit::allow_many_files();
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let variables = [("LOCK_WAIT_MS", "60000"), ("SESSION_TTL_MS", "60000"), ("RUST_LOG", "warn")];
+    let mut shop = Started::as_it_is(program::command(dir.path(), &ports).envs(variables)).await;
+    let door = &Door::at(&ports);
+    let gala = door.event("gala", SEATS).await;
+    door.event("opera", SEATS).await;
+    let buying = |buyer, event| door.purchase("k", &cart(buyer, "card_ok", &[event]));
+    let watch = StallWatch::start();
+    let early = send_retrying(buying("early", "gala")).await.is(201);
+    let term_before = term(door).await;
+
+    let stop = door.breakpoint("inventory.critical-section").await;
+    let holder = tokio::spawn(send_retrying(stop.holds(buying("holder", "gala"))));
+    stop.reached_by(1).await;
+    let (mut answers, waiting) = fill_queues(door).await;
+
+    for path in ["/", "/healthz", "/readyz", "/v1/events/gala", "/v1/audit/gala"] {
+        door.get(path).await.is(200);
+    }
+    assert_eq!(send_retrying(buying("early", "gala")).await.text, early.text);
+    let other = send_retrying(buying("other", "opera")).await.is(201);
+    assert_eq!(door.cancel(&other.body["id"]).await.state(), "cancelled");
+
+    stop.release().await;
+    holder.await.unwrap().is(201);
+    answers.extend(waiting.join_all().await);
+    let audit = door.at_rest(&gala).await;
+    assert_kept(&audit);
+    assert_eq!(audit.sold, i64::from(SEATS));
+
+    let refused = answers.iter().filter(|reply| reply.slug() == "overloaded").count() as u64;
+    let refusing = [&ports.checkout[..], &[ports.front_door]].concat();
+    assert_eq!(sum_of(door, &refusing, "buyers_refused_total").await, refused);
+    let served = answers.iter().filter(|reply| matches!(reply.status, 201 | 409)).count() as u64;
+    let elections = term(door).await - term_before;
+    if elections > 0 || served + refused < BUYERS {
+        let failure = format!("{elections} elections, {served} buyers served, {refused} refused");
+        assert!(watch.excuses(&failure), "{failure}");
+    } else {
+        assert!((1000..=BEGUN + 2048).contains(&served), "{served} buyers were served");
+        let log = shop.warnings_until("more buyers have come").await;
+        assert!(!log.contains("ERROR"), "{log}");
+    }
+    shop.kill().await;
+}
+
+/// Sends all buyers. Returns the answers so far, and the requests that are still open.
+async fn fill_queues(door: &Door) -> (Vec<Reply>, JoinSet<Reply>) {
+    let mut answers = Vec::new();
+    let mut open = JoinSet::new();
+    for sent in 1..=BUYERS {
+        open.spawn(send(door.purchase("k", &cart(&format!("fan-{sent}"), "card_ok", &["gala"]))));
+        if sent % CONNECTING_MAX == 0 {
+            eventually(DEADLINE, "the buyers to arrive", async || {
+                answers.extend(std::iter::from_fn(|| open.try_join_next()).map(Result::unwrap));
+                (BEGUN + sum_of(door, &door.ports().checkout, "buyers_waiting").await >= open.len() as u64)
+                    .then_some(())
+            })
+            .await;
+        }
+    }
+    (answers, open)
+}
+
+/// Returns the sum of a metric over the instances with these ports.
+async fn sum_of(door: &Door, ports: &[u16], metric: &str) -> u64 {
+    let mut sum = 0;
+    for &port in ports {
+        let text = send(door.request_on(port, Method::GET, "/metrics")).await.text;
+        let line = text.lines().find(|line| line.starts_with(metric)).unwrap();
+        sum += line.rsplit(' ').next().unwrap().parse::<u64>().unwrap();
+    }
+    sum
+}
+
+async fn term(door: &Door) -> u64 {
+    door.get("/v1/cluster").await.is(200).body["term"].as_u64().unwrap()
+}
