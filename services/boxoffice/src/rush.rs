@@ -1,6 +1,6 @@
 //! [`Rush`]: keeps a flood of buyers away from checkout, whose queues are full (decision 0034).
 //!
-//! Checkout decides who may wait. But each refusal takes some of its time, and with thousands in a second it
+//! Checkout decides which buyers wait. But each refusal takes its time, and with thousands in a second it
 //! would hardly finish a purchase. So when checkout says that a queue is full, the front door repeats this
 //! answer to the newcomers of that queue for a moment. A retry is still passed on, because checkout may have
 //! its stored answer.

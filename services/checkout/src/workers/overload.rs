@@ -20,7 +20,7 @@ pub(crate) async fn report(Checkout { entrance, shutdown, .. }: Checkout, instan
                 service.instance = %instance,
                 waiting = entrance.waiting(),
                 refused,
-                "more buyers have come than the shop can serve; the refused ones were told to retry"
+                "more buyers have come than the shop can serve; the refused ones must retry"
             );
         }
     }

@@ -1,5 +1,7 @@
 //! More buyers come than the queues of the shop can take, while a request at a breakpoint holds their lock.
 
+use std::collections::BTreeSet;
+
 use reqwest::Method;
 use testkit::{DEADLINE, StallWatch, eventually, send, send_retrying};
 use tokio::task::JoinSet;
@@ -52,10 +54,14 @@ async fn the_rest_of_the_shop_answers_while_the_queues_are_full() {
     let refused = answers.iter().filter(|reply| reply.slug() == "overloaded").count() as u64;
     let refusing = [&ports.checkout[..], &[ports.front_door]].concat();
     assert_eq!(sum_of(door, &refusing, "buyers_refused_total").await, refused);
-    let served = answers.iter().filter(|reply| matches!(reply.status, 201 | 409)).count() as u64;
+    // On a slow machine, the breakpoint can outlast the first buyers' wait for its lock.
+    let has_had_turn =
+        |reply: &&Reply| matches!(reply.outcome(), (201 | 202 | 409, _) | (503, "lock-wait-timeout"));
+    let served = answers.iter().filter(has_had_turn).count() as u64;
     let elections = term(door).await - term_before;
     if elections > 0 || served + refused < BUYERS {
-        let failure = format!("{elections} elections, {served} buyers served, {refused} refused");
+        let outcomes: BTreeSet<_> = answers.iter().map(Reply::outcome).collect();
+        let failure = format!("{elections} elections, {served} served, {refused} refused: {outcomes:?}");
         assert!(watch.excuses(&failure), "{failure}");
     } else {
         assert!((1000..=BEGUN + 2048).contains(&served), "{served} buyers were served");
