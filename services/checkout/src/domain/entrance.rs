@@ -1,6 +1,6 @@
 //! [`Entrance`]: lets new purchases wait until this instance can finish them (decision 0034).
 //!
-//! A purchase that has begun has rows, locks and timeouts, so thousands of them slow each other down. One that
+//! A purchase that has begun has rows, locks and timeouts, so thousands slow each other down. One that
 //! waits here has only its connection. To begin, it needs two things, and gets each in the order of arrival:
 //!
 //! 1. A *turn* of its event, which it keeps until inventory has answered its hold. So an event with a slow

@@ -1,4 +1,4 @@
-//! [`Rejection`]: why a step was not done. It carries the answer of inventory, billing or a lock to the buyer.
+//! [`Rejection`]: why a step was not done. Carries the answer of inventory, billing or a lock to the buyer.
 
 use std::time::Duration;
 
