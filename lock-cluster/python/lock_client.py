@@ -1,5 +1,5 @@
-"""A client of Last Ticket's lock cluster. Copy this file: it needs only the standard library of Python 3.9 or
-newer.
+"""A client of Last Ticket's lock cluster. Install it with pip, or copy this file: it needs only the standard
+library of Python 3.9 or newer.
 
     locks = LockClient(["http://127.0.0.1:8501", "http://127.0.0.1:8502", "http://127.0.0.1:8503"])
     with locks.lock("report", wait=10) as grant:  # in an `async def`, write `async with`
@@ -43,6 +43,8 @@ from contextlib import AbstractAsyncContextManager, AbstractContextManager, asyn
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, TypeVar, cast
 from urllib.parse import urlsplit
+
+__version__ = "0.9.0"
 
 SESSIONS_PER_LOCK = 2  # of one client: the holder, and the next waiter
 ANSWER_BYTES_MAX = 65536
