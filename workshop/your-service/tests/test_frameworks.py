@@ -9,7 +9,8 @@ import signal
 from contextlib import suppress
 from pathlib import Path
 
-from servers import EXAMPLES, WithServers, until
+from examples import EXAMPLES
+from servers import WithServers, until
 from test_shops import WithShop
 
 

@@ -8,7 +8,8 @@ import sys
 from concurrent.futures import as_completed
 from contextlib import closing
 
-from servers import EXAMPLES, PATIENCE, WithServers, free_port, request, until
+from examples import EXAMPLES
+from servers import PATIENCE, WithServers, free_port, request, until
 
 
 class WithShop:

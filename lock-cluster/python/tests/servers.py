@@ -1,7 +1,6 @@
-"""Real lock nodes and shops for the tests.
+"""Real lock nodes for the tests of the client, and for those in workshop/your-service.
 
-`lock-node`, `loadtest`, the Rust shop `my-shop`, `openssl` and the programs of requirements.txt must be on
-the PATH.
+`lock-node` and `openssl` must be on the PATH.
 """
 
 import atexit
@@ -21,7 +20,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from pathlib import Path
 
-EXAMPLES = Path(__file__).resolve().parent.parent
+PACKAGE = Path(__file__).resolve().parent.parent
 PATIENCE = 60
 
 
@@ -182,4 +181,4 @@ class WithServers(unittest.TestCase):
         )
 
 
-sys.path.insert(0, str(EXAMPLES / "python"))
+sys.path.insert(0, str(PACKAGE))

@@ -4,16 +4,16 @@ import signal
 import sys
 
 from clients import WithClients
-from servers import EXAMPLES, PATIENCE, until
+from servers import PACKAGE, PATIENCE, until
 
 
 class ForkTests(WithClients):
     MEMBERS = (1,)
 
     def fork(self, ttl):
-        self.env["PYTHONPATH"] = str(EXAMPLES / "python")
+        self.env["PYTHONPATH"] = str(PACKAGE)
         url = self.urls[0].replace("127.0.0.1", "localhost")
-        parent = self.start("parent", sys.executable, EXAMPLES / "tests/forking.py", url, ttl)
+        parent = self.start("parent", sys.executable, PACKAGE / "tests/forking.py", url, ttl)
         self.wait_for_a_waiter()
         self.token = self.locks()[0]["holder"]["fencing_token"]
         parent.process.send_signal(signal.SIGUSR1)

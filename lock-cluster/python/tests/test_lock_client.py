@@ -6,7 +6,7 @@ import time
 from unittest.mock import patch
 
 from clients import WithClients
-from servers import EXAMPLES, PATIENCE, free_port, until
+from servers import PACKAGE, PATIENCE, free_port, until
 
 # `servers` puts its folder on the path.
 from lock_client import LockClient, LockError, LockTimeout, LockUnavailable
@@ -73,7 +73,7 @@ class LockClientTests(WithClients):
         self.start(
             "shop",
             sys.executable,
-            EXAMPLES / "python/server.py",
+            PACKAGE / "../../workshop/your-service/python/server.py",
             "--port",
             port,
             "--database",

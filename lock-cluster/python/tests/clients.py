@@ -37,9 +37,9 @@ class WithClients(WithServers):
         until(lambda: self.ask(self.leader(), "/v1/cluster")[1]["sessions"] == 0, "the end of all sessions")
         self.assertEqual(self.locks(), [])
 
-    def proxy(self, loses_reply):
+    def proxy(self, loses_reply, replacement=None):
         """Returns the URL of a proxy to the leader, and the requests that it has passed on. `cut_off` stops
-        it.
+        it. `replacement` is a status and a body to send in place of a lost reply.
         """
         leader, seen = self.ports[self.leader()], []
         self.cut_off = cut_off = threading.Event()
@@ -54,7 +54,9 @@ class WithClients(WithServers):
                 so_far = [*seen, (self.command, self.path, body)]
                 seen.append(so_far[-1])
                 status, answer = request(leader, self.command, self.path, body, dict(self.headers))
-                if not loses_reply(so_far):
+                reply = replacement if loses_reply(so_far) else (status, answer)
+                if reply:
+                    status, answer = reply
                     self.send_response_only(status)
                     self.end_headers()
                     self.wfile.write(json.dumps(answer).encode() if answer else b"")
