@@ -93,6 +93,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         .router((routes, document));
     let router = valid_requests.add_to_errors(known_input.report_others(router));
     let router = http::add_origin_to_document(router, config.public_url.fixed());
+    let router = http::refuse_before(router, state.clone());
     let hosts = config.hosts.with_public_url(config.public_url.fixed());
     let prober = tokio::spawn(workers::prober::run(state.clone(), config.probe_every));
     let overload = tokio::spawn(async move { state.rush.report(&state.shutdown).await });

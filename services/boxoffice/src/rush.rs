@@ -5,11 +5,18 @@
 //! answer to the newcomers of that queue for a moment. A retry is still passed on, because checkout may have
 //! its stored answer.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
-use axum::http::HeaderMap;
+use axum::body::Bytes;
+use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
+use axum::http::response::Parts;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::Response;
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use service_kit::{Metrics, Problem};
@@ -23,24 +30,47 @@ use tokio_util::sync::CancellationToken;
 /// Open purchases. A service accepts 4,096 requests at once, so 512 remain for the page, the audit and
 /// cancellations, however many instances of checkout let their buyers wait.
 const PURCHASES_MAX: usize = 3584;
-/// How long checkout's answer is repeated. A full queue needs longer than this to run empty.
-const REPEATED_FOR: Duration = Duration::from_millis(250);
+/// Checkout's refusal is repeated until it has answered so many purchases of that queue, which is a quarter
+/// of them. So the queue does not run empty, however fast the shop is.
+const REPEATED_FOR_ANSWERS: usize = 128;
+/// It also ends after this time, because the buyers in the queue may have left.
+const REPEATED_FOR: Duration = Duration::from_secs(1);
 /// At least so many of the last keys are remembered, and at most twice as many.
 const KEYS_REMEMBERED: usize = 100_000;
 const REPORT_EVERY: Duration = Duration::from_secs(5);
 
 pub(crate) struct Rush {
     open: Semaphore,
-    /// Checkout's answer for each full queue, and until when it is repeated.
-    full_queues: Mutex<HashMap<u64, (Problem, Instant)>>,
+    full_queues: Mutex<HashMap<u64, FullQueue>>,
     passed_on: Mutex<Keys>,
     hasher: RandomState,
     refused: Counter,
 }
 
-/// A purchase that was passed on to checkout, as the hashes of its queue and its key.
-#[derive(Debug)]
-pub(crate) struct PassedOn {
+/// Checkout's refusal, and how long it is still repeated.
+struct FullQueue {
+    headers: HeaderMap,
+    body: Bytes,
+    until: Instant,
+    answers_left: usize,
+}
+
+impl FullQueue {
+    fn is_still_full(&self) -> bool {
+        self.answers_left > 0 && Instant::now() < self.until
+    }
+
+    fn refusal(&self) -> Response {
+        let mut response = Response::new(self.body.clone().into());
+        *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+        *response.headers_mut() = self.headers.clone();
+        response
+    }
+}
+
+/// A request to buy, as the hashes of its queue and its key.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Purchase {
     queue: u64,
     key: u64,
 }
@@ -66,39 +96,58 @@ impl Rush {
         })
     }
 
-    /// Refuses a new purchase if checkout has just said that its queue is full.
-    pub(crate) fn admit(
-        &self,
-        order: &BuyTickets,
-        key: &IdempotencyKey,
-        headers: &HeaderMap,
-    ) -> Result<PassedOn, Problem> {
+    pub(crate) fn identify(&self, order: &BuyTickets, key: &IdempotencyKey, headers: &HeaderMap) -> Purchase {
         // Requests that agree in all of this get the same queue of checkout.
         let terms = [LOCK_STRATEGY, CHARGE_STRATEGY, BREAKPOINTS].map(|name| headers.get(name));
         let queue = self.hasher.hash_one((&order.items.lines()[0].event_id, terms));
         let key = self.hasher.hash_one((order.buyer.as_str(), key.as_str()));
-        let mut passed_on = self.passed_on.lock();
-        if !passed_on.contains(key)
-            && let Some((refusal, until)) = self.full_queues.lock().get(&queue)
-            && Instant::now() < *until
-        {
-            self.refused.inc();
-            return Err(refusal.clone());
-        }
-        passed_on.insert(key);
-        Ok(PassedOn { queue, key })
+        Purchase { queue, key }
     }
 
-    /// Learns from a 503 of checkout.
-    pub(crate) fn learn(&self, purchase: &PassedOn, refusal: Problem) {
-        if refusal.member("queue_full") != Some(true) {
-            return;
+    pub(crate) fn has_full_queue(&self) -> bool {
+        self.full_queues.lock().values().any(FullQueue::is_still_full)
+    }
+
+    /// Returns the refusal for a new purchase, if checkout has just said that its queue is full.
+    pub(crate) fn refuse(&self, purchase: Purchase) -> Option<Response> {
+        if self.passed_on.lock().contains(purchase.key) {
+            return None;
         }
-        self.passed_on.lock().remove_one(purchase.key);
-        let now = Instant::now();
+        let full_queues = self.full_queues.lock();
+        let queue = full_queues.get(&purchase.queue).filter(|queue| queue.is_still_full())?;
+        self.refused.inc();
+        Some(queue.refusal())
+    }
+
+    /// Notes that a purchase is passed on to checkout, so that its retries are, too.
+    pub(crate) fn remember(&self, purchase: Purchase) {
+        self.passed_on.lock().insert(purchase.key);
+    }
+
+    /// Learns from checkout's answer to a purchase.
+    pub(crate) fn learn(&self, purchase: Purchase, head: &Parts, body: &Bytes) {
+        let is_full = head.status == StatusCode::SERVICE_UNAVAILABLE
+            && Problem::decode(head.status, &head.headers, body).member("queue_full") == Some(true);
+        if is_full {
+            self.passed_on.lock().remove_one(purchase.key);
+            self.repeat(purchase.queue, &head.headers, body);
+        } else if let Some(queue) = self.full_queues.lock().get_mut(&purchase.queue) {
+            queue.answers_left = queue.answers_left.saturating_sub(1);
+        }
+    }
+
+    fn repeat(&self, queue: u64, headers: &HeaderMap, body: &Bytes) {
+        // The other headers are about that one request.
+        let general = headers.iter().filter(|(name, _)| [CONTENT_TYPE, RETRY_AFTER].contains(name));
+        let full = FullQueue {
+            headers: general.map(|(name, value)| (name.clone(), value.clone())).collect(),
+            body: body.clone(),
+            until: Instant::now() + REPEATED_FOR,
+            answers_left: REPEATED_FOR_ANSWERS,
+        };
         let mut full_queues = self.full_queues.lock();
-        full_queues.retain(|_, (_, until)| now < *until);
-        full_queues.insert(purchase.queue, (refusal, now + REPEATED_FOR));
+        full_queues.retain(|_, queue| queue.is_still_full());
+        full_queues.insert(queue, full);
     }
 
     pub(crate) fn register(&self, metrics: &Metrics) {
@@ -147,74 +196,5 @@ impl Keys {
         {
             self.newer.insert(key, requests - 1);
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    fn admit(
-        rush: &Rush,
-        buyer: &str,
-        event: &str,
-        header: Option<&'static str>,
-    ) -> Result<PassedOn, Problem> {
-        let items = json!([{ "event_id": event, "quantity": 1 }]);
-        let order = serde_json::from_value(json!({ "buyer": buyer, "card": "card_ok", "items": items }));
-        let mut headers = HeaderMap::new();
-        if let Some(name) = header {
-            headers.insert(name, "other".parse().unwrap());
-        }
-        rush.admit(&order.unwrap(), &IdempotencyKey::parse("k").unwrap(), &headers)
-    }
-
-    fn overloaded() -> Problem {
-        Problem::busy("overloaded", Duration::from_secs(7))
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn only_the_newcomers_of_a_full_queue_are_refused_and_only_for_a_moment() {
-        let rush = Rush::new();
-        admit(&rush, "early", "gala", None).unwrap();
-        let full = overloaded().with("queue_full", true);
-        rush.learn(&admit(&rush, "refused", "gala", None).unwrap(), full.clone());
-
-        assert_eq!(admit(&rush, "late", "gala", None).unwrap_err(), full);
-        assert_eq!(admit(&rush, "refused", "gala", None).unwrap_err(), full);
-        assert_eq!(rush.refused.get(), 2);
-        admit(&rush, "early", "gala", None).expect("a retry");
-        admit(&rush, "other", "opera", None).expect("another event");
-        for header in [LOCK_STRATEGY, CHARGE_STRATEGY, BREAKPOINTS] {
-            admit(&rush, header, "gala", Some(header)).expect(header);
-        }
-        tokio::time::advance(REPEATED_FOR).await;
-        admit(&rush, "late", "gala", None).expect("checkout decides again");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn the_refusal_of_an_instance_that_stops_is_not_repeated() {
-        let rush = Rush::new();
-        rush.learn(&admit(&rush, "ana", "gala", None).unwrap(), overloaded());
-        admit(&rush, "ben", "gala", None).unwrap();
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_key_is_remembered_if_only_one_of_two_clicks_is_refused() {
-        let rush = Rush::new();
-        let clicks = [(); 2].map(|()| admit(&rush, "ana", "gala", None).unwrap());
-        rush.learn(&clicks[0], overloaded().with("queue_full", true));
-        admit(&rush, "ana", "gala", None).expect("the second click may have bought");
-    }
-
-    #[test]
-    fn the_oldest_keys_are_forgotten() {
-        let mut keys = Keys::default();
-        let remembered = KEYS_REMEMBERED as u64;
-        (0..=2 * remembered).for_each(|key| keys.insert(key));
-        assert!(!keys.contains(remembered - 1));
-        assert!(keys.contains(remembered));
     }
 }

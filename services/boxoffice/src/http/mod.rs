@@ -13,6 +13,7 @@ mod origin;
 mod page;
 mod presenter;
 mod purchases;
+mod refusals;
 mod valid_requests;
 
 use std::time::Duration;
@@ -28,6 +29,7 @@ use utoipa_axum::routes;
 
 pub(crate) use self::ignored::KnownInput;
 pub(crate) use self::origin::add_origin_to_document;
+pub(crate) use self::refusals::refuse_before;
 pub(crate) use self::valid_requests::ValidRequests;
 use crate::domain::topology::Topology;
 use crate::page_files::PageFiles;

@@ -46,22 +46,23 @@ pub(super) async fn buy(
     let mut request = upstream::copy(request).await?;
     let key = key_of(&request.headers);
 
-    // 1. Refuse an event that the presenter is selling step by step, and add the strategies of a room (the
-    //    sale for phones). Refuse a newcomer whose queue is full, and create an example event if the cart
-    //    names one. An invalid request is sent as it is, and checkout explains the error. Unknown fields,
-    //    such as a misspelled one, are no error: `ignored` collects them, and step 2 names them to the buyer
-    //    in the response header `Ignored-Input`.
+    // 1. Refuse an event that the presenter is selling step by step. Create an example event if the cart
+    //    names one, and add the strategies of a room (the sale for phones). An invalid request is sent as it
+    //    is, and checkout explains the error. Unknown fields, such as a misspelled one, are no error:
+    //    `ignored` collects them, and step 2 names them to the buyer in the response header `Ignored-Input`.
     let mut ignored = Ignored::default();
     let mut passed_on = None;
     if let Ok(Parsed::<BuyTickets>(order, unknown_fields)) = extract::parse(&request.body) {
         stage.admit(&order.items)?;
-        add_room_strategies(&mut request.headers, &order.items);
         if extract::is_json(&request.headers)
             && let Some(key) = &key
         {
-            passed_on = Some(state.rush.admit(&order, key, &request.headers)?);
+            let purchase = state.rush.identify(&order, key, &request.headers);
+            state.rush.remember(purchase);
+            passed_on = Some(purchase);
             example::create_events(state.inventory(), &order.items).await?;
         }
+        add_room_strategies(&mut request.headers, &order.items);
         ignored = unknown_fields;
     }
 
@@ -77,11 +78,9 @@ pub(super) async fn buy(
         stage.show_sale(&purchase, key.as_ref());
     }
 
-    // 4. Note a full queue, for step 1 of the next requests.
-    if head.status == StatusCode::SERVICE_UNAVAILABLE
-        && let Some(purchase) = &passed_on
-    {
-        state.rush.learn(purchase, Problem::decode(head.status, &head.headers, &body));
+    // 4. Note whether its queue is full. If so, `refusals.rs` answers the next newcomers.
+    if let Some(purchase) = passed_on {
+        state.rush.learn(purchase, &head, &body);
     }
     Ok(Response::from_parts(head, body.into()))
 }
@@ -128,7 +127,7 @@ pub(super) async fn cancel(State(state): State<AppState>, request: Request) -> R
     state.checkout().send(&upstream::copy(request).await?, is_repeatable).await
 }
 
-fn key_of(headers: &HeaderMap) -> Option<IdempotencyKey> {
+pub(super) fn key_of(headers: &HeaderMap) -> Option<IdempotencyKey> {
     IdempotencyKey::parse(headers.get(IDEMPOTENCY_KEY)?.to_str().ok()?).ok()
 }
 

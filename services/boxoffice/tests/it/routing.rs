@@ -348,7 +348,8 @@ async fn the_front_door_repeats_the_answer_of_a_full_queue() {
     let door = Door::open(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
     let order =
         json!({ "buyer": "ana", "card": "card_ok", "items": [{ "event_id": "gala", "quantity": 1 }] });
-    testkit::eventually(DEADLINE, "a refusal without a call to checkout", async || {
+    // It is repeated for a second: after a stall, that may have passed.
+    testkit::repeat_until("a refusal without a call to checkout", async || {
         let calls = checkout.count("POST");
         for key in ["first", "second"] {
             let purchase = door.http.post(door.url("/v1/purchases")).header("idempotency-key", key);
