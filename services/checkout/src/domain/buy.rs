@@ -45,6 +45,8 @@ enum Arrival {
     Admitted(Admission),
     /// Its key is in use, so it begins nothing.
     Retry,
+    /// Its events are known to be sold out, so it begins nothing either.
+    SoldOut(Rejection),
     Refused(NotAdmitted),
 }
 
@@ -71,16 +73,23 @@ impl Checkout {
             Arrival::Admitted(admission) => {
                 Box::pin(self.run_in_task(purchase, context, admission, arrived.elapsed())).await
             }
-            Arrival::Retry => Box::pin(self.find_and_answer(&purchase.order)).await,
+            // The earlier purchase is missing if inventory was busy, and it was just deleted.
+            Arrival::Retry => Box::pin(self.answer_retry_or(key_is_busy(), &purchase.order)).await,
+            Arrival::SoldOut(why) => {
+                Box::pin(self.answer_retry_or(CheckoutError::SoldOut(why), &purchase.order)).await
+            }
             Arrival::Refused(why) => Err(self.overloaded(why)),
         }
     }
 
     /// Waits until the purchase may begin. Writes nothing, so a buyer who disconnects leaves nothing behind.
     async fn wait_at_entrance(&self, purchase: &Purchase, context: &CallContext) -> Arrival {
-        // The first would keep its turn for minutes, and the second needs only one read.
-        if context.is_step_by_step() || self.sold_out.refusal_of(purchase).is_some() {
+        // It would keep its turn for minutes.
+        if context.is_step_by_step() {
             return Arrival::Admitted(Admission::default());
+        }
+        if let Some(why) = self.sold_out.refusal_of(purchase) {
+            return Arrival::SoldOut(why);
         }
         // A retry must get its stored answer, also if the queue is full or stands still. So the key is read
         // during the wait. A request that is admitted at once never starts this read.
@@ -196,12 +205,12 @@ impl Checkout {
             Err(error) => error,
         };
         self.clean_up_after(&error, purchase).await;
-        match error {
-            // The commit got no answer. It may still succeed, even if a read does not find the purchase yet.
-            CheckoutError::DatabaseAfterEffect(error) if is_outcome_unknown(&error) => Err(error),
-            CheckoutError::DatabaseAfterEffect(error) => Ok(Tried::Refused(CheckoutError::Database(error))),
-            refusal => Ok(Tried::Refused(refusal)),
+        let CheckoutError::Unknown(Some(database_error)) = error else { return Ok(Tried::Refused(error)) };
+        // The commit got no answer. It may still succeed, even if a read does not find the purchase yet.
+        if is_outcome_unknown(&database_error) {
+            return Err(database_error);
         }
+        Ok(Tried::Refused(CheckoutError::Database(database_error)))
     }
 
     /// Removes what a failed begin has left.
@@ -212,7 +221,7 @@ impl Checkout {
             CheckoutError::Injected(_) => fence::delete_unused(&self.store.db, &name).await,
             // In the background, because the database may be down. If the purchase was saved, the first
             // step leaves it to the recovery worker. If not, the second one deletes the row.
-            CheckoutError::DatabaseAfterEffect(_) => {
+            CheckoutError::Unknown(Some(_database_error)) => {
                 let this = self.clone();
                 let purchase = purchase.clone();
                 self.tasks.spawn(async move {
@@ -224,10 +233,9 @@ impl Checkout {
         }
     }
 
-    /// Answers a request that was recognized as a retry at the entrance.
-    async fn find_and_answer(&self, order: &Order) -> Result<Bought, CheckoutError> {
-        // The earlier purchase is missing if inventory was busy, and it was just deleted.
-        let earlier = self.store.find(order).await?.ok_or_else(key_is_busy)?;
+    /// Answers a request that begins nothing. It gets the refusal, unless an earlier purchase has its key.
+    async fn answer_retry_or(&self, refusal: CheckoutError, order: &Order) -> Result<Bought, CheckoutError> {
+        let earlier = self.store.find(order).await?.ok_or(refusal)?;
         self.answer_retry(earlier, order).await
     }
 
@@ -249,7 +257,7 @@ impl Checkout {
     /// unsaved decision may still change.
     async fn answer_as_saved(&self, id: &PurchaseId) -> Result<Bought, CheckoutError> {
         // A purchase that is missing may still be inserted.
-        let purchase = self.store.get(id).await?.ok_or(CheckoutError::PurchaseMissing)?;
+        let purchase = self.store.get(id).await?.ok_or_else(CheckoutError::purchase_missing)?;
         Ok(match purchase.answer_status {
             Some(_) => Bought::Ended { purchase: Box::new(purchase), replayed: false },
             None => Bought::InProgress(Box::new(self.announce(purchase).await?.view())),
@@ -267,7 +275,7 @@ impl Checkout {
 
     /// Keeps an unfinished purchase, before the buyer gets its id.
     async fn announce(&self, purchase: Purchase) -> Result<Purchase, CheckoutError> {
-        if self.keep(&purchase).await? { Ok(purchase) } else { Err(CheckoutError::PurchaseMissing) }
+        if self.keep(&purchase).await? { Ok(purchase) } else { Err(CheckoutError::purchase_missing()) }
     }
 
     /// Makes sure that an unfinished purchase is never deleted. Returns `false` if it is already gone.

@@ -6,8 +6,6 @@ use ticketing_types::PurchaseId;
 
 use super::saga::Rejection;
 
-const MAY_BE_EXECUTED: &str = "the request may have been executed; send the same request again";
-
 /// Why a request was refused.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckoutError {
@@ -28,21 +26,27 @@ pub enum CheckoutError {
     /// It is known that nothing was done: the request only reads, or its key is still free.
     #[error(transparent)]
     Database(sqlx::Error),
-    /// The database has failed when this request, or an earlier one with its key, may have had an effect.
-    /// `?` converts a database error into this variant, so "nothing was done" is never said by accident.
-    #[error("{MAY_BE_EXECUTED}")]
-    DatabaseAfterEffect(sqlx::Error),
-    /// The request must answer, but its purchase has no row. That may still be inserted, or was just deleted.
-    #[error("{MAY_BE_EXECUTED}")]
-    PurchaseMissing,
-    #[deprecated(since = "0.9.0", note = "use `DatabaseAfterEffect` or `PurchaseMissing`")]
-    #[error("{MAY_BE_EXECUTED}")]
+    /// Either [`Self::database_after_effect`] or [`Self::purchase_missing`].
+    #[error("the request may have been executed; send the same request again")]
     Unknown(Option<sqlx::Error>),
 }
 
+impl CheckoutError {
+    /// The database has failed when this request, or an earlier one with its key, may have had an effect.
+    pub fn database_after_effect(error: sqlx::Error) -> Self {
+        Self::Unknown(Some(error))
+    }
+
+    /// The request must answer, but its purchase has no row. That may still be inserted, or was just deleted.
+    pub fn purchase_missing() -> Self {
+        Self::Unknown(None)
+    }
+}
+
+/// `?` uses this, so "nothing was done" is never said by accident.
 impl From<sqlx::Error> for CheckoutError {
     fn from(error: sqlx::Error) -> Self {
-        Self::DatabaseAfterEffect(error)
+        Self::database_after_effect(error)
     }
 }
 

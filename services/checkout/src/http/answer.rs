@@ -57,12 +57,8 @@ impl From<CheckoutError> for Problem {
             CheckoutError::NotFound => ProblemKind::PurchaseNotFound.problem().detail(detail),
             CheckoutError::Injected(problem) => problem,
             CheckoutError::Database(error) => service_db::problem(&error),
-            CheckoutError::DatabaseAfterEffect(error) => service_db::problem_after_effect(&error),
-            CheckoutError::PurchaseMissing => Self::outcome_unknown().detail(detail),
-            #[expect(deprecated, reason = "other programs may still make it")]
-            CheckoutError::Unknown(cause) => {
-                cause.map_or(CheckoutError::PurchaseMissing, CheckoutError::from).into()
-            }
+            CheckoutError::Unknown(Some(database_error)) => service_db::problem_after_effect(&database_error),
+            CheckoutError::Unknown(None) => Self::outcome_unknown().detail(detail),
         }
     }
 }

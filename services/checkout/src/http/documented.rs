@@ -27,7 +27,7 @@ fn answered() -> Vec<Problem> {
         CheckoutError::InProgress(PurchaseId::parse("p-1").expect("an id")).into(),
         CheckoutError::Busy(Rejection::new("busy", "")).into(),
         CheckoutError::Database(sqlx::Error::PoolTimedOut).into(),
-        CheckoutError::PurchaseMissing.into(),
+        CheckoutError::purchase_missing().into(),
         CheckoutError::Busy(Rejection::new("overloaded", "")).into(),
         CheckoutError::NotFound.into(),
     ]);

@@ -63,7 +63,11 @@ pub async fn run(checkout: Checkout, mut sold: mpsc::Receiver<Purchase>) {
         let may_stay_open = if sold.len() >= BATCH_MAX { CALLS_MAX - 1 } else { 0 };
         calls.spawn(capture_batch(checkout.clone(), std::mem::take(&mut batch)));
         while calls.len() > may_stay_open {
-            calls.join_next().await;
+            if let Some(Err(error)) = calls.join_next().await
+                && let Ok(panic) = error.try_into_panic()
+            {
+                std::panic::resume_unwind(panic);
+            }
         }
     }
 }
