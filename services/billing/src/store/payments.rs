@@ -213,6 +213,25 @@ mod tests {
             let versions: Vec<_> = updated.iter().map(|row| row.as_ref().map(|row| row.version)).collect();
             assert_eq!(versions, [None, Some(2)]);
         }
+
+        async fn one_statement_extends_each_claim_far_enough_and_renews_no_ended_one(db: testkit::TestDb) {
+            let db = Db::connect(db.url(), MIGRATIONS).await.unwrap();
+            let at = |second| DateTime::from_timestamp(second, 0).unwrap();
+            let mut extensions = Vec::new();
+            for (id, claimed_until, until) in [("a", Some(at(1)), 5), ("b", Some(at(1)), 7), ("c", None, 6)] {
+                let payment_id = PaymentId::parse(id).unwrap();
+                extensions.push(Extension { payment_ids: vec![payment_id.clone()], until: at(until) });
+                let payment =
+                    Payment { attempt_id: id.into(), payment_id, claimed_until, ..row(Status::Authorizing) };
+                Store::new(db.clone()).insert(WriteRule::Conditional, &payment).await.unwrap();
+            }
+            extend(&db, &extensions).await.unwrap();
+            let ends: Vec<Option<DateTime<Utc>>> = with_writer!(db, c => {
+                sqlx::query_scalar("select claimed_until from payment order by payment_id").fetch_all(c).await
+            })
+            .unwrap();
+            assert_eq!(ends, [Some(at(7)), Some(at(7)), None]);
+        }
     }
 
     #[tokio::test]

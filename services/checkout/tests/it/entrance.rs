@@ -177,11 +177,11 @@ async fn a_shutdown_tells_those_who_wait_to_retry() {
     });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_buyer_whose_time_ends_in_the_queue_is_told_to_retry() {
+/// Returns a shop in which a buyer waits for this time, and never gets a turn.
+async fn without_turns(budget: Duration) -> Shop {
     let shop = Shop::open_with(testkit::sqlite(), 100, 1, |config| {
         config.lock_wait = Duration::ZERO;
-        config.budget = Duration::from_millis(200);
+        config.budget = budget;
     })
     .await;
     // These purchases outlive their requests, and keep their turns.
@@ -194,6 +194,45 @@ async fn a_buyer_whose_time_ends_in_the_queue_is_told_to_retry() {
         faults["points"].as_array()?.iter().any(|point| point["fired"] == TURNS).then_some(())
     })
     .await;
+    shop
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_buyer_whose_time_ends_in_the_queue_is_told_to_retry() {
+    let shop = without_turns(Duration::from_millis(200)).await;
     assert_overloaded(send(shop.buying("k", &order("waiter", 1))).await);
     assert_eq!(purchases_of(&shop, "waiter").await, 0);
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_buyer_whose_second_click_has_bought_during_her_wait_gets_that_answer() {
+    let shop = without_turns(Duration::from_secs(3)).await;
+    let wish = order("ann", 1);
+    let in_other_queue = |key: &str| shop.buying(key, &wish).header("lock-strategy", "optimistic");
+    send_retrying(in_other_queue("earlier")).await.is(201);
+    testkit::repeat_until("a purchase before the wait ends", async || {
+        let key = uuid::Uuid::now_v7().to_string();
+        let waiter = tokio::spawn(send(shop.buying(&key, &wish)));
+        until_waiting(&shop, 1).await;
+        // The keys are read in order, so hers has been found free when this retry is answered.
+        send(shop.buying("earlier", &wish)).await;
+        let bought = send_retrying(in_other_queue(&key)).await.is(201);
+        (waiter.await.unwrap().text == bought.text).then_some(())
+    })
+    .await;
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backlog_of_several_full_calls_is_captured_once() {
+    let shop = patient_shop(testkit::sqlite(), 250).await;
+    shop.world.next(Call::Capture, Trouble::Stuck);
+    for at in 0..250 {
+        shop.buy_retrying(&format!("k-{at}"), &order("ann", 1)).await.is(201);
+    }
+    shop.world.go_on();
+    shop.rest().await;
+    assert_eq!(shop.world.captures(), 250);
+    shop.world.assert_at_rest();
 }

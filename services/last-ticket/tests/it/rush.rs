@@ -71,6 +71,33 @@ async fn the_rest_of_the_shop_answers_while_the_queues_are_full() {
     shop.kill().await;
 }
 
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn far_members_and_a_paused_holder_keep_out_no_buyer_of_another_event() {
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let variables = [("LOCK_WAIT_MS", "60000"), ("SESSION_TTL_MS", "60000")];
+    let shop = Started::as_it_is(program::command(dir.path(), &ports).envs(variables)).await;
+    let door = &Door::at(&ports);
+    door.event("gala", SEATS).await;
+    door.event("opera", SEATS).await;
+    door.arm("raft.round-trip", "delay=150ms").await;
+    let buying = |buyer: &str, event| door.purchase("k", &cart(buyer, "card_ok", &[event]));
+    let stop = door.breakpoint("inventory.critical-section").await;
+    let mut open = JoinSet::new();
+    open.spawn(send_retrying(stop.holds(buying("holder", "gala"))));
+    stop.reached_by(1).await;
+    for fan in 0..CONNECTING_MAX {
+        open.spawn(send_retrying(buying(&format!("fan-{fan}"), "gala")));
+    }
+    let has_queue = async || sum_of(door, &ports.checkout, "buyers_waiting").await > 0;
+    eventually(DEADLINE, "a queue", async || has_queue().await.then_some(())).await;
+
+    send_retrying(buying("other", "opera")).await.is(201);
+    assert!(has_queue().await);
+    open.shutdown().await;
+    shop.kill().await;
+}
+
 /// Sends all buyers. Returns the answers so far, and the requests that are still open.
 async fn fill_queues(door: &Door) -> (Vec<Reply>, JoinSet<Reply>) {
     let mut answers = Vec::new();
