@@ -20,7 +20,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use reqwest::{Method, StatusCode};
+use parking_lot::Mutex;
+use reqwest::{Method, Response, StatusCode};
 use serde_json::{Value, json};
 use service_kit::{Secret, input, peer::causes};
 use ticketing_types::Strategy;
@@ -41,20 +42,18 @@ const PAUSE: Duration = Duration::from_millis(20);
 pub(crate) struct Consul {
     http: reqwest::Client,
     url: String,
-    token: Option<Secret>,
+    token: Mutex<Option<Secret>>,
     ttl: Duration,
     calls: Semaphore,
     watches: Semaphore,
 }
 
 impl Consul {
-    /// Takes the ACL token from the same variables as Consul's own programs.
     pub(crate) fn new(url: &str, ttl: Duration) -> anyhow::Result<Self> {
-        let token_file = std::env::var_os("CONSUL_HTTP_TOKEN_FILE").filter(|path| !path.is_empty());
         Ok(Self {
             http: service_kit::http_client_builder().pool_max_idle_per_host(CALLS_MAX).build()?,
             url: input::http_url(url).map_err(anyhow::Error::msg)? + "/v1",
-            token: Secret::read(token_file.map(PathBuf::from).as_deref(), "CONSUL_HTTP_TOKEN")?,
+            token: Mutex::new(read_token()?),
             ttl: ttl.max(Duration::from_secs(10)), // Consul accepts no less
             calls: Semaphore::new(CALLS_MAX),
             watches: Semaphore::new(WATCHES_MAX),
@@ -64,15 +63,16 @@ impl Consul {
     /// Returns the status, the index of the data and the answer.
     async fn call(&self, method: Method, path: &str, body: Value) -> Answer<(StatusCode, u64, Value)> {
         let _connection = self.calls.acquire().await;
-        let mut request = self.http.request(method, format!("{}/{path}", self.url));
-        // With a body that it does not read, Consul would not notice that a waiting client has disconnected.
-        if !body.is_null() {
-            request = request.json(&body);
+        let token = self.token.lock().clone();
+        let mut response = self.send(&method, path, &body, token.as_ref()).await?;
+        // A token can expire. `consul login` or an administrator then writes the next one into its file.
+        if response.status() == StatusCode::FORBIDDEN
+            && let Ok(newest) = read_token()
+            && newest != token
+        {
+            self.token.lock().clone_from(&newest);
+            response = self.send(&method, path, &body, newest.as_ref()).await?;
         }
-        if let Some(token) = &self.token {
-            request = request.bearer_auth(token.expose());
-        }
-        let response = request.send().await.map_err(|error| causes(&error))?;
         let status = response.status();
         let index = response.headers().get("x-consul-index");
         let index = index.and_then(|index| index.to_str().ok()?.parse().ok()).unwrap_or_default();
@@ -82,6 +82,24 @@ impl Consul {
             Err(_) if status == StatusCode::NOT_FOUND => Ok((status, index, Value::Null)),
             Err(_) => Err(format!("Consul answered {status} {text:.200}")),
         }
+    }
+
+    async fn send(
+        &self,
+        method: &Method,
+        path: &str,
+        body: &Value,
+        token: Option<&Secret>,
+    ) -> Answer<Response> {
+        let mut request = self.http.request(method.clone(), format!("{}/{path}", self.url));
+        // With a body that it does not read, Consul would not notice that a waiting client has disconnected.
+        if !body.is_null() {
+            request = request.json(body);
+        }
+        if let Some(token) = token {
+            request = request.bearer_auth(token.expose());
+        }
+        request.send().await.map_err(|error| causes(&error))
     }
 
     /// Applies the verbs to all keys or to none. An error of Consul is returned as an answer.
@@ -115,6 +133,12 @@ impl Consul {
         }
         Ok(())
     }
+}
+
+/// Takes the ACL token from the same variables as Consul's own programs.
+fn read_token() -> anyhow::Result<Option<Secret>> {
+    let file = std::env::var_os("CONSUL_HTTP_TOKEN_FILE").filter(|path| !path.is_empty());
+    Secret::read(file.map(PathBuf::from).as_deref(), "CONSUL_HTTP_TOKEN")
 }
 
 impl LockServer for Consul {

@@ -22,6 +22,7 @@
 
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rand::RngExt as _;
 use redis::aio::{ConnectionManager, ConnectionManagerConfig};
 use redis::{Client, RedisResult, Script};
@@ -60,22 +61,21 @@ const TRIES_MAX: u32 = 3;
 const PAUSE_MAX: Duration = Duration::from_millis(10);
 
 pub(crate) struct Redis {
-    connection: ConnectionManager,
+    client: Client,
+    connection: Mutex<ConnectionManager>,
     ttl: Duration,
 }
 
 impl Redis {
     /// Connects when it is used first.
     pub(crate) fn new(url: &str, ttl: Duration) -> RedisResult<Self> {
-        let config =
-            ConnectionManagerConfig::new().set_number_of_retries(1).set_response_timeout(Some(CALL_MAX));
-        let connection =
-            ConnectionManager::new_lazy_with_config(Client::open(with_scheme("redis", url))?, config)?;
-        Ok(Self { connection, ttl })
+        let client = Client::open(with_scheme("redis", url))?;
+        let connection = Mutex::new(connect_later(&client)?);
+        Ok(Self { client, connection, ttl })
     }
 
     async fn run(&self, script: &str, value: &str, names: &[String]) -> Answer<bool> {
-        let mut connection = self.connection.clone();
+        let mut connection = self.connection.lock().clone();
         let script = Script::new(script);
         let mut call = script.prepare_invoke();
         call.key(names).arg(value).arg(self.ttl.as_millis() as u64);
@@ -83,10 +83,29 @@ impl Redis {
         loop {
             match call.invoke_async(&mut connection).await {
                 Err(error) if error.is_io_error() && !error.is_timeout() && attempts.again().await => {}
-                answer => return answer.map_err(|error| error.to_string()),
+                Err(error) => {
+                    // The library connects again only after an error of the network. It would repeat a
+                    // refused login's error for ever.
+                    if !error.is_io_error()
+                        && let Ok(new) = connect_later(&self.client)
+                    {
+                        *self.connection.lock() = new;
+                    }
+                    return Err(error.to_string());
+                }
+                Ok(answer) => return Ok(answer),
             }
         }
     }
+}
+
+fn connect_later(client: &Client) -> RedisResult<ConnectionManager> {
+    let config = ConnectionManagerConfig::new()
+        .set_number_of_retries(1)
+        // This includes TLS and the login.
+        .set_connection_timeout(Some(CALL_MAX))
+        .set_response_timeout(Some(CALL_MAX));
+    ConnectionManager::new_lazy_with_config(client.clone(), config)
 }
 
 impl std::fmt::Debug for Redis {

@@ -5,6 +5,7 @@ mod cluster;
 mod contract;
 mod fence;
 mod local;
+mod logins;
 mod servers;
 mod stalls;
 mod unavailable;

@@ -13,19 +13,19 @@ use crate::stalls;
 /// The wait for a lock that must be granted.
 const LONG: Duration = Duration::from_secs(30);
 
-fn guards(rivals: RivalArgs) -> Guards {
+pub(crate) fn guards(rivals: RivalArgs) -> Guards {
     Guards::new(ClientConfig::default()).with_rivals(&rivals, Duration::from_secs(10)).expect("valid URLs")
 }
 
-fn etcd(etcd_urls: Vec<String>) -> Guards {
+pub(crate) fn etcd(etcd_urls: Vec<String>) -> Guards {
     guards(RivalArgs { etcd_urls, ..RivalArgs::default() })
 }
 
-async fn cycle(guards: &Guards, strategy: Strategy) -> Result<(), GuardError> {
+pub(crate) async fn cycle(guards: &Guards, strategy: Strategy) -> Result<(), GuardError> {
     stalls::enter_retrying(guards, strategy, &["event/a".to_owned()], LONG).await.map(drop)
 }
 
-async fn call_etcd(server: &LockServer, path: &str, body: Value) -> Value {
+pub(crate) async fn call_etcd(server: &LockServer, path: &str, body: Value) -> Value {
     let answer = testkit::http_client().post(format!("{}/v3/{path}", server.url())).json(&body).send().await;
     answer.and_then(reqwest::Response::error_for_status).expect(path).json().await.expect("JSON")
 }

@@ -9,11 +9,16 @@ use crate::support::{Door, free_ports};
 
 /// Starts the shop with these variables, and buys a ticket.
 async fn sells_with(strategy: &str, variables: &[(&str, &str)]) {
+    sells_after(|| (), strategy, variables).await;
+}
+
+async fn sells_after(change: impl FnOnce(), strategy: &str, variables: &[(&str, &str)]) {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
     let mut command = command(dir.path(), &ports);
     command.envs(variables.iter().copied());
     let mut program = Program::spawn("last-ticket", command).unwrap();
     program.ready(DEADLINE).await;
+    change();
     let door = Door::at(&ports);
     let order = json!({
         "buyer": "ana",
@@ -25,13 +30,19 @@ async fn sells_with(strategy: &str, variables: &[(&str, &str)]) {
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn consul_gets_the_token_of_its_variable() {
+async fn consul_gets_the_token_of_its_variable_or_the_newest_one_of_its_file() {
     let token = LockServer::CONSUL_TOKEN;
     let rules = format!(
         r#"-hcl primary_datacenter="dc1" -hcl acl{{enabled=true,default_policy="deny",tokens={{master="{token}"}}}}"#
     );
     let Some(consul) = LockServer::start_with("consul", &rules).await else { return };
     sells_with("consul", &[("CONSUL_URL", &consul.url()), ("CONSUL_HTTP_TOKEN", token)]).await;
+
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "has-expired").unwrap();
+    let renew = || std::fs::write(&file, token).unwrap();
+    let path = file.path().to_str().unwrap();
+    sells_after(renew, "consul", &[("CONSUL_URL", &consul.url()), ("CONSUL_HTTP_TOKEN_FILE", path)]).await;
 }
 
 #[thorough::only]

@@ -1,19 +1,20 @@
 //! [`Members`]: calls to an etcd cluster through its JSON gateway, which needs no gRPC.
 //!
 //! All calls go to one member. If it fails or does not answer, the call is repeated at the next member, and
-//! later calls stay there. A user and a password in a URL are exchanged for a token, and again when etcd has
-//! forgotten the token.
+//! later calls stay there. A user and a password in a URL are exchanged for a token, and again when etcd
+//! rejects the token.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use percent_encoding::percent_decode_str;
-use reqwest::{Response, StatusCode, Url, header::AUTHORIZATION};
+use reqwest::{Response, Url, header::AUTHORIZATION};
 use serde_json::{Value, json};
 use service_kit::{Secret, input, peer::causes};
-use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
+use super::answer::{Failure, read};
+use super::login::{Login, Token};
 use crate::strategy::session::{Answer, CALL_MAX};
 
 /// How long one of several members may take. Three tries fit into [`CALL_MAX`].
@@ -29,24 +30,7 @@ pub(super) struct Members {
     /// Counts the changes of the member, and so selects the current one.
     changes: AtomicUsize,
     failures: AtomicUsize,
-    /// The body of a login.
-    login: Option<Secret>,
-    /// Locked during a login, so that only one runs: etcd checks the password with a slow hash.
-    token: Mutex<Option<Secret>>,
-}
-
-/// Why a try has failed.
-enum Failure {
-    /// Another try may succeed.
-    Member(String),
-    /// Each member would refuse it.
-    Refused(String),
-}
-
-impl From<reqwest::Error> for Failure {
-    fn from(error: reqwest::Error) -> Self {
-        Self::Member(causes(&error))
-    }
+    login: Option<Login>,
 }
 
 impl Members {
@@ -70,8 +54,7 @@ impl Members {
             urls,
             changes: AtomicUsize::new(0),
             failures: AtomicUsize::new(0),
-            login,
-            token: Mutex::new(None),
+            login: login.map(|body| Login::new(body, texts.len())),
         })
     }
 
@@ -91,10 +74,10 @@ impl Members {
         let try_max = if self.urls.len() > 1 { TRY_MAX } else { CALL_MAX };
         loop {
             let member = self.current_member();
-            let answer = async { read(self.send(member, path, body).await?).await };
+            let answer = self.try_at(member, path, body);
             let why = match timeout(try_max.min(CALL_MAX.saturating_sub(called.elapsed())), answer).await {
                 Ok(Ok(answer)) => return Ok(answer),
-                Ok(Err(Failure::Refused(why))) => return Err(why),
+                Ok(Err(Failure::Refused(why) | Failure::Token(why))) => return Err(why),
                 Ok(Err(Failure::Member(why))) => why,
                 Err(_) => format!("{} did not answer in time", self.url(member, path)),
             };
@@ -110,54 +93,48 @@ impl Members {
 
     /// Opens a stream of messages at the current member.
     pub(super) async fn stream(&self, path: &str, body: &Value) -> Answer<Messages> {
-        match self.send(self.current_member(), path, body).await {
+        let member = self.current_member();
+        let opened = async { self.send(member, &self.token(member).await?, path, body).await };
+        match opened.await {
             Ok(response) => Ok(Messages { response, received: 0 }),
-            Err(Failure::Member(why) | Failure::Refused(why)) => Err(why),
+            Err(Failure::Member(why) | Failure::Token(why) | Failure::Refused(why)) => Err(why),
         }
     }
 
-    async fn send(&self, member: usize, path: &str, body: &Value) -> Result<Response, Failure> {
-        let request = self.http.post(self.url(member, path)).json(body);
-        let Some(token) = self.token(member).await? else { return Ok(request.send().await?) };
-        let response = request.header(AUTHORIZATION, token.expose()).send().await?;
-        if response.status() == StatusCode::UNAUTHORIZED {
-            self.token.lock().await.take_if(|current| *current == token);
-            return Err(Failure::Member("etcd has rejected the token of its login".to_owned()));
+    /// Fails with [`Failure::Token`] only if there is no user who could log in.
+    async fn try_at(&self, member: usize, path: &str, body: &Value) -> Result<Value, Failure> {
+        let token = self.token(member).await?;
+        let response = self.send(member, &token, path, body).await?;
+        match (read(response).await, &self.login) {
+            (Err(Failure::Token(why)), Some(login)) => {
+                login.forget(&token);
+                Err(Failure::Member(why))
+            }
+            (answer, _) => answer,
         }
-        Ok(response)
     }
 
-    /// Returns the token of the user, if there is a user.
-    async fn token(&self, member: usize) -> Result<Option<Secret>, Failure> {
-        let Some(login) = &self.login else { return Ok(None) };
-        let mut token = self.token.lock().await;
-        if token.is_none() {
-            let request =
-                self.http.post(self.url(member, "auth/authenticate")).body(login.expose().to_owned());
-            let response = request.send().await?;
-            let answer = read(response).await?;
-            *token = answer["token"].as_str().and_then(Secret::new);
+    async fn send(
+        &self,
+        member: usize,
+        token: &Token,
+        path: &str,
+        body: &Value,
+    ) -> Result<Response, Failure> {
+        let mut request = self.http.post(self.url(member, path)).json(body);
+        if let Token::Issued(token) = token {
+            request = request.header(AUTHORIZATION, token.expose());
         }
-        Ok(token.clone())
+        Ok(request.send().await?)
+    }
+
+    async fn token(&self, member: usize) -> Result<Token, Failure> {
+        let Some(login) = &self.login else { return Ok(Token::NotNeeded) };
+        login.token(member, || self.http.post(self.url(member, "auth/authenticate"))).await
     }
 
     fn url(&self, member: usize, path: &str) -> String {
         format!("{}{path}", self.urls[member % self.urls.len()])
-    }
-}
-
-async fn read(response: Response) -> Result<Value, Failure> {
-    let status = response.status();
-    let url = response.url().clone();
-    let text = response.text().await?;
-    match serde_json::from_str::<Value>(&text) {
-        // A stream, such as that of a keep-alive, reports its error in the body.
-        Ok(answer) if status.is_success() && answer["error"].is_null() => Ok(answer),
-        _ => {
-            let why = format!("{url} answered {status} {text:.200}");
-            let is_final = status.is_client_error() && status != StatusCode::REQUEST_TIMEOUT;
-            Err(if is_final { Failure::Refused(why) } else { Failure::Member(why) })
-        }
     }
 }
 
