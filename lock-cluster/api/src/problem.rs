@@ -135,8 +135,11 @@ impl Reason {
     }
 
     /// Whether the command may have been carried out nevertheless.
+    ///
+    /// An acquire that has waited also keeps its place after [`Self::NotLeader`] and [`Self::NoLeader`], and
+    /// can still be granted. Repeat it, or release it.
     pub fn outcome_unknown(self) -> bool {
-        matches!(self, Self::OutcomeUnknown | Self::MembershipPending)
+        matches!(self, Self::OutcomeUnknown | Self::MembershipPending | Self::ShuttingDown)
     }
 }
 
@@ -169,7 +172,9 @@ impl From<Reason> for Problem {
             }
             Reason::Overloaded => "too many requests are waiting; nothing was done for this one",
             Reason::OutcomeUnknown => "the command may have been carried out; repeat it with the same ids",
-            Reason::ShuttingDown => "this member is stopping; ask another one with the same ids",
+            Reason::ShuttingDown => {
+                "this member is stopping, and may have carried out the command; ask another with the same ids"
+            }
             Reason::LockHeld => "another session holds the lock, or waits for it",
             Reason::LockWaitTimeout => "the lock was not granted in time; the acquisition is over",
             Reason::LastMember => "the last voter cannot be removed",

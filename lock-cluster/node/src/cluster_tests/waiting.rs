@@ -1,8 +1,9 @@
 //! Acquires that wait, and acquires whose client has left.
 
-use lock_core::Refusal;
+use lock_core::{ClusterTime, Delivery, Refusal};
 
 use super::*;
+use crate::replica::{BatchContent, Replica};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_waiter_is_woken_by_the_release_and_in_order() {
@@ -75,4 +76,45 @@ async fn a_silent_session_expires_also_across_an_election() {
     token(&granted.unwrap());
     let late = cluster.propose(Command::KeepAlive { session_id: silent, acknowledged: None }).await;
     assert_eq!(late, Ok(Reply::Refused(Refusal::SessionExpired)));
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_waiter_that_was_told_shutting_down_can_be_granted_and_is_then_abandoned() {
+    let mut cluster = Cluster::start(1).await;
+    let service = cluster.lead().await.clone();
+    let session_id = open_session(&service, 300_000).await;
+    let held = token(&acquire_now(&service, session_id, 1, "gate").await);
+    let waiting = service.acquire(session_id, AcquireId::new(2), names(&["gate"]), wait(60_000));
+    let (told, ()) = tokio::join!(waiting, async {
+        eventually(DEADLINE, "it waits", async || (service.status().waiters == 1).then_some(())).await;
+        service.propose(Command::Expire).await.unwrap();
+        cluster.stop(0).await;
+    });
+    let reason = told.unwrap_err().reason;
+    assert!(reason == Reason::ShuttingDown && reason.outcome_unknown(), "{reason}");
+
+    cluster.launch(0).await;
+    cluster.propose(Command::Release { session_id, acquire_id: AcquireId::new(1) }).await.unwrap();
+    assert!(token(&cluster.acquire(session_id, 3, "gate", wait(30_000)).await.unwrap()) > held);
+    assert_eq!(cluster.acquire_now(session_id, 2, "gate").await, AcquireAnswer::Ended(EndReason::Abandoned));
+}
+
+#[test]
+fn a_new_leader_abandons_an_earlier_waiter_also_if_its_first_entry_grants_the_lock() {
+    let (replica, session_id) = (Replica::default(), SessionId::new(Uuid::nil()));
+    let apply =
+        |term, commands| replica.apply(term, term, BatchContent { at: ClusterTime::from_ms(0), commands });
+    let acquire = |id| Command::Acquire {
+        session_id,
+        acquire_id: AcquireId::new(id),
+        names: names(&["gate"]),
+        wait: wait(60_000),
+        delivery: Delivery::new(id),
+    };
+    apply(1, vec![open_command(session_id, 300_000), acquire(1), acquire(2)]);
+    replica.end_waits_before(2);
+    apply(2, vec![Command::Release { session_id, acquire_id: AcquireId::new(1) }, acquire(3)]);
+    let abandon = Command::Abandon { session_id, acquire_id: AcquireId::new(2), delivery: Delivery::new(2) };
+    assert_eq!(replica.unattended(), [abandon]);
 }

@@ -56,6 +56,8 @@ struct Inner {
     state: LockState,
     waiters: Waiters,
     recent: Recent,
+    /// See [`Replica::unattended`].
+    unattended: Vec<Command>,
 }
 
 impl Replica {
@@ -149,22 +151,20 @@ impl Replica {
         self.lock().waiters.forget((session_id, acquire_id), delivery);
     }
 
-    /// Commands that abandon all queued acquires for which no request waits on this member. A new leader uses
-    /// them. A client that repeats its acquire in time has a new delivery, and keeps its place.
+    /// Commands that abandon the acquires that were queued when the newest term began. Its leader uses them.
+    /// A client that repeats its acquire in time has a new delivery, and keeps its place or its locks.
     pub(crate) fn unattended(&self) -> Vec<Command> {
-        let inner = self.lock();
-        let mut abandons = Vec::new();
-        for (session_id, acquire_id, delivery) in inner.state.waiting_deliveries() {
-            if !inner.waiters.contains((session_id, acquire_id), delivery) {
-                abandons.push(Command::Abandon { session_id, acquire_id, delivery });
-            }
-        }
-        abandons
+        self.lock().unattended.clone()
     }
 
-    /// Ends the waits that began before `term`: see `waiters.rs`.
+    /// Ends the waits that began before `term`: see `waiters.rs`. Called before its first entry is applied,
+    /// so no member tells these requests of a later grant.
     pub(crate) fn end_waits_before(&self, term: u64) {
-        self.lock().waiters.end_before(term);
+        let mut inner = self.lock();
+        inner.waiters.end_before(term);
+        let abandon =
+            |(session_id, acquire_id, delivery)| Command::Abandon { session_id, acquire_id, delivery };
+        inner.unattended = inner.state.waiting_deliveries().map(abandon).collect();
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {

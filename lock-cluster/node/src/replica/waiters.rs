@@ -53,11 +53,6 @@ impl Waiters {
         Some(woken)
     }
 
-    pub(super) fn contains(&self, attempt: Attempt, delivery: Delivery) -> bool {
-        let waiters = self.by_attempt.get(&attempt);
-        waiters.is_some_and(|waiters| waiters.iter().any(|waiter| waiter.delivery == delivery))
-    }
-
     pub(super) fn forget(&mut self, attempt: Attempt, delivery: Delivery) {
         let Some(waiters) = self.by_attempt.get_mut(&attempt) else {
             return;
@@ -164,7 +159,7 @@ mod tests {
         waiters.end_before(2);
         assert_eq!(earlier.try_recv(), Err(oneshot::error::TryRecvError::Closed));
         assert_eq!(repeated.try_recv(), Err(oneshot::error::TryRecvError::Empty));
-        assert!(waiters.contains(attempt(1, 1), SECOND) && !waiters.contains(attempt(1, 1), FIRST));
+        assert!(waiters.by_attempt[&attempt(1, 1)].iter().map(|waiter| waiter.delivery).eq([SECOND]));
         assert_eq!(waiters.len(), 1);
         waiters.end_before(u64::MAX);
         assert!(waiters.by_attempt.is_empty());

@@ -210,6 +210,8 @@ impl<R: ServiceRt> LockService<R> {
             Err(error) => Err(error),
         };
         match &acquired {
+            // This member can propose nothing more, so that is left to the next leader.
+            Err(error) if error.reason == Reason::ShuttingDown => abandon.disarm(),
             Err(error) if error.reason.outcome_unknown() => abandon.later(consensus.clone()),
             _ => abandon.disarm(),
         }
