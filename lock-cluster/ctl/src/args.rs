@@ -93,7 +93,8 @@ pub(crate) enum Command {
     },
     /// Make a new cluster continue after a lost one
     ///
-    /// Its fencing tokens are then higher than all that the lost one granted.
+    /// Its fencing tokens are then higher than all that the lost one granted. First stop all old members and
+    /// all clients, and start empty members. Start the clients only after this command and a new backup.
     Restore {
         /// The backup of the lost cluster
         file: PathBuf,
@@ -126,7 +127,7 @@ pub(crate) enum MembersCommand {
     List,
     /// Add a member, which must be running
     ///
-    /// Start it as lock-node without --bootstrap: see `lock-node --help`.
+    /// Start it without --bootstrap, or with all members in --member: see `lock-node --help`.
     Add {
         /// Its id
         id: u64,
@@ -146,6 +147,8 @@ pub(crate) enum MembersCommand {
         id: u64,
     },
     /// Remove a member, running or not
+    ///
+    /// Start its replacement without --bootstrap, or with all members in --member.
     Remove {
         /// Its id
         id: u64,

@@ -12,6 +12,9 @@ use crate::show::age;
 use crate::status::{best_status, leads};
 use crate::table::{Table, known};
 
+const SAFE_START: &str = "without --bootstrap, or with all members in --member.\n\
+    Otherwise a member with an empty data directory can found a second cluster.";
+
 pub(crate) async fn run(
     cluster: &ClusterClient,
     command: Option<MembersCommand>,
@@ -21,6 +24,7 @@ pub(crate) async fn run(
         MembersCommand::List => {}
         MembersCommand::Add { id, peer_addr, client_addr, learner } => {
             cluster.add_member(&AddMember { id, peer_addr, client_addr, voter: !learner }).await?;
+            errln!("From now on, start each member {SAFE_START}");
         }
         MembersCommand::Promote { id } => {
             cluster.promote_member(id).await?;
@@ -35,6 +39,7 @@ pub(crate) async fn run(
             if is_absent {
                 errln!("{id} is not a member, so nothing has changed");
             }
+            errln!("Start a replacement {SAFE_START}");
         }
     }
     list(cluster, json).await

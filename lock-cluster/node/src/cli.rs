@@ -77,7 +77,8 @@ struct MemberArgs {
     data_dir: Option<PathBuf>,
 
     /// Create the cluster if there is none. This happens once, when all members have answered. Set it on
-    /// every founding member, at every start, and not on a member that is added later
+    /// every founding member. Once a cluster exists, keep it only where --member lists all members: otherwise
+    /// an empty data directory can found a second cluster
     #[arg(long, env = "LOCK_NODE_BOOTSTRAP", value_parser = clap::builder::FalseyValueParser::new())]
     bootstrap: bool,
 

@@ -62,7 +62,9 @@ const JOINING: &str = "To add a member to a cluster: start lock-node with an emp
     member has, --member for itself and for the others, and without --bootstrap; then run\n\n    lockctl \
     members add ID --peer-addr HOST:PORT --client-addr HOST:PORT\n\n\
     To replace a member whose disk is lost: remove it first, then add it again in the same way\n\n    \
-    lockctl members remove ID";
+    lockctl members remove ID\n\n\
+    Start a replacement without --bootstrap, or with all members in --member. Otherwise it can found a \
+    second cluster.";
 
 const HELP: Help = Help {
     summaries: &[Summary {

@@ -23,22 +23,21 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::config::{Addresses, Member, NodeConfig, NodeSetup};
+use crate::config::{Addresses, NodeConfig, NodeSetup};
 use crate::faults::NodeFaults;
 use crate::folder::Folder;
+use crate::http;
+use crate::opened::Opened;
 use crate::raft::log::LogStore;
-use crate::raft::log::disk::DiskLog;
 use crate::raft::peer::{Founding, Key, Mark, Own, PeerNetwork, PeerPort, Peers, stand_by};
-use crate::raft::snapshot::{self, SnapshotDir};
-use crate::raft::{AddressBook, Consensus, Identity, LOST_DATA_HELP, SNAPSHOT_EVERY, StateMachine, nodes};
+use crate::raft::{AddressBook, Consensus, Identity, SNAPSHOT_EVERY, StateMachine, nodes};
+use crate::rejoin::{Rejoin, Unusable};
 use crate::replica::{ClusterClock, Replica};
 use crate::runtime::Tokio;
 use crate::service::LockService;
-use crate::{http, upgrade};
 
 /// A running member of the cluster.
 pub struct Node {
-    me: Member,
     /// Whether this process hosts all members, which then start and stop together.
     is_among_all: bool,
     client_url: String,
@@ -49,7 +48,7 @@ pub struct Node {
     api: http::Api,
     clients: Running,
     peers: Arc<Peers>,
-    mark: Mark,
+    rejoin: Rejoin,
     /// They serve the peer port, ask the members about the cluster, and watch the members and the disk.
     tasks: [JoinHandle<()>; 3],
 }
@@ -102,23 +101,19 @@ impl Node {
         let faults = NodeFaults::new(config.enable_faults, &config.members);
         let dir = &config.data_dir;
         let in_dir = || format!("opening the data directory {}", dir.display());
-        upgrade::run(dir, config.id).with_context(in_dir)?;
-        let identity = Arc::new(Identity::of_directory(dir, config.id).with_context(in_dir)?);
-        let log = DiskLog::open(&dir.join("log"), faults.clone()).with_context(in_dir)?;
-        identity.log_begun().with_context(in_dir)?;
-        let snapshots = Arc::new(SnapshotDir::open(&dir.join(snapshot::FOLDER)).with_context(in_dir)?);
+        let mark = Mark::in_directory(dir);
+        let rejoin = Rejoin { member: me.clone(), mark: mark.clone(), is_among_all };
+        let opened = Opened::open(dir, faults.clone(), &rejoin).with_context(in_dir)?;
+
+        // 3. Refuse to start if this data is known to be an older copy, in whole or in part.
+        if let Some(why) = opened.refusal(&mark).with_context(in_dir)? {
+            anyhow::bail!("member {} must not start: {}", me.id, rejoin.explain(&why));
+        }
+        let Opened { identity, log, snapshots } = opened;
         let folder =
             Folder::of(dir, identity.clone(), log.files(), snapshots.clone()).with_context(in_dir)?;
         let disk = log.watch.clone();
         let log = LogStore::new(Box::new(log));
-
-        // 3. Refuse to start if this data is known to be an older copy.
-        let mark = Mark::in_directory(dir);
-        let refusal = mark.refusal(identity.peer_id().disk, log.state()?, snapshots.last());
-        if let Some(why) = refusal.with_context(in_dir)? {
-            log.close();
-            anyhow::bail!("member {} must not start: {why}.\n{}", me.id, steps_to_rejoin(&me, &mark));
-        }
 
         // 4. Create the state machine, and the network to the other members.
         let replica = Arc::new(Replica::default());
@@ -127,15 +122,10 @@ impl Node {
         let key = Key::new(config.peer_secret.as_ref());
         let members = nodes(&config.members);
         let book = Arc::new(AddressBook::new(config.id, addresses, members.clone()));
-        let own = Own {
-            member: me.clone(),
-            identity: identity.clone(),
-            log: log.clone(),
-            addresses: book.clone(),
-            mark: mark.clone(),
-        };
+        let own =
+            Own { member: me, identity: identity.clone(), log: log.clone(), addresses: book.clone(), mark };
         let peers = Arc::new(Peers::new(Some(own)));
-        let network = PeerNetwork::new(key.clone(), identity.clone(), peers.clone(), faults.clone(), members)
+        let network = PeerNetwork::new(key, identity.clone(), peers.clone(), faults.clone(), members)
             .with(book.clone(), timing);
 
         // 5. Start the consensus, which restores the state from the snapshot and the log.
@@ -162,13 +152,7 @@ impl Node {
 
         // 6. Start the tasks that serve the peer port, found the cluster, and watch members and disk.
         let closing = CancellationToken::new();
-        let port = PeerPort {
-            key,
-            identity,
-            peers: peers.clone(),
-            consensus: consensus.clone(),
-            faults: faults.clone(),
-        };
+        let port = PeerPort { network: network.clone(), consensus: consensus.clone() };
         let watching = join3(
             stand_by(network.clone(), consensus.clone()),
             disk.clone().report(config.id, timing),
@@ -195,7 +179,6 @@ impl Node {
         let clients = service_kit::serve(client_port, router, hosts, closing.clone());
         tracing::info!(node.id = config.id, client_url, "member of the lock cluster started");
         Ok(Self {
-            me,
             is_among_all,
             client_url,
             service,
@@ -205,7 +188,7 @@ impl Node {
             api,
             clients,
             peers,
-            mark,
+            rejoin,
             tasks,
         })
     }
@@ -231,10 +214,7 @@ impl Node {
         tokio::select! {
             // The first reason causes the second.
             biased;
-            why = self.peers.expelled() => match self.is_among_all {
-                true => why,
-                false => format!("{why}.\n{}", steps_to_rejoin(&self.me, &self.mark)),
-            },
+            why = self.peers.expelled() => self.rejoin.explain(&why),
             why = self.consensus.stopped() => why,
         }
     }
@@ -270,23 +250,10 @@ impl Node {
 /// embeds the member may not wait for [`Node::failed`].
 async fn leave_without_data(folder: Folder, peers: Arc<Peers>, consensus: Consensus<Tokio>) {
     tokio::select! {
-        why = folder.lost() => peers.expel(why),
+        why = folder.lost() => peers.expel(Unusable::LostData(why)),
         _ = peers.expelled() => {}
     }
     consensus.shutdown().await;
-}
-
-/// Says how a member that has lost its disk returns to the cluster, with commands to copy.
-fn steps_to_rejoin(Member { id, peer_addr, client_addr }: &Member, mark: &Mark) -> String {
-    let last_resort = mark.last_resort().map(|text| text + "\n").unwrap_or_default();
-    format!(
-        "If its newest data still exists, put it back, and start this program again. Only if that data is \
-         lost, and while the other members run:\n  \
-         1. lockctl members remove {id}\n  \
-         2. Move its data directory aside, and start this program again.\n  \
-         3. lockctl members add {id} --peer-addr {peer_addr} --client-addr {client_addr}\n\
-         {last_resort}See {LOST_DATA_HELP}"
-    )
 }
 
 /// Replaces port 0 in the member's own entry by the port that the system has chosen.

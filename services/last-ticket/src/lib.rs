@@ -96,7 +96,7 @@ impl Shop {
             let (services, stopped_nodes) = shop.stop_parts().await;
             // A node that has stopped by itself is the cause of whatever else has failed.
             if let Err(cause) = stopped_nodes {
-                bail!("the lock cluster cannot start: {cause:#}.\n{}", lock_folders::advice(&nodes));
+                return Err(lock_folders::explain(cause, &nodes));
             }
             if let Err(later) = services {
                 tracing::warn!(error = format!("{later:#}"), "cannot stop after a failed start");
@@ -148,7 +148,7 @@ impl Shop {
                 Err(error) => started = started.and(Err(error)),
             }
         }
-        started?;
+        started.map_err(|cause| lock_folders::explain(cause, nodes))?;
         // While a request is in a critical section of inventory, other buyers wait. With its own thread it
         // does not wait for the rest of the shop, which sells more under `raft`. The front door's thread
         // answers more buyers when an event is sold out.

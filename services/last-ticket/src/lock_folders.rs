@@ -4,14 +4,16 @@
 //! (decision 0021). The shop does not delete the remaining folders itself: that ends the locks of other
 //! clients and lowers their fencing tokens, and the missing folder may only have been moved.
 
+use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use anyhow::bail;
+use anyhow::anyhow;
 use lock_node::{NodeConfig, Stored};
 
 /// Checks that the nodes can continue their cluster, or found one. Changes nothing.
 pub(crate) fn check(nodes: &[NodeConfig]) -> anyhow::Result<()> {
-    let stored = nodes.iter().map(Stored::read).collect::<anyhow::Result<Vec<_>>>()?;
+    let stored = nodes.iter().map(Stored::read).collect::<anyhow::Result<Vec<_>>>();
+    let stored = stored.map_err(|cause| explain(cause, nodes))?;
     let first_member = stored.iter().find(|stored| matches!(stored, Stored::Member(_)));
     let mut problems = Vec::new();
     for (node, stored) in nodes.iter().zip(&stored) {
@@ -26,19 +28,29 @@ pub(crate) fn check(nodes: &[NodeConfig]) -> anyhow::Result<()> {
         problems.push(format!("{} {problem}", node.data_dir.display()));
     }
     if !problems.is_empty() {
-        bail!("the lock cluster cannot start: {}.\n{}", problems.join(", and "), advice(nodes));
+        return Err(explain(anyhow!(problems.join(", and ")), nodes));
     }
     Ok(())
 }
 
+/// Adds the repair to the error of a member, unless it says that the folders themselves are sound.
+pub(crate) fn explain(cause: anyhow::Error, nodes: &[NodeConfig]) -> anyhow::Error {
+    match cause.downcast_ref().map(io::Error::kind) {
+        // A newer version has written them, another process uses them, or the disk is full.
+        Some(ErrorKind::Unsupported | ErrorKind::WouldBlock | ErrorKind::StorageFull) => cause,
+        _ => anyhow!("the lock cluster cannot start: {cause:#}.\n{}", advice(nodes)),
+    }
+}
+
 /// Says how to get a working cluster, with a command to copy.
-pub(crate) fn advice(nodes: &[NodeConfig]) -> String {
+fn advice(nodes: &[NodeConfig]) -> String {
     let folders: Vec<_> = nodes.iter().map(|node| for_shell(&node.data_dir)).collect();
     format!(
         "If a lock folder was deleted, emptied or replaced, put it back. Or delete all three, and start \
          again:\n\n    rm -rf -- {}\n\n\
          Events, tickets and payments are kept. Other programs that use this lock cluster lose their locks, \
-         and get lower fencing tokens than before.",
+         and get lower fencing tokens than before. So stop them first, and see \
+         lock-cluster/README.md#back-up-and-restore.",
         folders.join(" ")
     )
 }

@@ -41,6 +41,8 @@ async fn members_are_added_promoted_and_removed() {
     let members = shell.json(&[add.as_slice(), &["--learner"]].concat()).await;
     assert_eq!(members[1]["voter"], false);
     assert_eq!(shell.json(&["members", "promote", "2"]).await[1]["voter"], true);
+    let advice = "without --bootstrap, or with all members in --member";
+    assert!(text(&shell.run(&add).await.stderr).contains(advice));
     let both = eventually(DEADLINE, "a list from the leader", async || {
         let output = shell.run(&["members"]).await;
         (!text(&output.stderr).contains("may be outdated")).then(|| text(&output.stdout))
@@ -50,6 +52,7 @@ async fn members_are_added_promoted_and_removed() {
     assert_eq!(shell.json(&["members", "remove", "2"]).await.as_array().map(Vec::len), Some(1));
     let again = shell.run(&["members", "remove", "2"]).await;
     assert!(again.status.success() && text(&again.stderr).contains("2 is not a member"), "{again:?}");
+    assert!(text(&again.stderr).contains(advice), "{again:?}");
     assert_eq!(shell.run(&["members", "promote", "2"]).await.status.code(), Some(1));
     assert_eq!(shell.run(&["members", "remove", "1"]).await.status.code(), Some(1));
     shell.cluster.stop(1).await;

@@ -13,6 +13,7 @@ mod disks;
 mod expiry;
 mod founding;
 mod hand_over;
+mod histories;
 mod large;
 mod leader;
 mod operations;

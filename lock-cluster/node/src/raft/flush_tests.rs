@@ -128,14 +128,9 @@ pub(super) fn listen(
 ) -> DropGuard {
     let port = service_kit::bind(member.peer_addr.parse().unwrap()).unwrap();
     let closing = CancellationToken::new();
-    let peers = PeerPort {
-        key: Key::new(None),
-        identity: identity.clone(),
-        peers: Arc::new(Peers::new(None)),
-        consensus: consensus.clone(),
-        faults: NodeFaults::new(false, &[]),
-    };
-    tokio::spawn(peers.serve(port, closing.clone()));
+    let (peers, faults) = (Arc::new(Peers::new(None)), NodeFaults::new(false, &[]));
+    let network = PeerNetwork::new(Key::new(None), identity.clone(), peers, faults, [].into());
+    tokio::spawn(PeerPort { network, consensus: consensus.clone() }.serve(port, closing.clone()));
     closing.drop_guard()
 }
 

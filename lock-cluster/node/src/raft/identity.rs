@@ -97,7 +97,8 @@ impl Identity {
                     return Err(wrong(&format!(
                         "its log is gone, and with it what this member voted and acknowledged. If the log \
                          still exists, put it back. Otherwise remove the member, and add it again with an \
-                         empty directory: see {LOST_DATA_HELP}",
+                         empty directory. Start it without --bootstrap, or with all members in --member: see \
+                         {LOST_DATA_HELP}",
                     )));
                 }
                 Ok(identity(disk, cluster))
@@ -107,8 +108,8 @@ impl Identity {
                     return Err(wrong(&format!(
                         "it has a log and no identity: an earlier version wrote it, or a part of it is lost. \
                          If the file identity still exists, put it back. Otherwise start with an empty \
-                         directory; in a cluster that continues, remove the member first: see \
-                         {LOST_DATA_HELP}",
+                         directory. In a cluster that continues, remove the member first, and start it \
+                         without --bootstrap, or with all members in --member: see {LOST_DATA_HELP}",
                     )));
                 }
                 let new = identity(DiskId::new(), None);
@@ -236,10 +237,11 @@ fn parse(text: &str, member: u64) -> io::Result<(DiskId, bool, Option<ClusterId>
     match lines.next() {
         Some(FORMAT | FORMAT_2) => {}
         Some(other) if other.starts_with("lock-node ") => {
-            return Err(wrong(&format!(
+            let why = format!(
                 "another version of this program wrote it ({other}; this one writes {FORMAT}), and its log \
                  cannot be read. It was not changed: start that version",
-            )));
+            );
+            return Err(io::Error::new(io::ErrorKind::Unsupported, why));
         }
         _ => return Err(damaged()),
     }

@@ -26,6 +26,7 @@ use super::messages::{
 };
 use super::network::{Connection, Peer, PeerNetwork};
 use super::older_copy::Seen;
+use super::other_history::Claim;
 use super::pace::{CALL_OVERDUE, RECONNECT_PAUSE, SNAPSHOT_STALL_DEADLINE};
 use super::pump::{Pump, Reply};
 
@@ -63,6 +64,15 @@ impl Peer {
     pub(super) async fn ask_status(&self, membership: Option<Position>) -> io::Result<Answered<PeerStatus>> {
         match self.call(Call::Status(membership)).await? {
             Answered { answer: Answer::Status(answer), disk, round_trip } => {
+                Ok(Answered { answer, disk, round_trip })
+            }
+            other => Err(unexpected(other.answer)),
+        }
+    }
+
+    pub(super) async fn ask_to_confirm(&self, claim: Claim) -> io::Result<Answered<bool>> {
+        match self.call(Call::Confirm(claim)).await? {
+            Answered { answer: Answer::Confirmed(answer), disk, round_trip } => {
                 Ok(Answered { answer, disk, round_trip })
             }
             other => Err(unexpected(other.answer)),
@@ -276,7 +286,7 @@ impl RaftNetworkV2<C> for PeerLink {
 fn unexpected(answer: Answer) -> io::Error {
     let why = match answer {
         Answer::Failed(why) => why,
-        Answer::Vote(_) | Answer::LeaderTransferred | Answer::Status(_) => {
+        Answer::Vote(_) | Answer::LeaderTransferred | Answer::Status(_) | Answer::Confirmed(_) => {
             "the peer sent the answer to another call".to_owned()
         }
     };

@@ -64,8 +64,17 @@ impl Founding {
         }
         // The first time at once: a member that has lost its disk must stop before it does anything else.
         let mut has_asked = false;
+        let mut has_warned = false;
         let mut logged = Instant::now();
         loop {
+            if !has_warned && self.could_found_second_cluster() {
+                has_warned = true;
+                tracing::warn!(
+                    "the cluster has grown, but this member has --bootstrap and lists only itself. With an \
+                     empty data directory it would found a second cluster, and a lock could have two \
+                     holders. From now on, start it without --bootstrap, or with all members in --member"
+                );
+            }
             if self.consensus.leading().is_ok() {
                 let mut disks = self.peers.disks();
                 let me = self.network.identity.peer_id();
@@ -89,6 +98,11 @@ impl Founding {
             }
             sleep(CHECK_EVERY).await;
         }
+    }
+
+    /// Whether these settings would found a cluster beside the present one, after the loss of the disk.
+    fn could_found_second_cluster(&self) -> bool {
+        self.bootstrap && self.consensus.configured.len() == 1 && !self.consensus.peers().is_empty()
     }
 
     /// Whether this node was to found a cluster, and there is one already.

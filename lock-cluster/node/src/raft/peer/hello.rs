@@ -75,7 +75,8 @@ pub(super) enum Refusal {
     OtherCluster { opening: ClusterId, accepting: ClusterId },
     #[error(
         "it has another disk than the log records for this member, so what it voted and acknowledged is \
-         lost. Remove the member, and add it again with an empty data directory"
+         lost. Remove the member, and add it again with an empty data directory. Start it without \
+         --bootstrap, or with all members in --member"
     )]
     LostDisk,
 }

@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::super::types::{Cfg, Membership, Position, Vote};
+use super::other_history::Claim;
 use crate::runtime::Tokio;
 
 pub(super) type C = Cfg<Tokio>;
@@ -101,6 +102,9 @@ pub(super) enum Call {
     TransferLeader(TransferLeaderRequest<C>),
     /// Asks whether the asking node belongs to the cluster. It sends the newest membership that it knows.
     Status(Option<Position>),
+    /// Asks whether this claim has come from the member, and not from a copy of it. Releases before 0.9
+    /// close the connection.
+    Confirm(Claim),
 }
 
 /// Its answer. The durable progress of the member follows as an addition.
@@ -110,6 +114,7 @@ pub(super) enum Answer {
     LeaderTransferred,
     Status(PeerStatus),
     Failed(String),
+    Confirmed(bool),
 }
 
 /// What a peer knows about the node that asks.

@@ -12,6 +12,7 @@
 //!
 //! `network` opens the connections, and `standby` keeps some ready for the next election.
 //! `older_copy` notices that this member has lost votes or entries, and `mark` remembers that.
+//! `other_history` notices that it has committed other entries than the cluster.
 //!
 //! A peer may be slow, dead, stopped or hostile. So frames have a maximal size, which is checked before
 //! memory is allocated; connecting, each write, each answer and each silence have a deadline; and connections
@@ -30,6 +31,7 @@ mod mark;
 mod messages;
 mod network;
 mod older_copy;
+mod other_history;
 pub mod pace;
 mod peers;
 mod pump;

@@ -25,6 +25,7 @@ use super::pace::{CONNECT_DEADLINE, RECONNECT_PAUSE, SIGN_OF_LIFE};
 use super::peers::Peers;
 use crate::config::Addresses;
 use crate::faults::NodeFaults;
+use crate::rejoin::Unusable;
 use crate::timing::Timing;
 
 /// Spares for one member and one purpose. Further ones are closed.
@@ -37,7 +38,7 @@ const NOT_LISTED: &str = "it is missing from --member, and all addresses in that
 /// What a node needs to reach the other members. Clones share the spares.
 #[derive(Clone)]
 pub(crate) struct PeerNetwork {
-    key: Key,
+    pub(super) key: Key,
     pub(super) identity: Arc<Identity>,
     pub(super) peers: Arc<Peers>,
     pub(super) faults: NodeFaults,
@@ -199,7 +200,9 @@ impl Peer {
         let opened = self.unless_silent(self.open_at_any_address(purpose)).await.flatten();
         match &opened {
             Ok(_) => self.network.peers.problems.end(self.id),
-            Err(error) if has_lost_its_disk(error) => self.network.peers.expel(error.to_string()),
+            Err(error) if has_lost_its_disk(error) => {
+                self.network.peers.expel(Unusable::LostData(error.to_string()))
+            }
             Err(_) => self.network.addresses.forget(self.id),
         }
         opened

@@ -25,6 +25,7 @@ use super::mark::Mark;
 use super::messages::C;
 use super::older_copy::{Memory, Seen};
 use crate::config::Member;
+use crate::rejoin::Unusable;
 use crate::runtime::Tokio;
 
 /// The library's report of what is in the log.
@@ -71,7 +72,7 @@ pub(crate) struct Peers {
     /// The disks that the members have shown.
     disks: Mutex<BTreeMap<u64, DiskId>>,
     /// Why this node must stop.
-    expelled: watch::Sender<Option<String>>,
+    expelled: watch::Sender<Option<Unusable>>,
     pub(super) memory: Memory,
     pub(super) problems: Problems,
 }
@@ -132,7 +133,7 @@ impl Peers {
             && is_present
             && self.is_behind(Some(&notes))?
         {
-            self.expel_after(|| own.mark.write(member, seen));
+            self.expel_after(|| Unusable::LostData(own.mark.write(member, seen)));
         }
         self.check(member, Some(&notes))?;
         let peer_addr = (notes.peer_addr == called_at).then_some(notes.peer_addr);
@@ -211,17 +212,17 @@ impl Peers {
     }
 
     /// Makes the node stop. The first reason counts.
-    pub(crate) fn expel(&self, why: String) {
+    pub(crate) fn expel(&self, why: Unusable) {
         self.expel_after(|| why);
     }
 
     /// Does the same after a last step, which returns the reason. No greeting is accepted during that step.
-    fn expel_after(&self, last_step: impl FnOnce() -> String) {
+    fn expel_after(&self, last_step: impl FnOnce() -> Unusable) {
         self.expelled.send_if_modified(|expelled| {
             let is_first = expelled.is_none();
             if is_first {
                 let why = last_step();
-                tracing::error!(why, "this member must stop");
+                tracing::error!(%why, "this member must stop");
                 *expelled = Some(why);
             }
             is_first
@@ -229,7 +230,7 @@ impl Peers {
     }
 
     /// Waits until this node must stop, and returns the reason.
-    pub(crate) async fn expelled(&self) -> String {
+    pub(crate) async fn expelled(&self) -> Unusable {
         let mut expelled = self.expelled.subscribe();
         let why = expelled.wait_for(Option::is_some).await.ok().and_then(|why| why.clone());
         match why {

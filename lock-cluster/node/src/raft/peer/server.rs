@@ -20,18 +20,17 @@ use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::super::consensus::Consensus;
-use super::super::identity::Identity;
 use super::super::ids::ClusterId;
 use super::super::types::{Meta, Position, Snapshot};
-use super::channel::{Channel, Key, Receiver, Sender, denied};
+use super::channel::{Channel, Receiver, Sender, denied};
 use super::hello::{self, Accepted, Hello, Purpose};
 use super::messages::{
     Answer, Appended, C, Call, PeerStatus, STATE_BYTES_MAX, SnapshotAnswer, SnapshotHeader, check_terms,
 };
+use super::network::PeerNetwork;
 use super::older_copy::Progress;
+use super::other_history::{self, Claim};
 use super::pace::{IDLE_DEADLINE, PROGRESS_EVERY, SNAPSHOT_STALL_DEADLINE, STALL_DEADLINE};
-use super::peers::Peers;
-use crate::faults::NodeFaults;
 use crate::runtime::Tokio;
 
 /// Connections at once. A member has about six. When all slots are taken, the oldest connection that has not
@@ -45,11 +44,8 @@ const STRANGERS: u64 = u64::MAX;
 /// What the connections of the peer port share.
 #[derive(Clone)]
 pub(crate) struct PeerPort {
-    pub(crate) key: Key,
-    pub(crate) identity: Arc<Identity>,
-    pub(crate) peers: Arc<Peers>,
+    pub(crate) network: PeerNetwork,
     pub(crate) consensus: Consensus<Tokio>,
-    pub(crate) faults: NodeFaults,
 }
 
 impl PeerPort {
@@ -83,7 +79,7 @@ impl PeerPort {
     async fn connection(self, stream: TcpStream, from: SocketAddr, slot: Slot) {
         match self.answer(stream, slot).await {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                if self.peers.problems.is_news(STRANGERS, &error) {
+                if self.network.peers.problems.is_news(STRANGERS, &error) {
                     tracing::warn!(peer.addr = %from, %error, "a connection to the peer port was refused");
                 }
             }
@@ -95,9 +91,11 @@ impl PeerPort {
     async fn answer(&self, stream: TcpStream, slot: Slot) -> io::Result<()> {
         stream.set_nodelay(true)?;
         let introduced = async {
-            let mut channel = Channel::accept(stream, &self.key).await?;
+            let mut channel = Channel::accept(stream, &self.network.key).await?;
             let recorded = |member, membership| self.consensus.recorded_disk(member, membership);
-            let hello = hello::receive(&mut channel, self.identity.peer_id(), recorded, &self.peers).await?;
+            let hello =
+                hello::receive(&mut channel, self.network.identity.peer_id(), recorded, &self.network.peers)
+                    .await?;
             io::Result::Ok((hello.map_err(|refusal| denied(refusal.to_string()))?, channel))
         };
         let (Accepted { hello, reads_signs_of_life }, channel) = tokio::select! {
@@ -110,7 +108,7 @@ impl PeerPort {
             Purpose::Append => {
                 // Noted before any entry comes: if this node has lost its disk, the leader closes the
                 // connection now.
-                self.peers.note_leader();
+                self.network.peers.note_leader();
                 self.append(hello, channel, reads_signs_of_life).await
             }
             Purpose::Call => self.calls(hello, channel).await,
@@ -122,10 +120,10 @@ impl PeerPort {
     /// to none. It joins before it handles the request.
     async fn join(&self, cluster: Option<ClusterId>) -> io::Result<()> {
         let cluster = cluster.ok_or_else(|| denied("it belongs to no cluster"))?;
-        if self.identity.is_of(cluster) {
+        if self.network.identity.is_of(cluster) {
             return Ok(());
         }
-        let identity = self.identity.clone();
+        let identity = self.network.identity.clone();
         tokio::task::spawn_blocking(move || identity.join(cluster)).await?
     }
 
@@ -137,7 +135,7 @@ impl PeerPort {
     /// replacement of its member.
     fn still_accepts(&self, hello: &Hello) -> bool {
         let recorded = |member, membership| self.consensus.recorded_disk(member, membership);
-        hello::refusal(hello, self.identity.peer_id(), recorded).is_none()
+        hello::refusal(hello, self.network.identity.peer_id(), recorded).is_none()
     }
 
     /// Passes requests to the library as they come, and sends the answers back in the same order.
@@ -181,7 +179,7 @@ impl PeerPort {
                     // Waits for the end of that task, or it could read the next stream's first request.
                     drop(receiver.lock().await);
                 }
-                if !self.faults.reaches(hello.from.member) {
+                if !self.network.faults.reaches(hello.from.member) {
                     return silence().await;
                 }
                 timeout(self.stall_deadline(), sender.write_all()).await??;
@@ -197,17 +195,32 @@ impl PeerPort {
         let peer = hello.from.member;
         futures::stream::unfold((receiver, self), move |(mut receiver, port)| async move {
             let request = next_request(&mut receiver).await?;
-            if !port.faults.hears(peer) {
+            if !port.network.faults.hears(peer) {
                 let _ = silence().await;
                 return None;
             }
-            if let Err(error) = port.join(hello.from.cluster).await.and(check_terms(&request)) {
-                tracing::warn!(peer.id = peer, %error, "entries were refused");
+            if let Err(error) = port.accept_entries(hello, &request).await {
+                if port.network.peers.problems.is_news(STRANGERS, &error) {
+                    tracing::warn!(peer.id = peer, %error, "entries were refused");
+                }
                 return None;
             }
-            port.peers.note_contact();
+            port.network.peers.note_contact();
             Some((request, (receiver, port)))
         })
+    }
+
+    /// Fails if the library must not see this request.
+    async fn accept_entries(&self, hello: Hello, request: &AppendEntriesRequest<C>) -> io::Result<()> {
+        self.join(hello.from.cluster).await?;
+        check_terms(request)?;
+        match other_history::find_proof(&self.consensus, Claim::all_in(request)) {
+            // Boxed, because each request would otherwise carry the large future of this rare case.
+            Some(proof) => {
+                Err(Box::pin(other_history::refuse(&self.network, hello.from.member, proof)).await)
+            }
+            None => Ok(()),
+        }
     }
 
     /// Answers one call after the other.
@@ -215,11 +228,11 @@ impl PeerPort {
         while let Some(call) = next_request(&mut receiver).await
             && self.still_accepts(&hello)
         {
-            if !self.faults.hears(hello.from.member) {
+            if !self.network.faults.hears(hello.from.member) {
                 return silence().await;
             }
             let answer = (self.call(hello, call).await?, Progress::durable(&self.consensus));
-            if !self.faults.reaches(hello.from.member) {
+            if !self.network.faults.reaches(hello.from.member) {
                 return silence().await;
             }
             timeout(self.stall_deadline(), sender.send(&answer)).await??;
@@ -228,7 +241,7 @@ impl PeerPort {
     }
 
     async fn call(&self, hello: Hello, call: Call) -> io::Result<Answer> {
-        if !matches!(call, Call::Status(_)) {
+        if !matches!(call, Call::Status(_) | Call::Confirm(_)) {
             self.join(hello.from.cluster).await?;
         }
         let failed = |error: &dyn std::fmt::Display| Answer::Failed(error.to_string());
@@ -247,10 +260,11 @@ impl PeerPort {
                 Ok(Err(error)) => failed(&error),
                 Err(error) => failed(&error),
             },
+            Call::Confirm(claim) => Answer::Confirmed(claim.is_true_of(&self.consensus)?),
             Call::Status(membership) => {
                 // A member answers without the library, which may wait for the disk. So the time of
                 // this call is that of the network.
-                let has_cluster = match self.identity.cluster() {
+                let has_cluster = match self.network.identity.cluster() {
                     Some(_) => Ok(true),
                     None => raft.is_initialized().await,
                 };
@@ -272,16 +286,20 @@ impl PeerPort {
     }
 
     async fn snapshot(&self, hello: Hello, Channel { mut sender, mut receiver }: Channel) -> io::Result<()> {
-        if !self.faults.hears(hello.from.member) {
+        if !self.network.faults.hears(hello.from.member) {
             return silence().await;
         }
         let stall_deadline = self.consensus.timing.scale(SNAPSHOT_STALL_DEADLINE);
         let header: SnapshotHeader = timeout(stall_deadline, receiver.receive()).await??;
         self.join(hello.from.cluster).await?;
+        let claim = header.last.map(|entry| Claim { leader: header.vote, entry });
+        if let Some(proof) = other_history::find_proof(&self.consensus, claim) {
+            return Err(other_history::refuse(&self.network, hello.from.member, proof).await);
+        }
         let installing = async {
             let state = receive_state(&mut receiver, header.state_bytes, stall_deadline).await?;
             tracing::info!(peer.id = hello.from.member, bytes = state.len(), "received a snapshot");
-            self.peers.memory.note_snapshot(header.last);
+            self.network.peers.memory.note_snapshot(header.last);
             let meta = Meta { last_log_id: header.last, last_membership: header.membership };
             let snapshot = Snapshot { meta, snapshot: state };
             Ok(match self.consensus.raft().install_full_snapshot(header.vote, snapshot).await {

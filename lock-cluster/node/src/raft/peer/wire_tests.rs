@@ -20,6 +20,7 @@ use super::messages::{
     Answer, Appended, C, Call, Candidacy, PeerStatus, SnapshotAnswer, SnapshotHeader, decode_with_addition,
 };
 use super::older_copy::{Progress, Seen};
+use super::other_history::Claim;
 use super::peers::Notes;
 use crate::raft::identity::PeerId;
 use crate::raft::types::{Batch, CommittedLeaderId, Membership, PeerNode, Position, Vote};
@@ -102,6 +103,8 @@ fn calls_and_their_answers_keep_their_bytes() {
     assert_bytes(Answer::LeaderTransferred, "01");
     assert_bytes(Answer::Status(PeerStatus { has_cluster: true, removed: Some(at(7)) }), "02 01 010407");
     assert_bytes(Answer::Failed("x".into()), "03 0178");
+    assert_bytes(Call::Confirm(Claim { leader: leader(), entry: at(7) }), "04 05010201 0407");
+    assert_bytes(Answer::Confirmed(true), "04 01");
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod folders;
 mod mixed;
 mod network;
 mod readiness;
+mod replacing;
 mod tokens;
 
 use std::path::PathBuf;
