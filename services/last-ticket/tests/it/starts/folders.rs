@@ -65,14 +65,72 @@ async fn a_lost_lock_folder_is_named_and_the_advice_works() {
             "sed 's/^cluster ......../cluster 00000000/' ../copy/lock-node-3/identity >lock-node-3/identity",
             "lock-node-3 is from another shop",
         ),
+        ("echo nonsense >lock-node-2/identity", "its identity is damaged"),
+        ("echo nonsense >lock-node-3/snapshots/snapshot", "its files are damaged"),
+        ("touch lock-node-1/older-copy-may-repeat-fencing-tokens", "an older copy"),
         ("rm -r lock-node-1", "lock-node-1 is missing"),
     ] {
         shell(&format!("rm -rf lock-node-*; cp -R ../copy/* .; {damage}"), &dir).await;
         error = refusal(&mut program::command(&dir, &ports)).await;
         assert!(error.contains(problem), "{damage}: {error}");
+        assert!(error.contains("rm -rf") && !error.contains("lockctl members"), "{damage}: {error}");
     }
     assert!(!dir.join("lock-node-1").exists(), "the folder can be put back");
     follow_advice(&error, &dir, &ports).await;
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_that_was_copied_over_a_longer_log_is_refused_and_the_advice_works() {
+    let (temp, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let dir = temp.path().join("shop");
+    sell_one(&dir, &ports).await;
+    shell("cp -R shop backup", temp.path()).await;
+    let mut shop = program::start(&dir, &ports).await;
+    let urls = ports.lock_clients.map(|port| format!("http://127.0.0.1:{port}"));
+    let client = lock_client::LockClient::connect(lock_client::ClientConfig::new(urls)).await.unwrap();
+    testkit::eventually(testkit::DEADLINE, "a second file of the log", async || {
+        let long_names = |at| Vec::from_iter((0..16).map(|name| format!("{at}/{name:0250}")));
+        let write = async |at| client.acquire(&long_names(at), std::time::Duration::ZERO).await;
+        futures::future::join_all((0..50).map(write)).await;
+        // One of the files is `LOCK`.
+        (fs::read_dir(dir.join("lock-node-1/log")).unwrap().count() > 2).then_some(())
+    })
+    .await;
+    shop.kill().await;
+    shell("cp -R backup/. shop", temp.path()).await;
+    let error = refusal(&mut program::command(&dir, &ports)).await;
+    assert!(error.contains("a backup was copied over newer ones"), "{error}");
+    follow_advice(&error, &dir, &ports).await;
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_manuals_backup_and_restore_give_the_shop_of_that_moment() {
+    let manual =
+        fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations.md")).unwrap();
+    let blocks = manual.split("```").filter_map(|block| block.strip_prefix(concat!("sh by=", file!())));
+    let [back_up, restore] = Vec::from_iter(blocks)[..] else { panic!("the manual has two blocks") };
+    let (temp, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let (dir, door) = (temp.path().join(".last-ticket"), Door::at(&ports));
+    sell_one(&dir, &ports).await;
+    for (commands, buyer) in [(back_up, "is-forgotten"), (restore, "ben")] {
+        shell(commands, temp.path()).await;
+        let mut shop = program::start(&dir, &ports).await;
+        buy(&door, buyer).await;
+        let audit = door.at_rest(&EventId::parse("gala").unwrap()).await;
+        assert_kept(&audit);
+        assert_eq!((audit.sold, audit.charged), (2, 2));
+        shop.kill().await;
+    }
+}
+
+#[tokio::test]
+async fn the_shop_does_not_advise_to_delete_the_lock_folders_of_a_newer_version() {
+    let dir = tempfile::tempdir().unwrap();
+    shell("mkdir lock-node-1; echo lock-node 99 >lock-node-1/identity", dir.path()).await;
+    let error = refusal(&mut program::command(dir.path(), &free_ports())).await;
+    assert!(error.contains("start that version") && !error.contains("rm -rf"), "{error}");
 }
 
 /// The start of a release has created such folders in place of the deleted ones.
