@@ -112,6 +112,8 @@ impl Node {
         let Opened { identity, log, snapshots } = opened;
         let folder =
             Folder::of(dir, identity.clone(), log.files(), snapshots.clone()).with_context(in_dir)?;
+        // Only now is the first record of a new log durable.
+        identity.log_begun().with_context(in_dir)?;
         let disk = log.watch.clone();
         let log = LogStore::new(Box::new(log));
 

@@ -26,7 +26,6 @@ impl Opened {
         upgrade::run(dir, rejoin.member.id)?;
         let identity = Arc::new(Identity::of_directory(dir, rejoin.member.id)?);
         let log = DiskLog::open(&dir.join(LOG), faults).map_err(|error| explain_damage(error, rejoin))?;
-        identity.log_begun()?;
         let snapshots = SnapshotDir::open(&dir.join(snapshot::FOLDER));
         let snapshots = Arc::new(snapshots.map_err(|error| explain_damage(error, rejoin))?);
         Ok(Self { identity, log, snapshots })

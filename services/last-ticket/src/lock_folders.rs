@@ -50,7 +50,7 @@ fn advice(nodes: &[NodeConfig]) -> String {
          again:\n\n    rm -rf -- {}\n\n\
          Events, tickets and payments are kept. Other programs that use this lock cluster lose their locks, \
          and get lower fencing tokens than before. So stop them first, and see \
-         lock-cluster/README.md#back-up-and-restore.",
+         docs/operations.md#other-programs-that-use-its-locks.",
         folders.join(" ")
     )
 }

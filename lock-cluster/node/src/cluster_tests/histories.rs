@@ -96,9 +96,8 @@ async fn a_copy_of_the_leader_with_another_history_is_refused_and_stops_no_origi
     let (key, peers) = (Key::new(cluster.secret.as_ref()), Arc::new(Peers::new(None)));
     let mut copy = PeerNetwork::new(key, identity, peers, NodeFaults::new(false, &[]), members.clone());
     // The copy may lead in a later term than its original, or in the same one.
-    for (term, entry_term) in [(before.term + 1, before.term + 1), (before.term, before.term - 1)] {
-        let entry =
-            Position { leader_id: CommittedLeaderId::new(entry_term), index: before.applied_index.unwrap() };
+    for (term, entry_term, index) in [(before.term + 1, before.term + 1, 1), (before.term, 0, 100)] {
+        let entry = Position { leader_id: CommittedLeaderId::new(entry_term), index };
         let vote = Vote::new_committed(term, id);
         let request =
             AppendEntriesRequest { vote, prev_log_id: Some(entry), entries: vec![], leader_commit: None };
@@ -132,5 +131,24 @@ async fn a_log_and_a_snapshot_of_different_moments_are_refused_with_the_repair()
         let refused = start_node(NodeConfig { data_dir, ..cluster.config(0) }).await;
         let why = format!("{:#}", refused.err().expect("it does not start"));
         assert!(why.contains("do not belong together") && why.contains("put it back"), "{why}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_log_that_was_emptied_is_refused_and_one_without_entries_is_not() {
+    let mut cluster = Cluster::stopped(2);
+    for _ in 0..2 {
+        cluster.launch(1).await;
+        cluster.stop(1).await;
+    }
+    let log = cluster.dirs[1].path().join("log");
+    let mut files = fs::read_dir(&log).unwrap().map(|file| file.unwrap().path());
+    let file = files.find(|file| !file.ends_with("LOCK")).unwrap();
+    fs::write(log.join(".DS_Store"), [0; 100]).unwrap();
+    let whole = fs::read(&file).unwrap();
+    for length in 0..whole.len() {
+        fs::write(&file, &whole[..length]).unwrap();
+        let why = start_node(cluster.config(1)).await.err().expect("it does not start");
+        assert!(format!("{why:#}").contains("its log is gone"), "{length}: {why:#}");
     }
 }

@@ -29,6 +29,7 @@ use uuid::Uuid;
 
 use super::durable;
 use super::ids::{ClusterId, DiskId};
+use super::log::disk::has_records;
 
 /// What the data directory says about the member.
 #[derive(Debug)]
@@ -142,9 +143,8 @@ impl Identity {
     }
 
     pub(crate) fn has_log(dir: &Path) -> bool {
-        // The library's file `LOCK` has no records.
         let Ok(files) = fs::read_dir(dir.join(LOG)) else { return false };
-        files.filter_map(Result::ok).map(|file| file.file_name()).any(|name| name != "LOCK")
+        files.filter_map(Result::ok).any(|file| has_records(&file.path()))
     }
 
     /// Notes that the directory has today's format.
@@ -233,7 +233,11 @@ impl Identity {
 /// The disk, whether the log has begun, and the cluster.
 fn parse(text: &str, member: u64) -> io::Result<(DiskId, bool, Option<ClusterId>)> {
     let mut lines = text.lines();
-    let damaged = || wrong("its identity is damaged");
+    let damaged = || {
+        wrong(&format!(
+            "its identity is damaged. Put the file back, or replace the member: see {LOST_DATA_HELP}"
+        ))
+    };
     match lines.next() {
         Some(FORMAT | FORMAT_2) => {}
         Some(other) if other.starts_with("lock-node ") => {
@@ -274,7 +278,7 @@ mod tests {
     fn begun(dir: &Path, member: u64) -> Identity {
         let identity = Identity::of_directory(dir, member).unwrap();
         fs::create_dir_all(dir.join(LOG)).unwrap();
-        fs::write(dir.join(LOG).join("chunk"), "entries").unwrap();
+        fs::write(dir.join(LOG).join("chunk.wal"), "a first record, and entries").unwrap();
         identity.log_begun().unwrap();
         identity
     }
@@ -313,7 +317,7 @@ mod tests {
         assert_eq!(again.peer_id().disk, identity.peer_id().disk);
 
         let log = dir.path().join(LOG);
-        fs::remove_file(log.join("chunk")).unwrap();
+        fs::remove_file(log.join("chunk.wal")).unwrap();
         let error = Identity::of_directory(dir.path(), 1).unwrap_err();
         assert!(error.to_string().contains("its log is gone"), "{error}");
         fs::remove_dir(&log).unwrap();

@@ -46,6 +46,15 @@ const REPLAY_BUFFER_BYTES: usize = 1 << 20;
 /// The largest entry; no larger one could be sent to a peer.
 const ENTRY_BYTES_MAX: u32 = 4 << 20;
 
+/// The record with which a new log begins. Those of its later files are longer.
+const FIRST_RECORD_BYTES: u64 = 18;
+
+/// Whether this file has a record. The crate deletes one without, and begins a new log if none is left.
+pub(crate) fn has_records(file: &Path) -> bool {
+    let is_long_enough = file.metadata().is_ok_and(|found| found.len() >= FIRST_RECORD_BYTES);
+    is_long_enough && file.extension().is_some_and(|extension| extension == "wal")
+}
+
 /// A log in a directory.
 pub struct DiskLog {
     flushes: GroupFlush,

@@ -25,6 +25,7 @@ use super::mark::Mark;
 use super::messages::C;
 use super::older_copy::{Memory, Seen};
 use crate::config::Member;
+use crate::raft::LOST_DATA_HELP;
 use crate::rejoin::Unusable;
 use crate::runtime::Tokio;
 
@@ -107,9 +108,10 @@ impl Peers {
             return Err(io::Error::other("this member must stop"));
         }
         match self.is_behind(notes)? {
-            true => {
-                Err(denied(format!("member {member} has seen votes or log entries that this disk lacks")))
-            }
+            true => Err(denied(format!(
+                "member {member} has seen votes or log entries that this disk lacks. If it is a member of \
+                 this cluster, and no copy, replace this member: see {LOST_DATA_HELP}"
+            ))),
             false => Ok(()),
         }
     }
