@@ -71,7 +71,8 @@ async fn the_newest_copy_stops_if_the_cluster_has_passed_it_and_the_printed_step
     for at in [0, 1] {
         cluster.remove(at).await.unwrap();
     }
-    assert_eq!(cluster.leader().await, NEWEST);
+    // A leader that was removed still leads until it has handed over.
+    eventually(DEADLINE, "it leads alone", async || (cluster.leader().await == NEWEST).then_some(())).await;
     assert_eq!(cluster.acquire_now(holder, 2, "gate").await, AcquireAnswer::Ended(EndReason::Held));
     assert!(token(&cluster.acquire_now(holder, 3, "yard").await) > held);
 }

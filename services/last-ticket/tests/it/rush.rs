@@ -16,14 +16,17 @@ const BEGUN: u64 = 64;
 const BUYERS: u64 = 2200;
 /// macOS keeps only 128 new connections waiting.
 const CONNECTING_MAX: u64 = 100;
+/// On a busy machine, the holder must lose neither her lock nor her purchase, which recovery would take over.
+const LONG_LIMITS: [(&str, &str); 3] =
+    [("LOCK_WAIT_MS", "60000"), ("SESSION_TTL_MS", "60000"), ("RECOVERY_STALE_MS", "60000")];
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_rest_of_the_shop_answers_while_the_queues_are_full() {
     testkit::allow_many_files();
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
-    let variables = [("LOCK_WAIT_MS", "60000"), ("SESSION_TTL_MS", "60000"), ("RUST_LOG", "warn")];
-    let mut shop = Started::as_it_is(program::command(dir.path(), &ports).envs(variables)).await;
+    let mut command = program::command(dir.path(), &ports);
+    let mut shop = Started::as_it_is(command.envs(LONG_LIMITS).env("RUST_LOG", "warn")).await;
     let door = &Door::at(&ports);
     let gala = door.event("gala", SEATS).await;
     door.event("opera", SEATS).await;
@@ -75,8 +78,7 @@ async fn the_rest_of_the_shop_answers_while_the_queues_are_full() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn far_members_and_a_paused_holder_keep_out_no_buyer_of_another_event() {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
-    let variables = [("LOCK_WAIT_MS", "60000"), ("SESSION_TTL_MS", "60000")];
-    let shop = Started::as_it_is(program::command(dir.path(), &ports).envs(variables)).await;
+    let shop = Started::as_it_is(program::command(dir.path(), &ports).envs(LONG_LIMITS)).await;
     let door = &Door::at(&ports);
     door.event("gala", SEATS).await;
     door.event("opera", SEATS).await;
