@@ -7,6 +7,7 @@ import * as faults from "./faults.js";
 import { followInvitation, invitation } from "./invitation.js";
 import { drawPoll, showLab } from "./lab.js";
 import { Lane } from "./lane.js";
+import * as buy from "./explore/buy.js";
 import * as distance from "./explore/distance.js";
 import * as log from "./explore/log.js";
 import * as money from "./explore/money.js";
@@ -70,6 +71,7 @@ function showRounds() {
   lanes.forEach((lane, at) => showLane(lane, shown[at], shown[1 - at]));
   const isLeftOver = [...rounds.values()].some((round) => isRunning(round) && !onStage([round]).length);
   say(byId("left-over"), isLeftOver ? t("The cleared round is still running. You can send buyers again when it has ended.") : "");
+  showNextStep();
   showScores();
   showTimeline();
 }
@@ -89,6 +91,13 @@ function showLane(lane, round, other) {
   // The phones are offered only the newest room.
   if (rooms.has(round.id)) say(lane.status, t(onStage(rooms.values()).at(-1) === round ? "The room buys." : "This sale has ended."));
   else lane.report(round, lane === lanes[0] && byId("send").elements.guess.value);
+}
+
+/** Sums up an oversold hall, and offers what to see next. */
+function showNextStep() {
+  const { request, result } = lanes[0].round ?? {};
+  byId("next-step").hidden = !result?.oversold || Boolean(lanes[1].awaited) || isRunning(lanes[1].round);
+  say(byId("damage"), result && request.strategy === "none" ? t("Without a lock, the shop sold {0} tickets instead of {1}.", result.sold, result.capacity) : "");
 }
 
 function showScores() {
@@ -135,7 +144,7 @@ function receiveCleared(at) {
     lane.empty(lane.strategy, 0);
   }
   byId("send").reset();
-  for (const view of [distance, log, steps]) view.clear();
+  for (const view of [buy, distance, log, steps]) view.clear();
   dismiss();
   faults.refresh();
   showRounds();
@@ -206,7 +215,7 @@ export function showPanel() {
 
 export function start() {
   byId("clear").addEventListener("click", async () => succeeded(await ask("DELETE", "/v1/stage")));
-  byId("lanes").addEventListener("change", showTimeline);
+  byId("lanes").addEventListener("change", showRounds);
   byId("lanes").append(...lanes.map((lane) => lane.card));
   byId("send").elements.capacity.addEventListener("input", () => lanes.forEach((lane) => lane.move()));
   byId("send").addEventListener("submit", (event) => { event.preventDefault(); run(lanes); });

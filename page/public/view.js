@@ -30,6 +30,23 @@ export function onPress(button, action) {
 }
 
 /**
+ * Lets a double click count as one click. Its second half would undo the first, or would press the control
+ * that has appeared under the pointer. A button with `data-each-click` gets both.
+ */
+export function joinDoubleClicks() {
+  addEventListener(
+    "click",
+    (event) => {
+      const control = event.target instanceof Element && event.target.closest("a, button, summary, .check");
+      if (event.detail !== 2 || !control || control.hasAttribute("data-each-click")) return;
+      event.preventDefault();
+      event.stopPropagation();
+    },
+    true,
+  );
+}
+
+/**
  * Copies of what `fill` has put into each element. A browser that translates the page changes the originals.
  * @type {WeakMap<HTMLElement, Node[]>}
  */

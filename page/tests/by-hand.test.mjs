@@ -60,24 +60,16 @@ test("buying by hand, the locks and the audit", (t) =>
     let eventId;
 
     await t.test(
-      "/workbench leads to Buy with the presenter's token, where an empty shop asks for an event",
+      "/workbench leads to Buy with the presenter's token, where an empty shop offers its example",
       async () => {
-        await shows(page, "#views [aria-current=true], #events, #create button", [
-          "Buy",
-          "No events yet. Create one.",
-          "Create the event",
-        ]);
+        await shows(page, "#views [aria-current=true], #events", ["Buy", "Opening gala · 100 seats"]);
         assert.equal(page.url(), `${shop.url}/explore?lang=en#sale`);
         assert.equal(await page.getByRole("link", { name: "API" }).getAttribute("href"), "/docs/");
         await button(page, "Skip the menu").press("Enter");
         await page.keyboard.press("Tab");
         await page.locator("#events:focus").waitFor();
+        await page.click("#create-box summary");
         await fits("create");
-        await page.click("#create-box summary");
-        await press(page, "Buy");
-        await shows(page, "#event-notice", "Choose or create an event first.");
-
-        await page.click("#create-box summary");
         await field("capacity").fill("8");
         await field("max_per_buyer").fill("4");
         await field("resell_cancelled").check();
@@ -92,9 +84,8 @@ test("buying by hand, the locks and the audit", (t) =>
     );
 
     await t.test("each field reaches the shop, and only a repeated request keeps its key", async () => {
-      const again = "Send again with the same purchase key";
+      const again = "Buy again, as a new order";
       const changes = [
-        () => press(page, "New purchase key"),
         () => field("buyer").fill("Ben"),
         () => field("quantity").fill("2"),
         () => field("card").selectOption("card_declined"),
@@ -117,7 +108,7 @@ test("buying by hand, the locks and the audit", (t) =>
         [first.headers()["lock-strategy"], first.headers()["idempotency-key"]],
         ["atomic", shown],
       );
-      assert.notEqual((await sentBy("Buy")).headers()["idempotency-key"], shown);
+      assert.notEqual((await sentBy(again)).headers()["idempotency-key"], shown);
       await page.locator("#answers li").nth(1).waitFor();
       await shop.audit(eventId);
 
@@ -126,8 +117,11 @@ test("buying by hand, the locks and the audit", (t) =>
       await page.locator("#answers li").nth(4).waitFor();
       // A slow shop answers 202 or 503 at first.
       await eventually(async () => {
-        await (await sentBy(again)).response();
-        assert.match(await page.textContent("#answers"), /201 · bought[^:]*replayedTickets: 2 · €100\.00/);
+        await (await sentBy("Buy")).response();
+        assert.match(
+          await page.textContent("#answers"),
+          /201 · the same purchase[^:]*replayedTickets: 2 · €100\.00/,
+        );
       });
       await shows(page, "#stock dd", [2, 0, 6, 0]);
     });
@@ -145,7 +139,7 @@ test("buying by hand, the locks and the audit", (t) =>
       await shows(visitor, "#event-notice", /presenter/);
       await shop.audit(eventId);
       await openTab(visitor, "Audit");
-      await shows(visitor, "#audit-verdict", "pass");
+      await shows(visitor, "#audited [aria-pressed=true] .verdict", "pass");
 
       await visitor.goto("/workbench#lock");
       const follower = await visitor
@@ -209,8 +203,11 @@ test("buying by hand, the locks and the audit", (t) =>
         await page.getByRole("spinbutton", { name: "Buyers" }).fill("2");
         await sendBuyers(page);
         await page.locator("#score-rows a").first().click();
-        await shows(page, "#audit-verdict, #audit-figures div:first-child dd", ["pass", "2 / 10"]);
-        const id = await page.inputValue("#audit-form input");
+        await shows(page, "#audited [aria-pressed=true] .verdict, #audit-figures div:first-child dd", [
+          "pass",
+          "2 / 10",
+        ]);
+        const id = await page.getAttribute("#audited [aria-pressed=true]", "value");
         const { invariants } = await shop.audit(id);
         assert.deepEqual(
           new Set(await page.locator("#promises [data-look=good] small").allTextContents()),
@@ -221,7 +218,7 @@ test("buying by hand, the locks and the audit", (t) =>
         await shop.buy(id);
         await shows(
           page,
-          "#audit-age, #audit [data-look=good]",
+          "#audit-age, :is(#promises, [aria-pressed=true]) [data-look=good]",
           "The sale has changed since this audit. Run it again.",
         );
         await page.route("**/v1/audit/*", (route) => route.abort(), { times: 1 });
@@ -252,6 +249,8 @@ test("buying by hand, the locks and the audit", (t) =>
         await shows(page, "#event-notice, #stock", `This shop has no event ${id}. Choose another one.`);
         assert.equal(await page.inputValue("#events"), "");
       }
+      await press(page, "Buy");
+      await shows(page, "#event-notice", "Choose or create an event first.");
       await press(page, "Older events");
       await page.selectOption("#events", "mine");
       await shows(page, "#stock-available, #older-events", 7);
@@ -283,13 +282,13 @@ test("buying by hand, the locks and the audit", (t) =>
         const released = new Promise((resolve) => {
           release = resolve;
         });
-        await page.route("**/v1/events", (route) => released.then(() => route.continue()), { times: 1 });
+        await page.route("**/v1/events", (route) => released.then(() => route.continue()));
         await page.goto("/workbench#audit");
-        await shows(page, "#audit-state", "Enter the id of an event.");
+        await shows(page, "#audit-state", "Reading the databases…");
         await page.fill("#audit-form input", "mine");
         await press(page, "Run the audit");
         release();
-        await page.waitForURL(/event=newer/);
+        await eventually(async () => assert.match(await page.inputValue("#events"), /^newer/));
         await shows(page, "#audit-age", /^mine,/);
         await openTab(page, "Locks");
         await openTab(page, "Audit");

@@ -13,7 +13,7 @@ const ENGLISH = new RegExp(
 );
 /** Names from the API and from SQL, which are the same in both languages. */
 const NAMES =
-  /^[A-Z]{3}$|Last Ticket|cargo run -- lab|select … for update|Idempotency-Key|\bnone\b(?=:|$)|· none|Ronda \d+ \S+ \S+|\S*\/\S*|\b[a-z]+\d*(-[a-z\d]+)*-[a-z]*\d[a-z\d]*\b/g;
+  /^[A-Z]{3}$|Last Ticket|cargo run -- lab|select … for update|Idempotency-Key|\bnone\b(?=:|$)|· none|«none»|\S*\/\S*|\b[a-z]+\d*(-[a-z\d]+)*-[a-z]*\d[a-z\d]*\b/g;
 
 /** Checks all texts, also those of hidden views, tooltips and screen readers. */
 export async function checkSpanish(page) {

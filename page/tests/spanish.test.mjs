@@ -183,15 +183,15 @@ test("the Spanish page", (t) =>
       await page.locator("#buy").getByLabel("Boletos").fill("1");
       for (const [name, words] of [
         ["Comprar", /^201/],
-        ["Enviar otra vez con la misma clave de compra", /^[^|]*repetida/],
-        ["Comprar", /^409.*No quedan/],
+        ["Comprar", /^[^|]*repetida/],
+        ["Comprar otra vez, como pedido nuevo", /^409.*No quedan/],
       ]) {
         await press(page, name);
         await shows(page, "#answers li", words);
       }
       await shop.audit("gala");
       await openTab(page, "Auditoría");
-      await shows(page, "#audit-verdict", "correcto");
+      await shows(page, "#audited [aria-pressed=true] .verdict", "correcto");
       await checkSpanish(page);
       await page.locator("#promises summary").first().click();
       await shows(page, "#promises [lang=en]", /\w/);

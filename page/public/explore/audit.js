@@ -1,14 +1,31 @@
-// The view "Audit": the figures of one event, and each promise with its verdict. A promise opens to show the
-// evidence.
+// The view "Audit": the verdicts on both sides of the last experiment, and on the user's own event. For one
+// of them, it shows the figures and each promise. A promise opens to show the evidence.
 
 import { ask } from "../api.js";
 import { figure, look, make, say } from "../dom.js";
+import { on } from "../live.js";
 import { icon, picture, text } from "../pictures/draw.js";
-import { find, whileShown } from "../view.js";
+import { fill, find, whileShown } from "../view.js";
 import { LANGUAGE, ifEnglish, t } from "../words.js";
+import {
+  EXAMPLE,
+  experimentOf,
+  isListed,
+  lastExperiment,
+  readEvent,
+  readRounds,
+  timeOf,
+  titleOf,
+} from "./catalog.js";
 import { chosen, menu } from "./events.js";
 import { onSubmit } from "./forms.js";
 import { sayWhy } from "./notice.js";
+
+/**
+ * @typedef {import("./catalog.js").Event} Event
+ * @typedef {{ id: string, title: string, time: string }} Subject
+ * @typedef {Subject & { report: Record<string, any>, readAt: string, isOld?: boolean }} Audit
+ */
 
 const REFRESH_MS = 1000;
 const TIMEOUT_MS = 3000;
@@ -32,80 +49,190 @@ const SUMMARIES = {
   unknown: "Records are missing, or purchases are in progress.",
 };
 const field = /** @type {HTMLInputElement} */ (find("#audit-form input"));
-/** @type {{ report?: Record<string, any> }} The newest request. Its report is on the screen. */
+/** @type {{ audits?: Audit[], mustRepeat?: boolean }} The newest reading, which is on the screen. */
 let newest = {};
+/** The event that the user has named, or has bought from. */
+let own = "";
+/** The event whose details the user wants. Without one, the view opens the damage. */
+let opened = "";
 
 export function start() {
+  prefer(chosen);
   field.value = chosen;
-  onSubmit("#audit-form", run);
-  menu.addEventListener("change", followMenu);
-  whileShown(find("#report"), REFRESH_MS, checkAge);
+  onSubmit("#audit-form", ({ event }) => {
+    if (event) own = opened = event;
+    run();
+  });
+  menu.addEventListener("change", () => prefer(chosen));
+  // Following a score's link would also choose its sold-out event in "Buy".
+  find("#score-rows").addEventListener("click", (click) => {
+    const link = click.target instanceof Element && click.target.closest("a");
+    if (!link || click.ctrlKey || click.metaKey || click.shiftKey) return;
+    click.preventDefault();
+    prefer(new URL(link.href).searchParams.get("event") ?? "");
+    location.hash = link.hash;
+  });
+  on("round", () => {
+    newest.mustRepeat ||= !opened;
+  });
+  whileShown(find("#audit"), REFRESH_MS, async () =>
+    newest.mustRepeat ? read() : Promise.all(newest.audits?.map(checkAge) ?? []),
+  );
 }
 
-/**
- * While this view is shown, the menu changes only because its list has arrived. That must not replace a typed
- * id.
- */
-function followMenu() {
-  const isShown = !find("#audit").hidden;
-  if (isShown && field.value) return;
-  field.value = chosen;
-  if (isShown) run();
+/** @param {string} eventId The next audit opens this event. */
+export function prefer(eventId) {
+  own = opened = eventId;
+  field.value = "";
 }
 
-/** Audits the event in the field. First removes the last report, which may be about another event. */
-export async function run() {
-  newest = {};
-  const request = newest;
-  const eventId = field.value.trim();
-  find("#report").hidden = true;
-  say(find("#audit-age"), "");
-  if (!eventId) return say(find("#audit-state"), t("Enter the id of an event."));
-  say(find("#audit-state"), t("Reading the databases…"));
-  const { ok, status, words, body: report } = await ask("GET", `/v1/audit/${encodeURIComponent(eventId)}`);
-  if (request !== newest) return;
+/** @param {string} hash of the view that is now shown */
+export function followView(hash) {
+  if (hash === "#audit") run();
+  else if (hash !== "#sale" && hash !== "#lock") {
+    // The other views run experiments. After one of those, the user expects its audit.
+    opened = "";
+    field.value = "";
+  }
+}
+
+/** First removes the last reports, which may be about other events. */
+function run() {
+  showState({ words: t("Reading the databases…") });
+  read();
+}
+
+/** @param {{ words: string, status?: number }} state */
+function showState({ words, status = 200 }) {
+  find("#report").hidden = Boolean(words);
   sayWhy(find("#audit-state"), { status, words });
-  if (!ok) return;
-  request.report = report;
-  find("#report").hidden = false;
-  find("#audit-verdict").replaceChildren(
-    make("span", { "data-look": look(report.verdict) }, t(report.verdict)),
+}
+
+async function read() {
+  newest = { audits: newest.audits };
+  const reading = newest;
+  const rounds = await readRounds();
+  const isRunning = rounds.some(({ status }) => status === "running");
+  const list = await ask("GET", "/v1/events");
+  // Half a round could pass, so an experiment gets no verdict before its end.
+  const subjects = await findSubjects(list.body?.events ?? [], rounds, isRunning);
+  const answers = await Promise.all(
+    subjects.map(({ id }) => ask("GET", `/v1/audit/${encodeURIComponent(id)}`)),
   );
-  say(find("#audit-age"), t("{0}, read at {1}.", report.event_id, new Date().toLocaleTimeString(LANGUAGE)));
-  find("#audit-figures").replaceChildren(...figuresOf(report));
-  find("#promises").replaceChildren(
-    ...Object.entries(PROMISES).map(([id, promise]) => drawPromise(id, promise, report.invariants[id])),
-  );
+  if (reading !== newest) return;
+
+  // A mistyped id is reported only while it is the user's question.
+  const failure = answers.find(({ ok, status }, at) => !ok && (status !== 404 || subjects[at].id === opened));
+  if (failure) return showState(failure);
+  const readAt = new Date().toLocaleTimeString(LANGUAGE);
+  const audits = answers.flatMap(({ ok, body }, at) => (ok ? { ...subjects[at], report: body, readAt } : []));
+  reading.mustRepeat ||= isRunning || !audits.length || audits.some(({ report }) => report.purchases.pending);
+  if (!audits.length) {
+    const why = isRunning
+      ? "The buyers are still buying. The audit follows…"
+      : "Nothing was sold yet. Send the buyers, or buy a ticket.";
+    return showState(list.ok ? { words: t(why) } : list);
+  }
+  reading.audits = audits;
+  showState({ words: "" });
+  draw();
+}
+
+/** @type {(events: Event[], rounds: import("./rounds.js").Round[], isRunning: boolean) => Promise<Subject[]>} */
+async function findSubjects(events, rounds, isRunning) {
+  /** @type {(event: Event) => Subject} */
+  const subjectOf = (event) => ({
+    id: event.id,
+    title: titleOf(event, rounds),
+    time: experimentOf(event) ? timeOf(event) : "",
+  });
+  if (isRunning && !opened) return [];
+  const sides = isRunning ? [] : lastExperiment(events, rounds).map(subjectOf);
+  const id = own || events.find((event) => isListed(event) && !experimentOf(event))?.id;
+  if (!id || sides.some((side) => side.id === id)) return sides;
+  const { ok, body } = await readEvent(id, TIMEOUT_MS);
+  if (ok && body === EXAMPLE) return sides;
+  // The audit also answers while inventory is down.
+  return [...sides, ok ? subjectOf(body) : { id, title: id, time: "" }];
 }
 
 /**
  * Takes the green from a report when the event's stock has changed. Without inventory's records, a report has
  * no stock.
+ * @param {Audit} audit
  */
-async function checkAge() {
-  const { report } = newest;
-  if (!report?.capacity) return;
-  const { ok, body } = await ask("GET", `/v1/events/${report.event_id}`, { timeoutMs: TIMEOUT_MS });
-  if (
-    !ok ||
-    report !== newest.report ||
-    ["available", "held", "sold"].every((name) => report[name] === body[name])
-  ) {
-    return;
-  }
-  for (const kept of document.querySelectorAll("#report [data-look=good]")) kept.removeAttribute("data-look");
-  say(find("#audit-age"), t("The sale has changed since this audit. Run it again."));
+async function checkAge(audit) {
+  const { id, report, isOld } = audit;
+  if (!report.capacity || isOld) return;
+  const { ok, body } = await ask("GET", `/v1/events/${id}`, { timeoutMs: TIMEOUT_MS });
+  audit.isOld = ok && ["available", "held", "sold"].some((name) => report[name] !== body[name]);
+  if (audit.isOld) draw();
 }
 
-/** @type {(id: string, promise: string, finding?: { verdict: string, detail: string }) => HTMLElement} */
-function drawPromise(id, promise, { verdict, detail } = { verdict: "", detail: "" }) {
+function draw() {
+  const { audits } = newest;
+  if (!audits) return;
+  const open =
+    audits.find(({ id }) => id === opened) ??
+    audits.find(({ report }) => report.verdict === "fail") ??
+    audits[0];
+  const { title, report, readAt, isOld } = open;
+  fill(
+    find("#audited"),
+    audits.map((audit) => drawVerdict(audit, audit === open)),
+  );
+  say(
+    find("#audit-age"),
+    isOld ? t("The sale has changed since this audit. Run it again.") : t("{0}, read at {1}.", title, readAt),
+  );
+  fill(find("#audit-figures"), figuresOf(report));
+  fill(
+    find("#promises"),
+    Object.entries(PROMISES).map(([id, promise]) => drawPromise(id, promise, open)),
+  );
+}
+
+/** @type {(verdict: string, isOld?: boolean) => string} */
+const colourOf = (verdict, isOld) => look(isOld && verdict === "pass" ? "" : verdict);
+
+/** @type {(audit: Audit, isOpen: boolean) => HTMLElement} */
+function drawVerdict({ id, title, time, report, isOld }, isOpen) {
+  const button = make(
+    "button",
+    { "type": "button", "value": id, "aria-pressed": String(isOpen) },
+    make("b", {}, title),
+    make("b", { "class": "verdict", "data-look": colourOf(report.verdict, isOld) }, t(report.verdict)),
+    make("span", { class: "finding" }, findingOf(report)),
+    make("small", {}, time),
+  );
+  button.addEventListener("click", () => {
+    opened = id;
+    draw();
+    find("#audited [aria-pressed=true]").focus();
+  });
+  return button;
+}
+
+/** @type {(report: Record<string, any>) => string} */
+function findingOf({ verdict, sold, capacity, oversold, double_charged: twice }) {
+  if (verdict === "unknown") return t(SUMMARIES.unknown);
+  const damage = [oversold && t("Oversold: {0}.", oversold), twice && t("Charged twice: {0}.", twice)]
+    .filter(Boolean)
+    .join(" ");
+  const otherwise = verdict === "pass" ? t("No damage.") : t("The audit has found a broken promise.");
+  return `${t("Seats: {0}. Sold: {1}.", capacity, sold)} ${damage || otherwise}`;
+}
+
+/** @type {(id: string, promise: string, audit: Audit) => HTMLElement} */
+function drawPromise(id, promise, { report, isOld }) {
+  const { verdict = "", detail = "" } = report.invariants[id] ?? {};
   const mark =
     verdict === "pass" || verdict === "fail"
       ? icon(verdict === "pass" ? "yes" : "no", 0, 0)
       : text(0, 8, "bold middle", verdict ? "?" : "–");
   return make(
     "details",
-    { "data-look": look(verdict), "open": verdict === "fail" },
+    { "data-look": colourOf(verdict, isOld), "open": verdict === "fail" },
     make(
       "summary",
       {},

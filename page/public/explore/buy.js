@@ -1,34 +1,30 @@
-// The view "Buy": sends purchases by hand, with any card and strategy. Shows each answer, and the event's
-// seats.
+// The view "Buy": sends purchases by hand, with any card and strategy. Shows the ticket, the event's
+// seats, and each answer.
 
-import { ask, freshKey, slug } from "../api.js";
+import { ask, slug } from "../api.js";
 import { make, ms, say } from "../dom.js";
 import { STATES, drawStock } from "../pictures/stock.js";
 import { money } from "../price.js";
 import { STRATEGIES } from "../strategy-list.js";
 import { fill, find, whileShown } from "../view.js";
 import { ifEnglish, t } from "../words.js";
-import { menu } from "./events.js";
+import * as audit from "./audit.js";
+import { readEvent } from "./catalog.js";
+import { keepChoice, menu } from "./events.js";
 import { onSubmit } from "./forms.js";
+import { Order, drawTicket, isOpen } from "./order.js";
 
-/**
- * @typedef {{
- *   ok: boolean,
- *   status: number,
- *   body: any,
- *   words: string,
- *   ms: number,
- *   replayed: boolean,
- *   servedBy: string | null,
- * }} Answer
- */
+/** @typedef {import("./order.js").Answer} Answer */
 
 const ANSWERS_MAX = 40;
 const REFRESH_MS = 400;
 const TIMEOUT_MS = 3000;
-/** This button is disabled until the key has been sent. */
+/** This button is disabled until the order has been sent. */
 const again = /** @type {HTMLButtonElement} */ (find("#buy-again"));
-let key = "";
+/** The order in the form. */
+let order = new Order();
+/** @type {Order | undefined} The order that was sent last. */
+let shown;
 
 export function start() {
   find("#buy .strategies").append(
@@ -36,51 +32,72 @@ export function start() {
       make("option", { value: name, selected: name === "raft" }, t(label)),
     ),
   );
-  renewKey();
-  find("#new-key").addEventListener("click", renewKey);
-  // A key belongs to one request, so a changed request needs a new key. The strategy is only a header.
+  beginOrder();
   for (const field of document.querySelectorAll("#events, #buy [name]:not(.strategies)")) {
-    field.addEventListener("change", renewKey);
+    field.addEventListener("change", beginOrder);
   }
+  // A stored answer must not pass for that of another strategy. But an open order keeps its key, because a
+  // new one could charge twice.
+  find("#buy .strategies").addEventListener("change", () => order.isDecided && beginOrder());
   menu.addEventListener("change", () => {
     find("#stock").hidden = true;
+    clear();
   });
   onSubmit("#buy", send);
   // All tabs of a browser share one stream, so it cannot have the stock of this tab's event.
-  whileShown(find("#sale"), REFRESH_MS, async () => menu.value && readStock());
+  whileShown(find("#sale"), REFRESH_MS, async () => menu.value && refresh());
 }
 
-function renewKey() {
-  key = freshKey();
-  say(find("#key"), key);
+/** Removes the ticket and the answers. */
+export function clear() {
+  if (order.isDecided) beginOrder();
+  show(undefined);
+  find("#answers").replaceChildren();
+}
+
+function beginOrder() {
+  order = new Order();
+  say(find("#key"), order.key);
   again.disabled = true;
 }
 
-/** @param {Record<string, string>} fields `repeat` and `copies` come from the pressed button */
-function send({ buyer, quantity, card, strategy, repeat, copies = "1" }) {
+/** @param {Order | undefined} sent */
+function show(sent) {
+  if (sent !== shown) fill(find("#ticket"), []);
+  shown = sent;
+  say(find("#repeated"), shown?.explain() ?? "");
+}
+
+/** @param {Record<string, string>} fields `another` and `copies` come from the pressed button */
+function send({ buyer, quantity, card, strategy, another, copies = "1" }) {
   if (!menu.value) return say(find("#event-notice"), t("Choose or create an event first."));
-  if (!repeat && !again.disabled) renewKey();
+  if (another) beginOrder();
   again.disabled = false;
-  const headers = { "idempotency-key": key, "lock-strategy": strategy };
+  keepChoice();
+  audit.prefer(menu.value);
   const body = { buyer, card, items: [{ event_id: menu.value, quantity: Number(quantity) }] };
-  const label = `${t("purchase key {0}", key.slice(0, 6))}… · ${strategy}`;
+  const label = `${t("purchase key {0}", order.key.slice(0, 6))}… · ${strategy}`;
   for (let sent = 0; sent < Number(copies); sent++) {
-    ask("POST", "/v1/purchases", { headers, body }).then((answer) => addAnswer(answer, label));
+    order.send(body, strategy).then((answer) => {
+      addAnswer(answer, label);
+      show(shown);
+    });
   }
+  show(order);
 }
 
 /** @type {(answer: Answer, label: string) => void} */
 function addAnswer(answer, label) {
   const { status } = answer;
   const name = slug(answer);
-  const isOpen = [0, 202, 503].includes(status) || name === "purchase-in-progress";
-  const heading = [status || t("no answer"), status === 201 ? t("bought") : ifEnglish(name)]
+  const bought = answer.replayed ? t("the same purchase") : t("bought");
+  const heading = [status || t("no answer"), status === 201 ? bought : ifEnglish(name)]
     .filter(Boolean)
     .join(" · ");
   find("#answers").prepend(
     make(
       "li",
-      { "data-look": status === 201 ? "good" : isOpen ? "unsure" : "bad" },
+      { "data-look": status === 201 ? "good" : isOpen(answer) ? "unsure" : "bad" },
       make("b", { class: "status", title: name }, heading),
       make("small", {}, label),
       answer.replayed ? make("b", {}, t("replayed")) : make("small", {}, ms(answer.ms)),
@@ -93,11 +110,12 @@ function addAnswer(answer, label) {
 /** @type {(answer: Answer) => string} */
 function describe({ ok, status, words, body, servedBy }) {
   // The list keeps its answers, so this one must stay true when the shop is back.
-  if (status === 0) return t("The result is not known. Send the same request again.");
+  if (status === 0) return t("The result is not known. Press “Buy” to send the same order again.");
   if (status === 202) {
-    return t(
-      "Not finished yet. The shop continues. Send it again with the same purchase key to see the result.",
-    );
+    return t("Not finished yet. The shop continues. Press “Buy” to ask for the result.");
+  }
+  if (slug({ body }) === "purchase-in-progress") {
+    return t("Another request with this key was still running, so this one has bought nothing.");
   }
   if (!ok) return words;
   const waited = body.timings && t("{0} ms waiting for locks", body.timings.lock_wait_ms.toFixed(1));
@@ -111,10 +129,19 @@ function describe({ ok, status, words, body, servedBy }) {
     .join(" · ");
 }
 
-async function readStock() {
-  const { ok, body: event } = await ask("GET", `/v1/events/${menu.value}`, { timeoutMs: TIMEOUT_MS });
+/** Also reads the purchase again, because the shop can complete or cancel it after its answer. */
+async function refresh() {
+  const asked = shown;
+  const id = asked?.purchaseIds[0];
+  const purchase = id ? await ask("GET", `/v1/purchases/${id}`, { timeoutMs: TIMEOUT_MS }) : undefined;
+  const { ok, body: event } = await readEvent(menu.value, TIMEOUT_MS);
   find("#stock").hidden = !ok || event.id !== menu.value;
-  if (!ok) return;
+  fill(find("#ticket"), ok && purchase?.ok && asked === shown ? [drawTicket(purchase.body, event)] : []);
+  if (ok) showStock(event);
+}
+
+/** @param {import("./catalog.js").Event} event */
+function showStock(event) {
   say(
     find("#stock-words"),
     `${t("{0} of {1} left", Math.max(event.available, 0), event.capacity)} · ${money(event.price)}`,

@@ -1,5 +1,6 @@
 // The events of the views "Buy" and "Audit": their menu, which grows page by page, and the form for a new
-// one. A link can name the first choice. That event is read by its id, however old it is.
+// one. A link can name the first choice. That event is read by its id, however old it is. Without a
+// link, the first choice has free seats, and belongs to no experiment.
 
 import { ask, freshKey } from "../api.js";
 import { DIGITS } from "../currencies.js";
@@ -7,10 +8,11 @@ import { make, say } from "../dom.js";
 import { readPrice } from "../price.js";
 import { fill, find, whileShown } from "../view.js";
 import { t } from "../words.js";
+import { EXAMPLE, experimentOf, isListed, readEvent, readRounds, timeOf, titleOf } from "./catalog.js";
 import { onSubmit } from "./forms.js";
 import { sayWhy } from "./notice.js";
 
-/** @typedef {{ id: string, name: string, capacity: number, created_at: string }} Event */
+/** @typedef {import("./catalog.js").Event} Event */
 
 const RETRY_MS = 2000;
 export const menu = /** @type {HTMLSelectElement} */ (find("#events"));
@@ -21,17 +23,18 @@ const events = new Map();
 let next;
 /** @type {Set<string>} The ids of all pages so far. */
 const listed = new Set();
+/** @type {import("./rounds.js").Round[]} */
+let rounds = [];
 let mustRetry = false;
 let newId = freshKey();
 
 const inAddress = () => new URLSearchParams(location.search).get("event") ?? "";
-/** The id of the chosen event. The shop may have no such event. */
+/** The id of the event that the user has chosen, or has bought from. The shop may have no such event. */
 export let chosen = inAddress();
 
 export function start() {
   menu.addEventListener("change", () => {
-    chosen = menu.value;
-    writeAddress();
+    keepChoice();
     say(find("#event-notice"), "");
     find("#create-box").removeAttribute("open");
     draw();
@@ -51,6 +54,12 @@ export function start() {
   whileShown(document.body, RETRY_MS, async () => mustRetry && refresh());
 }
 
+/** From now on, only the user changes the menu's event. */
+export function keepChoice() {
+  chosen = menu.value;
+  writeAddress();
+}
+
 /**
  * Keeps the choice for a reload. The Back button changes only the view, because the purchase key belongs to
  * this event.
@@ -61,15 +70,20 @@ function writeAddress() {
   history.replaceState(null, "", address);
 }
 
-/** Reads the newest events. Chooses the event of the address, or else the newest one. */
+/** Reads the newest events. Shows the event of the address, or else suggests one. */
 export async function refresh() {
+  rounds = await readRounds();
   mustRetry = !(await readPage());
-  if (mustRetry || menu.value) return;
-  const id = chosen || [...events.keys()][0];
-  if (!id) return find("#create-box").setAttribute("open", "");
-  const { ok, status, body, words } = await ask("GET", `/v1/events/${encodeURIComponent(id)}`);
-  if (menu.value) return;
-  if (ok) return choose(body);
+  if (mustRetry || events.has(chosen)) return;
+  const id = chosen || EXAMPLE.id;
+  const { ok, status, body, words } = await readEvent(id);
+  if (events.has(chosen)) return;
+  if (ok) {
+    events.set(id, body);
+    draw();
+    if (!menu.value) find("#create-box").setAttribute("open", "");
+    return;
+  }
   mustRetry = status === 0 || status >= 500;
   sayWhy(find("#event-notice"), {
     status,
@@ -82,8 +96,7 @@ async function readPage(after) {
   const { ok, status, body, words } = await ask("GET", after ? `/v1/events?after=${after}` : "/v1/events");
   sayWhy(find("#event-notice"), { status, words });
   if (!ok) return false;
-  // Rounds create more events for repeated requests. Hide them.
-  for (const event of body.events) if (!/^(storm|probe)-/.test(event.id)) events.set(event.id, event);
+  for (const event of body.events.filter(isListed)) events.set(event.id, event);
   // If the newest page joins the earlier ones, "Older events" continues behind those.
   if (after || !listed.has(body.events.at(-1)?.id)) next = body.next;
   for (const { id } of body.events) listed.add(id);
@@ -119,30 +132,22 @@ function choose(event) {
 
 function draw(id = chosen) {
   const all = [...events.values()].sort((a, b) => Date.parse(b.created_at) - Date.parse(a.created_at));
-  const none = events.has(id)
-    ? []
-    : [
-        make(
-          "option",
-          { value: "" },
-          t(all.length || next ? "Choose an event" : "No events yet. Create one."),
-        ),
-      ];
-  const options = () =>
-    all.map((event) =>
-      make("option", { value: event.id }, `${titleOf(event)} · ${event.capacity} ${t("seats")}`),
-    );
-  fill(menu, [...none, ...options()]);
-  fill(find("#audit-events"), options());
-  menu.value = events.has(id) ? id : "";
+  const onSale = all.filter((event) => !experimentOf(event));
+  const experiments = all.filter(experimentOf).map(optionOf);
+  const shown = id ? events.get(id) : onSale.find(({ available, oversold }) => available > 0 && !oversold);
+  fill(menu, [
+    ...(shown ? [] : [make("option", { value: "" }, t("Choose an event"))]),
+    ...onSale.map(optionOf),
+    ...(experiments.length ? [make("optgroup", { label: t("Events of experiments") }, ...experiments)] : []),
+  ]);
+  fill(find("#audit-events"), all.filter((event) => event !== EXAMPLE).map(optionOf));
+  menu.value = shown?.id ?? "";
   find("#older-events").hidden = !next;
 }
 
-/**
- * Translates the names that the shop has chosen. Those of users stay as they are.
- * @type {(event: Event) => string}
- */
-function titleOf({ id, name }) {
-  if (id.startsWith("scene-") && name === "Step by step") return t(name);
-  return /^round\d/.test(id) ? name.replace(/^Round/, t("Round")) : name;
+/** @type {(event: Event) => HTMLElement} */
+function optionOf(event) {
+  const parts = [titleOf(event, rounds), event.capacity === 1 ? t("1 seat") : t("{0} seats", event.capacity)];
+  if (experimentOf(event)) parts.push(timeOf(event));
+  return make("option", { value: event.id }, parts.join(" · "));
 }

@@ -29,6 +29,10 @@ export async function oneBuyer(watch, tell, cleared) {
  * @param {AbortSignal} cleared
  */
 export async function isolateLeader(watch, tell, cleared) {
+  const [isolated] = faults.isolated();
+  if (isolated) {
+    return tell(t("Reconnect member {0} first, so that a majority remains without the leader.", isolated));
+  }
   const eventId = await createEvent();
   if (!eventId) return;
   tell(await watch.during(eventId, "Ana", () => buy("Ana", eventId, "unique", cleared)));

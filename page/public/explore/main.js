@@ -6,7 +6,7 @@ import "./spanish.js";
 import { refuseSeparators, switchTheme } from "../dom.js";
 import * as faults from "../faults.js";
 import * as seats from "../stage.js";
-import { find, whileShown } from "../view.js";
+import { find, joinDoubleClicks, whileShown } from "../view.js";
 import { translate } from "../words.js";
 import { followZoom } from "../zoom.js";
 import * as audit from "./audit.js";
@@ -36,7 +36,7 @@ function showView() {
   if (showsFaults()) faults.refresh();
   seats.showPanel();
   if (hash === "#sale" || hash === "#audit") events.refresh();
-  if (hash === "#audit") audit.run();
+  audit.followView(hash);
 }
 
 /** Enlarged text has no room in two columns. */
@@ -55,6 +55,7 @@ translate();
 switchTheme();
 reflowWhenZoomed();
 refuseSeparators();
+joinDoubleClicks();
 explainRefusals();
 for (const part of [faults, distance, money, log, steps, events, buy, audit, seats]) part.start();
 // The line of states shows isolated and distant nodes in every view, so it must learn when they are back.

@@ -45,6 +45,10 @@ Object.assign(SPANISH, {
   "Buyers without a ticket or a refusal: {0}.": "Compradores sin boleto ni rechazo: {0}.",
   "From an earlier round.": "De una ronda anterior.",
   "This strategy is not available.": "Esta estrategia no está disponible.",
+  "Without a lock, the shop sold {0} tickets instead of {1}.":
+    "Sin bloqueo, se vendieron {0} boletos en vez de {1}.",
+  "Why does it happen?": "¿Por qué ocurre?",
+  "The same race about money": "La misma carrera con dinero",
   // the scoreboard
   "No round yet. Send the buyers, or start a round from a shell.":
     "Aún no hay rondas. Envía a los compradores o inicia una ronda desde la terminal.",
@@ -125,9 +129,6 @@ Object.assign(SPANISH, {
   // the views "Buy", "Locks" and "Audit"
   "Skip the menu": "Saltar el menú",
   "What does the shop answer to a purchase?": "¿Qué responde la tienda a una compra?",
-  "A retry has the same purchase key, so the shop can recognize it.":
-    "Un reintento lleva la misma clave de compra, para que la tienda lo reconozca.",
-  "Enter the id of an event.": "Escribe el id de un evento.",
   "Who holds a lock, and who waits?": "¿Quién tiene un bloqueo y quién espera?",
   "A lock has one holder at a time. Each new holder gets a higher token.":
     "Un bloqueo tiene un solo dueño a la vez. Cada nuevo dueño recibe un token mayor.",
@@ -145,11 +146,9 @@ Object.assign(SPANISH, {
   "Status": "Estado",
   "Page": "Página",
   "Event on sale": "Evento en venta",
-  "No events yet. Create one.": "Aún no hay eventos. Crea uno.",
   "Choose an event": "Elige un evento",
   "Older events": "Eventos anteriores",
   "This shop has no event {0}. Choose another one.": "Esta tienda no tiene el evento {0}. Elige otro.",
-  "Round": "Ronda",
   "Gala night": "Noche de gala",
   "no limit": "sin límite",
   "Create an event": "Crear un evento",
@@ -168,19 +167,12 @@ Object.assign(SPANISH, {
   "card_lost_reply: charged, but the answer is lost": "card_lost_reply: cobrada, pero se pierde la respuesta",
   "card_flaky: the first try fails": "card_flaky: falla el primer intento",
   "card_expiring: the money cannot be taken": "card_expiring: no se puede cobrar",
-  "Purchase key (Idempotency-Key)": "Clave de compra (Idempotency-Key)",
-  "New purchase key": "Nueva clave de compra",
-  "Send again with the same purchase key": "Enviar otra vez con la misma clave de compra",
   "Send 3 at once": "Enviar 3 a la vez",
-  "The result is not known. Send the same request again.":
-    "No se conoce el resultado. Envía otra vez la misma petición.",
   "purchase key {0}": "clave de compra {0}",
   "replayed": "repetida",
   "Answers": "Respuestas",
   "No answers yet.": "Aún no hay respuestas.",
   "{0} ms waiting for locks": "{0} ms esperando bloqueos",
-  "Not finished yet. The shop continues. Send it again with the same purchase key to see the result.":
-    "Aún sin terminar. La tienda continúa. Envíalo otra vez con la misma clave de compra para ver el resultado.",
   "Services": "Servicios",
   "Locks": "Bloqueos",
   "Event": "Evento",
@@ -216,6 +208,43 @@ Object.assign(SPANISH, {
   "charged, no ticket": "cobradas sin boleto",
   "ticket, no charge": "boleto sin cobro",
   "stale tokens refused": "tokens antiguos rechazados",
+  "id of another event": "id de otro evento",
+  "The buyers are still buying. The audit follows…":
+    "Los compradores siguen comprando. Después viene la auditoría…",
+  "Nothing was sold yet. Send the buyers, or buy a ticket.":
+    "Aún no se vendió nada. Envía a los compradores o compra un boleto.",
+  "Charged twice: {0}.": "Cobros dobles: {0}.",
+  "No damage.": "Sin daños.",
+  // an order and its ticket
+  "Purchase key of this order (Idempotency-Key)": "Clave de compra de este pedido (Idempotency-Key)",
+  "Buy again, as a new order": "Comprar otra vez, como pedido nuevo",
+  "Try a double click on “Buy”. Both clicks carry the order’s key, so the shop can recognize the second.":
+    "Haz doble clic en «Comprar». Ambos clics llevan la misma clave, y la tienda puede reconocerla.",
+  "the same purchase": "la misma compra",
+  "The result is not known. Press “Buy” to send the same order again.":
+    "No se conoce el resultado. Pulsa «Comprar» para enviar otra vez el mismo pedido.",
+  "Not finished yet. The shop continues. Press “Buy” to ask for the result.":
+    "Aún sin terminar. La tienda continúa. Pulsa «Comprar» para pedir el resultado.",
+  "Another request with this key was still running, so this one has bought nothing.":
+    "Otra petición con esta clave seguía en curso, así que esta no compró nada.",
+  "{0} requests, {1} purchases: without a shared lock, several read that the key was new.":
+    "{0} peticiones, {1} compras: sin un bloqueo compartido, varias leyeron que la clave era nueva.",
+  "{0} requests, one purchase: they had the same purchase key, so the shop sold only once.":
+    "{0} peticiones, una compra: llevaban la misma clave de compra, así que la tienda vendió una sola vez.",
+  "The shop repeats its first answer to this order.": "La tienda repite su primera respuesta a este pedido.",
+  "The seats are yours alone.": "Los asientos son solo tuyos.",
+  // the titles of events
+  "The last ticket": "El último boleto",
+  "Opening gala": "Gala de apertura",
+  "Events of experiments": "Eventos de experimentos",
+  "Round with “{0}” for the seats": "Ronda con «{0}» para los asientos",
+  "Sale to the phones with “{0}”": "Venta a los teléfonos con «{0}»",
+  "A sale of the talk": "Una venta de la charla",
+  "A test of the lock cluster": "Una prueba del clúster de bloqueo",
+  "A sale of a lab": "Una venta de un laboratorio",
+  "Double clicks without the lock": "Dobles clics sin bloqueo",
+  "Double clicks with the lock": "Dobles clics con bloqueo",
+  "1 seat": "1 asiento",
   // strategies
   "none: no protection": "none: sin protección",
   "process: a local mutex": "process: un mutex local",
@@ -250,6 +279,8 @@ Object.assign(SPANISH, {
     "El miembro {0} no puede confirmar su entrada sin mayoría.",
   "Member {0} has replaced its entry with that of the new leader.":
     "El miembro {0} sustituyó su entrada por la del nuevo líder.",
+  "Reconnect member {0} first, so that a majority remains without the leader.":
+    "Reconecta primero el miembro {0}, para que quede una mayoría sin el líder.",
   "There is no leader to isolate.": "No hay líder que aislar.",
   "Then member {0} was isolated.": "Luego se aisló el miembro {0}.",
   "{0} got a ticket after {1}.": "{0} compró en {1}.",

@@ -1,0 +1,119 @@
+// Reads the shop's events, tells those of experiments from those of users, and gives each a title.
+//
+// Each experiment creates its own events, and only their ids and names say so.
+
+import { ask } from "../api.js";
+import { STRATEGIES } from "../strategy-list.js";
+import { sideBySide } from "../verdicts.js";
+import { LANGUAGE, t } from "../words.js";
+
+/**
+ * @typedef {import("./rounds.js").Round} Round
+ * @typedef {Record<"capacity" | "available" | "held" | "sold" | "oversold" | "returned", number> & {
+ *   id: string,
+ *   name: string,
+ *   price: import("../price.js").Money,
+ *   created_at: string,
+ * }} Event
+ */
+
+/** @type {Event} The front door creates this event with its first purchase, which needs no token. */
+export const EXAMPLE = {
+  id: "example-gala",
+  name: "Opening gala",
+  capacity: 100,
+  available: 100,
+  held: 0,
+  sold: 0,
+  oversold: 0,
+  returned: 0,
+  price: { amount_minor: 4900, currency: "EUR" },
+  created_at: new Date(0).toISOString(),
+};
+const EXAMPLE_NAMES = [EXAMPLE.name, "The last ticket"];
+
+/** Each pattern is for the id and the name of an event, with a space between them. */
+const EXPERIMENTS = [
+  { pattern: /^round\d+-\S+ Round \d+ (\S+) /, title: "Round with “{0}” for the seats" },
+  { pattern: /^room-(\S+)-\w+ Last Ticket$/, title: "Sale to the phones with “{0}”" },
+  { pattern: /^scene-\S+ Step by step$/, title: "Step by step" },
+  { pattern: /^talk-\w+ Last Ticket$/, title: "A sale of the talk" },
+  { pattern: /^gala-[\da-f]{3}([\da-f]{5})? Gala$/, title: "A test of the lock cluster", hasNoRace: true },
+  { pattern: /^lab-\S+ Gala$/, title: "A sale of a lab" },
+];
+/** @type {Record<string, string[] | undefined>} For rounds in which each buyer clicks once, or twice. */
+const SIDES = {
+  none: ["Without the lock", "Double clicks without the lock"],
+  raft: ["With the lock", "Double clicks with the lock"],
+};
+
+/** @param {Event} event */
+export const experimentOf = ({ id, name }) =>
+  EXPERIMENTS.find(({ pattern }) => pattern.test(`${id} ${name}`));
+
+/** @type {(event: Event) => boolean} Rounds create more events for repeated requests. No list shows them. */
+export const isListed = ({ id }) => !/^(storm|probe)-/.test(id);
+
+/** @param {Event} event */
+export const timeOf = (event) => new Date(event.created_at).toLocaleTimeString(LANGUAGE);
+
+/** @type {() => Promise<Round[]>} The newest first. The front door forgets them when it restarts. */
+export const readRounds = async () => (await ask("GET", "/v1/rounds")).body?.rounds ?? [];
+
+/**
+ * Reads an event. Until its first purchase, the example is read as an event with only free seats.
+ * @param {string} id
+ * @param {number} [timeoutMs]
+ * @returns {Promise<{ ok: boolean, status: number, words: string, body: Event }>}
+ */
+export async function readEvent(id, timeoutMs) {
+  if (id !== EXAMPLE.id) return ask("GET", `/v1/events/${encodeURIComponent(id)}`, { timeoutMs });
+  // Unlike the event's own route, the list does not fill the browser's console with the error 404.
+  const answer = await ask("GET", `/v1/events?prefix=${id}`, { timeoutMs });
+  /** @type {Event[]} */
+  const found = answer.body?.events ?? [];
+  return { ...answer, body: found.find((event) => event.id === id) ?? EXAMPLE };
+}
+
+/**
+ * Replaces the names that the shop has chosen. Those of users stay as they are.
+ * @type {(event: Event, rounds: Round[]) => string}
+ */
+export function titleOf(event, rounds) {
+  const { id, name } = event;
+  const experiment = experimentOf(event);
+  if (!experiment) return id.startsWith("example-") && EXAMPLE_NAMES.includes(name) ? t(name) : name;
+  const request = rounds.find((round) => round.event_id === id)?.request;
+  const side = request && SIDES[testedIn(request)]?.[(request.clicks ?? 1) - 1];
+  return t(side ?? experiment.title, experiment.pattern.exec(`${id} ${name}`)?.[1]);
+}
+
+/**
+ * Returns the events of the last experiment that had buyers: both sides, if it compares two.
+ * @type {(newestFirst: Event[], rounds: Round[]) => Event[]}
+ */
+export function lastExperiment(newestFirst, rounds) {
+  const roundOf = (/** @type {Event} */ { id }) => rounds.find((round) => round.event_id === id);
+  const sales = newestFirst.filter((it) => experimentOf(it) && (it.sold || it.held || roundOf(it)));
+  // A sale without a race would pass, and hide the damage that "Seats" still shows.
+  const races = sales.filter((event) => !experimentOf(event)?.hasNoRace);
+  const events = races.length ? races : sales.slice(0, 1);
+  const [last, before] = events;
+  if (!last) return [];
+  if (roundOf(last)) {
+    const sides = sideBySide(events.flatMap((event) => roundOf(event) ?? []).reverse(), sideOf);
+    return sides.flatMap((side) => events.filter(({ id }) => id === side?.event_id));
+  }
+  const isPair = before && experimentOf(before) === experimentOf(last) && before.capacity === last.capacity;
+  return isPair ? [before, last] : [last];
+}
+
+/**
+ * Returns the strategy that a round tests: with double clicks, that of the money.
+ * @param {import("../verdicts.js").Protection & { clicks?: number }} request
+ */
+const testedIn = ({ clicks = 1, strategy, charge_strategy: ofMoney }) => (clicks > 1 && ofMoney) || strategy;
+
+/** @type {(request: import("../verdicts.js").Protection) => number} Unsafe strategies are on the left. */
+const sideOf = (request) =>
+  STRATEGIES.some(({ name, isSafe }) => name === testedIn(request) && !isSafe) ? 0 : 1;
