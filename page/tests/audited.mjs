@@ -31,6 +31,15 @@ export async function checkLane(shop, page, strategy) {
   return audit;
 }
 
+/** Presses the button of the first slide, and checks both halls. Returns the audit of the left one. */
+export async function showRace(shop, page, click = () => page.click("#show-race")) {
+  await click();
+  await page.waitForURL(/\/explore.*#seats$/);
+  await shows(page, ".lane[aria-label=raft] [data-look=good] [data-audit=sold]", 10);
+  await checkLane(shop, page, "raft");
+  return checkLane(shop, page, "none");
+}
+
 /** Checks that "Seats" has no result. */
 export async function checkEmpty(page) {
   await shows(page, ".lane :is(.finding, .count, .taken, .shared)", ["Not run yet", "?", "Not run yet", "?"]);

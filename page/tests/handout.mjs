@@ -25,10 +25,10 @@ const WORDS = {
     part: (number, all) => `Part ${number} of ${all}`,
     frames: {
       "opening 0": {
-        "#picture .t20": "",
+        "#key span": "Start",
         "#line": "This is a recording. Reading it takes ten minutes.",
         "#explanation":
-          "Ana and Ben click “Buy” on the last seat at the same moment. We will see what goes wrong, and how to prevent it. These pages were recorded from a real shop. When a page asks a question, guess before you turn to the next one. In your own shop, the same slides run live, and some numbers will differ.",
+          "Ana and Ben click “Buy” on the last ticket at the same moment. We will see what goes wrong, and how to prevent it. These pages were recorded from a real shop. When a page asks a question, guess before you turn to the next one. In your own shop, the same slides run live, and some numbers will differ.",
       },
       "race 4": { "#key span": "Let the room buy" },
       "room 2": {
@@ -38,7 +38,6 @@ const WORDS = {
       },
       "transaction 4": { "#picture .source": "Measured on PostgreSQL by lab 13" },
       "closing 1": {
-        "#picture .t28": "“Explore”, at the top of the shop’s page, has all the switches.",
         "#explanation":
           "All that you have seen runs on one computer. Start it with “cargo run” or “docker compose up”, and open the link that it prints.",
       },
@@ -50,10 +49,10 @@ const WORDS = {
     part: (number, all) => `Parte ${number} de ${all}`,
     frames: {
       "opening 0": {
-        "#picture .t20": "",
+        "#key span": "Empezar",
         "#line": "Esto es una grabación. Se lee en diez minutos.",
         "#explanation":
-          "Ana y Ben pulsan «Comprar» en el último asiento al mismo tiempo. Veremos qué sale mal y cómo evitarlo. Estas páginas se grabaron con una tienda real. Ante cada pregunta, adivina antes de pasar la página. En tu tienda, la charla funciona en vivo, y algunos números serán distintos.",
+          "Ana y Ben pulsan «Comprar» en el último boleto al mismo tiempo. Veremos qué sale mal y cómo evitarlo. Estas páginas se grabaron con una tienda real. Ante cada pregunta, adivina antes de pasar la página. En tu tienda, la charla funciona en vivo, y algunos números serán distintos.",
       },
       "room 2": {
         "#line": "Varios invitados compraron el mismo asiento.",
@@ -62,7 +61,6 @@ const WORDS = {
       },
       "transaction 4": { "#picture .source": "Medido en PostgreSQL (laboratorio 13)" },
       "closing 1": {
-        "#picture .t28": "«Explorar», en la página de la tienda, tiene todos los controles.",
         "#explanation":
           "Todo lo que viste funciona en una sola computadora. Inícialo con «cargo run» o «docker compose up», y abre el enlace que aparece.",
       },
@@ -74,7 +72,9 @@ const WORDS = {
 function copySlide({ heading, texts, isFirst }) {
   const slide = document.querySelector("#slide").cloneNode(true);
   slide.className = document.body.className;
-  slide.querySelector("noscript").remove();
+  for (const part of slide.querySelectorAll("noscript, #show-race")) part.remove();
+  // The reader's shop has the default port.
+  for (const link of slide.querySelectorAll("#picture a")) link.port = "8080";
   slide.querySelector("#menu").outerHTML =
     `<p class="recording">${heading.map((words) => `<span>${words}</span>`).join("")}</p>`;
   slide.querySelector("#explanation").hidden = false;

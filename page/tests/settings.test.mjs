@@ -82,7 +82,7 @@ test("the reader's settings", (t) =>
       ]) {
         await page.emulateMedia({ forcedColors: "active", colorScheme });
         await play(page, beat);
-        const words = page.locator("#picture text").getByText(/^(Ana|no lock|One seat.*)$/);
+        const words = page.locator("#picture text").getByText(/^(Ana|no lock|One ticket.*)$/);
         for (const word of await words.all()) {
           assert((await contrastOf(word)) > 120, await word.textContent());
         }

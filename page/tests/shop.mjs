@@ -51,7 +51,7 @@ export class Shop {
   /** Uses a shop that is running, and leaves it running. */
   static at = (url, token) => Object.assign(new Shop(), { url: new URL(url).origin, token });
 
-  /** With `makesToken`, the shop gets no token. */
+  /** With `makesToken`, the shop gets no token. It then needs one only if it is open to the network. */
   static async start({ flags = [], makesToken = false } = {}) {
     const shop = Object.assign(new Shop(), { makesToken });
     let port = await reservePorts();

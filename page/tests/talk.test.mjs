@@ -7,6 +7,7 @@ import test from "node:test";
 import { TICKETS } from "../public/talk/isolation-table.js";
 import en from "../public/talk/script/en.js";
 import es from "../public/talk/script/es.js";
+import { showRace } from "./audited.mjs";
 import { PHONE, PROJECTOR, shows, withShop } from "./browser.mjs";
 import { checkSpanish } from "./english.mjs";
 import { checkAccessibility, checkLayout } from "./layout.mjs";
@@ -204,6 +205,20 @@ test("both languages have the same beats, frames and options", () => {
   const form = (script) => JSON.stringify(script, (_, value) => (typeof value === "string" ? "" : value));
   assert.equal(form(es), form(en));
 });
+
+test("one click on the first slide shows both halls, and a visitor learns how to get the link", () =>
+  withShop(async ({ shop, visit }) => {
+    const before = await shop.rounds();
+    const page = await visit("/");
+    await shows(page, "#line", /link “for the presenter”.*“docker compose restart boxoffice”/);
+    assert(await page.isDisabled("#show-race"));
+    await checkLayout(page, "first-without-link");
+    await page.goto(`/#token=${shop.token}`);
+    await shows(page, "#line", en.opening.frames[0].line);
+    assert.deepEqual(await shop.rounds(), before);
+    await showRace(shop, page);
+    await shop.call("DELETE", "/v1/stage");
+  }));
 
 // One shop can give only one talk at a time.
 test("the talk", { concurrency: !process.env.SHOP_URL }, (t) =>

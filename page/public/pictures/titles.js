@@ -1,5 +1,6 @@
 // The pictures of the first and the last slide.
 
+import { make } from "../dom.js";
 import { t } from "../words.js";
 import { box, group, icon, line, moved, picture, shape, text, widthOf } from "./draw.js";
 import { fitted } from "./fit.js";
@@ -7,6 +8,8 @@ import { fitted } from "./fit.js";
 /** @typedef {import("../invitation.js").Invitation} Invitation */
 
 const ADDRESS_WIDTH = 330;
+/** A narrower frame, so that the picture is larger on a phone. */
+const WITHOUT_INVITATION = [250, 120, 780, 510];
 
 /**
  * Draws Ana, Ben and the last seat, and the ticket with which phones join.
@@ -14,8 +17,9 @@ const ADDRESS_WIDTH = 330;
  * @param {number} phones how many have joined
  */
 export function drawLobby(invitation, phones) {
-  const words = t("One seat. Two buyers. The same instant.");
+  const words = t("One ticket. Two buyers. The same instant.");
   const invites = invitation.isReachable;
+  const middle = invites ? 434 : 640;
   /** @type {(name: "ana" | "ben", x: number, words: string) => SVGElement} */
   const buyer = (name, x, words) =>
     moved(
@@ -27,21 +31,23 @@ export function drawLobby(invitation, phones) {
       icon(name, 0, 558, 3.6),
       text(0, 600, `t32 bold middle ${name}`, words),
     );
-  return picture(`${words} ${t("Phones: {0}", phones)}`, [
-    text(64, 178, "t32 bold soft", words),
-    moved(
-      invites ? 434 : 640,
-      0,
-      shape("path", { d: "M-44 216h88l126 346H-170z", class: "well dim" }),
-      shape("ellipse", { cy: 562, rx: 170, ry: 30, class: "edge" }),
-      icon("seat", 0, 568, 2.6),
-      buyer("ana", -292, "Ana"),
-      buyer("ben", 292, "Ben"),
-    ),
-    invites
-      ? moved(856, 140, drawInvitation(invitation, phones))
-      : text(1216, 176, "t20 end soft", t("Phones can play along: see docs/demo.md")),
-  ]);
+  return picture(
+    `${words} ${t("Phones: {0}", phones)}`,
+    [
+      text(middle, 178, "t32 bold middle soft", words),
+      moved(
+        middle,
+        0,
+        shape("path", { d: "M-44 216h88l126 346H-170z", class: "well dim" }),
+        shape("ellipse", { cy: 562, rx: 170, ry: 30, class: "edge" }),
+        icon("seat", 0, 568, 2.6),
+        buyer("ana", -292, "Ana"),
+        buyer("ben", 292, "Ben"),
+      ),
+      invites && moved(856, 140, drawInvitation(invitation, phones)),
+    ],
+    invites ? undefined : WITHOUT_INVITATION,
+  );
 }
 
 /** @type {(invitation: Invitation, phones: number) => SVGElement} */
@@ -83,21 +89,23 @@ function breakAddress(address) {
   return lines;
 }
 
-/** @param {string[][]} rows three, with a heading and a sentence each */
-export function drawList(rows) {
-  return picture(
-    rows.flat().join(" "),
-    rows.map(([heading, sentence], at) =>
-      moved(
-        0,
-        154 + 160 * at,
-        box(64, 0, 1152, 144, "well", 20),
-        text(116, 95, "t64 bold middle soft", String(at + 1)),
-        text(172, 66, "t46 bold", heading),
-        text(172, 110, "t28", sentence),
-      ),
-    ),
+/**
+ * Draws the cards of the last slide. They are HTML, so that a visitor can follow a link and copy a command.
+ * @param {string[][]} rows three, with a heading and a sentence each
+ * @returns {HTMLElement}
+ */
+export function drawNextSteps(rows) {
+  /** @param {string[]} lines */
+  const commands = (...lines) => lines.map((line) => make("code", { translate: "no" }, line));
+  const ways = [
+    [make("a", { href: `/explore${location.search}#steps` }, t("Open “Step by step”"))],
+    commands("cargo run -- workshop", "docker compose run --rm workshop"),
+    commands("cargo run --bin loadtest -- race --help", "docker compose run --rm loadtest race --help"),
+  ];
+  const cards = rows.map(([heading, sentence], at) =>
+    make("li", {}, make("b", {}, heading), make("p", {}, sentence), make("div", {}, ...ways[at])),
   );
+  return make("ul", { class: "next-steps" }, ...cards);
 }
 
 /**

@@ -3,13 +3,14 @@
 
 import { followInvitation } from "../invitation.js";
 import { disconnect } from "../stream.js";
-import { find } from "../view.js";
+import { find, joinDoubleClicks, onPress } from "../view.js";
 import { translate } from "../words.js";
 import { fillsScreen, followZoom } from "../zoom.js";
 import { BEATS } from "./beats/index.js";
 import { PAGE, listen, setPage } from "./feed.js";
 import { onKey } from "./keys.js";
 import { Player } from "./player.js";
+import { showRace } from "./race.js";
 import { drawSlide, drawStandby } from "./slide.js";
 import * as tabs from "./tabs.js";
 
@@ -93,12 +94,14 @@ function obey(command) {
 
 function connectControls() {
   onKey(obey);
+  joinDoubleClicks();
   notes.addEventListener("message", (/** @type {MessageEvent<{ command?: Command }>} */ { data }) => {
     // If the presenting tab was closed, a key in the notes lets this tab take over.
     if (data.command && (player || !tabs.isTaken())) obey(data.command);
     adjustStream();
   });
   find("#key").addEventListener("click", () => obey("next"));
+  onPress(find("#show-race"), () => player?.leaveWith(showRace));
   find("#black").addEventListener("click", () => obey("black"));
   find("#sign-in").addEventListener("click", () => player?.connect(true));
   find("#explain").addEventListener("click", () => explain(find("#explanation").hidden));

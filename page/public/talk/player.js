@@ -33,6 +33,8 @@ export class Player {
   visit = { at: 0, frame: 0, facts: {} };
   /** False if the shop wants a token that this tab does not have. */
   mayPresent = true;
+  /** @type {{ trouble?: string } | undefined} The visitor has chosen a way out of the talk. */
+  leaving;
   /** @type {string[] | undefined} What the shop offers, once it has answered. */
   #strategies;
   #shop;
@@ -129,6 +131,22 @@ export class Player {
     this.redraw();
   }
 
+  /**
+   * Runs work that leads to another page. If it fails, the slide says why, and the key still continues.
+   * @param {(shop: Shop) => Promise<void>} work
+   */
+  leaveWith(work) {
+    const shop = this.#shop;
+    this.leaving = {};
+    const { leaving } = this;
+    this.redraw();
+    this.#enqueue(() =>
+      work(shop).catch((error) => {
+        leaving.trouble = error.message;
+      }),
+    );
+  }
+
   /** Sends no more changes to the shop, and leaves the stage as it is for the tab that continues. */
   stop() {
     this.#isStopped = true;
@@ -169,6 +187,7 @@ export class Player {
     this.#shop.isLeft = true;
     this.#shop = new Shop(this.redraw);
     this.visit = visit;
+    this.leaving = undefined;
     this.#enqueue(() => {
       this.#mustClear ||= Boolean(left.usesStage);
       return this.#clear();

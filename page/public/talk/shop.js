@@ -94,6 +94,18 @@ export class Shop {
   }
 
   /**
+   * Starts a round as soon as no other one is running.
+   * @param {object} request
+   * @returns {Promise<{ id: string, event_id: string }>}
+   */
+  startRound(request) {
+    const start = () => this.call("POST", "/v1/rounds", { ...request, retry_storm: false, probe: false });
+    return this.until(() =>
+      start().catch((error) => error.slug !== "round-running" && Promise.reject(error)),
+    );
+  }
+
+  /**
    * Buys one ticket, and waits until the purchase has ended.
    * @param {string} buyer
    * @param {string} eventId

@@ -14,13 +14,16 @@ import { feed } from "./feed.js";
  * Returns the state of the slide, and the sentence under its picture.
  * @param {Player} player
  */
-function lineOf({ visit, frame, isLive, mayPresent }) {
+function lineOf({ visit, frame, isLive, mayPresent, leaving }) {
   if (!mayPresent && (isLive || !visit.at)) {
     return [
       "locked",
-      t("To run the talk, open the link “for the presenter” that the shop has printed at its start."),
+      t(
+        "To begin, open the link “for the presenter” in the shop’s output; with Docker, “docker compose restart boxoffice” writes a new one there.",
+      ),
     ];
   }
+  if (leaving) return leaving.trouble ? ["trouble", leaving.trouble] : ["moving", t("Running…")];
   if (visit.isMoving) return ["moving", frame.meanwhile ?? frame.line];
   if (feed.isLost) return ["trouble", t("No answer. Is the shop still running?")];
   return visit.trouble ? ["trouble", visit.trouble] : ["ready", frame.line];
@@ -66,7 +69,7 @@ export function drawStandby() {
   enable(find("#key"), true);
   find("#key").hidden = false;
   for (const part of ["#corner", "#picture", "#beats"]) fill(find(part), []);
-  for (const part of ["#sign-in", "#explanation", "#black"]) find(part).hidden = true;
+  for (const part of ["#sign-in", "#show-race", "#explanation", "#black"]) find(part).hidden = true;
 }
 
 /**
@@ -87,6 +90,8 @@ export function drawSlide(player) {
   say(find("#key span"), key);
   enable(find("#key"), action !== "wait");
   find("#key").hidden = !key;
+  find("#show-race").hidden = visit.at > 0;
+  enable(find("#show-race"), state !== "locked" && state !== "moving");
   find("#sign-in").hidden = state !== "locked";
   say(find("#explanation"), notes);
   fill(

@@ -22,8 +22,8 @@ export default {
   "Present here": "Presentar aquí",
 
   // trouble
-  "To run the talk, open the link “for the presenter” that the shop has printed at its start.":
-    "Para dar la charla, abre el enlace del presentador que la tienda mostró al arrancar.",
+  "To begin, open the link “for the presenter” in the shop’s output; with Docker, “docker compose restart boxoffice” writes a new one there.":
+    "Para empezar, abre el enlace del presentador en la salida de la tienda; con Docker, «docker compose restart boxoffice» escribe allí uno nuevo.",
   "The page has failed.": "La página falló.",
   "The shop did something else than this part of the talk describes.":
     "La tienda hizo algo distinto de lo que describe esta parte de la charla.",
@@ -58,9 +58,10 @@ export default {
   "of {0}:00": "de {0}:00",
 
   // the lobby
-  "One seat. Two buyers. The same instant.": "Un asiento. Dos personas. El mismo instante.",
+  "One ticket. Two buyers. The same instant.": "Un boleto. Dos personas. El mismo instante.",
   "Buy!": "¡Comprar!",
-  "Phones can play along: see docs/demo.md": "Para usar teléfonos, lee docs/demo.md",
+  "Show me the race": "Muéstrame la carrera",
+  "Open “Step by step”": "Abrir «Paso a paso»",
   "Play along": "Participa",
   "{0} joined": "{0} en la sala",
 

@@ -40,7 +40,7 @@ import { closing, opening } from "./titles.js";
  * @typedef {object} Play what a beat does and shows
  * @property {Move<Facts>[]} moves one between each two frames. It notes what the shop has done in `facts`,
  *   which begin empty.
- * @property {(facts: Facts, frame: Frame) => SVGElement} draw
+ * @property {(facts: Facts, frame: Frame) => Element} draw
  * @property {(frame: number) => number} [retryFrom] where another try of a failed move begins; without it,
  *   the beat begins again
  * @property {(shop: import("../shop.js").Shop, facts: Facts) => Promise<unknown>} [check] throws if a fault

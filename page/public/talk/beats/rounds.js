@@ -48,10 +48,7 @@ function countInventories() {
  */
 async function play(shop, side, request) {
   // The round of a beat that the presenter has left may still run.
-  const start = () => shop.call("POST", "/v1/rounds", { ...request, retry_storm: false, probe: false });
-  const { id, event_id: eventId } = await shop.until(() =>
-    start().catch((error) => error.slug !== "round-running" && Promise.reject(error)),
-  );
+  const { id, event_id: eventId } = await shop.startRound(request);
   side.eventId = eventId;
   const { result } = await shop.until(async () => {
     const round = await shop.call("GET", `/v1/rounds/${id}`);

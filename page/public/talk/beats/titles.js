@@ -1,7 +1,7 @@
 // The first and the last beat. They change nothing in the shop.
 
 import { invitation } from "../../invitation.js";
-import { drawAdvice, drawList, drawLobby } from "../../pictures/titles.js";
+import { drawAdvice, drawLobby, drawNextSteps } from "../../pictures/titles.js";
 import { feed } from "../feed.js";
 
 /** @type {import("./index.js").Play<{}>} */
@@ -11,5 +11,5 @@ export const opening = { isDark: true, moves: [], draw: () => drawLobby(invitati
 export const closing = {
   isDark: true,
   moves: [],
-  draw: (_, { list = [], key }) => (key ? drawAdvice(list) : drawList(list)),
+  draw: (_, { list = [], key }) => (key ? drawAdvice(list) : drawNextSteps(list)),
 };

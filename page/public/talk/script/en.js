@@ -6,18 +6,18 @@ const LATE_WRITE = ["Yes, it is refused", "No, the seat is sold twice"];
 export default {
   "opening": {
     entry: "",
-    question: "Who gets it, and who pays?",
+    question: "Last Ticket: who gets it, and who pays?",
     minutes: 0,
     frames: [
       {
-        line: "On your own? The tour takes ten minutes.",
+        line: "See a real ticket shop sell its seats twice, and what prevents it.",
         notes:
-          "Ana and Ben click “Buy” on the last seat at the same moment. We will see what goes wrong, and how to prevent it. Nothing is acted: a real shop runs behind this page. Press → or Space to continue, and ← to go back.",
+          "Ana and Ben click “Buy” on the last ticket at the same moment. Nothing is acted: a real shop runs behind this page. The race shows in a few seconds what goes wrong, and the tour explains it. Press → or Space for each step of the tour, and ← to go back.",
       },
     ],
   },
   "purchase": {
-    entry: "Start",
+    entry: "Take the ten-minute tour",
     question: "What happens when Ana clicks “Buy”?",
     minutes: 2,
     frames: [
@@ -247,9 +247,9 @@ export default {
           "On each red card, the second click read before the first had written. So two clicks became two purchases. Now checkout takes a lock on the purchase key first.",
       },
       {
-        line: "It is the same race, and the same lock stops it.",
+        line: "Two things stop it: one key, and a lock on that key.",
         notes:
-          "The second click waits for the lock, and then finds the first purchase. Look for this pattern in your own code: read, decide, write.",
+          "It is the same race as for the seats: read, decide, write. But this is another lock, named after the purchase key. The second click waits for it, and then finds the first purchase. That works only because both clicks carry one key. With a new key for each click, Ana would pay twice under any lock.",
       },
     ],
   },
@@ -321,9 +321,9 @@ export default {
       },
       {
         question: "And if the late write comes first?",
-        line: "The token stops one order, and the version the other.",
+        line: "The row’s version stops the second write, in any order.",
         notes:
-          "The row also has a version, which each write raises by one. Ben's write demands the version that he has read, so it is refused. In this shop, the version alone would stop both orders. The token also protects a write that has read nothing before.",
+          "Each write raises the row's version by one. Ben's write demands the version that he has read, so it is refused. For the seats, the version alone would stop both orders. Then why a token? It helps where a write compares no version. Checkout and billing create new rows, so each holder there stores its token when it reads.",
       },
     ],
   },
@@ -407,7 +407,7 @@ export default {
           [
             "Few shops add a distributed lock",
             "Only if work is too long for a transaction, or programs share no database.",
-            "Each write must check the token, and the version that was read.",
+            "Each write must check the version, or a token stored with the read.",
           ],
         ],
         notes:
@@ -415,14 +415,14 @@ export default {
       },
       {
         question: "Where to go next",
-        line: "The README leads to all three.",
+        line: "Use the command for cargo, or the one for Docker.",
         list: [
-          ["Choose the order yourself", "“Explore”, at the top of this page, has all the switches."],
+          ["Choose the order yourself", "In “Explore”, you decide whether Ana or Ben takes the next step."],
           ["Fix a race in your own language", "The workshop has short labs and seven exercises."],
           ["Test your own shop", "The load test sends concurrent buyers, and counts the tickets."],
         ],
         notes:
-          "All that you have seen runs on one computer. To continue, run “cargo run -- lab 1”, or read docs/your-service.md.",
+          "All that you have seen runs on one computer. Type the commands in a second terminal, in the folder of the project. For a single lab, run “cargo run -- lab 1”, or read docs/your-service.md to test your shop.",
       },
     ],
   },

@@ -6,18 +6,18 @@ const LATE_WRITE = ["Sí, se rechaza", "No, se vende dos veces"];
 export default {
   "opening": {
     entry: "",
-    question: "¿Quién lo consigue y quién paga?",
+    question: "Last Ticket: ¿quién lo consigue y quién paga?",
     minutes: 0,
     frames: [
       {
-        line: "¿Por tu cuenta? El recorrido dura diez minutos.",
+        line: "Mira cómo una tienda real vende sus asientos dos veces, y qué lo evita.",
         notes:
-          "Ana y Ben pulsan «Comprar» en el último asiento al mismo tiempo. Veremos qué sale mal y cómo evitarlo. Nada es fingido: detrás de esta página funciona una tienda real. Pulsa → o la barra espaciadora para seguir, y ← para volver.",
+          "Ana y Ben pulsan «Comprar» en el último boleto al mismo tiempo. Nada es fingido: detrás de esta página funciona una tienda real. La carrera muestra en segundos qué sale mal, y el recorrido lo explica. Pulsa → o la barra espaciadora para cada paso del recorrido, y ← para volver.",
       },
     ],
   },
   "purchase": {
-    entry: "Empezar",
+    entry: "Recorrido de 10 minutos",
     question: "¿Qué pasa cuando Ana pulsa «Comprar»?",
     minutes: 2,
     frames: [
@@ -247,9 +247,9 @@ export default {
           "En cada tarjeta roja, el segundo clic leyó antes de que el primero escribiera. Así, dos clics se volvieron dos compras. Ahora caja toma primero un bloqueo sobre la clave de compra.",
       },
       {
-        line: "Es la misma carrera, y el mismo bloqueo la evita.",
+        line: "Lo evitan dos cosas: una sola clave y su bloqueo.",
         notes:
-          "El segundo clic espera el bloqueo, y después encuentra la primera compra. Busca este patrón en tu propio código: leer, decidir, escribir.",
+          "Es la misma carrera de los asientos: leer, decidir, escribir. Pero este es otro bloqueo, el de la clave de compra. El segundo clic lo espera, y después encuentra la primera compra. Solo funciona porque ambos clics llevan la misma clave. Con una clave nueva por clic, Ana pagaría dos veces con cualquier bloqueo.",
       },
     ],
   },
@@ -321,9 +321,9 @@ export default {
       },
       {
         question: "¿Y si la escritura tardía llega primero?",
-        line: "El token detiene un orden, y la versión el otro.",
+        line: "La versión de la fila protege en ambos órdenes.",
         notes:
-          "La fila también tiene una versión, que sube con cada escritura. La escritura de Ben exige la versión que él leyó, y por eso se rechaza. En esta tienda, la versión sola detendría ambos órdenes. El token protege también una escritura sin lectura previa.",
+          "Cada escritura sube la versión de la fila. La de Ben exige la versión que él leyó, y se rechaza. Para los asientos bastaría la versión. ¿Para qué sirve entonces el token? Ayuda donde una escritura no compara versiones. Caja y cobros crean filas nuevas, así que allí cada dueño del bloqueo guarda su token al leer.",
       },
     ],
   },
@@ -407,7 +407,7 @@ export default {
           [
             "Rara vez: añade un bloqueo distribuido",
             "Si el trabajo es largo para una transacción, o no hay base de datos común.",
-            "Cada escritura debe comprobar el token y la versión leída.",
+            "Cada escritura debe comprobar la versión, o un token guardado al leer.",
           ],
         ],
         notes:
@@ -415,14 +415,14 @@ export default {
       },
       {
         question: "Por dónde seguir",
-        line: "El README lleva a los tres.",
+        line: "Usa el comando de cargo, o el de Docker.",
         list: [
-          ["Elige tú el orden", "«Explorar», arriba en esta página, tiene todos los controles."],
+          ["Elige tú el orden", "En «Explorar», tú decides si avanza Ana o Ben."],
           ["Arregla una carrera en tu lenguaje", "El taller tiene laboratorios breves y siete ejercicios."],
           ["Prueba tu propia tienda", "La prueba de carga envía compradores a la vez y cuenta los boletos."],
         ],
         notes:
-          "Todo lo que viste funciona en una sola computadora. Para seguir, ejecuta «cargo run -- lab 1» o lee docs/your-service.md.",
+          "Todo lo que viste funciona en una sola computadora. Escribe los comandos en otra terminal, en la carpeta del proyecto. Para un solo laboratorio, ejecuta «cargo run -- lab 1», o lee docs/your-service.md para probar tu tienda.",
       },
     ],
   },
