@@ -20,10 +20,13 @@ const STARTED: &str = "process_start_time_seconds";
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct LockPrice {
     /// In the queue for the lock.
+    #[serde(serialize_with = "ticketing_types::milliseconds::rounded")]
     pub waiting: f64,
     /// With the lock: reading and writing the stock.
+    #[serde(serialize_with = "ticketing_types::milliseconds::rounded")]
     pub holding: f64,
     /// Until the lock is free again.
+    #[serde(serialize_with = "ticketing_types::milliseconds::rounded")]
     pub releasing: f64,
 }
 

@@ -1,6 +1,7 @@
 //! Percentiles and medians by nearest rank: each result is one of the measured values.
 
 use serde::{Deserialize, Serialize};
+use ticketing_types::milliseconds::{rounded, rounded_or_null};
 use utoipa::ToSchema;
 
 /// Durations in milliseconds: half of the values are below `p50`, 95 of 100 below `p95`, 99 of 100 below
@@ -8,9 +9,13 @@ use utoipa::ToSchema;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[expect(missing_docs, reason = "explained above")]
 pub struct Percentiles {
+    #[serde(serialize_with = "rounded")]
     pub p50: f64,
+    #[serde(serialize_with = "rounded")]
     pub p95: f64,
+    #[serde(serialize_with = "rounded")]
     pub p99: f64,
+    #[serde(serialize_with = "rounded")]
     pub max: f64,
 }
 
@@ -32,8 +37,11 @@ impl Percentiles {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[expect(missing_docs, reason = "explained above")]
 pub struct ServedWithin {
+    #[serde(serialize_with = "rounded_or_null")]
     pub p50: Option<f64>,
+    #[serde(serialize_with = "rounded_or_null")]
     pub p95: Option<f64>,
+    #[serde(serialize_with = "rounded_or_null")]
     pub p99: Option<f64>,
 }
 

@@ -1,6 +1,6 @@
 //! [`Problem`]: the body of every error response (RFC 9457).
 //!
-//! `{type: "/problems/<slug>", title, status, detail, instance}`, and more members for some slugs: `errors`,
+//! `{title, detail, status, type: "/problems/<slug>", instance}`, and more members for some slugs: `errors`,
 //! `lines`, `known`. Programs read the slug, people read the detail. The cause (an SQL error, for example) is
 //! logged and never sent.
 //!
@@ -10,12 +10,11 @@
 use std::{borrow::Cow, ops::Deref, time::Duration};
 
 use axum::{
-    Json,
     body::Body,
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
-use serde::Serialize;
+use serde::{Serialize, Serializer as _};
 use serde_json::{Map, Value};
 
 /// The media type of a problem.
@@ -23,6 +22,9 @@ pub const MEDIA_TYPE: &str = "application/problem+json";
 
 /// The member that is `true` in a [`Failure::Permanent`].
 pub const PERMANENT: &str = "permanent";
+
+/// The members with which a body begins. A person who reads it in a terminal first learns what has happened.
+const FIRST_MEMBERS: [&str; 4] = ["title", "detail", "status", "type"];
 
 /// An error response, to send or received. Boxed, because it is the `Err` of many functions.
 #[derive(Debug, Clone, PartialEq)]
@@ -243,8 +245,17 @@ impl Problem {
         problem
     }
 
-    /// Returns the JSON body.
+    /// Returns the JSON body. A `Value` sorts its members by name, so send [`Self::to_body`].
     pub fn to_json(&self) -> Value {
+        Value::Object(self.members())
+    }
+
+    /// Returns the JSON body as it is sent: it begins with `title` and `detail`.
+    pub fn to_body(&self) -> String {
+        body_of(&self.members())
+    }
+
+    fn members(&self) -> Map<String, Value> {
         // Standard members last, so that no other member replaces one.
         let mut members = self.extensions.clone();
         members.insert("type".into(), format!("/problems/{}", self.slug).into());
@@ -256,8 +267,17 @@ impl Problem {
         if let Some(instance) = &self.instance {
             members.insert("instance".into(), instance.as_str().into());
         }
-        Value::Object(members)
+        members
     }
+}
+
+/// Writes the members of a problem as JSON, beginning with `title` and `detail`.
+pub fn body_of(members: &Map<String, Value>) -> String {
+    let first = FIRST_MEMBERS.iter().filter_map(|name| members.get_key_value(*name));
+    let others = members.iter().filter(|(name, _)| !FIRST_MEMBERS.contains(&name.as_str()));
+    let mut json = serde_json::Serializer::new(Vec::new());
+    json.collect_map(first.chain(others)).expect("members are plain data with string keys");
+    String::from_utf8(json.into_inner()).expect("JSON is UTF-8")
 }
 
 /// "sold-out" → "Sold out".
@@ -284,7 +304,7 @@ impl std::error::Error for Problem {}
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
-        let mut response = (self.status, Json(self.to_json())).into_response();
+        let mut response = (self.status, self.to_body()).into_response();
         let headers = response.headers_mut();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
         if let Some(wait) = self.retry_after {
@@ -304,7 +324,7 @@ impl IntoResponse for Problem {
 pub(crate) fn complete(mut response: Response, path: &str) -> Response {
     match response.extensions().get::<Problem>() {
         Some(problem) if problem.instance.is_none() => {
-            let body = problem.clone().instance(path).to_json().to_string();
+            let body = problem.clone().instance(path).to_body();
             response.headers_mut().remove(header::CONTENT_LENGTH); // of the shorter text
             *response.body_mut() = Body::from(body);
             response
@@ -327,10 +347,19 @@ mod tests {
             .detail("2 wanted, 1 there")
             .instance("/v1/holds/h")
             .with("lines", [1, 2]);
-        let read = Problem::decode(sent.status, &headers(MEDIA_TYPE), sent.to_json().to_string().as_bytes());
+        let read = Problem::decode(sent.status, &headers(MEDIA_TYPE), sent.to_body().as_bytes());
         assert_eq!(read, sent);
         assert_eq!(read.member::<Vec<u8>>("lines"), Some(vec![1, 2]));
         assert_eq!(read.title, "Sold out");
+    }
+
+    #[test]
+    fn a_body_begins_with_its_title_and_detail() {
+        let problem = Problem::new(StatusCode::CONFLICT, "sold-out").with("available", 0).detail("none");
+        assert_eq!(
+            problem.to_body(),
+            r#"{"title":"Sold out","detail":"none","status":409,"type":"/problems/sold-out","available":0}"#
+        );
     }
 
     #[test]

@@ -278,10 +278,7 @@ fn close_if_stopping(response: &mut Response) {
 /// outcome is unknown.
 async fn refuse(mut stream: TcpStream) -> io::Result<()> {
     let problem = Problem::outcome_unknown();
-    let body = problem
-        .detail("this port has too many connections; send the same request again")
-        .to_json()
-        .to_string();
+    let body = problem.detail("this port has too many connections; send the same request again").to_body();
     let media_type = problem::MEDIA_TYPE;
     let len = body.len();
     let response = format!(

@@ -44,12 +44,16 @@ crate::text_column!(PurchaseStatus {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PurchaseTimings {
     /// From the arrival of the request to its answer.
+    #[serde(serialize_with = "crate::milliseconds::rounded")]
     pub total_ms: f64,
     /// Waiting for inventory's lock.
+    #[serde(serialize_with = "crate::milliseconds::rounded")]
     pub lock_wait_ms: f64,
     /// Inside inventory's critical section.
+    #[serde(serialize_with = "crate::milliseconds::rounded")]
     pub section_ms: f64,
     /// Authorizing the payment.
+    #[serde(serialize_with = "crate::milliseconds::rounded")]
     pub payment_ms: f64,
     /// When inventory had read the stock for this purchase. With `written_at` it shows who overtook whom.
     #[serde(default, skip_serializing_if = "Option::is_none")]

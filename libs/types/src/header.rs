@@ -12,5 +12,7 @@ pub const CHARGE_STRATEGY: &str = "charge-strategy";
 pub const PAYMENT_KEY: &str = "payment-key";
 /// The client's key of one purchase (draft-ietf-httpapi-idempotency-key-header).
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
+/// On an answer: names the parts of its request that had no effect.
+pub const IGNORED_INPUT: &str = "ignored-input";
 /// `true` on an answer that was stored earlier and is sent again.
 pub const IDEMPOTENT_REPLAYED: &str = "idempotent-replayed";

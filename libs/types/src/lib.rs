@@ -9,6 +9,7 @@
 //! | [`id`] | ids, buyers and names of events |
 //! | [`bounded`] | small whole numbers with a range ([`Quantity`], [`Capacity`], …) |
 //! | [`money`] | minor units and ISO 4217 |
+//! | [`milliseconds`] | how measured times are written |
 //! | [`cart`] | the lines of a purchase, summed per event |
 //! | [`strategy`] | strategies, payment keys, test cards |
 //! | [`context`], [`idempotency`], [`header`] | the headers that travel with a request |
@@ -36,6 +37,7 @@ pub mod header;
 pub mod id;
 pub mod idempotency;
 pub mod inventory;
+pub mod milliseconds;
 pub mod money;
 mod plural;
 mod problem_kind;
@@ -71,10 +73,10 @@ impl Invalid {
 #[derive(Debug, Clone, Copy, Default, PartialEq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct SectionTimings {
     /// Waiting for the lock; 0 for strategies without one.
-    #[serde(default)]
+    #[serde(default, serialize_with = "milliseconds::rounded")]
     pub lock_wait_ms: f64,
     /// Inside the critical section.
-    #[serde(default)]
+    #[serde(default, serialize_with = "milliseconds::rounded")]
     pub section_ms: f64,
     /// When inventory had read the stock. With `written_at` it shows who overtook whom.
     #[serde(default, skip_serializing_if = "Option::is_none")]

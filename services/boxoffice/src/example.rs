@@ -35,8 +35,10 @@ pub async fn first_purchase(own_url: &str, url: &str) -> String {
         Ok(number) => EVENT_OF_THIS_START.get_or_init(|| format!("{NUMBERED}{number}")),
         Err(_) => FIXED_EVENT,
     };
+    // An answer has no line break at its end, so without `-w` the prompt would follow it directly.
     format!(
-        "curl {url}/v1/purchases -H 'Content-Type: application/json' -H 'Idempotency-Key: {event}' -d '{}'",
+        "curl {url}/v1/purchases -w '\\n' -H 'Content-Type: application/json' \
+         -H 'Idempotency-Key: {event}' -d '{}'",
         purchase(event)
     )
 }

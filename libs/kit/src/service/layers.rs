@@ -186,7 +186,7 @@ fn span(service: &'static str, instance: &str, request: &Request) -> Span {
 fn log(response: &Response, took: Duration, span: &Span) {
     let status = response.status();
     span.record("http.status", status.as_u16());
-    span.record("duration_ms", took.as_secs_f64() * 1000.0);
+    span.record("duration_ms", took.as_micros() as f64 / 1000.0);
     let slug = response.extensions().get::<Problem>().map(|problem| problem.slug.as_ref());
     match status {
         // A busy service responds with 503. Every other 5xx is a defect.

@@ -3,9 +3,9 @@
 //! A client that sends `?cursor=` in place of `?after=` would otherwise never learn of its mistake. The
 //! request is not refused, because earlier releases have accepted it.
 //!
-//! The OpenAPI document says which query parameters a route reads, and whether it reads a body. It does not
-//! list the other spellings of a field. So a handler whose body may have unknown fields finds them while it
-//! parses: see [`Parsed`].
+//! The OpenAPI document says which query parameters and headers a route reads, and whether it reads a body.
+//! It does not list the other spellings of a field. So a handler whose body may have unknown fields finds
+//! them while it parses: see [`Parsed`].
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,10 +19,24 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Deserializer};
 use serde_ignored::Path;
 use service_kit::service::around;
+use ticketing_types::header::IGNORED_INPUT;
 use utoipa::openapi::path::{Operation, ParameterIn};
 use utoipa::openapi::{OpenApi, RefOr};
 
-const IGNORED_INPUT: HeaderName = HeaderName::from_static("ignored-input");
+/// The headers with which a client wants to change what its request does, without their hyphens. Browsers and
+/// proxies add many others, which no client relies on.
+const RELIED_ON: [&str; 10] = [
+    "idempotencykey",
+    "lockstrategy",
+    "strategy",
+    "chargestrategy",
+    "paymentkey",
+    "fault",
+    "ifmatch",
+    "ifnonematch",
+    "ifunmodifiedsince",
+    "prefer",
+];
 /// Most names in the header, and most bytes of one name. Proxies refuse a response with 4 KiB of headers.
 const NAMES_MAX: usize = 10;
 const NAME_LEN_MAX: usize = 64;
@@ -32,8 +46,8 @@ const MORE: &str = "...";
 const ENCODED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'?').remove(b'/').remove(b'_').remove(b'-').remove(b'.').remove(b'~');
 
-/// The ignored parts of one request: `?name` for a query parameter, `/name` for a field, `body` for the whole
-/// body.
+/// The ignored parts of one request: `?name` for a query parameter, `/name` for a field, `name` for a
+/// header, and `body` for the whole body.
 #[derive(Clone, Default)]
 pub(super) struct Ignored(Vec<String>);
 
@@ -53,8 +67,11 @@ impl Ignored {
         }
     }
 
-    /// Writes these names and those of the handler into the header.
+    /// Writes these names, those of the handler and that of the service into the header.
     fn write_header(mut self, mut response: Response) -> Response {
+        if let Some(Ok(of_service)) = response.headers().get(IGNORED_INPUT).map(HeaderValue::to_str) {
+            self.add(of_service.to_owned());
+        }
         let Self(fields) = response.extensions_mut().remove().unwrap_or_default();
         self.0.extend(fields);
         if self.0.is_empty() {
@@ -88,6 +105,7 @@ pub(crate) struct KnownInput(HashMap<String, Vec<Route>>);
 struct Route {
     method: Method,
     parameters: Vec<String>,
+    headers: Vec<String>,
     reads_body: bool,
 }
 
@@ -128,13 +146,19 @@ impl KnownInput {
 
 impl Route {
     fn of(method: Method, operation: &Operation) -> Self {
-        let parameters = operation.parameters.iter().flatten().filter_map(|parameter| match parameter {
-            RefOr::T(parameter) if parameter.parameter_in == ParameterIn::Query => {
-                Some(parameter.name.clone())
-            }
-            _ => None,
-        });
-        Self { method, parameters: parameters.collect(), reads_body: operation.request_body.is_some() }
+        let names_in = |place: ParameterIn| {
+            let names = operation.parameters.iter().flatten().filter_map(|parameter| match parameter {
+                RefOr::T(parameter) if parameter.parameter_in == place => Some(parameter.name.clone()),
+                _ => None,
+            });
+            names.collect()
+        };
+        Self {
+            method,
+            parameters: names_in(ParameterIn::Query),
+            headers: names_in(ParameterIn::Header),
+            reads_body: operation.request_body.is_some(),
+        }
     }
 
     fn ignores(&self, request: &Request) -> Ignored {
@@ -145,11 +169,27 @@ impl Route {
                 ignored.add(format!("?{name}"));
             }
         }
+        for (name, value) in request.headers() {
+            // Postman sends each documented header, also without a value.
+            if !value.is_empty()
+                && is_relied_on(name)
+                && !self.headers.iter().any(|read| name == read.as_str())
+            {
+                ignored.add(name.to_string());
+            }
+        }
         if !self.reads_body && !request.body().is_end_stream() {
             ignored.add("body".to_owned());
         }
         ignored
     }
+}
+
+/// Also accepts the usual misspellings, such as `X-Lock-Strategy` and `Lock_Strategy`.
+fn is_relied_on(header: &HeaderName) -> bool {
+    let name = header.as_str().trim_start_matches("x-");
+    let letters = name.bytes().filter(|sign| !b"-_".contains(sign));
+    RELIED_ON.iter().any(|known| known.bytes().eq(letters.clone()))
 }
 
 /// Returns the JSON pointer of a field (RFC 6901), as in the error `invalid-request`.

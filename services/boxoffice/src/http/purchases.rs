@@ -114,6 +114,12 @@ pub(super) async fn show(State(state): State<AppState>, request: Request) -> Res
         Path,
         example = "id-of-your-purchase",
         description = "From the answer to `POST /v1/purchases`"
+    ), (
+        "Fault" = Option<String>,
+        Header,
+        nullable = false,
+        example = "",
+        description = "A fault for this request alone; empty for none"
     )),
     responses(
         (status = 200, body = PurchaseView, description = "It is `cancelled`, or was `rejected` before"),

@@ -125,5 +125,5 @@ fn with_example(body: Bytes, command: String) -> Bytes {
         return body;
     }
     problem.insert("example".to_owned(), command.into());
-    Value::Object(problem).to_string().into()
+    service_kit::problem::body_of(&problem).into()
 }

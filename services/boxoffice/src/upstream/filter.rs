@@ -7,8 +7,8 @@ use reqwest::Url;
 use service_kit::extract::read_body;
 use service_kit::{Outgoing, Problem};
 use ticketing_types::header::{
-    BREAKPOINTS, CHARGE_STRATEGY, FAULT, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, LOCK_STRATEGY, PAYMENT_KEY,
-    TRACEPARENT,
+    BREAKPOINTS, CHARGE_STRATEGY, FAULT, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, IGNORED_INPUT, LOCK_STRATEGY,
+    PAYMENT_KEY, TRACEPARENT,
 };
 
 /// Request headers that the services read. The others are for this connection or for the front door.
@@ -23,8 +23,8 @@ const REQUEST_HEADERS: [&str; 8] = [
     TRACEPARENT,
 ];
 /// Response headers that the services send to clients.
-const RESPONSE_HEADERS: [&str; 5] =
-    ["content-type", "location", "retry-after", "served-by", IDEMPOTENT_REPLAYED];
+const RESPONSE_HEADERS: [&str; 6] =
+    ["content-type", "location", "retry-after", "served-by", IDEMPOTENT_REPLAYED, IGNORED_INPUT];
 
 /// Copies a client's request: reads its body, and keeps the headers that are for the service.
 pub(crate) async fn copy(request: Request) -> Result<Outgoing, Problem> {

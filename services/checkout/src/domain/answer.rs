@@ -41,14 +41,16 @@ pub(crate) fn answer_of(purchase: &Purchase) -> Option<(u16, String)> {
             "the purchase was cancelled; no money is kept",
         )),
     };
-    // A retry gets the same bytes, perhaps after the cause has gone. So the note must be true then, too.
-    let note = format!(
-        "This Idempotency-Key got this answer when it was first used, at {}. Each later request with it gets \
-         the earlier answer again, even if the cause has gone. To try again, use a new key.",
-        purchase.created_at.format("%F %T UTC")
-    );
+    // The first request and each retry get the same bytes, so the note must be true for both. It begins with
+    // the cause, or a reader of the first answer would blame the key.
+    let condition = match ProblemKind::of(&problem) {
+        Some(ProblemKind::SoldOut) => "If seats become free",
+        _ => "When the cause has gone",
+    };
+    let time = purchase.created_at.format("%F %T UTC");
+    let note = format!("{condition}, order with a new key. A retry only repeats this answer of {time}.");
     let problem = problem.with("note", note).instance(path(&purchase.id)).with("purchase_id", &purchase.id);
-    Some((problem.status.as_u16(), problem.to_json().to_string()))
+    Some((problem.status.as_u16(), problem.to_body()))
 }
 
 /// Returns the buyer's error for a refusal of inventory or billing.

@@ -9,7 +9,11 @@ use super::saga::Rejection;
 /// Why a request was refused.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckoutError {
-    #[error("this buyer has used this Idempotency-Key for another cart or card; use a new key")]
+    #[error(
+        "this buyer already has a purchase with this Idempotency-Key, for another cart or card. To retry \
+         that purchase, send its request unchanged, with the cart's lines in the same order. A new key makes \
+         a further purchase, with its own charge"
+    )]
     KeyReused,
     #[error("the same request is in progress; send it again to get its answer")]
     InProgress(PurchaseId),

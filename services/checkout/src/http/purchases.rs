@@ -4,12 +4,13 @@
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::value::RawValue;
 use service_kit::{ApiJson, ApiPath, ApiQuery, Problem};
 use ticketing_types::audit::StoredIds;
 use ticketing_types::checkout::{BuyTickets, CheckoutRecords, PurchaseList, PurchaseStatus, PurchaseView};
+use ticketing_types::header::{FAULT, IGNORED_INPUT};
 use ticketing_types::purchase_api::{PurchaseAnswers, PurchaseHeaders};
 use ticketing_types::{Buyer, CallContext, EventId, IdempotencyKey, PurchaseId};
 use tracing::Span;
@@ -30,10 +31,12 @@ pub(super) async fn buy(
     State(checkout): State<Checkout>,
     context: CallContext,
     key: IdempotencyKey,
+    headers: HeaderMap,
     ApiJson(body): ApiJson<Box<RawValue>>,
 ) -> Result<Response, Problem> {
+    let ignored = ignored_fault(&headers, &context);
     let order = super::order::read(&checkout, body.get().as_bytes(), &key).await?;
-    Ok(match checkout.buy(order, context).await? {
+    let answer = match checkout.buy(order, context).await? {
         Bought::Ended { purchase, replayed } => {
             Span::current().record("purchase.id", purchase.id.as_str());
             answer::stored(*purchase, replayed)
@@ -42,7 +45,15 @@ pub(super) async fn buy(
             Span::current().record("purchase.id", view.id.as_str());
             in_progress(*view)
         }
-    })
+    };
+    Ok((ignored, answer).into_response())
+}
+
+/// A shop with `--no-faults` ignores the header `Fault`. Returns the header that says so, or the client would
+/// believe that its purchase has survived the fault.
+fn ignored_fault(headers: &HeaderMap, context: &CallContext) -> Option<[(&'static str, &'static str); 1]> {
+    let wants_fault = headers.get(FAULT).is_some_and(|value| !value.is_empty());
+    (wants_fault && context.fault.spec.is_none()).then_some([(IGNORED_INPUT, FAULT)])
 }
 
 #[derive(Debug, serde::Deserialize, utoipa::IntoParams)]
@@ -106,16 +117,19 @@ pub(super) async fn get(
 pub(super) async fn cancel(
     State(checkout): State<Checkout>,
     context: CallContext,
+    headers: HeaderMap,
     ApiPath(id): ApiPath<PurchaseId>,
 ) -> Result<Response, Problem> {
+    let ignored = ignored_fault(&headers, &context);
     Span::current().record("purchase.id", id.as_str());
     let view = checkout.cancel(id, context).await?;
-    Ok(match view.status {
+    let answer = match view.status {
         PurchaseStatus::Pending => in_progress(view),
         PurchaseStatus::Completed | PurchaseStatus::Rejected | PurchaseStatus::Cancelled => {
             Json(view).into_response()
         }
-    })
+    };
+    Ok((ignored, answer).into_response())
 }
 
 /// Answers 202, with the address of the purchase.

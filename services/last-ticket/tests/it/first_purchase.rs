@@ -28,6 +28,7 @@ async fn the_printed_line_buys_the_last_ticket_after_each_start() {
         assert_eq!(events["events"].as_array().unwrap().len(), earlier_sales, "a start creates no event");
 
         let line = format!("curl {}", shop.after("curl "));
+        assert!(line.contains(r" -w '\n' "), "the prompt would follow the answer: {line}");
         let (status, purchase) = paste_retrying(&line, "").await;
         assert_eq!((status, purchase["tickets"].as_array().map(Vec::len)), (201, Some(1)), "{purchase}");
         let (status, refusal) = paste_retrying(&line.replace("ana", "ben"), "").await;
@@ -92,7 +93,7 @@ async fn an_error_about_a_request_shows_one_that_works() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stored_refusal_says_that_it_is_the_earlier_answer_to_its_key() {
+async fn a_stored_refusal_says_that_a_retry_only_repeats_it() {
     let shop = SharedShop::join().await;
     let buy = |key| send_retrying(shop.door.purchase(key, &cart("too-early", "card_ok", &["created-later"])));
     let first = buy("k").await.problem(422, "unknown-event");
@@ -100,6 +101,38 @@ async fn a_stored_refusal_says_that_it_is_the_earlier_answer_to_its_key() {
     let again = buy("k").await.problem(422, "unknown-event");
     assert_eq!(again.body, first.body);
     let note = again.body["note"].as_str().unwrap();
-    assert!(note.contains("earlier answer") && note.contains("new key"), "{note}");
+    assert!(note.contains("repeats this answer of 2") && note.contains("new key"), "{note}");
     buy("new").await.is(201);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refusal_begins_with_its_cause() {
+    let shop = SharedShop::join().await;
+    shop.door.event("one-for-ana", 1).await;
+    let buy = |buyer, event| send_retrying(shop.door.purchase(event, &cart(buyer, "card_ok", &[event])));
+    buy("ana", "one-for-ana").await.is(201);
+    let ben = buy("ben", "one-for-ana").await;
+    assert!(ben.text.starts_with(r#"{"title":"Sold out","detail":"not enough seats"#), "{}", ben.text);
+    assert!(ben.body["note"].as_str().unwrap().starts_with("If seats become free"), "{}", ben.text);
+    assert_eq!(buy("ben", "one-for-ana").await.text, ben.text);
+
+    // The front door adds an example to the first one, and makes the second one itself.
+    for problem in [buy("ben", "never-created").await, shop.door.get("/tickets").await] {
+        let start = format!(r#"{{"title":{},"detail":"#, problem.body["title"]);
+        assert!(problem.text.starts_with(&start), "{}", problem.text);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_retry_with_reordered_lines_is_led_to_its_first_answer() {
+    let shop = SharedShop::join().await;
+    shop.door.event("line-a", 5).await;
+    shop.door.event("line-b", 5).await;
+    let buy = |events| send_retrying(shop.door.purchase("k", &cart("reorders", "card_ok", events)));
+    let first = buy(&["line-a", "line-b"]).await.is(201);
+    let refusal = buy(&["line-b", "line-a"]).await.problem(422, "idempotency-key-reused");
+    let advice = refusal.body["detail"].as_str().unwrap();
+    assert!(advice.contains("lines in the same order"), "{advice}");
+    assert!(advice.contains("A new key makes a further purchase, with its own charge"), "{advice}");
+    assert_eq!(buy(&["line-a", "line-b"]).await.text, first.text);
 }

@@ -3,8 +3,8 @@
 use reqwest::Method;
 use serde_json::json;
 
-use crate::support::SharedShop;
 use crate::support::door::{cart, send_retrying};
+use crate::support::{AllInOne, SharedShop};
 
 const HEADER: &str = "ignored-input";
 
@@ -53,6 +53,42 @@ async fn unknown_fields_are_named_and_the_request_is_executed() {
     let cancel = format!("/v1/purchases/{}/cancel", sale.body["id"].as_str().unwrap());
     assert_eq!(door.post(&cancel, &json!({ "quantity": 1 })).await.header(HEADER), Some("body"));
     assert_eq!(door.cancel(&sale.body["id"]).await.header(HEADER), None);
+}
+
+#[tokio::test]
+async fn a_header_that_a_client_relies_on_is_named_unless_the_route_reads_it() {
+    let shop = SharedShop::join().await;
+    let door = &shop.door;
+    door.event("relied-on", 5).await;
+    let buy = || door.purchase("k", &cart("ines", "card_ok", &["relied-on"]));
+    let post = |path| door.request(Method::POST, path);
+    let fault = "inventory.after-hold=delay=1ms";
+    for (request, named) in [
+        (buy().header("Lock-Strategy", "raft").header("Fault", fault), None),
+        (buy().header("X-Request-Id", "1").header("Accept-Language", "es"), None),
+        (buy().header("X-Lock-Strategy", "none"), Some("x-lock-strategy")),
+        (buy().header("Payment_Key", "fresh"), Some("payment_key")),
+        (buy().header("If-Match", "7"), Some("if-match")),
+        (post("/v1/rounds").header("Lock-Strategy", "none"), Some("lock-strategy")),
+        (post("/v1/events?dry").header("Idempotency-Key", "k"), Some("?dry, idempotency-key")),
+        (post("/v1/events").header("Fault", ""), None),
+        (post("/v1/purchases/missing/cancel").header("Fault", fault), None),
+    ] {
+        let sent = format!("{request:?}");
+        assert_eq!(send_retrying(request).await.header(HEADER), named, "{sent}");
+    }
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shop_without_faults_says_that_it_has_ignored_one() {
+    let shop = AllInOne::with(|config| config.no_faults = true).await;
+    shop.door.event("calm", 5).await;
+    let buy = || shop.door.purchase("k", &cart("ines", "card_ok", &["calm"]));
+    let with_fault = buy().header("Fault", "inventory.after-hold=error=503").header("Prefer", "wait=1");
+    assert_eq!(send_retrying(with_fault).await.is(201).header(HEADER), Some("prefer, fault"));
+    assert_eq!(send_retrying(buy()).await.is(201).header(HEADER), None);
+    shop.stop().await;
 }
 
 #[tokio::test]
