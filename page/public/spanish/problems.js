@@ -36,7 +36,8 @@ export const PROBLEMS = {
   "hold-expired": "La reserva caducó antes de confirmarse. Compra otra vez.",
   "purchase-cancelled": "La compra se canceló antes de terminar. No se cobró nada.",
   "purchase-in-progress": "La compra con esta clave de compra aún no ha terminado.",
-  "idempotency-key-reused": "Esta clave de compra ya se usó para otra compra. Usa una nueva.",
+  "idempotency-key-reused":
+    "Esta clave ya tiene otra compra. Reinténtala sin cambios: una clave nueva cobra otra vez.",
   "limit-reached": "El comprador superaría el límite de boletos de este evento.",
   "unknown-event": "La compra nombra un evento que no existe.",
   "mixed-currencies": "Los eventos tienen monedas distintas. Haz una compra por moneda.",
