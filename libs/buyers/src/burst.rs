@@ -3,9 +3,11 @@
 //! Before that, the first of them [open their connections](line_up).
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use futures::future::{BoxFuture, join_all};
+use ticketing_types::ProblemKind;
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
 
@@ -17,35 +19,101 @@ const LINED_UP_MAX: u32 = 128;
 /// How long a buyer waits for its connection. After this time the burst starts anyway.
 const LINE_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The result of a burst.
+/// What each request in [`Burst::sold_out`] has as its answer.
+static SOLD_OUT: LazyLock<Answer> = LazyLock::new(|| Answer {
+    status: Some(ProblemKind::SoldOut.status().as_u16()),
+    slug: Some(ProblemKind::SoldOut.slug().to_owned()),
+    ..Answer::default()
+});
+
+/// The result of a burst. [`Burst::requests`] returns all its requests.
 #[derive(Debug, Clone, Default)]
 pub struct Burst {
-    /// One record per request.
+    /// One record for each request that is not in `sold_out`.
     pub records: Vec<Record>,
+    /// The answers "sold out" whose details [`Burst::add_briefly`] has dropped.
+    pub sold_out: Vec<Request<'static>>,
     /// From the first request to the last response.
     pub wall: Duration,
+}
+
+/// The part of a [`Record`] from which counts and times are made.
+#[derive(Debug, Clone, Copy)]
+#[expect(missing_docs, reason = "`Record` explains the fields")]
+pub struct Request<'a> {
+    pub index: u32,
+    pub sent_ms: f64,
+    pub latency_ms: f64,
+    pub answer: &'a Answer,
 }
 
 impl Burst {
     /// Creates the result of a burst that ended with its last response.
     pub fn of(records: Vec<Record>) -> Self {
         let last_ms = records.iter().map(Record::answered_ms).fold(0.0, f64::max);
-        Self { records, wall: Duration::from_secs_f64(last_ms / 1000.0) }
+        Self { records, sold_out: Vec::new(), wall: Duration::from_secs_f64(last_ms / 1000.0) }
+    }
+
+    /// Adds a request.
+    pub fn add(&mut self, record: Record) {
+        self.last_until(&record);
+        self.records.push(record);
+    }
+
+    /// Adds a request. Of a first "sold out", it keeps only the buyer and the times, because a long sale gets
+    /// millions of them.
+    pub fn add_briefly(&mut self, record: Record) {
+        self.last_until(&record);
+        if record.answer.is_sold_out() && !record.answer.replayed {
+            let Record { index, sent_ms, latency_ms, .. } = record;
+            self.sold_out.push(Request { index, sent_ms, latency_ms, answer: &SOLD_OUT });
+        } else {
+            self.records.push(record);
+        }
+    }
+
+    fn last_until(&mut self, record: &Record) {
+        self.wall = self.wall.max(Duration::from_secs_f64(record.answered_ms() / 1000.0));
+    }
+
+    /// Returns all requests, in no particular order.
+    pub fn requests(&self) -> impl Iterator<Item = Request<'_>> + Clone {
+        let sold_out: &[Request<'_>] = &self.sold_out;
+        self.records.iter().map(Request::from).chain(sold_out.iter().copied())
     }
 
     /// Returns, by the number of the buyer, the milliseconds from the first request to a ticket or a refusal.
     /// `None` for a buyer who got neither, and so was not served.
     pub fn served_after_ms(&self) -> BTreeMap<u32, Option<f64>> {
-        let mut by_buyer: BTreeMap<u32, Vec<&Record>> = BTreeMap::new();
-        for record in &self.records {
-            by_buyer.entry(record.index).or_default().push(record);
-        }
-        let served_after = |requests: &[&Record]| {
-            let sent_ms = requests.iter().map(|record| record.sent_ms).reduce(f64::min)?;
-            let finals = requests.iter().filter(|record| record.answer.is_final());
-            finals.map(|record| record.answered_ms() - sent_ms).reduce(f64::min)
-        };
-        by_buyer.into_iter().map(|(buyer, requests)| (buyer, served_after(&requests))).collect()
+        let mut buyers = Vec::new();
+        self.for_each_buyer(|requests| {
+            let first = requests[0];
+            let finals = requests.iter().filter(|request| request.answer.is_final());
+            let times = finals.map(|request| request.answered_ms() - first.sent_ms);
+            buyers.push((first.index, times.reduce(f64::min)));
+        });
+        buyers.into_iter().collect()
+    }
+
+    /// Calls `visit` with the requests of each buyer, in the order in which they were sent.
+    pub(crate) fn for_each_buyer(&self, visit: impl FnMut(&[Request<'_>])) {
+        let mut requests: Vec<_> = self.requests().collect();
+        requests.sort_unstable_by(|a, b| a.index.cmp(&b.index).then(a.sent_ms.total_cmp(&b.sent_ms)));
+        requests.chunk_by(|a, b| a.index == b.index).for_each(visit);
+    }
+}
+
+impl Request<'_> {
+    /// Returns when the answer came, in milliseconds after the first request.
+    pub fn answered_ms(&self) -> f64 {
+        self.sent_ms + self.latency_ms
+    }
+}
+
+impl<'a> From<&'a Record> for Request<'a> {
+    fn from(record: &'a Record) -> Self {
+        let Record { index, sent_ms, latency_ms, ref answer, .. } = *record;
+        Self { index, sent_ms, latency_ms, answer }
     }
 }
 

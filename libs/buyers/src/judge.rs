@@ -2,11 +2,13 @@
 //!
 //! `checks` says which promises were kept, and `promises` which of them the settings of the round make. For a
 //! round of an experiment, `race` or `election` also checks that the round has tested its protection.
+//! `retries` keeps a lock from being blamed for a charge that no lock can prevent.
 
 mod checks;
 mod election;
 mod promises;
 mod race;
+mod retries;
 mod words;
 
 use std::collections::BTreeMap;
@@ -20,7 +22,7 @@ use self::words::{reason_of_round, reason_of_strategy};
 use crate::failover::course::Failover;
 use crate::stats::{Percentiles, ServedWithin, median};
 use crate::{
-    Answer, Evidence, LockPrice, Medians, Record, RoundReport, StormReport, StrategyReport, StrategyVerdict,
+    Account, Answer, Evidence, LockPrice, Medians, RoundReport, StormReport, StrategyReport, StrategyVerdict,
     storm,
 };
 
@@ -32,6 +34,8 @@ pub const ONE_ANSWER_PER_KEY: &str = "one_answer_per_key";
 pub const RACE: &str = "race";
 /// The check that the lock's leader has changed during the sale.
 pub const ELECTION: &str = "election";
+/// The check that a round has only if retries with fresh keys have spoiled its test of billing's lock.
+pub const RETRIES: &str = "retries";
 /// The check that a round has only if none of its buyers was served.
 pub const SERVED: &str = "served";
 
@@ -62,13 +66,19 @@ pub fn failover(evidence: &Evidence, seen: &Failover) -> RoundReport {
     report(evidence, Promises::of(evidence, true), checks)
 }
 
-fn report(evidence: &Evidence, promises: Promises, checks: BTreeMap<String, Invariant>) -> RoundReport {
+fn report(evidence: &Evidence, promises: Promises, mut checks: BTreeMap<String, Invariant>) -> RoundReport {
     let Evidence { plan, burst, .. } = evidence;
     let sum = |number: fn(&AuditReport) -> i64| evidence.audits.iter().flatten().map(number).sum::<i64>();
     let storm = plan.storm.map(|_| storm_report(evidence));
-    let verdict = checks.iter().map(|(name, check)| promises.verdict(name, check.verdict)).max();
+    let is_spoiled = retries::have_spoiled(evidence);
+    if is_spoiled {
+        checks.insert(RETRIES.into(), retries::check(sum(|a| a.charged_by_retries)));
+    }
+    let judged = checks.iter().filter(|(name, _)| !(is_spoiled && retries::explain(name)));
+    let verdict = judged.map(|(name, check)| promises.verdict(name, check.verdict)).max();
+    let account = Account::of(burst);
     let seconds = burst.wall.as_secs_f64();
-    let count = |is: fn(&Answer) -> bool| burst.records.iter().filter(|r| is(&r.answer)).count() as i64;
+    let count = |is: fn(&Answer) -> bool| burst.requests().filter(|r| is(r.answer)).count() as i64;
     let buyers = burst.served_after_ms();
     let served = buyers.values().flatten().count();
     let mut report = RoundReport {
@@ -84,13 +94,15 @@ fn report(evidence: &Evidence, promises: Promises, checks: BTreeMap<String, Inva
         sold_out: count(Answer::is_sold_out),
         unavailable: count(|answer| answer.status == Some(503)),
         unserved: (buyers.len() - served) as i64,
+        account,
         goose_requests: None,
         oversold: sum(|a| a.oversold),
         undersold: sum(|a| a.undersold),
         double_charged: sum(|a| a.double_charged),
+        charged_by_retries: sum(|a| a.charged_by_retries),
         charged_without_ticket: sum(|a| a.charged_without_ticket),
         ticket_without_charge: sum(|a| a.ticket_without_charge),
-        outcomes: outcomes(&burst.records),
+        outcomes: outcomes(burst.requests().map(|request| request.answer)),
         wall_ms: seconds * 1000.0,
         purchases_per_s: if seconds > 0.0 { served as f64 / seconds } else { 0.0 },
         served_within_ms: ServedWithin::of(buyers.values().copied()),
@@ -143,10 +155,10 @@ pub fn exit_status(strategies: &[StrategyReport], threshold_missed: bool) -> u8 
     }
 }
 
-fn outcomes(records: &[Record]) -> BTreeMap<String, u64> {
+fn outcomes<'a>(answers: impl Iterator<Item = &'a Answer>) -> BTreeMap<String, u64> {
     let mut outcomes = BTreeMap::new();
-    for record in records {
-        *outcomes.entry(record.answer.label()).or_default() += 1;
+    for answer in answers {
+        *outcomes.entry(answer.label()).or_default() += 1;
     }
     outcomes
 }
@@ -160,7 +172,7 @@ fn storm_report(evidence: &Evidence) -> StormReport {
         sold: audit.map_or(0, |a| a.sold),
         double_charged: audit.map_or(0, |a| a.double_charged),
         wrong_duplicates: storm::wrong_duplicates(&evidence.storm) as i64,
-        outcomes: outcomes(&evidence.storm),
+        outcomes: outcomes(evidence.storm.iter().map(|record| &record.answer)),
     }
 }
 

@@ -25,6 +25,7 @@
 //!
 //! This crate is internal: it is not offered to other programs.
 
+mod account;
 pub mod answer;
 pub mod burst;
 pub mod evidence;
@@ -43,8 +44,9 @@ mod stepper;
 pub mod storm;
 mod tether;
 
+pub use account::Account;
 pub use answer::{Answer, Record};
-pub use burst::Burst;
+pub use burst::{Burst, Request};
 pub use evidence::{Evidence, Kept};
 pub use lock_price::{LockCounters, LockPrice, LockUse};
 pub use order::Order;

@@ -7,8 +7,8 @@ use ticketing_types::audit::{Invariant, Verdict};
 use ticketing_types::{ChargeStrategy, EventId, PaymentKey, Strategy};
 use utoipa::ToSchema;
 
-use crate::LockPrice;
 use crate::stats::{Percentiles, ServedWithin};
+use crate::{Account, LockPrice};
 
 /// The verdict on a round or on a strategy. A strategy gets the greatest verdict of its rounds, in this
 /// order.
@@ -84,6 +84,9 @@ pub struct RoundReport {
     /// Buyers who got neither a ticket nor a refusal.
     #[serde(default)]
     pub unserved: i64,
+    /// What has become of each buyer.
+    #[serde(default)]
+    pub account: Account,
     /// Requests of the burst as goose has counted them, retries included. Only `loadtest` uses goose.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub goose_requests: Option<u64>,
@@ -93,6 +96,9 @@ pub struct RoundReport {
     pub undersold: i64,
     /// Charges beyond the first, per buyer and key.
     pub double_charged: i64,
+    /// Those of `double_charged` that came from a retry with a fresh payment key, and not from a race.
+    #[serde(default)]
+    pub charged_by_retries: i64,
     /// Purchases that were charged and have no ticket.
     pub charged_without_ticket: i64,
     /// Purchases that have tickets and were not charged.
@@ -100,6 +106,7 @@ pub struct RoundReport {
     /// Answers by status and slug.
     pub outcomes: BTreeMap<String, u64>,
     /// From the first request to the last answer, in milliseconds.
+    #[serde(serialize_with = "ticketing_types::milliseconds::rounded")]
     pub wall_ms: f64,
     /// Buyers served per second: they got a ticket or a refusal. A 503 does not count.
     pub purchases_per_s: f64,

@@ -67,6 +67,10 @@ pub struct AuditReport {
     /// Charges too many: those beyond the first, per buyer and key. An authorization counts, also if it is
     /// never captured.
     pub double_charged: i64,
+    /// Those of `double_charged` that came from a retry with a fresh payment key, and not from a race: the
+    /// card gateway has more charges than billing has saved payments.
+    #[serde(default)]
+    pub charged_by_retries: i64,
     /// Purchases with money taken (and not refunded) and no ticket.
     pub charged_without_ticket: i64,
     /// Purchases with tickets and no money taken.

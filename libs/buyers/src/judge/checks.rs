@@ -66,7 +66,7 @@ fn answers(evidence: &Evidence) -> Invariant {
     // In the storm, buyers close connections on purpose.
     let storm = evidence.storm.iter().filter(|r| !r.answer.is_silent());
     let all: Vec<&Record> = burst.chain(storm).collect();
-    let total = all.len();
+    let total = all.len() + evidence.burst.sold_out.len();
     let count = |wrong: &dyn Fn(&Record) -> bool| {
         let mut labels: BTreeMap<String, u64> = BTreeMap::new();
         for record in all.iter().filter(|r| wrong(r)) {

@@ -87,7 +87,7 @@ impl Promises {
 
 /// A lock prevents two charges at the same time, not a second charge after a lost reply. So with fresh
 /// payment keys it answers for the money only in a round that delivers requests twice and loses no reply.
-fn lock_is_enough(Evidence { plan, lock_use, .. }: &Evidence) -> bool {
+pub(super) fn lock_is_enough(Evidence { plan, lock_use, .. }: &Evidence) -> bool {
     let duplicates = plan.fault.as_ref().is_some_and(|fault| fault.effect == Effect::Duplicate);
     let loses_replies = plan.card != Card::CardOk || plan.storm.is_some() || lock_use.billing_restarted;
     duplicates && !loses_replies

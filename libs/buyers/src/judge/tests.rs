@@ -1,5 +1,6 @@
 mod election;
 mod generated;
+mod retries;
 mod words;
 
 use std::time::Duration;
@@ -9,7 +10,7 @@ use ticketing_types::{ChargeStrategy, PaymentKey};
 
 use super::checks::{AUDITED, fail};
 use super::*;
-use crate::{Answer, Burst, Kept, LockUse, Plan, RunId, StormPlan};
+use crate::{Answer, Burst, Kept, LockUse, Plan, Record, RunId, StormPlan};
 
 fn answer(status: u16, slug: Option<&str>) -> Answer {
     Answer {
@@ -33,6 +34,7 @@ fn audit(plan: &Plan, sold: i64) -> AuditReport {
         purchases: PurchaseCounts { completed: sold, ..PurchaseCounts::default() },
         charged: sold,
         double_charged: 0,
+        charged_by_retries: 0,
         charged_without_ticket: 0,
         ticket_without_charge: 0,
         returned: 0,
@@ -53,7 +55,7 @@ fn evidence(strategy: Strategy) -> Evidence {
         })
         .collect();
     Evidence {
-        burst: Burst { records, wall: Duration::from_millis(100) },
+        burst: Burst { wall: Duration::from_millis(100), ..Burst::of(records) },
         storm: Vec::new(),
         at_rest: true,
         lock_use: LockUse::default(),
@@ -251,12 +253,12 @@ fn the_verdict_on_rounds_without_a_retry_storm_does_not_name_one() {
     break_promise(&mut unguarded, "I2");
     unguarded.audits.as_mut().expect("an audit")[0].oversold = 2;
     let report = strategy(Strategy::None, vec![round(&unguarded)]);
-    assert_eq!(report.reason, "oversold in 1 of 1 round (median 2)");
+    assert_eq!(report.reason, "sold 2 of 2, 2 oversold");
 }
 
 #[test]
 fn one_double_charge_is_singular() {
-    for (count, words) in [(1, ", 1 double charge"), (2, ", 2 double charges")] {
+    for (count, words) in [(1, ", 1 extra charge"), (2, ", 2 extra charges")] {
         let mut unguarded = evidence(Strategy::None);
         break_promise(&mut unguarded, "I3");
         unguarded.audits.as_mut().expect("an audit")[0].double_charged = count;

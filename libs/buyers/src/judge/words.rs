@@ -39,14 +39,10 @@ fn numbers(report: &RoundReport) -> String {
     for (n, one, several) in [
         (report.oversold, "oversold", "oversold"),
         (report.undersold, "left unsold", "left unsold"),
-        (report.double_charged, "double charge", "double charges"),
+        (report.double_charged, "extra charge", "extra charges"),
         (report.charged_without_ticket, "charged without a ticket", "charged without a ticket"),
         (report.ticket_without_charge, "ticket without a charge", "tickets without a charge"),
-        (
-            storm(|s| s.double_charged),
-            "double charge in the retry storm",
-            "double charges in the retry storm",
-        ),
+        (storm(|s| s.double_charged), "extra charge in the retry storm", "extra charges in the retry storm"),
         (storm(|s| s.wrong_duplicates), "wrong answer to a retry", "wrong answers to retries"),
         (lost_201, "sale lost", "sales lost"),
     ] {
@@ -67,6 +63,10 @@ fn numbers(report: &RoundReport) -> String {
 }
 
 pub(super) fn reason_of_strategy(verdict: StrategyVerdict, rounds: &[RoundReport]) -> String {
+    // Medians say nothing about a single round.
+    if let ([round], StrategyVerdict::RaceReproduced) = (rounds, verdict) {
+        return round.reason.clone();
+    }
     let n = rounds.len();
     let of_all = plural(rounds.len(), "round");
     let how_often = |what: &str, number: fn(&RoundReport) -> i64| {
@@ -78,19 +78,24 @@ pub(super) fn reason_of_strategy(verdict: StrategyVerdict, rounds: &[RoundReport
         let round = rounds.iter().find(|r| r.verdict == verdict);
         round.map_or_else(String::new, |r| format!("seed {}: {}", r.seed, r.reason))
     };
-    let unserved = how_often("buyers were not served", |r| r.unserved);
+    let unserved: i64 = rounds.iter().map(|r| r.unserved).sum();
+    let buyers: i64 = rounds.iter().map(|r| r.buyers).sum();
+    let unserved = (unserved > 0).then(|| format!("{unserved} of {buyers} buyers were not served"));
     match verdict {
         StrategyVerdict::Fail | StrategyVerdict::Unknown => worst_round(),
         StrategyVerdict::RaceReproduced => {
             let damage = [
                 how_often("oversold", |r| r.oversold),
-                how_often("double charges", |r| r.double_charged),
-                how_often("double charges of the retry storm", |r| {
+                how_often("extra charges", |r| r.double_charged),
+                how_often("extra charges of the retry storm", |r| {
                     r.storm.as_ref().map_or(0, |s| s.double_charged)
                 }),
             ];
             let damage: Vec<_> = damage.into_iter().flatten().collect();
-            if damage.is_empty() { worst_round() } else { damage.join(", ") }
+            if damage.is_empty() {
+                return worst_round();
+            }
+            damage.into_iter().chain(unserved).collect::<Vec<_>>().join(", ")
         }
         StrategyVerdict::RaceNotReproduced => match unserved {
             Some(unserved) => format!("no damage, which these settings do not promise; but {unserved}"),

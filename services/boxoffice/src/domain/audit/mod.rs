@@ -66,6 +66,7 @@ pub(crate) fn judge(event_id: &EventId, records: &Records, now: DateTime<Utc>) -
         purchases: counts(view.purchases()),
         charged: count(&view, |p| view.captures(p) > 0),
         double_charged: view.double_charged(),
+        charged_by_retries: view.charged_by_retries(),
         charged_without_ticket: count(&view, |p| {
             p.status != PurchaseStatus::Pending && view.net_minor(p) > 0 && view.tickets(p) == Some(0)
         }),

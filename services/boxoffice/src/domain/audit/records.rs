@@ -3,12 +3,11 @@
 use std::collections::HashMap;
 
 use chrono::{DateTime, TimeDelta, Utc};
-use ticketing_types::ProblemKind;
 use ticketing_types::billing::{BillingRecords, PaymentRecord};
 use ticketing_types::checkout::{CheckoutRecords, PurchaseRecord, PurchaseStatus};
 use ticketing_types::gateway::{Ledger, LedgerTotals};
 use ticketing_types::inventory::{HoldRecord, HoldStatus, InventoryRecords};
-use ticketing_types::plural;
+use ticketing_types::{PaymentKey, ProblemKind, plural};
 
 use super::findings::Findings;
 
@@ -194,6 +193,18 @@ impl<'a> View<'a> {
     /// Counts the charges beyond the first, per buyer and key.
     pub(super) fn double_charged(&self) -> i64 {
         self.by_key().map(|group| charges_too_many(group.iter().map(|p| self.charges(p)))).sum()
+    }
+
+    /// Counts the charges that billing has repeated with a fresh key. In a race, each request that charges
+    /// has first saved its own payment. So only a retry gives more charges than saved payments.
+    pub(super) fn charged_by_retries(&self) -> i64 {
+        let with_fresh_keys = self.purchases().iter().filter(|it| it.payment_key == PaymentKey::Fresh);
+        let repeated = with_fresh_keys.map(|purchase| match self.payments(purchase.id.as_str()).len() {
+            // Without billing's record, nothing explains a charge.
+            0 => 0,
+            saved => (self.charges(purchase) - saved as i64).max(0),
+        });
+        repeated.sum()
     }
 
     pub(super) fn pending(&self) -> impl Iterator<Item = &'a PurchaseRecord> {

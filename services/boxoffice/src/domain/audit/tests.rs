@@ -139,6 +139,27 @@ fn the_damage_is_counted() {
 }
 
 #[test]
+fn only_fresh_keys_and_more_charges_than_saved_payments_are_traced_to_retries() {
+    use ticketing_types::PaymentKey::{Fresh, Stable};
+    for (key, saved, charges, traced) in [
+        (Fresh, 1, 1, 0),
+        (Fresh, 1, 3, 2),
+        (Fresh, 2, 2, 0),
+        (Fresh, 2, 3, 1),
+        (Fresh, 2, 1, 0),
+        (Fresh, 0, 2, 0),
+        (Stable, 1, 2, 0),
+    ] {
+        let mut records = honest(1, &[(1, End::Completed)]);
+        let (_, checkout, billing, ledger) = all_mut(&mut records);
+        checkout.purchases[0].payment_key = key;
+        billing.payments = vec![billing.payments[0].clone(); saved];
+        ledger.totals[0].authorizations = charges;
+        assert_eq!(report(&records).charged_by_retries, traced, "{key}, {saved} saved, {charges} charges");
+    }
+}
+
+#[test]
 fn one_key_with_two_purchases_counts_each_charge_beyond_the_first() {
     let mut records = small();
     let purchases = &mut all_mut(&mut records).1.purchases;

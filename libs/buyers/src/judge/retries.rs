@@ -1,0 +1,38 @@
+//! Tells a failure of billing's lock from a retry with a fresh payment key.
+//!
+//! The round that delivers each payment twice uses fresh keys, so that only the lock protects the money. If a
+//! reply of the card gateway is late in that round, billing retries, and the fresh key charges the card
+//! again. No lock promises to prevent this, so the round is *unknown*. That holds only if the audit traces
+//! every extra charge to a retry.
+
+use ticketing_types::audit::Invariant;
+use ticketing_types::plural;
+
+use super::checks::unknown;
+use super::promises::lock_is_enough;
+use crate::Evidence;
+
+/// Whether the round should test the lock, and retries have caused all its damage to the money.
+pub(super) fn have_spoiled(evidence: &Evidence) -> bool {
+    let audits = || evidence.audits.iter().flatten();
+    let has_retries = audits().any(|audit| audit.charged_by_retries > 0);
+    let has_other_damage = audits().any(|audit| {
+        audit.double_charged > audit.charged_by_retries
+            || audit.charged_without_ticket > 0
+            || audit.ticket_without_charge > 0
+    });
+    lock_is_enough(evidence) && has_retries && !has_other_damage
+}
+
+/// Whether a second charge of one payment makes this check fail.
+pub(super) fn explain(check: &str) -> bool {
+    matches!(check, "I3" | "I4" | "I11")
+}
+
+pub(super) fn check(extra_charges: i64) -> Invariant {
+    unknown(format!(
+        "replies of the card gateway were late or lost, so billing retried with a fresh key and made {}, \
+         which no lock can prevent",
+        plural(extra_charges, "extra charge")
+    ))
+}
