@@ -18,6 +18,7 @@ const headers = {
 
 const sold = new Counter('sold');
 const oversold = new Counter('oversold');
+const auditsPassed = new Counter('audits_passed');
 
 // "Sold out" (409) is a correct answer.
 http.setResponseCallback(http.expectedStatuses(200, 201, 409));
@@ -28,6 +29,8 @@ export const options = {
   thresholds: {
     sold: [`count==${Math.min(SEATS, BUYERS)}`],
     oversold: ['count==0'],
+    // An audit that could not read all records also counts 0.
+    audits_passed: ['count==1'],
     http_req_failed: ['rate==0'],
   },
 };
@@ -71,5 +74,7 @@ export default function (event) {
 
 /** @param {string} event */
 export function teardown(event) {
-  oversold.add(Number(http.get(`${BASE_URL}/v1/audit/${event}?wait=5s`).json('oversold')));
+  const audit = http.get(`${BASE_URL}/v1/audit/${event}?wait=30s`);
+  oversold.add(Number(audit.json('oversold')));
+  auditsPassed.add(audit.json('verdict') === 'pass');
 }

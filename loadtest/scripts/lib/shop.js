@@ -11,12 +11,19 @@ const headers = {
   ...(__ENV.PRESENTER_TOKEN && { Authorization: `Bearer ${__ENV.PRESENTER_TOKEN}` }),
 };
 const counters = ['sold', 'oversold', 'double_charged'].map((name) => new Counter(name));
+const auditsPassed = new Counter('audits_passed');
 
 // "Sold out" and "in progress" (409) are correct answers.
 http.setResponseCallback(http.expectedStatuses(200, 201, 409));
 
 /** The thresholds that a correct shop meets. */
-export const correct = { oversold: ['count==0'], double_charged: ['count==0'], http_req_failed: ['rate==0'] };
+export const correct = {
+  oversold: ['count==0'],
+  double_charged: ['count==0'],
+  // An audit that could not read all records also counts 0.
+  audits_passed: ['count==1'],
+  http_req_failed: ['rate==0'],
+};
 
 /**
  * @param {number} capacity
@@ -53,7 +60,8 @@ export function purchase(event) {
  * @param {string} event
  */
 export function audit(event) {
-  const res = http.get(`${BASE_URL}/v1/audit/${event}?wait=5s`);
+  const res = http.get(`${BASE_URL}/v1/audit/${event}?wait=30s`);
   if (res.status !== 200) fail(`no audit: ${res.error || res.body}`);
   for (const counter of counters) counter.add(Number(res.json(counter.name)));
+  auditsPassed.add(res.json('verdict') === 'pass');
 }
