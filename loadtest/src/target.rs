@@ -57,6 +57,7 @@ pub struct Target {
     /// Its description for reports.
     pub name: String,
     started: Option<(Child, Tether, TempDir)>,
+    has_token: bool,
 }
 
 impl Target {
@@ -105,6 +106,10 @@ impl Target {
         }
         let servers = servers(args)?;
         name_inherited_servers(&servers);
+        let advice = advice_on_flags(&servers);
+        // Otherwise an error of the shop would blame variables that the user has never set.
+        let passed_on: Vec<_> = servers.iter().map(|(name, _)| *name).chain(["LOCK_PASS_ON_MS"]).collect();
+        command.env("LAST_TICKET_FROM_FLAGS", passed_on.join(","));
         // Variables, because other users of this machine can read a command line, and a URL may contain a
         // password.
         command.envs(servers).env("RUST_LOG", "error").stdout(Stdio::piped());
@@ -114,7 +119,8 @@ impl Target {
         let mut lines = BufReader::new(process.stdout.take().context("stdout is a pipe")?).lines();
         let url = loop {
             let line = lines.next_line().await?;
-            let line = line.with_context(|| format!("{} ended before it was ready", program.display()))?;
+            let line =
+                line.with_context(|| format!("{} ended before it was ready{advice}", program.display()))?;
             if let Some(url) = line.strip_prefix("ready ") {
                 break url.to_owned();
             }
@@ -133,6 +139,16 @@ impl Target {
             format!("a new shop on {database}{passing}"),
             Some((process, tether, files)),
         )
+    }
+
+    /// Whether the shop was started for this measurement.
+    pub(crate) fn is_own(&self) -> bool {
+        self.started.is_some()
+    }
+
+    /// Returns the URL of the shop, unless its requests have a token or a password.
+    pub(crate) fn open_url(&self) -> Option<&str> {
+        Some(self.shop.base()).filter(|url| !self.has_token && without_password(url) == *url)
     }
 
     /// Returns the profile that the shop's front door was built with, or `unknown`.
@@ -154,8 +170,10 @@ impl Target {
         name: String,
         started: Option<(Child, Tether, TempDir)>,
     ) -> anyhow::Result<Self> {
-        let shop = Shop::new(url)?.authorized(args.presenter.authorization()?);
-        Ok(Self { shop, name, started })
+        let authorization = args.presenter.authorization()?;
+        let has_token = authorization.is_some();
+        let shop = Shop::new(url)?.authorized(authorization);
+        Ok(Self { shop, name, started, has_token })
     }
 }
 
@@ -179,6 +197,20 @@ fn servers(args: &ShopArgs) -> anyhow::Result<Vec<(&'static str, String)>> {
         variables.push(("ETCD_URLS", urls.join(",")));
     }
     Ok(variables)
+}
+
+/// Names the flags that can keep a new shop from starting, as the end of an error.
+fn advice_on_flags(servers: &[(&str, String)]) -> String {
+    let sentences = servers.iter().map(|(variable, url)| {
+        let flag = variable.to_lowercase().replace('_', "-");
+        // A suggested command has this in place of a password.
+        if url.contains("***") {
+            format!(". In --{flag}, replace *** by the password")
+        } else {
+            format!(". Check the address and the password in --{flag}")
+        }
+    });
+    sentences.collect()
 }
 
 /// Says which servers come from the shell and not from a flag, once for all shops of this run.

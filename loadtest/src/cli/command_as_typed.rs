@@ -3,7 +3,8 @@
 //! An ending suggests the next command, which is usually the same one with one flag changed. [`CommandLine`]
 //! writes it so that it can be pasted into a shell. Reports show it, too, so it has no secret.
 
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::{env, fmt};
 
 use clap::parser::ValueSource;
@@ -42,6 +43,8 @@ pub(crate) struct CommandLine {
     command: &'static str,
     /// The long name of each flag, and its value if it takes one.
     flags: Vec<(String, Option<String>)>,
+    /// The folder with the reports of this run.
+    reports: PathBuf,
 }
 
 impl Typed {
@@ -55,7 +58,8 @@ impl Typed {
             let value = flag.get_action().takes_values().then(|| value.clone());
             Some((flag.get_long()?.to_owned(), value))
         });
-        CommandLine { command, flags: flags.collect() }.without(&["dashboard-auth-token"])
+        let line = CommandLine { command, flags: flags.collect(), reports: PathBuf::new() };
+        line.without(&["dashboard-auth-token"])
     }
 }
 
@@ -67,6 +71,39 @@ impl CommandLine {
     pub(crate) fn without(mut self, names: &[&str]) -> Self {
         self.flags.retain(|(flag, _)| !names.contains(&flag.as_str()));
         self
+    }
+
+    /// Whether both have the same flags, in any order.
+    pub(crate) fn is_same_as(&self, other: &Self) -> bool {
+        self.flags.iter().collect::<BTreeSet<_>>() == other.flags.iter().collect()
+    }
+
+    /// Whether the command is written with `***` in place of a password.
+    pub(crate) fn hides_password(&self) -> bool {
+        self.flags.iter().flat_map(|(_, value)| value).any(|value| without_password(value) != *value)
+    }
+
+    /// Notes the folder that has the reports of this run, which may come from a variable.
+    pub(crate) fn with_reports_in(self, folder: &Path) -> Self {
+        Self { reports: folder.to_owned(), ..self }
+    }
+
+    /// Lets the command write its reports into a folder that does not exist yet, inside that of this run.
+    pub(crate) fn in_new_folder(self, name: &str) -> Self {
+        let mut folder = self.reports.join(name);
+        let mut number = 1;
+        while folder.exists() {
+            number += 1;
+            folder.set_file_name(format!("{name}-{number}"));
+        }
+        self.with("out", folder.display())
+    }
+
+    /// Lets the command start its own shop in place of the running one. Returns `None` if it already does, or
+    /// if a variable names a shop, as under Compose.
+    pub(crate) fn for_own_shop(self) -> Option<Self> {
+        let has_variable = env::var_os("LOADTEST_TARGET").is_some_and(|url| !url.is_empty());
+        (self.has("target") && !has_variable).then(|| self.without(&["target"]))
     }
 
     /// Keeps only the flags that choose the shop.
@@ -125,7 +162,7 @@ fn program() -> String {
 }
 
 /// Returns a text as one word for a shell.
-fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     let is_plain = |sign: char| sign.is_alphanumeric() || "/._-:,%@+".contains(sign);
     if !text.is_empty() && text.chars().all(is_plain) {
         return text.to_owned();

@@ -17,8 +17,8 @@ use service_kit::PresenterArgs;
 use service_kit::args::ms;
 use ticketing_types::{ChargeStrategy, Effect, FaultSpec, PaymentKey, Strategy};
 
-pub(crate) use self::command_as_typed::CommandLine;
 pub use self::command_as_typed::Typed;
+pub(crate) use self::command_as_typed::{CommandLine, quoted};
 pub use self::flag_or_default::Given;
 use self::parse::{list, strategies};
 pub(crate) use self::race::CURL;

@@ -4,4 +4,5 @@ pub mod compare;
 pub mod race;
 pub mod run;
 pub mod sale;
+mod surroundings;
 pub mod throughput;

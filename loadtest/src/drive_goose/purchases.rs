@@ -20,7 +20,8 @@ pub(crate) struct Purchases {
     timeout: Duration,
     first_sent: OnceLock<Instant>,
     says_shop_is_down: Once,
-    records: Mutex<Vec<Record>>,
+    sent: Mutex<Burst>,
+    keep: fn(&mut Burst, Record),
 }
 
 /// A purchase that has its answer, and that goose has not counted yet.
@@ -37,8 +38,14 @@ impl Purchases {
             timeout,
             first_sent: OnceLock::new(),
             says_shop_is_down: Once::new(),
-            records: Mutex::default(),
+            sent: Mutex::default(),
+            keep: Burst::add,
         }
+    }
+
+    /// Keeps only the times of each "sold out", for a run that can last for days.
+    pub(crate) fn brief(self) -> Self {
+        Self { keep: Burst::add_briefly, ..self }
     }
 
     /// Sends an order once, as this user of goose, and records the answer.
@@ -90,7 +97,8 @@ impl Purchases {
         let answer = Answer::read(response).await;
         let since_first = sent.saturating_duration_since(first_sent);
         let latency = sent.elapsed();
-        self.records().push(Record::new(order, attempt, since_first, latency, answer.clone()));
+        let record = Record::new(order, attempt, since_first, latency, answer.clone());
+        (self.keep)(&mut self.so_far(), record);
         if answer.slug.as_deref() == Some("connection-refused") {
             self.says_shop_is_down.call_once(|| {
                 errln!("the shop refuses connections; the run waits a few minutes for its restart");
@@ -109,14 +117,14 @@ impl Purchases {
         self.first_sent.get().map(Instant::elapsed)
     }
 
-    /// Returns all records.
+    /// Returns all requests.
     pub(crate) fn finish(&self) -> Burst {
-        Burst::of(std::mem::take(&mut self.records()))
+        std::mem::take(&mut self.so_far())
     }
 
-    /// Returns the records so far, in the order of their answers.
-    pub(crate) fn records(&self) -> MutexGuard<'_, Vec<Record>> {
-        self.records.lock().expect("no user panics while it holds the list")
+    /// Returns the requests so far. Both lists are in the order of their answers.
+    pub(crate) fn so_far(&self) -> MutexGuard<'_, Burst> {
+        self.sent.lock().expect("no user panics while it holds the list")
     }
 }
 

@@ -9,6 +9,7 @@ use chrono::{DateTime, SubsecRound as _, Utc};
 use serde::{Deserialize, Serialize};
 use ticketing_types::plural;
 
+use super::facts::Facts;
 use super::story::Story;
 
 /// The exit status if evidence is missing.
@@ -144,9 +145,9 @@ impl Conclusion {
         };
         let reason = match verdict {
             State::Pass => "Each tested protection has kept its promise.",
-            State::Damage => "The damage was expected with these settings.",
+            State::Damage => "Damage was expected.",
             State::Fail if status == EXIT_THRESHOLD => "A threshold was missed.",
-            State::Fail => "The shop has broken a promise.",
+            State::Fail => "A promise was broken.",
             State::Unknown => "The evidence for a verdict is missing.",
             State::Incomplete if any(State::Incomplete) => NOT_ENDED,
             State::Incomplete | State::Skipped => "The shop cannot run any part of this.",
@@ -155,14 +156,31 @@ impl Conclusion {
         Self { reason: reason.to_owned(), ..Self::new(verdict, Some(status), checks) }
     }
 
-    /// Adds the story of the shop. It does not know the thresholds, and must not sound like a pass if one was
-    /// missed.
-    pub(crate) fn with_story(self, mut story: Story) -> Self {
+    /// Adds the story of the shop, and lets the reason name what the verdict does not cover.
+    pub(crate) fn with_story(self, mut story: Story, facts: &Facts) -> Self {
+        // The story does not know the thresholds, and must not sound like a pass if one was missed.
         let has_damage = self.checks.iter().any(|it| it.kind == Kind::Audit && it.verdict == State::Damage);
         if self.exit_status == Some(EXIT_THRESHOLD) && !has_damage {
             story.happened += " But the run has missed a threshold.";
         }
-        Self { story: Some(story), ..self }
+        Self { reason: self.reason_with_gaps(facts), story: Some(story), ..self }
+    }
+
+    fn reason_with_gaps(&self, Facts { buyers, untested, .. }: &Facts) -> String {
+        let mut sentences = Vec::new();
+        if buyers.not_served() > 0 && !self.verdict.is_problem() {
+            sentences.push(format!("Not served: {} of {} buyers.", buyers.not_served(), buyers.buyers()));
+        }
+        let has_run_nothing = self.verdict == State::Incomplete && buyers.buyers() == 0;
+        if !untested.is_empty() && !has_run_nothing {
+            sentences.push(format!("Not tested: {}.", untested.join("; ")));
+        }
+        // The reason of these verdicts only repeats their name.
+        let is_obvious = matches!(self.verdict, State::Pass | State::Untested | State::Unknown);
+        if sentences.is_empty() || !is_obvious {
+            sentences.insert(0, self.reason.clone());
+        }
+        sentences.join(" ")
     }
 
     /// Concludes a k6 script, whose exit status follows the rules of k6.

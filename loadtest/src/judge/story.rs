@@ -1,42 +1,73 @@
 //! [`Story`]: what a run against the shop has shown, in sentences for a reader who does not know the project.
 //!
-//! The terminal and the reports begin with it. `sale` and `compare` each write their own.
+//! The terminal and the reports begin with it. `sale` and `compare` each write the sentences about their
+//! damage, and `facts` those that they share.
 
+use buyers::{RoundReport, judge};
 use serde::{Deserialize, Serialize};
+use ticketing_types::audit::Verdict;
 
+use super::facts::Facts;
 use crate::cli::CommandLine;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Story {
     /// For example: "Without a lock, the shop sold 571 tickets for 500 seats."
     pub(crate) happened: String,
-    /// The cause, and whether it was expected. Each element begins a new line.
+    /// What has disturbed the run. Each element begins a new line.
+    #[serde(default)]
+    pub(crate) warnings: Vec<String>,
+    /// The reasons of the verdict, the most important first. Each element begins a new line.
     pub(crate) why: Vec<String>,
-    pub(crate) next: Next,
+    /// Its texts are empty if no command would help. Programs that read the JSON expect an object.
+    next: Next,
 }
 
 /// The one command to run next.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Next {
     /// For example: "To see the lock prevent this".
     pub(crate) purpose: String,
     pub(crate) command: String,
 }
 
-impl Next {
-    pub(crate) fn new(purpose: &str, command: &CommandLine) -> Self {
-        Self { purpose: purpose.to_owned(), command: command.to_string() }
+impl Story {
+    pub(crate) fn new(happened: String, facts: &Facts, why: Vec<String>, next: Option<Next>) -> Self {
+        Self { happened, warnings: facts.warnings(), why, next: next.unwrap_or_default() }
     }
 
-    /// Suggests the same run with all counts and reasons.
-    pub(crate) fn details(line: CommandLine) -> Self {
-        Self::new("To repeat the run with all counts and reasons", &line.with_switch("details"))
+    pub(crate) fn next(&self) -> Option<&Next> {
+        Some(&self.next).filter(|next| !next.command.is_empty())
     }
 }
 
-/// Shortens the reason of a verdict, which can list many records. `--details` and the JSON report have all of
-/// it.
+impl Next {
+    pub(crate) fn new(purpose: &str, command: &CommandLine) -> Self {
+        let fill_in = if command.hides_password() { " (replace *** by the password)" } else { "" };
+        Self { purpose: format!("{purpose}{fill_in}"), command: command.to_string() }
+    }
+}
+
+/// Says why a round lacks evidence. One cause spoils many checks, so this takes the one that is closest to
+/// the cause.
+pub(crate) fn why_unknown(round: &RoundReport) -> Option<String> {
+    const CLOSEST_FIRST: [&str; 4] = [judge::RETRIES, judge::SERVED, judge::RACE, judge::ELECTION];
+    let closest = CLOSEST_FIRST.iter().filter_map(|name| round.checks.get(*name));
+    let check = closest.chain(round.checks.values()).find(|check| check.verdict == Verdict::Unknown)?;
+    Some(briefly(&check.detail))
+}
+
+/// Shortens the reason of a verdict, which can list many records.
 pub(crate) fn briefly(reason: &str) -> String {
     const LENGTH_MAX: usize = 200;
-    console::truncate_str(reason.trim_end_matches('.'), LENGTH_MAX, "…").into_owned()
+    console::truncate_str(reason.trim_end_matches('.'), LENGTH_MAX, "… (--details has the rest)").into_owned()
+}
+
+/// Returns "a, b and c".
+pub(crate) fn list(parts: &[String]) -> String {
+    match parts {
+        [] => String::new(),
+        [only] => only.clone(),
+        [first @ .., last] => format!("{} and {last}", first.join(", ")),
+    }
 }

@@ -147,7 +147,11 @@ impl Threshold {
                 // goose rounds one error in 100,000 requests to 0%.
                 let is_rounded = result.observed == "0%" && result.value > Some(0.0);
                 let observed = if is_rounded { "above 0%" } else { &result.observed };
-                Check::threshold(shown.clone(), verdict(result.passed), observed.to_owned(), result.value)
+                // The ending has other times beside this one: those of the tickets, and those of "sold out".
+                let of_what =
+                    if rule.starts_with("error") { "of the requests" } else { "for all answers together" };
+                let observed = format!("{observed} {of_what}");
+                Check::threshold(shown.clone(), verdict(result.passed), observed, result.value)
             }
         }
     }

@@ -1,13 +1,14 @@
 //! The result of a comparison, as `report.json` has it.
 
 use buyers::failover::Failover;
-use buyers::{StrategyReport, judge};
+use buyers::{RoundReport, StrategyReport, judge};
 use serde::Serialize;
 use service_kit::Machine;
 use ticketing_types::Strategy;
 use ticketing_types::audit::Verdict;
 
 use super::build_profiles::Profiles;
+use super::surroundings::Surroundings;
 use super::timeline::Timeline;
 use super::traffic::Curve;
 use crate::experiment::Experiment;
@@ -23,6 +24,8 @@ pub struct Comparison {
     pub machine: Machine,
     /// The settings of the rounds, and the shop, in a sentence.
     pub settings: String,
+    /// What was wrong with a running shop, apart from the experiments.
+    pub surroundings: Surroundings,
     /// The experiments that were run.
     pub experiments: Vec<ExperimentReport>,
     /// The sides of the experiment "the last tickets": one per strategy.
@@ -54,6 +57,11 @@ pub struct ExperimentReport {
 }
 
 impl ExperimentReport {
+    /// Returns the rounds of all sides.
+    pub(crate) fn rounds(&self) -> impl Iterator<Item = &RoundReport> {
+        self.sides.iter().flat_map(|side| &side.result.rounds)
+    }
+
     /// Describes the change of the lock's leader, if the sale has continued after one.
     pub(crate) fn election(&self) -> Option<&str> {
         let check = self.sides.first()?.result.rounds.first()?.checks.get(judge::ELECTION)?;
@@ -92,4 +100,22 @@ pub struct SideReport {
     /// Its verdict and its rounds.
     #[serde(flatten)]
     pub result: StrategyReport,
+}
+
+impl SideReport {
+    /// Returns the name that the table has for it.
+    pub(crate) fn name(&self) -> String {
+        match self.setting {
+            "none" => "no lock".to_owned(),
+            "raft-unfenced" => "lock alone".to_owned(),
+            "raft" => "lock + check".to_owned(),
+            key @ ("fresh" | "stable") => format!("{key} keys"),
+            strategy => strategy.to_owned(),
+        }
+    }
+
+    /// Returns the buyers of all its rounds who got neither a ticket nor a refusal.
+    pub(crate) fn unserved(&self) -> i64 {
+        self.result.rounds.iter().map(|round| round.unserved).sum()
+    }
 }

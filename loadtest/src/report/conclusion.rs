@@ -1,13 +1,16 @@
 //! Shows a [`Conclusion`] in a terminal, in Markdown and in HTML.
 
 use askama::Template;
+use ticketing_types::plural;
 
-use super::wrap::wrap;
+use super::wrap::{rows, wrap};
 use crate::judge::conclusion::{Check, Conclusion, Kind, State};
 use crate::judge::story::Story;
 
-/// The top of each HTML report. It brings its own style, because it is the whole page of a run without
-/// figures.
+/// The rows of a terminal that an ending may fill.
+const ROWS_MAX: usize = 30;
+
+/// What has happened, and the verdict. It is the whole page of a run without figures.
 #[derive(Template)]
 #[template(path = "conclusion.html")]
 struct Banner<'a> {
@@ -39,9 +42,17 @@ impl Conclusion {
 
     /// Returns the story for a terminal. Its command stays on one line, so that it can be copied.
     pub(crate) fn story_text(&self) -> String {
-        let Some(Story { happened, why, next }) = &self.story else { return String::new() };
-        let sentences: String = [happened].into_iter().chain(why).map(|text| wrap(text, 0)).collect();
-        format!("{sentences}{}:\n  {}\n", next.purpose, next.command)
+        self.story.as_ref().map(|story| story.text(story.why.len())).unwrap_or_default()
+    }
+
+    /// Returns as much of the story as fits on one screen with the `rest` of the ending. It leaves out only
+    /// the last reasons, and says so.
+    pub(crate) fn story_text_above(&self, rest: &str) -> String {
+        let Some(story) = &self.story else { return String::new() };
+        let mut shorter_and_shorter = (0..=story.why.len()).rev().map(|reasons| story.text(reasons));
+        let fitting = shorter_and_shorter.find(|text| rows(text) + rows(rest) <= ROWS_MAX);
+        // If the ending needs two screens anyway, nothing is gained by hiding a part.
+        fitting.unwrap_or_else(|| self.story_text())
     }
 
     /// Returns the result in one line.
@@ -52,8 +63,11 @@ impl Conclusion {
     /// Returns the story, the result, and the checks in the form of goose's table of thresholds.
     pub(crate) fn markdown(&self) -> String {
         let mut text = String::new();
-        if let Some(Story { happened, why, next }) = &self.story {
-            text += &format!("**{}** {}\n\n", markdown_cell(happened), markdown_cell(&why.join(" ")));
+        if let Some(Story { happened, warnings, why, .. }) = &self.story {
+            let rest = [warnings.as_slice(), why].concat().join(" ");
+            text += &format!("**{}** {}\n\n", markdown_cell(happened), markdown_cell(&rest));
+        }
+        if let Some(next) = self.story.as_ref().and_then(Story::next) {
             // An indented block needs no escapes.
             text += &format!(
                 "{}:\n\n    {}\n\n",
@@ -95,6 +109,22 @@ impl Conclusion {
 
     fn day_and_time(&self) -> String {
         self.date.format("%Y-%m-%d %H:%M:%S UTC").to_string()
+    }
+}
+
+impl Story {
+    /// Returns the story with so many of its reasons.
+    fn text(&self, reasons: usize) -> String {
+        let (shown, hidden) = self.why.split_at(reasons);
+        let sentences = [&self.happened].into_iter().chain(&self.warnings).chain(shown);
+        let mut text: String = sentences.map(|sentence| wrap(sentence, 0)).collect();
+        if !hidden.is_empty() {
+            text += &format!("The report has {}.\n", plural(hidden.len(), "more note"));
+        }
+        if let Some(next) = self.next() {
+            text += &format!("{}  {}\n", wrap(&format!("{}:", next.purpose), 0), next.command);
+        }
+        text
     }
 }
 

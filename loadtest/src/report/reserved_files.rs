@@ -136,7 +136,8 @@ impl ReportFile {
         match (self.format, &self.baseline) {
             (Format::Html, _) => format!(
                 "<!doctype html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n<title>Load test</title>\n\
-                 <body style=\"max-width: 58em; margin: 2em auto; font-size: 1.2rem\">\n{}\n</html>\n",
+                 <meta name=\"viewport\" content=\"width=device-width\">\n<style>{}</style>\n{}\n</html>\n",
+                super::style::sheet(),
                 conclusion.html_of_all()
             ),
             (Format::Markdown, _) => format!("# Load test\n\n{}", conclusion.markdown()),

@@ -12,3 +12,8 @@ pub fn wrap(text: &str, indent: usize) -> String {
     let options = Options::new(WIDTH).break_words(false).word_splitter(WordSplitter::NoHyphenation);
     textwrap::fill(text, options.subsequent_indent(&indent)) + "\n"
 }
+
+/// Returns the rows that a text fills in the terminal, which breaks a longer line itself.
+pub(crate) fn rows(text: &str) -> usize {
+    text.lines().map(|line| console::measure_text_width(line).div_ceil(WIDTH).max(1)).sum()
+}

@@ -166,7 +166,18 @@ async fn a_shop_without_faults_skips_the_experiments_that_need_one() {
     let (status, text) = shop.compare("--experiments delivered-twice,paused-holder,leader-fails").await;
     let details = text.split_once("The shop cannot run any of these experiments.").unwrap().0;
     assert_eq!((status, details.matches(": this shop does not allow faults").count()), (Some(3), 6));
-    assert!(has_row(&text, "a lock holder is paused inventory – skipped skipped –"), "{text}");
+    assert!(has_row(&text, "a lock holder is paused – skipped skipped –"), "{text}");
+    assert!(!text.contains("did not answer"), "{text}");
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn an_instance_that_has_stopped_is_named() {
+    let mut shop = Programs::start(|_, _, clusters| format!("--lock-urls {}", clusters[0])).await;
+    // The last program is the front door, and the one before it an instance of checkout.
+    drop(shop.running.remove(shop.running.len() - 2));
+    let (_, text) = shop.compare("--strategies atomic").await;
+    assert!(crate::says(&text, "of the shop did not answer: ") && crate::says(&text, "checkout at http"));
 }
 
 #[tokio::test]

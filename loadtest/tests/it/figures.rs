@@ -30,7 +30,7 @@ async fn a_lost_reply_and_a_paused_holder_do_damage_only_without_their_protectio
     let (paused_holder, lost_reply) =
         page.split_once("What prevents a second charge after a lost reply?").unwrap();
     assert!(
-        lost_reply.contains(&format!("{charged_twice} cards were charged twice"))
+        lost_reply.contains(&format!("{charged_twice} extra charges were made"))
             && !lost_reply.contains("race reproduced")
     );
     assert!(paused_holder.contains("No. With the lock alone, 1 seat was oversold."));

@@ -86,7 +86,7 @@ async fn a_terminal_gets_one_screen_with_the_reason_of_a_failure() {
     assert_eq!(status, Some(1));
     assert!(
         brief.contains("has broken a promise in \"20 buyers want 5 seats\"")
-            && brief.contains("raft: seed 1: I")
+            && brief.contains("fail (20 buyers want 5 seats): I")
     );
     assert!(
         brief[brief.find("The shop has").unwrap()..].lines().count() <= 23

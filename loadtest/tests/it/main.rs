@@ -8,6 +8,7 @@ mod toy;
 
 mod causes;
 mod conclusions;
+mod endings;
 mod everyday_traffic;
 mod figures;
 mod k6;
@@ -95,8 +96,9 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     assert_eq!(status, Some(0));
     assert!(has_row(&text, "damage none"), "a shop without a guard oversells");
     assert!(has_row(&text, "pass raft 10 0"), "{text}");
-    let happened = "Without a lock, the shop oversold seats. With the right protection, it did not.";
-    assert!(text.contains(happened) && !text.contains("race reproduced"), "{text}");
+    let happened =
+        "Without a lock, the shop oversold seats, as expected. With the right protection, it did not.";
+    assert!(says(&text, happened) && !text.contains("race reproduced"), "{text}");
     let report = report(out.path());
     assert_eq!(report["strategies"][0]["verdict"], "race reproduced", "programs know this word");
     assert_eq!(report["experiments"].as_array().unwrap().len(), 1, "--strategies asks for the last tickets");
@@ -109,7 +111,8 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     assert_eq!(report["timelines"][0]["sales"][0]["read_ms"], 0.0);
     let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
     let at = |text| page.find(text).unwrap();
-    assert!(at("with goose</h1>") < at("how many were sold") && at("how many were sold") < at("<table"));
+    assert!(at("with goose</h1>") < at("Without the lock") && at("With the lock") < at(happened));
+    assert!(at("Result: PASS") < at("<table") && at("<table") < at("how many were sold"));
     assert!(at(happened) < at("Result: PASS"));
     assert!(at("<table") < at("What differs") && page.contains("overlap because atomic takes no lock"));
     assert!(page.contains("read an old number") && !page.contains("http") && !page.contains("<script"));

@@ -7,6 +7,10 @@
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
 
+/// `loadtest` passes its own flags on as variables, and lists their names in this one. The user has not set
+/// them.
+const FROM_FLAGS: &str = "LAST_TICKET_FROM_FLAGS";
+
 /// The names of the variables.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Variables(Vec<String>);
@@ -24,7 +28,8 @@ impl Variables {
             let is_used = matches.value_source(arg.get_id().as_str()) == Some(ValueSource::EnvVariable);
             (is_used && !std::env::var_os(name)?.is_empty()).then(|| name.to_string_lossy().into_owned())
         });
-        Self(names.collect())
+        let from_flags = std::env::var(FROM_FLAGS).unwrap_or_default();
+        Self(names.filter(|name| !from_flags.split(',').any(|listed| listed == name)).collect())
     }
 
     /// Returns the names as a list for people, unless there are none.

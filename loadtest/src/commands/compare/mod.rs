@@ -23,7 +23,7 @@ use crate::cli::CompareArgs;
 use crate::experiment::Experiment;
 use crate::judge::conclusion::{Conclusion, EXIT_INCOMPLETE};
 use crate::report::reserved_files::ReservedFiles;
-use crate::report::{self, Comparison, Profiles};
+use crate::report::{self, Comparison, ExperimentReport, Profiles, Surroundings, Timeline};
 use crate::target::Target;
 
 /// Runs the comparison, writes the reports, and returns the exit status.
@@ -46,14 +46,45 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
 async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Result<u8> {
     let target = Target::open(&args.shop).await?;
     let profiles = Profiles::with_shop(target.profile().await);
+    let has_details = args.details || !kit_output::stdout().is_terminal();
+    let mut surroundings = Surroundings::default();
+    let run = run_experiments(args, &target, has_details);
+    let (experiments, timelines) = super::surroundings::watch(&target, &mut surroundings, run).await?;
+    let last_tickets = experiments.iter().filter(|it| it.name == Experiment::LastTickets);
+    let comparison = Comparison {
+        version: format!("{} ({} build)", env!("CARGO_PKG_VERSION"), profiles.loadtest),
+        profiles,
+        machine: Machine::describe(),
+        settings: settings(args, &target.name),
+        surroundings,
+        strategies: last_tickets.flat_map(|it| &it.sides).map(|side| side.result.clone()).collect(),
+        experiments,
+        timelines,
+    };
+    let line = args.typed.line_of("compare").with_reports_in(&args.out);
+    let conclusion = comparison.conclude(args.max_p99_ms, &line);
+    let written = reserved.write(&conclusion, report::contents(&comparison, &conclusion)?.map(Some));
+    if written.is_err() {
+        // The terminal is now the only place for the result of several minutes.
+        out!("{}{}", conclusion.story_text(), report::summary(&comparison.experiments));
+    }
+    written?;
+    print(&comparison, &conclusion, &args.out, has_details);
+    Ok(conclusion.status())
+}
+
+/// Also returns the sales in the first rounds of the last tickets.
+async fn run_experiments(
+    args: &CompareArgs,
+    target: &Target,
+    has_details: bool,
+) -> anyhow::Result<(Vec<ExperimentReport>, Vec<Timeline>)> {
     let mut experiments = Vec::new();
-    let mut strategies = Vec::new();
     let mut timelines = Vec::new();
     let rounds = args
         .experiments
         .iter()
         .map(|&it| round_plans::sides(it, args).len() as u64 * u64::from(round_plans::rounds(it, args)));
-    let has_details = args.details || !kit_output::stdout().is_terminal();
     let meter = Meter::new(rounds.sum());
     for &experiment in &args.experiments {
         let rounds = Rounds { experiment, args, shop: &target.shop, meter: &meter };
@@ -62,40 +93,23 @@ async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Re
             meter.print(&(report::experiment(&report) + "\n"));
         }
         if experiment == Experiment::LastTickets {
-            strategies = report.sides.iter().map(|side| side.result.clone()).collect();
             timelines = first_rounds;
         }
         experiments.push(report);
     }
-    drop(meter);
-    let comparison = Comparison {
-        version: format!("{} ({} build)", env!("CARGO_PKG_VERSION"), profiles.loadtest),
-        profiles,
-        machine: Machine::describe(),
-        settings: settings(args, &target.name),
-        experiments,
-        strategies,
-        timelines,
-    };
-    let conclusion = comparison.conclude(args.max_p99_ms, args.typed.line_of("compare"));
-    reserved.write(&conclusion, report::contents(&comparison, &conclusion)?.map(Some))?;
-    print(&comparison, &conclusion, &args.out, has_details);
-    Ok(conclusion.status())
+    Ok((experiments, timelines))
 }
 
 fn print(comparison: &Comparison, conclusion: &Conclusion, folder: &Path, has_details: bool) {
-    let files = report::files(folder).map(|file| file.path.display().to_string());
     if has_details {
-        for file in &files {
-            errln!("wrote {file}");
+        for file in report::files(folder) {
+            errln!("wrote {}", file.path.display());
         }
         let Comparison { version, machine, profiles, settings, .. } = comparison;
         out!("{}", report::wrap(&format!("Version {version}, {machine}. {profiles}"), 0));
         out!("{}\n", report::wrap(settings, 0));
     }
-    let [_, page] = files;
-    out!("{}{}", conclusion.story_text(), report::summary(&comparison.experiments));
-    out!("Charts: {page}\n{}", conclusion.text());
+    out!("{}", report::ending(comparison, conclusion, folder, has_details));
 }
 
 fn settings(args: &CompareArgs, target: &str) -> String {

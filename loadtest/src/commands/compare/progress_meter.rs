@@ -11,13 +11,14 @@ use crate::judge::conclusion::State;
 
 const REDRAW_EVERY: Duration = Duration::from_millis(200);
 
+const BAR: &str = "{bar:16} {percent:>3}% {wide_msg}";
+
 pub(super) struct Meter(ProgressBar);
 
 impl Meter {
     /// Begins a comparison with so many rounds, those of all sides together.
     pub(super) fn new(rounds: u64) -> Self {
-        let style =
-            ProgressStyle::with_template("{bar:16} {percent:>3}% {wide_msg}").expect("a valid template");
+        let style = ProgressStyle::with_template(BAR).expect("a valid template");
         Self(kit_output::progress_bar(Some(rounds)).with_style(style).with_finish(ProgressFinish::AndClear))
     }
 
@@ -55,6 +56,13 @@ impl Meter {
     /// Counts a round of a side. It has no report if the shop cannot run it.
     pub(super) fn count(&self, round: &str, setting: &str, report: Option<&RoundReport>) {
         self.0.inc(1);
+        // The run may need many more minutes. The line goes with the bar, because the ending has the cause.
+        if let Some(RoundReport { unserved: unserved @ 1.., buyers, .. }) = report {
+            let warning =
+                format!("A round has not served {unserved} of its {buyers} buyers. Ctrl-C ends the run.");
+            let style = ProgressStyle::with_template(&format!("{warning}\n{BAR}"));
+            self.0.set_style(style.expect("a valid template"));
+        }
         if let Some(report) = report
             && self.0.is_hidden()
         {

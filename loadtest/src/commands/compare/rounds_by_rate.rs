@@ -34,14 +34,26 @@ impl Rounds<'_> {
                 return Ok(None);
             }
         };
-        let mut points = Vec::new();
-        for &rate in &self.args.rates {
+        let mut curve = Curve {
+            load: load.buyers_per_s,
+            seats: SEATS,
+            hall_seats: self.hall_seats(),
+            points: Vec::new(),
+            not_run: self.args.rates.clone(),
+        };
+        // The highest rates have the shortest rounds. They run first, so a slow machine is noticed early.
+        while !curve.has_missed_too_many()
+            && let Some(rate) = curve.not_run.pop()
+        {
             let label = format!("traffic, {rate} per second");
             let progress = Progress::default();
             let round = self.send_rate([none, raft], rate, load, &progress);
-            points.push(self.meter.during(&label, &progress, round).await?);
+            curve.points.insert(0, self.meter.during(&label, &progress, round).await?);
         }
-        Ok(Some(Curve { load: load.buyers_per_s, seats: SEATS, hall_seats: self.hall_seats(), points }))
+        // Like the points, the rounds begin with the lowest rate.
+        none.rounds.reverse();
+        raft.rounds.reverse();
+        Ok(Some(curve))
     }
 
     fn hall_seats(&self) -> u32 {

@@ -7,28 +7,20 @@
 
 use std::collections::HashMap;
 
-use buyers::{Plan, Record};
-use ticketing_types::plural;
+use buyers::{Burst, Plan, Record, Request};
 
-use crate::cli::CommandLine;
 use crate::drive_goose::purchases::{is_error, is_sale};
 
-/// Why a sale has tested nothing, and which flags would change that.
-pub(super) struct Advice {
-    pub(super) why: String,
-    flags: Vec<(&'static str, String)>,
-    /// Whether these flags replace the whole load, and not only the seats.
-    replaces_load: bool,
-    is_throttled: bool,
-}
-
 /// Returns the number of events at whose last seats buyers have competed.
-pub(super) fn contested(plan: &Plan, records: &[Record]) -> usize {
+pub(super) fn contested(plan: &Plan, sent: &Burst) -> usize {
     let mut events = vec![Vec::new(); plan.events as usize];
     // A request that was turned away may never have reached the seats, and neither has a repeated one.
     let has_competed =
-        |it: &&Record| !it.answer.replayed && (it.answer.is_completed() || it.answer.is_sold_out());
-    for record in records.iter().filter(has_competed) {
+        |it: &Request| !it.answer.replayed && (it.answer.is_completed() || it.answer.is_sold_out());
+    // After the last ticket, there is nothing to compete for. Most requests of a long sale come then.
+    let tickets = sent.requests().filter(|it| is_sale(it.answer));
+    let last_ticket_ms = tickets.map(|it| it.answered_ms()).fold(0.0, f64::max);
+    for record in sent.requests().filter(has_competed).filter(|it| it.sent_ms < last_ticket_ms) {
         let moments = &mut events[(record.index % plan.events) as usize];
         let tickets = if record.answer.is_completed() { 1 } else { 0 };
         moments.push(Moment { at_ms: record.sent_ms, change_of_waiting: 1, tickets: 0 });
@@ -78,63 +70,6 @@ pub(super) fn double_clicks(records: &[Record]) -> usize {
         }
     }
     count
-}
-
-impl Advice {
-    /// Returns the advice for a sale with so many served buyers. It has several events, because each last
-    /// seat is one more chance for a short race.
-    pub(super) fn of(plan: &Plan, served: i64, users_max: u64, is_throttled: bool) -> Self {
-        let seats = i64::from(plan.events) * i64::from(plan.capacity);
-        if served > seats || served < 4 || users_max <= 1 || is_throttled {
-            return Self::more_rivals(is_throttled);
-        }
-        let events = (served / 4).min(20);
-        let capacity = (served / 2 / events).min(1_000_000);
-        Self {
-            why: format!("{} were enough for all {served} buyers", plural(seats, "seat")),
-            flags: vec![("events", events.to_string()), ("capacity", capacity.to_string())],
-            replaces_load: false,
-            is_throttled,
-        }
-    }
-
-    /// Returns a load with many last seats, and enough buyers for each.
-    pub(super) fn more_rivals(is_throttled: bool) -> Self {
-        let flags = [("users", "20"), ("run-time", "5s"), ("events", "20"), ("capacity", "2")];
-        Self {
-            why: "no two buyers wanted a last seat at the same moment".to_owned(),
-            flags: flags.map(|(flag, value)| (flag, value.to_owned())).into(),
-            replaces_load: true,
-            is_throttled,
-        }
-    }
-
-    /// Returns the command of a sale that follows this advice. `line` is that of the sale with this plan.
-    pub(super) fn apply(&self, plan: &Plan, mut line: CommandLine) -> CommandLine {
-        if self.replaces_load {
-            line = line.for_same_shop_with(&["double-clicks"]).with("strategy", plan.strategy);
-            if let Some(strategy) = plan.charge_strategy {
-                line = line.with("charge-strategy", strategy);
-            }
-        }
-        for (flag, value) in &self.flags {
-            line = line.with(flag, value);
-        }
-        line
-    }
-
-    /// Returns the reason and the flags in one text, for the check of the audit.
-    pub(super) fn text(&self) -> String {
-        let change = match (self.replaces_load, self.is_throttled) {
-            (false, _) => "offer fewer seats",
-            (true, false) => "replace your flags or your script for the load by these",
-            (true, true) => {
-                "leave out --throttle-requests, and replace your flags or your script for the load by these"
-            }
-        };
-        let flags: Vec<_> = self.flags.iter().map(|(flag, value)| format!("--{flag} {value}")).collect();
-        format!("{}. To test the protection, {change}: {}", self.why, flags.join(" "))
-    }
 }
 
 #[cfg(test)]
@@ -234,7 +169,7 @@ mod tests {
             }
             records.shuffle(&mut random);
             let expected = stories.iter().filter(|story| **story == PairAtTheLastSeat).count();
-            assert_eq!(contested(&plan, &records), expected, "seed {seed}: {stories:?}");
+            assert_eq!(contested(&plan, &Burst::of(records)), expected, "seed {seed}: {stories:?}");
         }
     }
 }

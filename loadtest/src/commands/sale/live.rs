@@ -7,8 +7,8 @@
 
 use std::time::Duration;
 
-use buyers::Answer;
 use buyers::stats::Percentiles;
+use buyers::{Answer, Burst, Request};
 use console::{Term, style, truncate_str};
 use goose::config::GooseConfiguration;
 use kit_output::errln;
@@ -113,16 +113,20 @@ impl<'a> Live<'a> {
     fn now(&mut self) -> Option<Now> {
         let elapsed = self.sale.purchases.elapsed()?;
         let users = self.sale.users();
-        let records = self.sale.purchases.records();
+        let sent = self.sale.purchases.so_far();
+        let Burst { records, sold_out, .. } = &*sent;
         for record in records.iter().skip(self.tally.answers) {
             self.tally.add(record);
         }
         let recent_s = elapsed.as_secs_f64().min(RECENT_S);
         let since_ms = (elapsed.as_secs_f64() - recent_s) * 1000.0;
-        let recent = &records[records.partition_point(|record| record.answered_ms() < since_ms)..];
+        let is_recent = |request: &Request| request.answered_ms() >= since_ms;
+        let mut recent: Vec<_> = records.iter().rev().map(Request::from).take_while(is_recent).collect();
+        let sold_out: &[Request] = sold_out;
+        recent.extend(sold_out.iter().rev().copied().take_while(is_recent));
         let times_of = |is_wanted: fn(&Answer) -> bool| {
             let times: Vec<_> =
-                recent.iter().filter(|it| is_wanted(&it.answer)).map(|it| it.latency_ms).collect();
+                recent.iter().filter(|it| is_wanted(it.answer)).map(|it| it.latency_ms).collect();
             (!times.is_empty()).then(|| Percentiles::of(times))
         };
         let per_s = recent.len() as f64 / recent_s.max(1.0);
@@ -138,7 +142,7 @@ impl<'a> Live<'a> {
     fn line(&self, now: &Now) -> String {
         let Tally { tickets, oversold, double_charged, errors, .. } = self.tally;
         let cards = if self.sale.double_clicks > 0 {
-            format!("{double_charged} charged twice, ")
+            format!("{}, ", plural(double_charged, "extra charge"))
         } else {
             String::new()
         };
@@ -147,7 +151,7 @@ impl<'a> Live<'a> {
         };
         let medians = median(TIME_TO_TICKET, now.ticket_ms) + &median(TIME_TO_SOLD_OUT, now.sold_out_ms);
         format!(
-            "{}: {}, {} for {}, {oversold} oversold, {cards}{:.0} purchases/s, {medians}{}",
+            "{}: {}, {} for {}, {oversold} oversold, {cards}{:.0} requests/s, {medians}{}",
             self.time(now),
             plural(now.users, "buyer"),
             plural(tickets, "ticket"),
@@ -188,15 +192,15 @@ impl<'a> Live<'a> {
         let last_error = last_error.as_ref().map(|label| format!(", the last: {}", label.escape_debug()));
         let mut rows = vec![
             ("time", self.time(now) + &self.arrival()),
-            ("buyers", now.users.to_string()),
+            ("buyers at once", now.users.to_string()),
             ("tickets", bar(*tickets, seats, room) + &count),
             ("oversold", alarm(oversold.to_string(), *oversold > 0)),
         ];
         if self.sale.double_clicks > 0 {
-            rows.push(("charged twice", alarm(plural(double_charged, "card"), *double_charged > 0)));
+            rows.push(("extra charges", alarm(double_charged.to_string(), *double_charged > 0)));
         }
         rows.extend([
-            ("purchases", format!("{:.0} per second", now.per_s)),
+            ("requests", format!("{:.0} per second", now.per_s)),
             (TIME_TO_TICKET, times(now.ticket_ms)),
             (TIME_TO_SOLD_OUT, times(now.sold_out_ms)),
             ("errors", alarm(format!("{errors}{}", last_error.unwrap_or_default()), *errors > 0)),

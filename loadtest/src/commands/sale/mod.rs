@@ -11,18 +11,23 @@
 //! | `selling` | the sale in progress |
 //! | `buyers` | chooses the event of each buyer |
 //! | `contest` | decides whether the sale has tested anything |
+//! | `advice` | chooses a better size for the next sale |
+//! | `description`, `terminal` | the figures for the reports, and the last screen |
 //! | `story` | says in plain words what the sale has shown |
 //! | `schedule`, `signals`, `tally` | the users over time, Ctrl-C, and the counts from the answers |
 //! | `toml_script` | reads the file of `--script` |
 
+mod advice;
 mod buyers;
 mod contest;
+mod description;
 mod live;
 mod schedule;
 mod selling;
 mod signals;
 mod story;
 mod tally;
+mod terminal;
 mod toml_script;
 
 use std::net::TcpListener;
@@ -30,34 +35,30 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 
-use ::buyers::{
-    Answer, Evidence, Plan, Progress, RoundReport, RunId, StrategyReport, StrategyVerdict, judge, round,
-};
+use ::buyers::{Plan, Progress, RoundReport, RunId, StrategyReport, StrategyVerdict, judge, round};
 use anyhow::{Context as _, anyhow, bail, ensure};
 use goose::config::GooseConfiguration;
 use goose::prelude::*;
 use goose::test_plan::TestPlanStepAction;
 use kit_output::{errln, out};
 use service_kit::input::without_password;
-use ticketing_types::plural;
 
-use self::contest::Advice;
+use self::advice::{Advice, Load};
 use self::live::Live;
 use self::schedule::Schedule;
 use self::selling::Selling;
 use self::signals::Signals;
-use self::story::Facts;
+use self::story::Audited;
 use self::toml_script::{Count, Script};
 use crate::cli::{SaleArgs, parse};
 use crate::drive_goose::output_filter::OutputFilter;
-use crate::drive_goose::{purchases, runner};
+use crate::drive_goose::runner;
 use crate::judge::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
 use crate::judge::threshold::Threshold;
-use crate::measurements::figures::{Figures, LABEL_WIDTH, Tickets, Times};
-use crate::measurements::traffic::Stock;
+use crate::measurements::figures::{Figures, Tickets};
 use crate::report::goose_files::{GooseReports, Tables};
 use crate::report::reserved_files::ReservedFiles;
-use crate::report::{self, Profiles};
+use crate::report::{Profiles, Surroundings};
 use crate::target::Target;
 
 const CUT_SHORT: &str = "the sale was stopped before its end";
@@ -118,7 +119,7 @@ async fn check_and_sell(args: SaleArgs, begun: Arc<AtomicU32>) -> anyhow::Result
     let status = async {
         let ended = sell_and_audit(&args, settings, begun).await?;
         let conclusion = &ended.conclusion;
-        out!("{}", text(&args, &ended));
+        out!("{}", terminal::text(&args, &ended, reports.baseline.as_ref()));
         reserved.write(conclusion, reports.render(conclusion, Some(&ended.figures))?)?;
         for file in &reports.files {
             errln!("wrote {}", file.path.display());
@@ -177,6 +178,8 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
     let host = without_password(target.shop.base());
     config.host = Some(host.clone());
     let is_throttled = config.throttle_requests.is_some_and(|per_s| per_s > 0);
+    let load = Load { users_max: schedule.users_max, double_clicks, is_throttled };
+    let options = description::options_of_load(&config, &schedule, load);
     announce_dashboard(&mut config)?;
 
     // 1. Sell, and let the shop audit its events.
@@ -186,31 +189,26 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
     let mut figures = Figures::default();
     let send_buyers = async || {
         metrics = live.during(run_goose(config, &sale)).await?;
-        figures = Figures { course: sale.course(), ..Figures::of_goose(&metrics, sale.seconds()) };
+        figures = Figures { options, course: sale.course(), ..Figures::of_goose(&metrics, sale.seconds()) };
         let burst = sale.purchases.finish();
-        ensure!(!burst.records.is_empty(), "no buyer has got an answer");
+        ensure!(burst.requests().next().is_some(), "no buyer has got an answer");
         Ok(burst)
     };
-    let evidence = round::play(&target.shop, &plan, &Progress::default(), send_buyers).await?;
+    let progress = Progress::default();
+    let round = round::play(&target.shop, &plan, &progress, send_buyers);
+    let mut surroundings = Surroundings::default();
+    let evidence = super::surroundings::watch(&target, &mut surroundings, round).await?;
     let report = judge::round(&evidence);
-    let tickets = tickets(&evidence, &report);
+    let tickets = description::tickets(&evidence, &report);
 
     // 2. Describe the sale.
-    figures.title = format!("A sale with the strategy {}", plan.strategy);
-    figures.settings = format!(
-        "{} with {}{}, charge strategy {}, {}. {profiles}",
-        plural(plan.events, "event"),
-        plural(plan.capacity, "seat"),
-        if plan.events > 1 { " each" } else { "" },
-        report.charge_strategy.unwrap_or(plan.charge_strategy()),
-        target.name
-    );
+    description::add_settings(&mut figures, &evidence, &target.name, &profiles, &surroundings);
     figures.hosts = vec![host];
     figures.tickets = Some(tickets);
 
     // 3. Judge it.
     let is_cut_short = is_cut_short(&metrics, schedule.buyers, report.buyers as usize);
-    let advice = Advice::of(&plan, report.buyers - report.unserved, schedule.users_max, is_throttled);
+    let advice = Advice::for_contest(load, &report);
     let audit = judge_audit(report.clone(), &tickets, &advice);
     let verdict = State::from(audit.verdict);
     let mut checks = Vec::new();
@@ -225,17 +223,9 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
     let conclusion = Conclusion::of_shop(std::slice::from_ref(&audit), checks);
 
     // 4. Say what has happened.
-    let uncounted = evidence.audits.iter().flatten().map(|audit| Stock::of(audit).too_many).sum();
-    let facts = Facts {
-        plan: &plan,
-        report: &report,
-        tickets: &tickets,
-        verdict,
-        uncounted,
-        is_cut_short,
-        advice: &advice,
-    };
-    let conclusion = conclusion.with_story(facts.story(args.typed.line_of("sale")));
+    let audited = Audited { plan: &plan, load, report: &report, tickets: &tickets, verdict, is_cut_short };
+    let facts = audited.facts(surroundings, profiles.is_slow_shop());
+    let conclusion = conclusion.with_story(audited.story(&facts, args.typed.line_of("sale")), &facts);
     Ok(Ended { metrics, figures, audit, profiles, conclusion })
 }
 
@@ -288,50 +278,6 @@ async fn run_goose(config: GooseConfiguration, sale: &Arc<Selling>) -> anyhow::R
 
 fn prints_tables_itself(config: &GooseConfiguration) -> bool {
     config.running_metrics.is_some() || config.no_autostart
-}
-
-fn tickets(Evidence { plan, burst, .. }: &Evidence, report: &RoundReport) -> Tickets {
-    let times_of = |is_wanted: fn(&Answer) -> bool| {
-        let wanted = burst.records.iter().filter(|record| is_wanted(&record.answer));
-        Times::of(wanted.map(|record| record.latency_ms).collect())
-    };
-    Tickets {
-        events: plan.events,
-        seats: report.capacity,
-        sold: report.is_counted().then_some(report.sold),
-        oversold: report.is_counted().then_some(report.oversold),
-        sold_out: report.sold_out,
-        contested: contest::contested(plan, &burst.records),
-        double_clicks: contest::double_clicks(&burst.records),
-        double_charged: report.is_counted().then_some(report.double_charged),
-        ticket_ms: times_of(purchases::is_sale),
-        sold_out_ms: times_of(Answer::is_sold_out),
-    }
-}
-
-/// Returns what is printed before the thresholds and the result. Without the details, it fits on one screen.
-fn text(args: &SaleArgs, ended: &Ended) -> String {
-    let has_details = args.details || !kit_output::stdout().is_terminal();
-    let mut text = if has_details { details(&args.goose, ended) } else { String::new() };
-    text += &format!("\n{}\n", ended.conclusion.story_text());
-    for (name, figure) in ended.figures.lines() {
-        text += &report::wrap(&format!("{name:LABEL_WIDTH$}{figure}"), LABEL_WIDTH);
-    }
-    if ended.profiles.is_slow_shop() {
-        text += "The shop is a debug build, so these times are longer than those of a release.\n";
-    }
-    text
-}
-
-/// Returns the tables of goose, the settings, and all counts of the audit.
-fn details(goose: &GooseConfiguration, Ended { metrics, figures, audit, .. }: &Ended) -> String {
-    let has_tables = !goose.no_metrics && !goose.no_print_metrics && !prints_tables_itself(goose);
-    let tables = if has_tables { Tables::of(metrics, figures.seconds) } else { String::new() };
-    let contests = figures.tickets.map(|Tickets { contested, events, .. }| {
-        format!(" Buyers have competed for the last seat of {contested} of {}.", plural(events, "event"))
-    });
-    let settings = report::wrap(&(figures.settings.clone() + &contests.unwrap_or_default()), 0);
-    format!("{tables}\n{settings}\n{}", report::audit_of_sale(audit))
 }
 
 /// Whether Ctrl-C or a controller has stopped the sale. With `--iterations`, goose calls the regular end

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use buyers::{Answer, Plan, Record, Shop};
+use buyers::{Answer, Plan, Request, Shop};
 use goose::config::GooseConfiguration;
 use goose::prelude::*;
 
@@ -35,8 +35,9 @@ pub(super) struct Selling {
 struct Users {
     /// The seconds at which their number has changed, and the new number.
     changes: Vec<(f64, usize)>,
-    /// When goose has started its last run, and the records until then. A controller can start several runs.
-    run: Option<(Instant, usize)>,
+    /// When goose has started its last run, also as the time since the first request of the sale. A
+    /// controller can start several runs.
+    run: Option<(Instant, Duration)>,
 }
 
 /// goose drops this when its user ends.
@@ -59,7 +60,7 @@ impl Selling {
         let wait_max = if users_max > 1 { PAUSE_MAX } else { Duration::ZERO };
         Self {
             plan: plan.clone(),
-            purchases: Purchases::new(shop, plan.request_timeout),
+            purchases: Purchases::new(shop, plan.request_timeout).brief(),
             double_clicks,
             buyers: Buyers::new(plan, wait_max),
             is_timed: !config.no_metrics && !config.no_transaction_metrics,
@@ -105,10 +106,9 @@ impl Selling {
         if let Some(session) = user.get_session_data::<Arc<User>>() {
             return Arc::clone(session);
         }
-        let records = self.purchases.records().len();
         let is_new_run = self.lock_users().run.is_none_or(|(started, _)| started != user.started);
         if is_new_run {
-            self.lock_users().run = Some((user.started, records));
+            self.lock_users().run = Some((user.started, self.purchases.elapsed().unwrap_or_default()));
         }
         self.change_users(1);
         // `transaction_time` reports the transactions instead.
@@ -125,31 +125,35 @@ impl Selling {
 
     /// Returns the seconds from the first request that goose counts to the last answer.
     pub(super) fn seconds(&self) -> f64 {
-        let earlier = self.lock_users().run.map_or(0, |(_, records)| records);
-        let (first_s, last_s) = span(self.purchases.records().get(earlier..).unwrap_or_default());
-        last_s - first_s
+        let run_ms = self.lock_users().run.map_or(0.0, |(_, since)| since.as_secs_f64() * 1000.0);
+        let sent = self.purchases.so_far();
+        let of_run = sent.requests().filter(|request| request.answered_ms() >= run_ms);
+        let first_ms = of_run.map(|request| request.sent_ms).reduce(f64::min);
+        first_ms.map_or(0.0, |ms| sent.wall.as_secs_f64() - ms / 1000.0)
     }
 
     /// Returns the course of the whole sale.
     pub(super) fn course(&self) -> Course {
         let changes = self.lock_users().changes.clone();
-        let all = self.purchases.records();
-        let at_s = |record: &Record| record.answered_ms() / 1000.0;
-        let samples =
-            all.iter().map(|it| Sample { at_s: at_s(it), ms: it.latency_ms, is_error: is_error(&it.answer) });
-        let (_, last_s) = span(&all);
-        let mut course = Course::of(last_s, samples, &changes);
+        let all = self.purchases.so_far();
+        let at_s = |request: Request| request.answered_ms() / 1000.0;
+        let samples = all.requests().map(|it| Sample {
+            at_s: at_s(it),
+            ms: it.latency_ms,
+            is_error: is_error(it.answer),
+        });
+        let mut course = Course::of(all.wall.as_secs_f64(), samples, &changes);
         let mut tally = Tally::new(&self.plan);
-        let mut records = all.iter().peekable();
+        let mut records = all.records.iter().peekable();
         for at in 0..course.intervals.len() {
-            while let Some(record) = records.next_if(|record| course.position(at_s(record)) <= at) {
+            while let Some(record) = records.next_if(|&record| course.position(at_s(record.into())) <= at) {
                 tally.add(record);
             }
             course.intervals[at].tickets = tally.tickets;
             course.intervals[at].oversold = tally.oversold;
         }
         let times_of = |is_wanted: fn(&Answer) -> bool| {
-            let wanted = all.iter().filter(move |it| is_wanted(&it.answer));
+            let wanted = all.requests().filter(move |it| is_wanted(it.answer));
             wanted.map(move |it| (at_s(it), it.latency_ms))
         };
         course.add_times_of_sale(times_of(is_sale), times_of(Answer::is_sold_out));
@@ -184,13 +188,6 @@ pub(super) fn scenario(buy: Transaction) -> Scenario {
 /// the first is one.
 fn clicks_twice(arrival: u32, percent: u32) -> bool {
     (arrival % 100) * percent % 100 < percent
-}
-
-/// Returns the seconds of the first request and of the last answer.
-fn span(records: &[Record]) -> (f64, f64) {
-    let first_ms = records.iter().map(|record| record.sent_ms).reduce(f64::min);
-    let last_ms = records.iter().map(Record::answered_ms).reduce(f64::max);
-    (first_ms.unwrap_or(0.0) / 1000.0, last_ms.unwrap_or(0.0) / 1000.0)
 }
 
 #[cfg(test)]

@@ -4,66 +4,112 @@
 use buyers::{Plan, RoundReport};
 use ticketing_types::{ChargeStrategy, Strategy, plural};
 
-use super::contest::Advice;
+use super::advice::{Advice, Load};
 use crate::cli::CommandLine;
 use crate::judge::conclusion::State;
-use crate::judge::story::{Next, Story, briefly};
+use crate::judge::facts::Facts;
+use crate::judge::story::{Next, Story, briefly, why_unknown};
 use crate::measurements::figures::Tickets;
+use crate::measurements::surroundings::Surroundings;
 
 /// The share of double clicks that an ending suggests, in percent.
 const SUGGESTED_DOUBLE_CLICKS: u32 = 20;
+
+/// The flags that a suggested sale keeps. The others name reports and logs, which it must not replace, or
+/// only change how the sale is shown.
+const OF_SALE: [&str; 17] = [
+    "script",
+    "strategy",
+    "charge-strategy",
+    "events",
+    "capacity",
+    "double-clicks",
+    "users",
+    "increase-rate",
+    "increase-time",
+    "decrease-rate",
+    "decrease-time",
+    "run-time",
+    "iterations",
+    "test-plan",
+    "throttle-requests",
+    "timeout",
+    "threshold",
+];
 
 const WHY_OVERSOLD: &str = "Two purchases read the same number of free seats, and both wrote that number \
     minus one. So two tickets took only one seat.";
 const WHY_CHARGED_TWICE: &str = "Both clicks of a buyer found no earlier purchase, so both were charged.";
 
-/// What is known after the audit of a sale.
-pub(super) struct Facts<'a> {
+/// A sale after its audit.
+pub(super) struct Audited<'a> {
     pub(super) plan: &'a Plan,
+    pub(super) load: Load,
     pub(super) report: &'a RoundReport,
     pub(super) tickets: &'a Tickets,
     /// The verdict on the shop, without the thresholds.
     pub(super) verdict: State,
-    /// Tickets that the shop has not subtracted from its free seats.
-    pub(super) uncounted: i64,
     pub(super) is_cut_short: bool,
-    /// What to change if no buyers have competed for a last seat.
-    pub(super) advice: &'a Advice,
 }
 
-impl Facts<'_> {
-    /// `line` is the command of this sale.
-    pub(super) fn story(&self, line: CommandLine) -> Story {
-        // The next run must not replace the reports of this one.
-        let line = line.without(&["report-file", "pdf-print-html", "notes"]);
-        let reason = briefly(&self.report.reason);
-        let (why, next) = match self.verdict {
-            State::Fail => {
-                let why =
-                    format!("This was not expected: it is a fault of the shop. Its records show: {reason}.");
-                (vec![why], Next::details(line))
-            }
-            State::Damage => {
-                (self.causes(), Next::new("To see the lock prevent this", &self.protected(line)))
-            }
-            State::Pass | State::Untested => self.explain_no_damage(line),
-            _ => (
-                vec![format!("This sale cannot say whether the protection works: {reason}.")],
-                Next::details(line),
-            ),
+impl Audited<'_> {
+    pub(super) fn facts(&self, surroundings: Surroundings, is_debug_build: bool) -> Facts {
+        let Tickets { contested, double_clicks, oversold, double_charged, .. } = *self.tickets;
+        // Damage needs no contest to count, and a 0 needs one.
+        let is_tested = |chances: usize, damage: Option<i64>| {
+            damage.is_some_and(|damage| damage > 0 || (chances > 0 && self.verdict != State::Unknown))
         };
-        Story { happened: self.happened(), why, next }
+        let mut untested = Vec::new();
+        if !is_tested(contested, oversold.map(|count| count + self.tickets.sold_but_offered)) {
+            untested.push("the last seat".to_owned());
+        }
+        if double_clicks == 0 || !is_tested(double_clicks, double_charged) {
+            untested.push("double clicks".to_owned());
+        }
+        let charged_by_retries = self.report.charged_by_retries;
+        let mut facts =
+            Facts { surroundings, charged_by_retries, untested, is_debug_build, ..Facts::default() };
+        facts.add_buyers_of(self.report);
+        facts
+    }
+
+    /// `line` is the command of this sale.
+    pub(super) fn story(&self, facts: &Facts, line: CommandLine) -> Story {
+        let line = line.for_same_shop_with(&OF_SALE);
+        let reason = briefly(&self.report.reason);
+        let (mut why, usual) = match self.verdict {
+            State::Fail => (vec![format!("This was not expected. The shop's records show: {reason}.")], None),
+            State::Damage => (self.causes(), self.protected(line.clone())),
+            State::Pass | State::Untested => {
+                let (why, next) = self.explain_no_damage(line.clone());
+                (why, Some(next))
+            }
+            _ => {
+                let reason = why_unknown(self.report).unwrap_or(reason);
+                (vec![format!("This sale cannot say whether the protection works: {reason}.")], None)
+            }
+        };
+        // Otherwise a warning has these counts.
+        if facts.buyers.not_served() == 0 {
+            why.push(facts.buyers_in_words() + ".");
+        }
+        // The same sale again would show nothing new.
+        let usual = usual.filter(|(_, next)| !next.is_same_as(&line));
+        let usual = usual.map(|(purpose, next)| Next::new(purpose, &next));
+        let lighter = Advice::fewer_users(self.load, self.report)
+            .map(|it| Next::new("To repeat the sale with fewer buyers", &it.apply(self.plan, line)));
+        Story::new(self.happened(), facts, why, facts.next(lighter, usual))
     }
 
     fn happened(&self) -> String {
-        let Tickets { seats, sold, oversold, double_charged, .. } = *self.tickets;
+        let Tickets { seats, sold, oversold, double_charged, sold_but_offered, .. } = *self.tickets;
         let mut sentences = match sold.zip(oversold) {
             Some((sold, oversold)) => vec![self.seats_in_words(sold, oversold)],
             None => vec![format!("The tickets for {} could not be counted.", plural(seats, "seat"))],
         };
         sentences.extend(double_charged.and_then(|count| self.cards_in_words(count)));
         // The damage comes first.
-        if oversold == Some(0) && double_charged > Some(0) {
+        if oversold == Some(0) && sold_but_offered == 0 && double_charged > Some(0) {
             sentences.reverse();
         }
         if self.is_cut_short {
@@ -78,47 +124,54 @@ impl Facts<'_> {
             Strategy::Raft => "With the lock".to_owned(),
             other => format!("With the strategy {other}"),
         };
-        let seats = self.tickets.seats;
+        let Tickets { seats, sold_but_offered, .. } = *self.tickets;
         let sale = format!("the shop sold {} for {}", plural(sold, "ticket"), plural(seats, "seat"));
-        match oversold {
+        let mut text = match oversold {
             0 => format!("{protection}, {sale}."),
             _ if oversold == sold - seats => format!("{protection}, {sale}: {oversold} too many."),
             _ => format!(
                 "{protection}, {sale}. Some events have seats left, but others got {oversold} too many."
             ),
+        };
+        if sold_but_offered > 0 {
+            text +=
+                &format!(" It still offers {} that it has already sold.", plural(sold_but_offered, "seat"));
         }
+        text
     }
 
     fn cards_in_words(&self, double_charged: i64) -> Option<String> {
-        let cards = match double_charged {
-            0 => "no card".to_owned(),
-            count => plural(count, "card"),
+        let damage = match double_charged {
+            0 => "charged no card twice".to_owned(),
+            count => format!("made {}", plural(count, "extra charge")),
         };
         match self.tickets.double_clicks {
             0 if double_charged == 0 => None,
-            0 => Some(format!("The shop charged {cards} twice.")),
+            0 => Some(format!("The shop {damage}.")),
             clicks => Some(format!(
-                "{} bought with a double click, and the shop charged {cards} twice.",
+                "{} bought with a double click, and the shop {damage}.",
                 plural(clicks, "buyer")
             )),
         }
+    }
+
+    fn has_raced_for_seats(&self) -> bool {
+        self.report.oversold > 0 || self.tickets.sold_but_offered > 0
+    }
+
+    fn has_raced_for_money(&self) -> bool {
+        self.report.double_charged > self.report.charged_by_retries && self.tickets.double_clicks > 0
     }
 
     /// Explains damage that the settings allow.
     fn causes(&self) -> Vec<String> {
         let mut why = Vec::new();
         let mut settings = Vec::new();
-        if self.report.oversold > 0 || self.uncounted > 0 {
+        if self.has_raced_for_seats() {
             why.push(WHY_OVERSOLD.to_owned());
-            if self.report.oversold == 0 {
-                let seats = plural(self.uncounted, "seat");
-                why.push(format!(
-                    "The shop now offers {seats} too many, and will oversell if more buyers come."
-                ));
-            }
             settings.push(format!("--strategy {}", self.plan.strategy));
         }
-        if self.report.double_charged > 0 && self.tickets.double_clicks > 0 {
+        if self.has_raced_for_money() {
             why.push(WHY_CHARGED_TWICE.to_owned());
             // Without its own setting, the money gets its protection from the strategy.
             settings.push(match self.plan.charge_strategy {
@@ -135,14 +188,13 @@ impl Facts<'_> {
         why
     }
 
-    /// Says what a sale without damage proves, and how to prove more.
-    fn explain_no_damage(&self, line: CommandLine) -> (Vec<String>, Next) {
+    /// Says what a sale without damage proves. Also returns a sale that proves more, with its purpose.
+    fn explain_no_damage(&self, line: CommandLine) -> (Vec<String>, (&'static str, CommandLine)) {
+        const MORE_CHANCES: &str = "To give the race more chances";
         if self.tickets.contested == 0 {
-            let why = format!("No seat was oversold, but that proves nothing: {}.", self.advice.why);
-            return (
-                vec![why],
-                Next::new("To let buyers compete for the last seats", &self.advice.apply(self.plan, line)),
-            );
+            let advice = Advice::for_contest(self.load, self.report);
+            let why = format!("No seat was oversold, but that proves nothing: {}.", advice.why);
+            return (vec![why], ("To let buyers compete for the last seats", advice.apply(self.plan, line)));
         }
         if !self.plan.strategy.never_oversells() {
             let why = format!(
@@ -150,17 +202,15 @@ impl Facts<'_> {
                  this sale.",
                 self.plan.strategy
             );
-            let line = Advice::more_rivals(false).apply(self.plan, line);
-            return (vec![why], Next::new("To give the race more chances", &line));
+            return (vec![why], (MORE_CHANCES, Advice::more_rivals(self.load).apply(self.plan, line)));
         }
-        let mut why = vec![
-            "Several buyers wanted a last seat at the same moment, and only one got it, as expected."
-                .to_owned(),
-        ];
+        let mut why =
+            vec!["Several buyers wanted a last seat at the same moment, and only one got it.".to_owned()];
         if self.tickets.double_clicks == 0 {
-            why.push("No buyer bought with a double click, so double charges were not tested.".to_owned());
-            let line = line.without(&["throttle-requests"]).with("double-clicks", SUGGESTED_DOUBLE_CLICKS);
-            return (why, Next::new("To test them, too", &line));
+            // If some buyers have clicked twice, none of them has got a seat.
+            let share = if self.load.double_clicks > 0 { 100 } else { SUGGESTED_DOUBLE_CLICKS };
+            let line = line.without(&["throttle-requests"]).with("double-clicks", share);
+            return (why, ("To test double clicks, too", line));
         }
         if !self.charge_strategy().never_charges_twice() {
             why.push(format!(
@@ -168,22 +218,26 @@ impl Facts<'_> {
                  sale.",
                 self.charge_strategy()
             ));
-            return (why, Next::new("To give the race more chances", &line.with("double-clicks", 100)));
+            return (why, (MORE_CHANCES, line.with("double-clicks", 100)));
         }
         why.push("The shop recognized each second click as a repeat.".to_owned());
         let mut line = line.with("strategy", Strategy::None);
         if self.plan.charge_strategy.is_some() {
             line = line.with("charge-strategy", ChargeStrategy::None);
         }
-        (why, Next::new("To see the same sale without a lock", &line))
+        (why, ("To see the same sale without any protection", line))
     }
 
-    /// Returns the same sale with a lock wherever its protection promises nothing.
-    fn protected(&self, mut line: CommandLine) -> CommandLine {
+    /// Returns the same sale with a lock wherever its protection promises nothing, if a race has done the
+    /// damage.
+    fn protected(&self, mut line: CommandLine) -> Option<(&'static str, CommandLine)> {
+        if !self.has_raced_for_seats() && !self.has_raced_for_money() {
+            return None;
+        }
         if !self.plan.strategy.never_oversells() {
             // With seats for all, the lock could show nothing.
             if self.tickets.contested == 0 {
-                line = self.advice.apply(self.plan, line);
+                line = Advice::for_contest(self.load, self.report).apply(self.plan, line);
             }
             line = line.with("strategy", Strategy::Raft);
         }
@@ -191,10 +245,13 @@ impl Facts<'_> {
         if self.plan.charge_strategy.is_some_and(|strategy| !strategy.never_charges_twice()) {
             line = line.with("charge-strategy", ChargeStrategy::Raft);
         }
-        line
+        Some(("To see the lock prevent this", line))
     }
 
     fn charge_strategy(&self) -> ChargeStrategy {
         self.report.charge_strategy.unwrap_or(self.plan.charge_strategy())
     }
 }
+
+#[cfg(test)]
+mod tests;

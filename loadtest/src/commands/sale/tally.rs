@@ -8,7 +8,7 @@ use buyers::{Plan, Record};
 use crate::drive_goose::purchases::{is_error, is_sale};
 
 pub(super) struct Tally {
-    /// The answers that were added.
+    /// The answers that were added. "Sold out" changes no count, so it can be left out.
     pub(super) answers: usize,
     pub(super) tickets: u64,
     /// Tickets beyond the seats of their event. So there can be some while other events still have seats.

@@ -4,14 +4,22 @@
 //! competed, and the side without the protection, if there is one, has done damage. Otherwise a word such as
 //! "untested" takes its place.
 
-use buyers::{RoundReport, StrategyReport, StrategyVerdict};
+use buyers::{RoundReport, StrategyReport, StrategyVerdict, judge};
 use ticketing_types::audit::Verdict;
 
+use crate::judge::conclusion::State;
 use crate::measurements::comparison::{ExperimentReport, SideReport};
 
 impl ExperimentReport {
-    fn damage(&self, round: &RoundReport) -> i64 {
-        if self.name.is_about_seats() { round.oversold } else { round.double_charged }
+    pub(crate) fn damage(&self, round: &RoundReport) -> i64 {
+        if self.name.is_about_seats() {
+            round.oversold
+        } else if round.checks.contains_key(judge::RETRIES) {
+            // These charges say nothing about the lock, so they must not stand in its column.
+            0
+        } else {
+            round.double_charged
+        }
     }
 
     /// Returns the damage of a side, from its best to its worst round.
@@ -22,15 +30,24 @@ impl ExperimentReport {
             let damage = range(counted.map(|round| self.damage(round)));
             return if *verdict == StrategyVerdict::Fail { format!("{damage} fail") } else { damage };
         }
-        match verdict {
-            StrategyVerdict::Skipped => "skipped",
-            StrategyVerdict::Fail => "fail",
-            StrategyVerdict::Unknown => "unknown",
-            _ if !rounds.iter().all(is_known) => "unknown",
-            _ if self.why_untested(side).is_some() => "untested",
-            _ => "0",
+        match self.without_result(side) {
+            Some(state) => state.name(),
+            None if *verdict == StrategyVerdict::Fail => State::Fail.name(),
+            None => "0",
         }
         .to_owned()
+    }
+
+    /// Returns whether a side was skipped, is unknown, or is untested.
+    pub(crate) fn without_result(&self, side: &SideReport) -> Option<State> {
+        match side.result.verdict {
+            StrategyVerdict::Skipped => Some(State::Skipped),
+            StrategyVerdict::Unknown => Some(State::Unknown),
+            StrategyVerdict::Fail => None,
+            _ if self.has_damage(side) => None,
+            _ if !side.result.rounds.iter().all(is_known) => Some(State::Unknown),
+            _ => self.why_untested(side).map(|_| State::Untested),
+        }
     }
 
     pub(crate) fn has_damage(&self, side: &SideReport) -> bool {
@@ -41,7 +58,7 @@ impl ExperimentReport {
     pub(crate) fn why_untested(&self, side: &SideReport) -> Option<&'static str> {
         let lacks_seats = |round: &RoundReport| round.sold + round.sold_out > round.capacity;
         if self.name.is_about_seats() && !side.result.rounds.iter().any(lacks_seats) {
-            return Some("there were seats for all buyers who were served, so no seat could be oversold");
+            return Some("there were seats for all served buyers");
         }
         let unprotected = self.sides.iter().find(|side| side.setting == self.name.unprotected())?;
         let rounds = &unprotected.result.rounds;
@@ -50,9 +67,9 @@ impl ExperimentReport {
         } else if rounds.is_empty() || !rounds.iter().all(is_known) {
             Some("the side without the protection has no result to compare with")
         } else if self.name.is_about_seats() {
-            Some("in this run, no seat was oversold without the protection either")
+            Some("no seat was oversold without the protection either")
         } else {
-            Some("in this run, no card was charged twice without the protection either")
+            Some("no card was charged twice without the protection either")
         }
     }
 }

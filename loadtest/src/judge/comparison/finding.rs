@@ -47,7 +47,10 @@ impl Experiment {
                 "All buyers click at the same moment. Each purchase reads the number of free seats, and \
                  writes a new number."
             }
-            Self::DoubleClick => "Each buyer sends the same purchase twice at the same moment.",
+            Self::DoubleClick => {
+                "Each buyer sends the same purchase twice at the same moment. Both clicks carry one purchase \
+                 key, and checkout locks that key. With two keys, no lock would help."
+            }
             Self::DeliveredTwice => {
                 "Each payment request reaches two instances of the billing service at the same moment. If \
                  each sends its own fresh payment key, the card gateway cannot see that they are the same \
@@ -101,8 +104,8 @@ impl ExperimentReport {
         };
         let sides: Vec<_> =
             self.sides.iter().zip(&cells).map(|(side, cell)| format!("{} {cell}", side.setting)).collect();
-        let damage = if self.name.is_about_seats() { "oversold" } else { "charged twice" };
-        let things = if self.name.is_about_seats() { "Seats" } else { "Cards" };
+        let damage = if self.name.is_about_seats() { "oversold" } else { "extra charges" };
+        let things = if self.name.is_about_seats() { "Seats" } else { "The" };
         let mut short = format!("{damage}: {}", sides.join(", "));
         if self.failover.is_some()
             && let Some(round) = self.sides[0].result.rounds.first()
@@ -116,7 +119,7 @@ impl ExperimentReport {
     }
 
     /// Says how long the sales paused when the leader failed, and whether all buyers were served.
-    pub(crate) fn course_of_failover(&self) -> Option<String> {
+    fn course_of_failover(&self) -> Option<String> {
         let round = self.sides.first()?.result.rounds.first()?;
         Some(format!("sales paused for {:.1} s; {}", self.longest_pause_s()?, served(round)))
     }
@@ -136,7 +139,7 @@ impl ExperimentReport {
             Some(if self.name.is_about_seats() {
                 format!("{count} seat{were} oversold")
             } else {
-                format!("{count} card{were} charged twice")
+                format!("{count} extra charge{were} made")
             })
         };
         let yes = || Some(format!("Yes. Without the lock, {}. With the lock, not one.", damage()?));

@@ -2,7 +2,9 @@
 
 pub(crate) mod damage;
 pub(crate) mod finding;
-pub(crate) mod story;
+pub(crate) mod gaps;
+mod story;
+mod suggestion;
 pub(crate) mod traffic_curve;
 
 use super::conclusion::{Check, Conclusion, State};
@@ -12,7 +14,7 @@ use crate::measurements::comparison::{Comparison, ExperimentReport, SideReport};
 
 impl Comparison {
     /// `line` is the command of this run.
-    pub(crate) fn conclude(&self, max_p99_ms: Option<f64>, line: CommandLine) -> Conclusion {
+    pub(crate) fn conclude(&self, max_p99_ms: Option<f64>, line: &CommandLine) -> Conclusion {
         let mut checks = max_p99_ms.map(|max_ms| self.latencies(max_ms)).unwrap_or_default();
         checks.extend(self.experiments.iter().map(|experiment| {
             let finding = experiment.finding();
@@ -20,7 +22,8 @@ impl Comparison {
         }));
         let sides = self.experiments.iter().flat_map(|experiment| &experiment.sides);
         let sides: Vec<_> = sides.map(|side| side.result.clone()).collect();
-        Conclusion::of_shop(&sides, checks).with_story(self.story(line))
+        let facts = self.facts();
+        Conclusion::of_shop(&sides, checks).with_story(self.story(&facts, line), &facts)
     }
 
     fn latencies(&self, max_ms: f64) -> Vec<Check> {

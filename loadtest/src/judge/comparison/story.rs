@@ -1,86 +1,115 @@
 //! Says in plain words what a comparison has shown. The figures are in its table, so the sentences repeat
 //! none.
 //!
-//! A sentence teaches a lesson only if this run has shown it. `traffic_curve` has the story of a run that has
-//! only `traffic`.
+//! A sentence teaches a lesson only if this run has shown it. `gaps` explains the cells without a number,
+//! `suggestion` chooses the next command, and `traffic_curve` has the sentences of the experiment `traffic`.
 
-use buyers::StrategyVerdict;
+use ticketing_types::plural;
 
 use crate::cli::CommandLine;
 use crate::experiment::Experiment;
 use crate::judge::conclusion::State;
-use crate::judge::story::{Next, Story, briefly};
+use crate::judge::facts::Facts;
+use crate::judge::story::{Story, list};
 use crate::measurements::comparison::{Comparison, ExperimentReport, SideReport};
 
+/// Most experiments that the first sentence names. The table shows more of them better.
+const NAMED_MAX: usize = 2;
+
 impl Comparison {
+    pub(crate) fn facts(&self) -> Facts {
+        let mut facts = Facts {
+            surroundings: self.surroundings.clone(),
+            untested: self.experiments.iter().filter_map(ExperimentReport::gap).collect(),
+            is_debug_build: self.profiles.is_slow_shop(),
+            ..Facts::default()
+        };
+        for experiment in &self.experiments {
+            for round in experiment.rounds() {
+                facts.add_buyers_of(round);
+                facts.has_own_delay |= round.fault.as_ref().is_some_and(|fault| fault.contains("=delay="));
+                if experiment.name != Experiment::LostReply {
+                    facts.charged_by_retries += round.charged_by_retries;
+                }
+            }
+        }
+        facts
+    }
+
     /// `line` is the command of this run.
-    pub(crate) fn story(&self, line: CommandLine) -> Story {
-        let of_traffic = |report: &ExperimentReport| {
-            let curve = report.traffic.as_ref()?;
-            Some(curve.story(report, self.profiles.is_slow_shop(), line.clone()))
-        };
-        let Some(traffic) = self.experiments.iter().find_map(of_traffic) else {
-            return story(&self.experiments, line);
-        };
-        let others: Vec<_> = self.experiments.iter().filter(|it| it.traffic.is_none()).cloned().collect();
+    pub(crate) fn story(&self, facts: &Facts, line: &CommandLine) -> Story {
+        // `traffic` has its own sentences, unless it has failed or could not run.
+        let has_curve = |it: &&ExperimentReport| it.traffic.is_some() && it.finding().outcome != State::Fail;
+        let (traffic, others): (Vec<_>, Vec<_>) = self.experiments.iter().partition(has_curve);
+
+        let mut sentences = Vec::new();
+        let mut why = super::gaps::reasons(&others);
+        if !others.is_empty() {
+            sentences.push(happened(&others));
+        }
+        if !others.iter().any(|it| it.finding().outcome.is_problem()) {
+            why.extend(lessons(&others));
+        }
+        let mut course = Vec::from_iter(served_in_words(facts));
+        let pauses = others.iter().filter_map(|it| it.longest_pause_s());
+        course.extend(
+            pauses.map(|seconds| format!("When the leader failed, sales paused for {seconds:.1} s.")),
+        );
+
+        for (report, curve) in traffic.iter().filter_map(|it| Some((it, it.traffic.as_ref()?))) {
+            let introduction = if others.is_empty() { "" } else { "With everyday traffic: " };
+            sentences.push(format!("{introduction}{}", curve.happened(report)));
+            why.extend(curve.why(report, facts));
+        }
         if others.is_empty() {
-            return traffic;
+            sentences.extend(course);
+        } else if !course.is_empty() {
+            why.push(course.join(" "));
         }
-        let mut story = story(&others, line);
-        story.happened += &format!(" With everyday traffic: {}", traffic.happened);
-        story.why.extend(traffic.why);
-        Story { next: traffic.next, ..story }
+        Story::new(sentences.join(" "), facts, why, self.suggestion(facts, line))
     }
 }
 
-pub(crate) fn story(experiments: &[ExperimentReport], line: CommandLine) -> Story {
-    let with_outcome = |state| -> Vec<_> {
+/// Accounts for the buyers, unless a warning does.
+fn served_in_words(facts: &Facts) -> Option<String> {
+    match &facts.buyers {
+        buyers if buyers.buyers() == 0 || buyers.not_served() > 0 => None,
+        buyers if buyers.buyers() > 1 && buyers.refused.is_empty() => {
+            Some(format!("All {} buyers were served.", buyers.buyers()))
+        }
+        _ => Some(facts.buyers_in_words() + "."),
+    }
+}
+
+fn happened(experiments: &[&ExperimentReport]) -> String {
+    let with_outcome = |state| {
         let found = experiments.iter().filter(|it| it.finding().outcome == state);
-        found.map(|it| format!("\"{}\"", it.scenario)).collect()
-    };
-    let failed = with_outcome(State::Fail);
-    let unknown = with_outcome(State::Unknown);
-    let untested = with_outcome(State::Untested);
-    let skipped = with_outcome(State::Skipped);
-    let mut why = reasons(experiments);
-    if !failed.is_empty() {
-        why.push("This was not expected: it is a fault of the shop.".to_owned());
-        let happened = format!("The shop has broken a promise in {}.", failed.join(" and "));
-        return Story { happened, why, next: Next::details(line) };
-    }
-    if !unknown.is_empty() {
-        let happened = format!("This run cannot say whether the shop is safe in {}.", unknown.join(" and "));
-        return Story { happened, why, next: Next::details(line) };
-    }
-    if skipped.len() == experiments.len() {
-        let next = Next::new("To run them on a new shop", &line.without(&["target", "strategies"]));
-        return Story { happened: "The shop cannot run any of these experiments.".to_owned(), why, next };
-    }
-
-    let damaged: Vec<_> = experiments.iter().filter(|it| it.damaged_sides().next().is_some()).collect();
-    why.splice(0..0, lessons(experiments));
-    let mut happened = match damage_in_words(&damaged) {
-        Some(damage) => {
-            why.push(
-                "This damage is expected: the experiments switch protections off on purpose.".to_owned(),
-            );
-            let is_prevented = damaged.iter().all(|it| it.finding().outcome == State::Pass);
-            format!("{damage}.{}", if is_prevented { " With the right protection, it did not." } else { "" })
+        let names: Vec<_> = found.map(|it| format!("\"{}\"", it.scenario)).collect();
+        match names.len() {
+            0 => None,
+            1..=NAMED_MAX => Some(list(&names)),
+            count => Some(plural(count, "experiment")),
         }
-        None => no_damage_in_words(experiments),
     };
-    let line = line.for_same_shop();
-    let next = if untested.is_empty() {
-        Next::new("To see how few buyers are enough for a race", &line.with("experiments", "traffic"))
-    } else {
-        happened += &format!(" But {} has tested no protection.", untested.join(" and "));
-        Next::new("To run all experiments at their usual size", &line.with_switch("quick"))
-    };
-    Story { happened, why, next }
+    if let Some(failed) = with_outcome(State::Fail) {
+        return format!("The shop has broken a promise in {failed}. This was not expected.");
+    }
+    if let Some(unknown) = with_outcome(State::Unknown) {
+        return format!("This run cannot say whether the protection works in {unknown}.");
+    }
+    if experiments.iter().all(|it| it.finding().outcome == State::Skipped) {
+        return "The shop cannot run any of these experiments.".to_owned();
+    }
+    let damage = damage_in_words(experiments).unwrap_or_else(|| no_damage_in_words(experiments));
+    match with_outcome(State::Untested) {
+        Some(untested) => format!("{damage} But {untested} tested no protection."),
+        None => damage,
+    }
 }
 
-/// Returns, for example, "Without a lock, the shop oversold seats".
-fn damage_in_words(damaged: &[&ExperimentReport]) -> Option<String> {
+/// Returns, for example, "Without a lock, the shop oversold seats, as expected."
+fn damage_in_words(experiments: &[&ExperimentReport]) -> Option<String> {
+    let damaged: Vec<_> = experiments.iter().filter(|it| it.damaged_sides().next().is_some()).collect();
     let has_seats = damaged.iter().any(|it| it.name.is_about_seats());
     let has_cards = damaged.iter().any(|it| !it.name.is_about_seats());
     let damage = match (has_seats, has_cards) {
@@ -90,12 +119,14 @@ fn damage_in_words(damaged: &[&ExperimentReport]) -> Option<String> {
         (false, false) => return None,
     };
     let has_no_lock = damaged.iter().flat_map(|it| it.damaged_sides()).all(|side| side.setting == "none");
-    let condition = if has_no_lock { "Without a lock" } else { "Where a protection was missing" };
-    Some(format!("{condition}, the shop {damage}"))
+    let condition = if has_no_lock { "Without a lock" } else { "Where a protection was switched off" };
+    let is_prevented = damaged.iter().all(|it| it.finding().outcome == State::Pass);
+    let contrast = if is_prevented { " With the right protection, it did not." } else { "" };
+    Some(format!("{condition}, the shop {damage}, as expected.{contrast}"))
 }
 
 /// Speaks only of the damage that the experiments of this run count.
-fn no_damage_in_words(experiments: &[ExperimentReport]) -> String {
+fn no_damage_in_words(experiments: &[&ExperimentReport]) -> String {
     let ran = || experiments.iter().filter(|it| it.finding().outcome != State::Skipped);
     let mut kinds = Vec::new();
     if ran().any(|it| it.name.is_about_seats()) {
@@ -108,47 +139,23 @@ fn no_damage_in_words(experiments: &[ExperimentReport]) -> String {
 }
 
 /// Returns the cause of each kind of damage, in the order of the table.
-fn lessons(experiments: &[ExperimentReport]) -> Vec<String> {
-    let has_damage =
-        |name| experiments.iter().any(|it| it.name == name && it.damaged_sides().next().is_some());
-    let mut lessons = Vec::new();
-    if [Experiment::LastTickets, Experiment::DoubleClick, Experiment::DeliveredTwice]
-        .into_iter()
-        .any(has_damage)
-    {
-        lessons.push("In a race, two requests read the same data, and both sell or charge.".to_owned());
-    }
-    if has_damage(Experiment::PausedHolder) {
-        lessons.push("A paused request loses its lock, so a check must refuse its late write.".to_owned());
-    }
-    for course in experiments.iter().filter_map(ExperimentReport::course_of_failover) {
-        lessons.push(format!("When the leader failed, {course}."));
-    }
-    if has_damage(Experiment::LostReply) {
-        lessons.push(
-            "With fresh keys, no lock helps after a lost reply. A retry needs the same key.".to_owned(),
-        );
-    }
-    lessons
-}
-
-/// Says why sides have failed, are unknown, were left out, or have not served all buyers.
-pub(crate) fn reasons(experiments: &[ExperimentReport]) -> Vec<String> {
-    let needs_reason = |side: &&SideReport| {
-        use StrategyVerdict::{Fail, Skipped, Unknown};
-        matches!(side.result.verdict, Fail | Unknown | Skipped)
-            || side.result.rounds.iter().any(|it| it.unserved > 0)
-    };
-    let mut reasons = Vec::new();
-    for report in experiments {
-        let sides: Vec<_> = report.sides.iter().filter(needs_reason).collect();
-        for same in sides.chunk_by(|a, b| a.result.reason == b.result.reason) {
-            let names: Vec<_> = same.iter().map(|side| side.setting).collect();
-            let reason = briefly(&same[0].result.reason);
-            reasons.push(format!("\"{}\" with {}: {reason}.", report.scenario, names.join(", ")));
-        }
-    }
-    reasons
+fn lessons(experiments: &[&ExperimentReport]) -> Vec<String> {
+    use Experiment::{DeliveredTwice, DoubleClick, LastTickets, LostReply, PausedHolder};
+    let named = |name| experiments.iter().filter(move |it| it.name == name);
+    let has_damage = |name| named(name).any(|it| it.damaged_sides().next().is_some());
+    let has_raced_for_money =
+        |name| named(name).flat_map(|it| it.rounds()).any(|it| it.double_charged > it.charged_by_retries);
+    let has_race =
+        has_damage(LastTickets) || has_raced_for_money(DoubleClick) || has_raced_for_money(DeliveredTwice);
+    let lessons = [
+        (has_race, "In a race, two requests read the same data, and both sell or charge."),
+        (has_damage(PausedHolder), "A paused request loses its lock, so a check must refuse its late write."),
+        (
+            has_damage(LostReply),
+            "With fresh keys, no lock helps after a lost reply. A retry needs the same key.",
+        ),
+    ];
+    lessons.into_iter().filter(|(is_shown, _)| *is_shown).map(|(_, lesson)| lesson.to_owned()).collect()
 }
 
 impl ExperimentReport {

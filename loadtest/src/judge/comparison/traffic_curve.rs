@@ -4,9 +4,8 @@ use buyers::StrategyVerdict;
 use ticketing_types::plural;
 
 use super::finding::Finding;
-use crate::cli::CommandLine;
 use crate::judge::conclusion::State;
-use crate::judge::story::{Next, Story};
+use crate::judge::facts::Facts;
 use crate::measurements::comparison::ExperimentReport;
 use crate::measurements::traffic::{Curve, Estimate, Point};
 
@@ -15,9 +14,6 @@ const RULE: &str = "tickets too many ≈ seats × buyers per second × time from
 const WHERE_IT_HOLDS: &str = "The rule is for a write that overwrites the stock, as in \"set free = 41\". A \
     shop that checks and then subtracts (\"free - 1\"), or counts and then inserts, has its race only at the \
     last seats.";
-
-/// The delay that the ending suggests, in milliseconds.
-const SUGGESTED_DELAY_MS: u32 = 20;
 
 impl Curve {
     /// Returns the verdict of the experiment, which has this curve.
@@ -29,8 +25,7 @@ impl Curve {
             _ if has(StrategyVerdict::Unknown) => {
                 (State::Unknown, "records or answers are missing".to_owned())
             }
-            // A slow machine may miss a rate, and still shows the curve.
-            _ if 2 * known <= self.points.len() => (State::Unknown, "too few rates were measured".to_owned()),
+            _ if self.has_missed_too_many() => (State::Unknown, "too few rates were measured".to_owned()),
             None => (State::Untested, "no ticket was too many without the lock either".to_owned()),
             Some((point, _)) => (State::Pass, point.in_words()),
         };
@@ -45,50 +40,49 @@ impl Curve {
         Finding { outcome, answer, short }
     }
 
-    /// Says what the experiment has shown. `line` is the command of this run.
-    pub(crate) fn story(&self, report: &ExperimentReport, is_slow_shop: bool, line: CommandLine) -> Story {
-        let Finding { outcome, answer, .. } = self.finding(report);
-        let with_delay = || {
-            let line = line
-                .clone()
-                .for_same_shop_with(&["quick", "rates", "capacity"])
-                .with("experiments", "traffic");
-            Next::new(
-                "To see a shop that is slower between read and write",
-                &line.with("widen-ms", SUGGESTED_DELAY_MS),
-            )
-        };
+    /// Says what the experiment has shown, if it has not failed.
+    pub(super) fn happened(&self, report: &ExperimentReport) -> String {
+        let Finding { outcome, short, .. } = self.finding(report);
         match (outcome, self.first_damage()) {
-            (State::Pass, Some((point, in_hall))) => {
-                let next = if line.has("widen-ms") {
-                    Next::new(
-                        "To compare this with a shop without the delay",
-                        &line.clone().without(&["widen-ms"]),
-                    )
-                } else {
-                    with_delay()
-                };
-                Story {
-                    happened: self.damage_in_words(point, in_hall),
-                    why: self.rule(point, is_slow_shop),
-                    next,
-                }
+            (State::Pass, Some((point, in_hall))) => self.damage_in_words(point, in_hall),
+            (State::Untested, _) => {
+                "At the measured rates, the shop oversold nothing, with the lock or without it.".to_owned()
             }
-            (State::Untested, _) => Story {
-                happened: "The shop oversold nothing, with the lock or without it.".to_owned(),
-                why: vec![
+            _ => format!("This run cannot say how little traffic a race needs: {short}."),
+        }
+    }
+
+    /// Explains [`Self::happened`].
+    pub(super) fn why(&self, report: &ExperimentReport, facts: &Facts) -> Vec<String> {
+        match (self.finding(report).outcome, self.first_damage()) {
+            (State::Pass, Some((point, _))) => self.rule(point, facts.is_debug_build),
+            (State::Untested, _) => {
+                vec![
                     "That does not make it safe without a lock: its races were too rare for this run."
                         .to_owned(),
-                ],
-                next: with_delay(),
-            },
-            (State::Fail, _) => super::story::story(std::slice::from_ref(report), line),
-            _ => Story {
-                happened: answer,
-                why: super::story::reasons(std::slice::from_ref(report)),
-                next: Next::details(line),
-            },
+                ]
+            }
+            _ if report.sides.iter().any(|side| side.result.verdict == StrategyVerdict::Unknown) => {
+                super::gaps::reasons(&[report])
+            }
+            // With complete records, a rate is unknown only if its buyers were late or slow.
+            _ if facts.trouble().is_none() => vec![facts.too_slow()],
+            _ => Vec::new(),
         }
+    }
+
+    /// Names the rates that were not measured.
+    pub(super) fn gap(&self) -> Option<String> {
+        let unknown = self.points.iter().filter(|point| !point.is_known()).map(|point| point.rate);
+        let rates: Vec<_> = self.not_run.iter().copied().chain(unknown).map(|it| it.to_string()).collect();
+        (!rates.is_empty()).then(|| format!("a rate of {} per second", rates.join(" or ")))
+    }
+
+    /// Whether the result is unknown, whatever the rates would show that have not run yet. A slow machine may
+    /// miss some rates, and still shows the curve.
+    pub(crate) fn has_missed_too_many(&self) -> bool {
+        let missed = self.points.len() - self.known().count();
+        2 * missed >= self.points.len() + self.not_run.len()
     }
 
     fn damage_in_words(&self, point: &Point, in_hall: Estimate) -> String {
@@ -122,7 +116,7 @@ impl Curve {
 
     /// Returns the rates at which both sides were measured.
     pub(crate) fn known(&self) -> impl Iterator<Item = &Point> {
-        self.points.iter().filter(|point| point.none.unknown.is_none() && point.raft.unknown.is_none())
+        self.points.iter().filter(|point| point.is_known())
     }
 
     /// Returns the lowest rate with damage, and its estimate for the hall.
@@ -133,6 +127,10 @@ impl Curve {
 }
 
 impl Point {
+    fn is_known(&self) -> bool {
+        self.none.unknown.is_none() && self.raft.unknown.is_none()
+    }
+
     fn in_words(&self) -> String {
         let too_many = self.none.too_many_per_1000.map_or(0.0, |it| it.mean);
         format!(
@@ -167,8 +165,8 @@ mod tests {
     use ticketing_types::Strategy;
 
     use super::*;
-    use crate::cli::Typed;
     use crate::experiment::Experiment;
+    use crate::judge::facts::generated::story_of;
     use crate::measurements::traffic::{Measured, Stock};
     use crate::report::SideReport;
     use crate::report::wrap::WIDTH;
@@ -204,9 +202,9 @@ mod tests {
             none: measured(n, 7.0),
             raft: measured(0, 9.0),
         });
-        let curve = Curve { load: 100, seats: 20, hall_seats: 2000, points: points.into() };
-        let story =
-            curve.story(&report(StrategyVerdict::Pass, &curve), false, Typed::default().line_of("compare"));
+        let curve =
+            Curve { load: 100, seats: 20, hall_seats: 2000, points: points.into(), not_run: Vec::new() };
+        let story = story_of(&[report(StrategyVerdict::Pass, &curve)]);
         let hall = "at 3 buyers per second. At that rate, a hall of 2,000 seats would sell about 9.0 too \
             many. This is an estimate, between 4.1 and 17.";
         assert!(story.happened.contains(hall), "{}", story.happened);
@@ -238,7 +236,13 @@ mod tests {
                 let [none, raft] = sides;
                 Point { rate: 1000 - 6 + n, events: 100, none, raft }
             });
-            let curve = Curve { load: 1000, seats: 20, hall_seats: 2000, points: points.collect() };
+            let curve = Curve {
+                load: 1000,
+                seats: 20,
+                hall_seats: 2000,
+                points: points.collect(),
+                not_run: Vec::new(),
+            };
             let report = report(verdict, &curve);
             let expected = match verdict {
                 StrategyVerdict::Fail => State::Fail,
@@ -247,10 +251,12 @@ mod tests {
                 _ => State::Untested,
             };
             assert_eq!(curve.finding(&report).outcome, expected, "seed {seed}");
-            let story = curve.story(&report, false, Typed::default().line_of("compare"));
+            let story = story_of(&[report]);
             assert_eq!(story.happened.contains("would sell about"), expected == State::Pass, "{story:?}");
             assert_eq!(story.happened.contains("broken a promise"), expected == State::Fail, "{story:?}");
-            assert_eq!(curve.notes().len(), missed as usize);
+            assert_eq!(curve.reasons().len(), missed as usize);
+            assert_eq!(curve.text().matches("could not keep up").count(), usize::from(missed > 0));
+            assert_eq!(curve.gap().is_some(), missed > 0);
             assert!(curve.text().lines().all(|line| line.chars().count() <= WIDTH), "{}", curve.text());
             seen.push(expected);
         }

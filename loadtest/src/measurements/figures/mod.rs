@@ -4,6 +4,7 @@
 //! sale takes its counts and times from goose, which also judges its thresholds. A k6 script takes them from
 //! the requests of its summary.
 
+mod baseline;
 mod course;
 mod text;
 
@@ -23,6 +24,9 @@ pub(crate) struct Figures {
     pub(crate) title: String,
     /// The settings of the run, in sentences.
     pub(crate) settings: String,
+    /// The settings of a sale by their names, to compare it with another one.
+    #[serde(default)]
+    pub(crate) options: BTreeMap<String, String>,
     /// The servers that have got requests.
     pub(crate) hosts: Vec<String>,
     /// The time that each rate is divided by.
@@ -48,6 +52,9 @@ pub(crate) struct Tickets {
     /// This and `oversold` are those of the audit. `None` if it could not count.
     pub(crate) sold: Option<i64>,
     pub(crate) oversold: Option<i64>,
+    /// Seats that the stock still offers although they are sold. A further buyer would get one of them.
+    #[serde(default)]
+    pub(crate) sold_but_offered: i64,
     /// Answers "sold out".
     pub(crate) sold_out: i64,
     /// Events at whose last seats buyers have competed.

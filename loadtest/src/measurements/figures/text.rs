@@ -41,12 +41,7 @@ impl Figures {
         }
         let seconds = if self.seconds < 1.0 { format!("{:.3}", self.seconds) } else { time(self.seconds) };
         let requests = format!("{} in {seconds} s, {} per second", total.count, rate(total.per_s));
-        match self.tickets {
-            Some(tickets) => {
-                lines.push(("purchases", format!("{requests}; {} × \"sold out\"", tickets.sold_out)))
-            }
-            None => lines.push(("requests", requests)),
-        }
+        lines.push(("requests", requests));
         // One time for all answers would make the lock look fast, because it answers "sold out" more often.
         let times = match self.tickets {
             Some(Tickets { ticket_ms, sold_out_ms, .. }) if ticket_ms.or(sold_out_ms).is_some() => {
@@ -60,10 +55,10 @@ impl Figures {
             lines.push((name, format!("median {p50} ms, p95 {p95} ms, p99 {p99} ms, max {max} ms")));
         }
         let usual = total.causes.iter().max_by_key(|(_, count)| **count);
-        let usual = match usual {
+        let usual = match usual.map(|(cause, count)| (console::truncate_str(cause, 100, "…"), count)) {
             None => String::new(),
-            Some((cause, count)) if *count == total.errors => format!(" ({cause:.100})"),
-            Some((cause, count)) => format!(" ({count} of them: {cause:.100})"),
+            Some((cause, count)) if *count == total.errors => format!(" ({cause})"),
+            Some((cause, count)) => format!(" ({count} of them: {cause})"),
         };
         lines.push(("errors", format!("{}{usual}", total.errors)));
         if self.prevented > 0 {
@@ -81,7 +76,9 @@ impl Tickets {
     pub(crate) fn in_words(&self) -> String {
         let seats = plural(self.seats, "seat");
         match self.sold.zip(self.oversold) {
-            Some((sold, oversold)) => format!("{sold} for {seats}, {oversold} oversold"),
+            Some((sold, oversold)) => {
+                format!("{sold} for {seats}, {oversold} oversold; {} × \"sold out\"", self.sold_out)
+            }
             None => format!("unknown, for {seats}: the audit could not count"),
         }
     }

@@ -59,6 +59,8 @@ pub struct Curve {
     pub hall_seats: u32,
     /// The lowest rate comes first.
     pub points: Vec<Point>,
+    /// The rates that were left out, because so many others were unknown that the result is, too.
+    pub not_run: Vec<u32>,
 }
 
 /// The result of one rate.

@@ -12,7 +12,7 @@ use crate::measurements::timeline::Timeline;
 use crate::measurements::traffic::{Curve, Point};
 
 /// Sales in the picture of a round. More would be too thin to see.
-const SALES_SHOWN: usize = 30;
+pub(crate) const SALES_SHOWN: usize = 30;
 
 pub(crate) struct Plot {
     pub(crate) x: Axis,

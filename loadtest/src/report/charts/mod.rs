@@ -5,4 +5,5 @@
 pub(crate) mod axis;
 pub(crate) mod bars;
 pub(crate) mod lines;
+pub(super) mod marks;
 pub(crate) mod over_time;

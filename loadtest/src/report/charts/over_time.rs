@@ -28,7 +28,8 @@ struct Line {
 /// Draws the tickets of a sale against its seats.
 pub(crate) fn tickets(course: &Course, tickets: &Tickets) -> Chart {
     let (x, unit_s) = time_axis(course);
-    let highest = course.intervals.iter().map(|it| it.tickets as f64).chain([tickets.seats as f64]);
+    let on_sale = (tickets.seats + tickets.oversold.unwrap_or(0) + tickets.sold_but_offered) as f64;
+    let highest = course.intervals.iter().map(|it| it.tickets as f64).chain([on_sale]);
     let y = Axis::new("tickets so far", highest);
     let so_far = |of: fn(&Interval) -> u64| {
         let ends = course.intervals.iter().zip(1..).map(|(it, n)| (f64::from(n), of(it) as f64));
@@ -43,6 +44,10 @@ pub(crate) fn tickets(course: &Course, tickets: &Tickets) -> Chart {
         legend.push(("bad", "all tickets, with the oversold ones"));
     }
     paths.push(("good", so_far(|it| it.tickets - it.oversold)));
+    if tickets.sold_but_offered > 0 {
+        paths.push(("offered", format!("M0 {}H100", y.percent(on_sale))));
+        legend.push(("offered", "tickets if buyers take all that the stock still offers"));
+    }
     paths.push(("seats", format!("M0 {}H100", y.percent(tickets.seats as f64))));
     Chart { title: "Tickets against seats", legend, plot: Plot { x, y, paths, marks: Vec::new() } }
 }

@@ -21,7 +21,7 @@ const AUDITED: usize = 3;
 const COUNTS: [Count; 6] = [
     ("sold", |round| round.sold),
     ("oversold", |round| round.oversold),
-    ("charged\ntwice", |round| {
+    ("extra\ncharges", |round| {
         round.double_charged + round.storm.as_ref().map_or(0, |storm| storm.double_charged)
     }),
     ("\"sold\nout\"", |round| round.sold_out),

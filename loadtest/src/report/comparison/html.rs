@@ -1,4 +1,4 @@
-//! `report.html`: a single file without scripts, fonts or requests to other hosts, for a projector and for a
+//! `report.html`: a single file without scripts or requests to other hosts, for a projector and for a
 //! phone.
 //!
 //! `charts` draws its charts. The folder `templates` has the markup, which escapes all text.
@@ -11,12 +11,16 @@ use crate::judge::conclusion::{Conclusion, Kind, State};
 use crate::measurements::comparison::{Comparison, ExperimentReport};
 use crate::measurements::timeline::Timeline;
 use crate::report::charts::bars::Chart;
-use crate::report::charts::lines::Plot;
+use crate::report::charts::lines::{Plot, SALES_SHOWN};
+use crate::report::scoreboard::{self, Row};
+use crate::report::style::{class_of, sheet};
 
 #[derive(Template)]
 #[template(path = "report.html")]
 struct Page<'a> {
     comparison: &'a Comparison,
+    conclusion: &'a Conclusion,
+    scoreboard: Vec<Row>,
     banner: String,
     /// In the order of the table.
     experiments: Vec<&'a ExperimentReport>,
@@ -34,6 +38,8 @@ pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion) -> String {
     experiments.sort_by_key(|it| (it.name == Experiment::Traffic, !it.name.is_about_seats()));
     let page = Page {
         comparison,
+        conclusion,
+        scoreboard: scoreboard::of_comparison(&comparison.experiments),
         experiments,
         // Each experiment has its own section, so the banner names only those that prevent a pass.
         banner: conclusion.html(|check| check.kind != Kind::Audit || check.verdict.is_problem()),
@@ -44,17 +50,6 @@ pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion) -> String {
         timelines: comparison.timelines.iter().filter(|timeline| !timeline.sales.is_empty()).collect(),
     };
     page.to_string()
-}
-
-/// Returns the style of a verdict, or of a cell of the summary.
-fn style_of(words: &str) -> &'static str {
-    match words {
-        "0" | "pass" => "good",
-        "–" => "",
-        "damage" => "bad",
-        _ if words.ends_with("fail") || words.starts_with(|c: char| c.is_ascii_digit()) => "bad",
-        _ => "open",
-    }
 }
 
 #[cfg(test)]
@@ -69,6 +64,7 @@ mod tests {
             profiles: Profiles::with_shop("demo".to_owned()),
             machine: service_kit::Machine::describe(),
             settings: "<script>".to_owned(),
+            surroundings: Default::default(),
             experiments: Vec::new(),
             strategies: Vec::new(),
             timelines: Vec::new(),

@@ -1,4 +1,4 @@
-//! Writes `report.json` and `report.html`.
+//! Writes `report.json` and `report.html`, and the ending for the terminal.
 
 mod cells;
 pub(super) mod details;
@@ -28,12 +28,26 @@ struct Report<'a> {
 /// Writes both files of a comparison without thresholds, and names them on the standard error.
 pub fn write(comparison: &Comparison, folder: &Path) -> anyhow::Result<()> {
     let files = files(folder);
-    let conclusion = comparison.conclude(None, Typed::default().line_of("compare"));
+    let conclusion = comparison.conclude(None, &Typed::default().line_of("compare").with_reports_in(folder));
     reserved_files::write(&files, &conclusion, contents(comparison, &conclusion)?.map(Some))?;
     for file in &files {
         errln!("wrote {}", file.path.display());
     }
     Ok(())
+}
+
+/// Returns the story, the table and the result. Without the details, they fit on one screen.
+pub(crate) fn ending(
+    comparison: &Comparison,
+    result: &Conclusion,
+    folder: &Path,
+    has_details: bool,
+) -> String {
+    let [_, page] = files(folder);
+    let table = summary::summary(&comparison.experiments);
+    let rest = format!("{table}Charts: {}\n{}", page.path.display(), result.text());
+    let story = if has_details { result.story_text() } else { result.story_text_above(&rest) };
+    story + &rest
 }
 
 /// Returns the JSON file and the page.
@@ -48,3 +62,6 @@ pub(crate) fn contents(comparison: &Comparison, result: &Conclusion) -> anyhow::
     let json = serde_json::to_string_pretty(&Report { result, comparison });
     Ok([json.context("cannot write the report as JSON")?, html::page(comparison, result)])
 }
+
+#[cfg(test)]
+mod tests;

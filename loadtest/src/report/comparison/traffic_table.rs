@@ -3,6 +3,7 @@
 use service_kit::table_of_numbers;
 
 use crate::judge::comparison::traffic_curve::amount;
+use crate::judge::story::list;
 use crate::measurements::traffic::{BUYERS, Curve, Measured, Point};
 use crate::report::wrap::wrap;
 
@@ -23,7 +24,13 @@ impl Curve {
         for point in &self.points {
             table.add_row(point.cells());
         }
-        let notes: String = self.notes().iter().map(|note| wrap(note, 2)).collect();
+        // The reasons usually differ only in their numbers.
+        let reason = match &self.reasons()[..] {
+            [] => None,
+            [only] => Some(only.clone()),
+            [first, others @ ..] => Some(format!("{first} The report has {} more.", others.len())),
+        };
+        let notes: String = reason.iter().chain(&self.notes()).map(|note| wrap(note, 2)).collect();
         format!("\n{TITLE}\n{}\n{notes}", table.trim_fmt())
     }
 
@@ -37,8 +44,8 @@ impl Curve {
         )
     }
 
-    /// Says why cells are unknown, and which ones understate the damage.
-    pub(crate) fn notes(&self) -> Vec<String> {
+    /// Says why cells are unknown.
+    pub(crate) fn reasons(&self) -> Vec<String> {
         let sides = self
             .points
             .iter()
@@ -46,7 +53,16 @@ impl Curve {
         let note = |(rate, name, side): (_, _, &Measured)| {
             side.unknown.as_ref().map(|why| format!("unknown ({rate} per second, {name}): {why}."))
         };
-        let mut notes: Vec<_> = sides.filter_map(note).collect();
+        sides.filter_map(note).collect()
+    }
+
+    /// Says which rows are missing, and which ones understate the damage.
+    pub(crate) fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        if !self.not_run.is_empty() {
+            let rates: Vec<_> = self.not_run.iter().map(u32::to_string).collect();
+            notes.push(format!("So the run has ended early, without {} per second.", list(&rates)));
+        }
         if self.known().any(|point| point.rate > self.load) {
             notes.push(format!(
                 "This test keeps a rate above {} only for a moment. A long rush can be worse.",

@@ -34,7 +34,7 @@ pub(crate) struct GooseReports {
     pub(crate) files: Vec<ReportFile>,
     /// The folder for the files of goose, if it writes any.
     folder: Option<TempDir>,
-    baseline: Option<Figures>,
+    pub(crate) baseline: Option<Figures>,
 }
 
 impl GooseReports {
@@ -44,8 +44,16 @@ impl GooseReports {
         let mut files = files(config)?;
         let has_run_folder = run_folder::is_wanted(config);
         let saves_dashboard = config.dashboard && !config.no_metrics;
+        let baseline_file = config.baseline_file.as_deref().map(json_report);
+        let baseline = baseline_file
+            .as_ref()
+            .and_then(|path| Figures::of_report(&reserved_files::read_json(path).ok()?));
         if files.is_empty() && !has_run_folder && !saves_dashboard {
-            return Ok(Self::default());
+            // goose reads the baseline only for a report.
+            if let (Some(path), None) = (baseline_file, &baseline) {
+                bail!("--baseline-file {}: this is no JSON report of a finished run", path.display());
+            }
+            return Ok(Self { baseline, ..Self::default() });
         }
         // A container may have no writable folder except that of the reports.
         let folder = tempfile::tempdir()
@@ -58,13 +66,11 @@ impl GooseReports {
             run_folder::create(config)?;
             files = self::files(config)?;
         }
-        let baseline = config.baseline_file.as_deref().map(json_report);
-        if let Some(baseline) = &baseline {
+        if let Some(baseline) = &baseline_file {
             for file in &mut files {
                 file.keep_if_it_is(baseline);
             }
         }
-        let baseline = baseline.and_then(|path| Figures::of_report(&reserved_files::read_json(&path).ok()?));
         config.report_file = vec![path(OF_GOOSE)];
         config.pdf_print_html = None;
         if saves_dashboard {

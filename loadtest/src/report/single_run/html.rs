@@ -5,6 +5,8 @@ use askama::Template;
 use super::RunReport;
 use crate::measurements::figures::{Column, Figures, Requests, Status, Tickets, count, rate, time};
 use crate::report::charts::over_time::{self, Chart};
+use crate::report::scoreboard::{self, Card};
+use crate::report::style::sheet;
 
 const COLUMNS: [Column; 10] = [
     ("requests", |it| Some(it.count as f64), count),
@@ -33,6 +35,11 @@ impl RunReport<'_> {
 }
 
 impl Page<'_> {
+    fn cards(&self) -> Vec<Card> {
+        let tickets = self.figures.tickets.as_ref();
+        tickets.map(|tickets| scoreboard::of_sale(tickets, self.report.conclusion)).unwrap_or_default()
+    }
+
     fn tickets(&self, tickets: &Tickets) -> Chart {
         over_time::tickets(&self.figures.course, tickets)
     }
@@ -46,6 +53,10 @@ impl Page<'_> {
         let Figures { kinds, total, .. } = self.figures;
         let total = if kinds.len() > 1 { Some(total) } else { None };
         kinds.iter().chain(total)
+    }
+
+    fn has_merged_names(&self) -> bool {
+        self.figures.kinds.iter().any(|kind| kind.name == "(other)")
     }
 
     fn statuses(row: &Requests) -> String {

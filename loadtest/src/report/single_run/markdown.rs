@@ -35,8 +35,13 @@ impl RunReport<'_> {
             text += &format!("\nNotes: {}\n", markdown_cell(notes));
         }
         text += "\n## Summary\n\n";
-        text.extend(self.lines().iter().map(|(name, line)| format!("- {name}: {}\n", markdown_cell(line))));
+        text += &items(&self.lines());
         text += &format!("\n{}\n", markdown_cell(&figures.settings));
+        let changes = self.changes();
+        if !changes.is_empty() {
+            text += &format!("\n## Since the baseline\n\n{}", items(&changes));
+            text.extend(self.why_times_are_not_compared().map(|why| format!("\n{why}\n")));
+        }
 
         text += &self.numbers("Request Metrics", &REQUESTS);
         text += &self.numbers("Response Time Metrics", &TIMES);
@@ -75,6 +80,10 @@ impl RunReport<'_> {
             });
         table(title, &columns.iter().map(|column| column.0).collect::<Vec<_>>(), rows)
     }
+}
+
+fn items(lines: &[(&str, String)]) -> String {
+    lines.iter().map(|(name, line)| format!("- {name}: {}\n", markdown_cell(line))).collect()
 }
 
 /// Returns nothing if there is no row.

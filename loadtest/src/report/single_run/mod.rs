@@ -8,6 +8,8 @@ use crate::measurements::figures::{Column, Figures, Requests};
 
 /// The heads of the columns with a rate, on the page and in the Markdown.
 const RATES: [&str; 3] = ["per second", "RPS", "Failures/s"];
+/// The heads of those with a count. All other columns have times.
+const COUNTS: [&str; 4] = ["requests", "errors", "# Requests", "# Fails"];
 
 pub(crate) struct RunReport<'a> {
     pub(crate) conclusion: &'a Conclusion,
@@ -32,11 +34,25 @@ impl RunReport<'_> {
         lines
     }
 
+    /// Returns what has changed since the baseline of a sale, each line with its name.
+    pub(super) fn changes(&self) -> Vec<(&'static str, String)> {
+        self.baseline.map(|baseline| self.figures.changes_since(baseline)).unwrap_or_default()
+    }
+
+    pub(super) fn why_times_are_not_compared(&self) -> Option<&'static str> {
+        let why = "The times of all answers together are not compared, because the baseline has another \
+            share of tickets among its answers.";
+        (!self.figures.has_same_mix_as(self.baseline?)).then_some(why)
+    }
+
     /// Returns a value, and its change since the baseline.
     pub(super) fn cell(&self, row: &Requests, (head, of, write): &Column) -> (String, Option<String>) {
         let before = self.baseline.and_then(|baseline| baseline.requests(&row.method, &row.name));
-        let has_exact_rates = self.baseline.is_some_and(Figures::has_exact_rates);
-        let is_comparable = has_exact_rates || !RATES.contains(head);
+        let is_comparable = if RATES.contains(head) {
+            self.baseline.is_some_and(Figures::has_exact_rates)
+        } else {
+            COUNTS.contains(head) || self.why_times_are_not_compared().is_none()
+        };
         let change = match (of(row), before.and_then(of)) {
             (Some(now), Some(before)) if is_comparable => {
                 let sign = if now < before { '-' } else { '+' };

@@ -61,7 +61,7 @@ async fn the_report_of_a_sale_shows_a_missed_count_of_the_audit() {
     let again = "sale --render-report r.json --report-file again.md --report-file again.html";
     assert_eq!(loadtest(again, out.path()).await.0, Some(0));
     assert_eq!(agreed(out.path(), &["again.md", "again.html"]), shown);
-    assert_eq!(text(out.path(), "again.html").matches("<svg").count(), 5, "it has the charts, too");
+    assert_eq!(text(out.path(), "again.html").matches("<svg").count(), 6, "it has the seats and the charts");
 }
 
 #[thorough::only]

@@ -33,7 +33,7 @@ fn after<'a>(text: &'a str, start: &str) -> &'a str {
 }
 
 /// Returns the counts of all requests from each place in the reports.
-fn in_reports(out: &Path, label: &str) -> Vec<(&'static str, Counts)> {
+fn in_reports(out: &Path) -> Vec<(&'static str, Counts)> {
     let (report, markdown, page) = (json(out, "r.json"), text(out, "r.md"), text(out, "r.html"));
     let number = |value: &Value| value.as_f64().unwrap();
     let sum = |list: &Value, field: &str| -> f64 {
@@ -77,9 +77,9 @@ fn in_reports(out: &Path, label: &str) -> Vec<(&'static str, Counts)> {
         ("goose's counters", (sum(&raw["requests"], "success_count") + failed, failed, per_s)),
         ("goose's errors", (count, sum(&report["errors"], "occurrences"), per_s)),
         ("Markdown's table", (row[0], row[1], row[5])),
-        ("Markdown's summary", summary(&markdown, &format!("- {label}:"), "- errors:")),
+        ("Markdown's summary", summary(&markdown, "- requests:", "- errors:")),
         ("the page's table", (cells[0], cells[1], cells[2])),
-        ("the page's summary", summary(&page, &format!("<dt>{label}<dd"), "<dt>errors<dd")),
+        ("the page's summary", summary(&page, "<dt>requests<dd", "<dt>errors<dd")),
     ]
 }
 
@@ -109,10 +109,10 @@ async fn check_sale(seed: u64) {
     let logs = "--request-log requests.json --error-log errors.json";
     let (_, printed) = loadtest(&format!("sale {flags} {REPORTS} {logs} --host {url}"), out.path()).await;
 
-    let mut places = in_reports(out.path(), "purchases");
+    let mut places = in_reports(out.path());
     let per_s = places[0].1.2;
     let (line, table) =
-        (numbers(after(&printed, "\npurchases ")), numbers(after(&printed, " POST /v1/purchases")));
+        (numbers(after(&printed, "\nrequests ")), numbers(after(&printed, " POST /v1/purchases")));
     let (transactions, log) = (numbers(after(&printed, "buy a ticket")), text(out.path(), "requests.json"));
     let listed = printed.split_once("=== ERRORS").map_or(0.0, |(_, table)| numbers(table)[0]);
     let [logged, logged_errors] = [log.lines().count(), log.matches("\"success\":false").count()];
@@ -168,7 +168,7 @@ async fn check_script(seed: u64) {
     ));
     let (_, printed) = loadtest(&format!("run s.js {REPORTS} --summary-export e.json"), out.path()).await;
 
-    let mut places = in_reports(out.path(), "requests");
+    let mut places = in_reports(out.path());
     let (line, export) = (numbers(after(&printed, "http_reqs.")), &json(out.path(), "e.json")["metrics"]);
     let exported = |metric: &str, field: &str| export[metric][field].as_f64().unwrap();
     places.extend([

@@ -134,7 +134,7 @@ fn folder_with(script: &str) -> tempfile::TempDir {
 }
 
 /// Returns the address of a shop that has stopped. The socket keeps the port, and refuses connections.
-fn stopped_shop() -> (tokio::net::TcpSocket, String) {
+pub(crate) fn stopped_shop() -> (tokio::net::TcpSocket, String) {
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let url = format!("http://{}", socket.local_addr().unwrap());

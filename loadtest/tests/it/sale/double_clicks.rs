@@ -13,7 +13,7 @@ const SALE: &str = "sale --users 4 --iterations 1 --events 1 --threshold double_
 async fn the_threshold_on_double_charges_needs_a_buyer_who_has_bought_with_a_double_click() {
     let forgets = Some(Defect::ForgetsKeys);
     let cases = [
-        ("--capacity 3", None, "untested", 0, "double charges were not tested. To test them, too:"),
+        ("--capacity 3", None, "untested", 0, "Not tested: double clicks."),
         ("--capacity 3", forgets, "untested", 0, "--double-clicks 20"),
         (
             "--capacity 3 --double-clicks 100%",
@@ -27,7 +27,7 @@ async fn the_threshold_on_double_charges_needs_a_buyer_who_has_bought_with_a_dou
             forgets,
             "fail",
             1,
-            "charged 2 cards twice. With the lock, the shop sold 6 tickets for 9 seats. This was not \
+            "made 2 extra charges. With the lock, the shop sold 6 tickets for 9 seats. This was not \
              expected",
         ),
     ];
@@ -88,7 +88,8 @@ async fn only_without_the_lock_on_the_money_are_cards_charged_twice_as_often_as_
     assert_eq!((status, &figures["tickets"]["double_charged"]), (Some(4), &json!(too_many)));
     assert!(says(&text, "Both clicks of a buyer found no earlier purchase"), "{text}");
     assert!(
-        says(&text, "expected with --charge-strategy none") && text.contains(" --charge-strategy raft\n"),
+        says(&text, "expected with --charge-strategy none")
+            && says(&text, "checkout.critical-section=delay=500ms"),
         "{text}"
     );
 

@@ -21,7 +21,7 @@ async fn a_sale_first_says_what_happened_and_the_command_that_it_suggests_works(
         says(ending, "read the same number of free seats")
             && says(ending, "is expected with --strategy none")
     );
-    assert!(status == Some(0) && ending.contains("\nResult: DAMAGE, exit status 0. The damage was expected"));
+    assert!(status == Some(0) && ending.contains("\nResult: DAMAGE, exit status 0. Damage was expected"));
     // The suggested command begins with the path of the program, which can contain any word.
     let next = ending.split_once("To see the lock prevent this:\n").unwrap().1.lines().next().unwrap();
     let prose = ending.replace(next, "");

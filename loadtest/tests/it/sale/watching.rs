@@ -55,12 +55,12 @@ async fn a_terminal_shows_the_tickets_pass_the_seats_and_ends_with_one_screen() 
     let (live, end) = text.rsplit_once(ERASE_BELOW).expect("the lines are erased");
     for line in [
         "time   ",
-        "buyers   ",
+        "buyers at once   ",
         " for 3 seats",
         " per second",
         "time to a ticket    median ",
         "errors              0",
-        "charged twice       0 cards",
+        "extra charges       0",
         " of 601 s (the buyers arrive during the first 1 s)",
     ] {
         assert!(live.contains(line), "{line}: {live}");

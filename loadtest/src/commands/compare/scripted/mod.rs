@@ -31,11 +31,12 @@ use ticketing_types::plural;
 use self::request_watcher::RequestWatcher;
 use self::verdict::Added;
 use crate::cli::CompareArgs;
+use crate::commands::surroundings;
 use crate::drive_goose::output_filter::OutputFilter;
 use crate::judge::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
 use crate::judge::k6_outcome;
-use crate::report;
 use crate::report::reserved_files::{Format, ReportFile, ReservedFiles};
+use crate::report::{self, Surroundings};
 use crate::target::Target;
 
 /// One run of the script: a row of the table, and an element of `script.json`.
@@ -82,11 +83,14 @@ async fn compare(
     reserved: &mut ReservedFiles,
 ) -> anyhow::Result<u8> {
     let mut runs = Vec::new();
+    let mut surroundings = Surroundings::default();
     let mut strategies = args.strategies.clone();
     for round in 1..=args.rounds {
         for &strategy in &strategies {
             errln!("round {round}/{} {strategy}", args.rounds);
-            runs.push(one_run(args, script, strategy).await?);
+            let target = Target::open(&args.shop).await?;
+            let run = one_run(args, &target, script, strategy);
+            runs.push(surroundings::watch(&target, &mut surroundings, run).await?);
         }
         strategies.rotate_left(1);
     }
@@ -105,7 +109,9 @@ async fn compare(
     let checks = runs.iter().flat_map(|run| run.checks.clone()).collect();
     let conclusion = Conclusion::of_shop(&runs.iter().map(side).collect::<Vec<_>>(), checks);
     let verdicts: Vec<_> = runs.iter().map(|run| (run.strategy, run.state())).collect();
-    let conclusion = conclusion.with_story(story::story(&verdicts, args.typed.line_of("compare")));
+    let facts = story::facts(&verdicts, surroundings);
+    let line = args.typed.line_of("compare").with_reports_in(&args.out);
+    let conclusion = conclusion.with_story(story::story(&verdicts, &facts, line), &facts);
     out!("\n{}\n{}{}", conclusion.story_text(), table(&runs), report::wrap(&money, 0));
     let result = Conclusion { checks: Vec::new(), ..conclusion.clone() };
     for run in &mut runs {
@@ -117,8 +123,12 @@ async fn compare(
     Ok(conclusion.status())
 }
 
-async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyhow::Result<Run> {
-    let target = Target::open(&args.shop).await?;
+async fn one_run(
+    args: &CompareArgs,
+    target: &Target,
+    script: &Path,
+    strategy: Strategy,
+) -> anyhow::Result<Run> {
     let plan = Plan {
         charge_strategy: args.charge_strategy,
         payment_key: args.payment_key,
@@ -258,7 +268,7 @@ async fn play(
 
 fn table(runs: &[Run]) -> String {
     let mut table = service_kit::table_of_numbers(
-        ["verdict", "strategy", "seats", "sold", "oversold", "charged twice", "thresholds"],
+        ["verdict", "strategy", "seats", "sold", "oversold", "extra charges", "thresholds"],
         2,
     );
     let mut notes = String::new();

@@ -4,7 +4,9 @@ use ticketing_types::Strategy;
 
 use crate::cli::CommandLine;
 use crate::judge::conclusion::State;
+use crate::judge::facts::Facts;
 use crate::judge::story::{Next, Story};
+use crate::measurements::surroundings::Surroundings;
 
 /// What a verdict says about its strategies, the most important first.
 const SENTENCES: [(State, &str); 6] = [
@@ -18,7 +20,7 @@ const SENTENCES: [(State, &str); 6] = [
 
 /// `runs` has the strategy and the verdict of each run, sorted by strategy. `line` is the command of the
 /// comparison.
-pub(super) fn story(runs: &[(Strategy, State)], line: CommandLine) -> Story {
+pub(super) fn story(runs: &[(Strategy, State)], facts: &Facts, line: CommandLine) -> Story {
     // A strategy with several rounds gets its most important verdict.
     let rank = |state| SENTENCES.iter().position(|(other, _)| *other == state);
     let strategies = runs.chunk_by(|a, b| a.0 == b.0);
@@ -32,12 +34,17 @@ pub(super) fn story(runs: &[(Strategy, State)], line: CommandLine) -> Story {
     }
     let cause = "In a race, two requests read the same data, and both sell or charge.";
     let has_damage = worst.iter().any(|run| run.1 == State::Damage);
-    Story {
-        happened: sentences.join(" "),
-        why: if has_damage { vec![cause.to_owned()] } else { Vec::new() },
-        next: Next::new(
-            "To see which protection prevents which damage",
-            &line.for_same_shop().with_switch("quick"),
-        ),
-    }
+    let why = if has_damage { vec![cause.to_owned()] } else { Vec::new() };
+    let line = line.for_same_shop().with_switch("quick").in_new_folder("experiments");
+    let next = Next::new("To see which protection prevents which damage", &line);
+    Story::new(sentences.join(" "), facts, why, facts.next(None, Some(next)))
+}
+
+/// Returns the facts of the runs. They have no buyers, because only a script knows which of its requests
+/// belong together.
+pub(super) fn facts(runs: &[(Strategy, State)], surroundings: Surroundings) -> Facts {
+    let gaps = runs.iter().filter(|run| matches!(run.1, State::Unknown | State::Untested | State::Skipped));
+    let mut untested: Vec<_> = gaps.map(|(strategy, _)| format!("the strategy {strategy}")).collect();
+    untested.dedup();
+    Facts { surroundings, untested, ..Facts::default() }
 }

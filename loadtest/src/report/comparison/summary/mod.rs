@@ -1,9 +1,6 @@
 //! The table at the end of a comparison: the damage without a lock, with the lock alone, and with the lock
 //! and its check. `judge/comparison/damage.rs` decides what each cell says.
 
-use std::collections::BTreeSet;
-
-use buyers::StrategyVerdict;
 use comfy_table::ContentArrangement;
 use service_kit::table_of_numbers;
 
@@ -16,18 +13,11 @@ use crate::report::wrap::{WIDTH, wrap};
 /// The strategies that have a column.
 const COLUMNS: [&str; 3] = ["none", "raft-unfenced", "raft"];
 
-/// The words of the cells, and what they mean. "untested" has several causes, so each experiment explains it.
-const WORDS: [(&str, &str); 3] = [
-    ("fail", "a promise was broken"),
-    ("unknown", "the evidence for a verdict is missing"),
-    ("skipped", "the shop cannot run this side"),
-];
-
 /// The main result of a comparison.
 pub(super) struct Summary {
     /// The kinds of damage that have rows.
     pub(super) groups: Vec<(&'static str, Vec<Row>)>,
-    /// The sides that have no column, and the meaning of words in the cells.
+    /// The sides that have no column.
     pub(super) notes: Vec<String>,
 }
 
@@ -38,6 +28,8 @@ pub(super) struct Row {
     pub(super) damage: [String; 3],
     /// Writes that the check of `raft` has refused.
     pub(super) refused: String,
+    /// The buyers who were not served under each column, if there are any.
+    pub(super) unserved: Option<[String; 3]>,
 }
 
 impl Summary {
@@ -54,7 +46,11 @@ impl Summary {
                 let side = |column| sides.iter().find(|side| experiment.protection(side) == column);
                 if COLUMNS.iter().any(|&column| side(column).is_some()) {
                     let service = experiment.name.service();
+                    let unserved = COLUMNS.map(|column| side(column).map(SideReport::unserved));
+                    let has_unserved = unserved.iter().any(|count| *count > Some(0));
+                    let unserved = unserved.map(|count| count.map_or(NOT_RUN.into(), |n| format!("({n})")));
                     group.push(Row {
+                        unserved: has_unserved.then_some(unserved),
                         label: label.clone(),
                         service,
                         damage: COLUMNS
@@ -63,25 +59,15 @@ impl Summary {
                     });
                 }
                 let others = sides.iter().filter(|side| !COLUMNS.contains(&experiment.protection(side)));
-                let others: Vec<_> = others
-                    .map(|side| format!("{} {}", experiment.protection(side), experiment.cell(side)))
-                    .collect();
+                let others: Vec<_> = others.map(|side| experiment.side_in_words(side)).collect();
                 if !others.is_empty() {
-                    let damage = if experiment.name.is_about_seats() { "Oversold" } else { "Charged twice" };
+                    let damage = if experiment.name.is_about_seats() { "Oversold" } else { "Extra charges" };
                     notes.push(format!("{damage} when {label}: {}.", others.join(", ")));
                 }
             }
         }
-        let mut groups = vec![("seats oversold", rows_of_seats), ("cards charged twice", rows_of_cards)];
+        let mut groups = vec![("seats oversold", rows_of_seats), ("extra charges on cards", rows_of_cards)];
         groups.retain(|(_, rows)| !rows.is_empty());
-        let cells: BTreeSet<_> =
-            experiments.iter().flat_map(|it| it.sides.iter().map(|side| it.cell(side))).collect();
-        let used = WORDS.iter().filter(|(word, _)| cells.iter().any(|cell| cell.ends_with(word)));
-        notes.extend(used.map(|(word, meaning)| format!("{word}: {meaning}.")));
-        for experiment in experiments {
-            notes.extend(experiment.notes_on_untested());
-            notes.extend(experiment.note_on_other_damage());
-        }
         Self { groups, notes }
     }
 }
@@ -95,19 +81,37 @@ pub fn summary(experiments: &[ExperimentReport]) -> String {
     if groups.is_empty() {
         return curves + &notes;
     }
-    let heads = ["\nexperiment", "\nservice", "no\nlock", "lock\nalone", "lock +\ncheck", "writes\nrefused"];
-    let mut table = table_of_numbers(heads, 2);
-    // The padding of the last column is not printed.
-    table.set_content_arrangement(ContentArrangement::Dynamic).set_width(WIDTH as u16 + 2);
+    let mut table = table_of(&groups, true);
+    if table.lines().any(|line| line.chars().count() > WIDTH) {
+        // Words such as "untested" need the room.
+        table = table_of(&groups, false);
+    }
+    format!("{curves}\n{table}\n{notes}")
+}
+
+fn table_of(groups: &[(&str, Vec<Row>)], has_services: bool) -> String {
+    let line = |label: &str, service: &str, numbers: &[String]| {
+        let words = [label].into_iter().chain(has_services.then_some(service));
+        words.map(str::to_owned).chain(numbers.iter().cloned()).collect::<Vec<_>>()
+    };
+    let heads = ["no\nlock", "lock\nalone", "lock +\ncheck", "writes\nrefused"].map(str::to_owned);
+    let mut table =
+        table_of_numbers(line("\nexperiment", "\nservice", &heads), 1 + usize::from(has_services));
+    if !has_services {
+        // The padding of the last column is not printed.
+        table.set_content_arrangement(ContentArrangement::Dynamic).set_width(WIDTH as u16 + 2);
+    }
     for (damage, rows) in groups {
         table.add_row([format!("{damage}:")]);
-        for Row { label, service, damage, refused } in rows {
-            table.add_row(
-                [format!("  {label}"), service.to_owned()].into_iter().chain(damage).chain([refused]),
-            );
+        for Row { label, service, damage, refused, unserved } in rows {
+            let numbers = [damage.as_slice(), std::slice::from_ref(refused)].concat();
+            table.add_row(line(&format!("  {label}"), service, &numbers));
+            if let Some(unserved) = unserved {
+                table.add_row(line("    (buyers not served)", "", unserved));
+            }
         }
     }
-    format!("{curves}\n{}\n{notes}", table.trim_fmt())
+    table.trim_fmt()
 }
 
 impl ExperimentReport {
@@ -123,6 +127,15 @@ impl ExperimentReport {
             .collect()
     }
 
+    /// Describes a side that has no column.
+    fn side_in_words(&self, side: &SideReport) -> String {
+        let damage = format!("{} {}", self.protection(side), self.cell(side));
+        match side.unserved() {
+            0 => damage,
+            count => format!("{damage} ({count} not served)"),
+        }
+    }
+
     /// Returns the strategy of the service that this experiment tests.
     fn protection(&self, side: &SideReport) -> &'static str {
         match self.name {
@@ -134,29 +147,6 @@ impl ExperimentReport {
                 .map_or("raft", |it| it.name()),
             _ => side.setting,
         }
-    }
-
-    fn notes_on_untested(&self) -> BTreeSet<String> {
-        let untested = self.sides.iter().filter(|side| self.cell(side) == "untested");
-        let causes = untested.filter_map(|side| self.why_untested(side));
-        causes.map(|why| format!("untested ({}): {why}.", self.scenario)).collect()
-    }
-
-    /// Names the sides whose race did damage of another kind than their row counts, such as a wrong number of
-    /// free seats.
-    fn note_on_other_damage(&self) -> Option<String> {
-        let raced = self.sides.iter().filter(|side| side.result.verdict == StrategyVerdict::RaceReproduced);
-        let sides: Vec<_> = raced.filter(|side| !self.has_damage(side)).map(|side| side.setting).collect();
-        if sides.is_empty() {
-            return None;
-        }
-        Some(format!(
-            "damage ({}): with \"{}\", the race did another kind of damage, which this summary does not \
-                 count. The section \"{}\" of the report names it.",
-            self.scenario,
-            sides.join("\" and \""),
-            self.name.title()
-        ))
     }
 }
 

@@ -7,6 +7,8 @@ use serde_json::json;
 use super::*;
 use crate::cli::CompareArgs;
 use crate::commands::compare::round_plans;
+use crate::judge::comparison::gaps::reasons;
+use crate::judge::facts::generated::story_of;
 
 const CASES: u64 = 300;
 
@@ -122,8 +124,7 @@ fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_scr
 
 /// The line and the answer of an experiment must not claim more than its sides have shown.
 fn check_finding(report: &ExperimentReport, endings: &[(Ending, i64)]) {
-    let (finding, line) =
-        (report.finding(), crate::judge::comparison::story::reasons(std::slice::from_ref(report)).join("\n"));
+    let (finding, line) = (report.finding(), reasons(&[report]).join("\n"));
     let has = |wanted| endings.iter().any(|(ending, _)| *ending == wanted);
     let is_unknown = has(Unknown) || has(PartlyUnknown);
     assert_eq!(finding.outcome.name() == "fail", has(BrokenPromise), "{line}");
@@ -145,14 +146,10 @@ fn check_finding(report: &ExperimentReport, endings: &[(Ending, i64)]) {
         has(Damage) && !has_problem,
         "{story:?}"
     );
-    assert_eq!(story.why.iter().any(|it| it.contains("damage is expected")), has(Damage) && !has_problem);
+    assert_eq!(says("as expected"), has(Damage) && !has_problem);
     let has_zero = report.sides.iter().any(|side| report.cell(side) == "0");
     assert!(has_zero || !says("it did not"), "{story:?}");
     assert_eq!(says("tested no protection"), finding.outcome.name() == "untested", "{story:?}");
-}
-
-fn story_of(experiments: &[ExperimentReport]) -> crate::judge::story::Story {
-    crate::judge::comparison::story::story(experiments, crate::cli::Typed::default().line_of("compare"))
 }
 
 #[test]
@@ -201,7 +198,7 @@ fn the_note_on_an_untested_side_names_the_true_cause() {
         let report = experiment(name, |side| {
             vec![round(name, if side == "none" { unprotected } else { others }, 0, None)]
         });
-        let notes = Summary::of(&[report]).notes.join("\n");
+        let notes = reasons(&[&report]).join("\n");
         assert!(notes.contains(cause) && !notes.contains("damage ("), "{notes}");
         assert_eq!(notes.matches("untested (").count(), 1, "{notes}");
     }
@@ -213,9 +210,9 @@ fn a_race_that_oversells_nothing_is_not_called_harmless() {
     let report = experiment(name, |side| {
         vec![RoundReport { sold_out: 0, ..round(name, if side == "none" { Damage } else { Clean }, 0, None) }]
     });
-    let notes = Summary::of(&[report]).notes.join("\n");
+    let notes = reasons(&[&report]).join("\n");
     assert!(
-        notes.contains("with \"none\", the race did another kind of damage") && !notes.contains("either"),
+        notes.contains("with no lock): the race has left wrong records") && !notes.contains("either"),
         "{notes}"
     );
 }

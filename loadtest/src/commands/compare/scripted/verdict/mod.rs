@@ -102,7 +102,7 @@ impl Audited {
                 "{id} could not be audited before this run, so its counts may include earlier sales"
             )),
             Before::Audited(before) if before.verdict != Verdict::Pass => Some(format!(
-                "before this run, the audit of {id} said {}, with {} oversold and {} charged twice; the \
+                "before this run, the audit of {id} said {}, with {} oversold and {} extra charges; the \
                  table leaves that out",
                 if before.verdict == Verdict::Fail { "fail" } else { "unknown" },
                 before.oversold,

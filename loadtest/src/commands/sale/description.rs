@@ -1,0 +1,93 @@
+//! Describes a sale for its reports: its settings, and what it has sold. Pure.
+
+use std::collections::BTreeMap;
+
+use buyers::{Answer, Evidence, RoundReport};
+use goose::config::GooseConfiguration;
+use ticketing_types::audit::AuditReport;
+use ticketing_types::plural;
+
+use super::advice::Load;
+use super::contest;
+use super::schedule::Schedule;
+use crate::drive_goose::purchases;
+use crate::measurements::figures::{Figures, Tickets, Times};
+use crate::report::{Profiles, Surroundings};
+
+pub(super) fn tickets(Evidence { plan, burst, audits, .. }: &Evidence, report: &RoundReport) -> Tickets {
+    let times_of = |is_wanted: fn(&Answer) -> bool| {
+        let wanted = burst.requests().filter(|request| is_wanted(request.answer));
+        Times::of(wanted.map(|request| request.latency_ms).collect())
+    };
+    Tickets {
+        events: plan.events,
+        seats: report.capacity,
+        sold: report.is_counted().then_some(report.sold),
+        oversold: report.is_counted().then_some(report.oversold),
+        sold_but_offered: audits.iter().flatten().map(sold_but_offered).sum(),
+        sold_out: report.sold_out,
+        contested: contest::contested(plan, burst),
+        double_clicks: contest::double_clicks(&burst.records),
+        double_charged: report.is_counted().then_some(report.double_charged),
+        ticket_ms: times_of(purchases::is_sale),
+        sold_out_ms: times_of(Answer::is_sold_out),
+    }
+}
+
+/// Counts the seats that the stock calls free, beyond those that really are.
+fn sold_but_offered(audit: &AuditReport) -> i64 {
+    let free = (audit.capacity - audit.sold - audit.held).max(0);
+    (audit.available - free).max(0)
+}
+
+/// Adds the title, and the settings of the events and of the shop.
+pub(super) fn add_settings(
+    figures: &mut Figures,
+    evidence: &Evidence,
+    shop: &str,
+    profiles: &Profiles,
+    surroundings: &Surroundings,
+) {
+    let plan = &evidence.plan;
+    let charge_strategy = evidence.charge_strategy();
+    figures.title = format!("A sale with the strategy {}", plan.strategy);
+    figures.settings = format!(
+        "{} with {}{}, charge strategy {charge_strategy}, {shop}. {profiles}",
+        plural(plan.events, "event"),
+        plural(plan.capacity, "seat"),
+        if plan.events > 1 { " each" } else { "" },
+    );
+    let faults: Vec<_> = surroundings.general_faults().map(ToString::to_string).collect();
+    let options = [
+        ("strategy", plan.strategy.to_string()),
+        ("charge strategy", charge_strategy.to_string()),
+        ("events", plan.events.to_string()),
+        ("seats", (plan.events * plan.capacity).to_string()),
+        ("target", shop.to_owned()),
+        ("build", profiles.shop.clone()),
+        ("faults", if faults.is_empty() { "none".to_owned() } else { faults.join(", ") }),
+    ];
+    figures.options.extend(options.map(|(name, value)| (name.to_owned(), value)));
+}
+
+/// Returns the settings of the load by their names.
+pub(super) fn options_of_load(
+    config: &GooseConfiguration,
+    schedule: &Schedule,
+    load: Load,
+) -> BTreeMap<String, String> {
+    let length = match (schedule.time, schedule.buyers) {
+        (Some(time), _) => format!("{:.1} s", time.as_secs_f64()),
+        (None, Some(buyers)) => format!("{buyers} buyers"),
+        (None, None) => "open".to_owned(),
+    };
+    let throttle = config.throttle_requests.filter(|per_s| *per_s > 0);
+    let options = [
+        ("users", load.users_max.to_string()),
+        ("length", length),
+        ("arrival", format!("{:.1} s", schedule.arrival.as_secs_f64())),
+        ("double clicks", format!("{} %", load.double_clicks)),
+        ("throttle", throttle.map_or("none".to_owned(), |per_s| format!("{per_s} per second"))),
+    ];
+    options.map(|(name, value)| (name.to_owned(), value)).into()
+}

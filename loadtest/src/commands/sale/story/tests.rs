@@ -1,0 +1,121 @@
+use buyers::{RunId, StrategyVerdict};
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+
+use super::*;
+use crate::cli::SaleArgs;
+use crate::judge::conclusion::{Check, Conclusion};
+use crate::judge::facts::generated::{self, check_ending, count_before, prose};
+use crate::report::wrap::rows;
+
+/// The rows of the figures, of three thresholds, and the empty ones.
+const OTHER_ROWS: usize = 11;
+
+/// Returns the counts of a sale, with damage in some of them.
+fn sale(random: &mut StdRng, strategy: Strategy) -> (RoundReport, Tickets) {
+    let labels = generated::labels(random);
+    let (buyers, seats) = (random.random_range(1..900), random.random_range(1..600));
+    let mut report = RoundReport { strategy, ..generated::round(random, buyers, seats, &labels) };
+    let mut some_of =
+        |chance, most: i64| if random.random_bool(chance) { random.random_range(0..=most) } else { 0 };
+    let contested = some_of(0.9, report.sold_out.min(20)) as usize;
+    let double_clicks = some_of(0.5, report.sold);
+    let chance = if strategy == Strategy::None { 0.6 } else { 0.05 };
+    let sold_but_offered = some_of(chance, report.sold - 1);
+    report.double_charged = some_of(chance, double_clicks);
+    report.oversold = some_of(chance, report.sold_out);
+    report.sold += report.oversold;
+    report.account.with_ticket += report.oversold.unsigned_abs();
+    report.account.sold_out -= report.oversold.unsigned_abs();
+    if report.sold < report.capacity && report.double_charged == 0 {
+        report.sold += some_of(0.3, report.unserved.min(report.capacity - report.sold));
+    }
+    let has_damage = sold_but_offered + report.double_charged + report.oversold > 0;
+    report.verdict = match (has_damage, strategy) {
+        (true, Strategy::None) => StrategyVerdict::RaceReproduced,
+        (true, _) => StrategyVerdict::Fail,
+        _ if random.random_bool(0.1) => StrategyVerdict::Unknown,
+        (false, Strategy::None) => StrategyVerdict::RaceNotReproduced,
+        (false, _) => StrategyVerdict::Pass,
+    };
+    let tickets = Tickets {
+        events: 1,
+        seats: report.capacity,
+        sold: Some(report.sold),
+        oversold: Some(report.oversold),
+        sold_but_offered,
+        sold_out: report.sold_out,
+        contested,
+        double_clicks: double_clicks as usize,
+        double_charged: Some(report.double_charged),
+        ticket_ms: None,
+        sold_out_ms: None,
+    };
+    (report, tickets)
+}
+
+#[test]
+fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
+    let words = "sale --users 50 --report-file r.html --request-log r.csv --request-format csv";
+    let line = testkit::parse_flags::<SaleArgs>(words.split(' ')).typed.line_of("sale");
+    let mut purposes = std::collections::BTreeSet::new();
+    for seed in 0..1000 {
+        let random = &mut StdRng::seed_from_u64(seed);
+        let strategy = *[Strategy::None, Strategy::Raft, Strategy::Atomic].choose(random).unwrap();
+        let charge_strategy = (strategy == Strategy::None && seed % 2 == 0).then_some(ChargeStrategy::None);
+        let plan = &Plan { charge_strategy, ..Plan::new(RunId::named("a"), strategy) };
+        let (report, tickets) = &sale(random, strategy);
+        let load = Load { users_max: 50, double_clicks: 0, is_throttled: false };
+        let audit = super::super::judge_audit(report.clone(), tickets, &Advice::for_contest(load, report));
+        let verdict = State::from(audit.verdict);
+        let audited = Audited { plan, load, report, tickets, verdict, is_cut_short: false };
+        let facts = audited.facts(generated::surroundings(random), true);
+        let story = audited.story(&facts, line.clone().with("strategy", strategy));
+        let checks = vec![Check::audit(String::new(), verdict, String::new())];
+        let conclusion = Conclusion::of_shop(&[audit], checks).with_story(story.clone(), &facts);
+        check_ending(&conclusion, &[report], &facts.surroundings);
+
+        let text = format!("{} (seed {seed})", prose(&story));
+        for (words, count) in [(" too many", report.oversold), (" extra charge", report.double_charged)] {
+            assert_eq!(count_before(&text, words), count.unsigned_abs(), "{text}");
+        }
+        let unclaimed = report.sold.unsigned_abs() - report.account.with_ticket;
+        assert_eq!(count_before(&text, " of their purchases later"), unclaimed, "{text}");
+        let offers = format!("still offers {} seat", tickets.sold_but_offered);
+        assert_eq!(story.happened.contains(&offers), tickets.sold_but_offered > 0, "{text}");
+        for (words, must_hold) in [
+            ("enough for all", report.unserved == 0),
+            ("were enough", report.account.sold_out == 0 && report.sold <= report.capacity),
+            ("only one got it", tickets.contested > 0 && report.oversold == 0),
+            ("each second click", tickets.double_clicks > 0 && report.double_charged == 0),
+            ("Both clicks", report.double_charged > 0),
+            ("is expected", strategy == Strategy::None),
+        ] {
+            assert!(must_hold || !text.contains(words), "{words}: {text}");
+        }
+        let has_lost_seats = report.oversold + tickets.sold_but_offered > 0;
+        for (gap, had_no_chance) in [
+            ("the last seat", tickets.contested == 0 && !has_lost_seats),
+            ("double clicks", tickets.double_clicks == 0),
+        ] {
+            assert_eq!(conclusion.reason.contains(gap), had_no_chance || verdict == State::Unknown, "{text}");
+        }
+        if let Some(Next { purpose, command }) = story.next() {
+            assert!(!command.contains(" --re"), "it would replace a file: {command}");
+            assert!(strategy != Strategy::Atomic || !purpose.contains("lock"), "{purpose}");
+            if purpose.contains("the lock prevent") {
+                assert!(command.contains(" --strategy raft"), "{command}");
+                assert_eq!(
+                    command.contains(" --charge-strategy raft"),
+                    charge_strategy.is_some(),
+                    "{command}"
+                );
+            }
+            purposes.insert(purpose.clone());
+        }
+        let rows_max = if story.warnings.is_empty() { 24 } else { 30 };
+        assert!(rows(&conclusion.story_text()) + rows(&conclusion.text()) + OTHER_ROWS <= rows_max, "{text}");
+    }
+    assert_eq!(purposes.len(), 7, "{purposes:?}");
+}

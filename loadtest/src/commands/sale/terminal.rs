@@ -1,0 +1,43 @@
+//! The text with which a sale ends in the terminal.
+
+use goose::config::GooseConfiguration;
+use ticketing_types::plural;
+
+use super::{Ended, prints_tables_itself};
+use crate::cli::SaleArgs;
+use crate::measurements::figures::{Figures, LABEL_WIDTH, Tickets};
+use crate::report;
+use crate::report::goose_files::Tables;
+
+/// Returns what is printed before the thresholds and the result. Without the details, it fits on one screen.
+pub(super) fn text(args: &SaleArgs, ended: &Ended, baseline: Option<&Figures>) -> String {
+    let has_details = args.details || !kit_output::stdout().is_terminal();
+    let mut text = if has_details { details(&args.goose, ended) } else { String::new() };
+    text += &format!("\n{}\n", ended.conclusion.story_text());
+    text += &labelled(&ended.figures.lines());
+    if ended.profiles.is_slow_shop() {
+        text += "The shop is a debug build, so these times are longer than those of a release.\n";
+    }
+    if let Some(baseline) = baseline {
+        text += &format!("Since the baseline:\n{}", labelled(&ended.figures.changes_since(baseline)));
+    }
+    text
+}
+
+fn labelled(lines: &[(&str, String)]) -> String {
+    lines
+        .iter()
+        .map(|(name, line)| report::wrap(&format!("{name:LABEL_WIDTH$}{line}"), LABEL_WIDTH))
+        .collect()
+}
+
+/// Returns the tables of goose, the settings, and all counts of the audit.
+fn details(goose: &GooseConfiguration, Ended { metrics, figures, audit, .. }: &Ended) -> String {
+    let has_tables = !goose.no_metrics && !goose.no_print_metrics && !prints_tables_itself(goose);
+    let tables = if has_tables { Tables::of(metrics, figures.seconds) } else { String::new() };
+    let contests = figures.tickets.map(|Tickets { contested, events, .. }| {
+        format!(" Buyers have competed for the last seat of {contested} of {}.", plural(events, "event"))
+    });
+    let settings = report::wrap(&(figures.settings.clone() + &contests.unwrap_or_default()), 0);
+    format!("{tables}\n{settings}\n{}", report::audit_of_sale(audit))
+}

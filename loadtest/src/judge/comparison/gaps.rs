@@ -1,0 +1,80 @@
+//! Explains the sides of a comparison that have failed or have no result, and names what was not tested.
+
+use buyers::{StrategyVerdict, judge};
+
+use crate::judge::conclusion::State;
+use crate::judge::story::{briefly, list, why_unknown};
+use crate::measurements::comparison::{ExperimentReport, SideReport};
+
+/// The verdicts that need a reason, the most important first. `Damage` is such that the table does not count.
+const EXPLAINED: [State; 5] = [State::Fail, State::Unknown, State::Skipped, State::Untested, State::Damage];
+
+/// Returns one sentence for each reason, with the experiments and the sides that have it.
+pub(crate) fn reasons(experiments: &[&ExperimentReport]) -> Vec<String> {
+    let mut sentences = Vec::new();
+    for state in EXPLAINED {
+        let sides = experiments.iter().flat_map(|it| it.sides.iter().map(|side| it.reason(side, state)));
+        let mut seen = Vec::new();
+        for reason in sides.flatten() {
+            if seen.contains(&reason) {
+                continue;
+            }
+            let places = experiments
+                .iter()
+                .filter_map(|it| it.name_of_sides(|side| it.reason(side, state).as_ref() == Some(&reason)));
+            sentences.push(format!(
+                "{} ({}): {reason}.",
+                state.name(),
+                places.collect::<Vec<_>>().join("; ")
+            ));
+            seen.push(reason);
+        }
+    }
+    sentences
+}
+
+impl ExperimentReport {
+    /// Names the part of this experiment that has no result.
+    pub(crate) fn gap(&self) -> Option<String> {
+        let outcome = self.finding().outcome;
+        match &self.traffic {
+            Some(_) if matches!(outcome, State::Unknown | State::Untested) => {
+                Some("everyday traffic".to_owned())
+            }
+            Some(curve) => curve.gap(),
+            None => {
+                let lacks_result = |side: &SideReport| self.without_result(side).is_some();
+                let mut protected = self.sides.iter().filter(|side| side.setting != self.name.unprotected());
+                let gap = self.name_of_sides(lacks_result)?;
+                Some(if protected.all(lacks_result) { self.scenario.clone() } else { gap })
+            }
+        }
+    }
+
+    /// Returns the scenario, followed by the names of these sides unless they are all.
+    fn name_of_sides(&self, is_meant: impl Fn(&SideReport) -> bool) -> Option<String> {
+        let names: Vec<_> = self.sides.iter().filter(|side| is_meant(side)).map(SideReport::name).collect();
+        match names.len() {
+            0 => None,
+            count if count == self.sides.len() => Some(self.scenario.clone()),
+            _ => Some(format!("{}, with {}", self.scenario, list(&names))),
+        }
+    }
+
+    /// Returns why a side has this verdict, if it has it.
+    fn reason(&self, side: &SideReport, state: State) -> Option<String> {
+        let result = &side.result;
+        let round_with = |verdict| result.rounds.iter().find(|round| round.verdict == verdict);
+        match state {
+            State::Fail => round_with(StrategyVerdict::Fail).map(|round| briefly(&round.reason)),
+            State::Damage if self.has_damage(side) => None,
+            State::Damage => round_with(StrategyVerdict::RaceReproduced)
+                .map(|_| "the race has left wrong records, which the table does not count".to_owned()),
+            _ if self.without_result(side) != Some(state) => None,
+            // A warning of the story has this reason, with the count of all sides.
+            State::Unknown if result.rounds.iter().any(|it| it.checks.contains_key(judge::RETRIES)) => None,
+            State::Untested => self.why_untested(side).map(str::to_owned),
+            _ => Some(result.rounds.iter().find_map(why_unknown).unwrap_or_else(|| briefly(&result.reason))),
+        }
+    }
+}

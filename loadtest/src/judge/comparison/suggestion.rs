@@ -1,0 +1,111 @@
+//! Chooses the command that the ending of a comparison suggests.
+//!
+//! It must work when it is pasted, and be able to show what it promises. Otherwise there is none. It writes
+//! into a new folder, because the ending has just named the report of this run.
+
+use buyers::{RoundReport, StrategyVerdict};
+use ticketing_types::Strategy;
+use ticketing_types::strategy::Server;
+
+use crate::cli::CommandLine;
+use crate::experiment::Experiment;
+use crate::judge::conclusion::State;
+use crate::judge::facts::Facts;
+use crate::judge::story::Next;
+use crate::measurements::comparison::Comparison;
+
+/// The flags that can make an experiment too small for its race.
+const SIZES: [&str; 3] = ["buyers", "capacity", "events"];
+/// With fewer buyers, a race is unlikely.
+const BUYERS_MIN: u64 = 10;
+const BUYERS_PER_SEAT: u64 = 10;
+/// The delay between read and write that the ending of `traffic` suggests, in milliseconds.
+const DELAY_MS: u32 = 20;
+
+impl Comparison {
+    /// `line` is the command of this run.
+    pub(super) fn suggestion(&self, facts: &Facts, line: &CommandLine) -> Option<Next> {
+        facts.next(self.with_fewer_buyers(line), self.after_calm_run(line))
+    }
+
+    /// Suggests half of the buyers that the slowest round has served.
+    fn with_fewer_buyers(&self, line: &CommandLine) -> Option<Next> {
+        // The other experiments have a fixed number of buyers.
+        let bursts = self.experiments.iter().filter(|it| !it.name.is_staged() && it.traffic.is_none());
+        let overloaded = bursts.flat_map(|it| it.rounds()).filter(|round| round.unserved > 0);
+        let served = overloaded.map(|round| round.account.served()).min()?;
+        let buyers = served / 2 / BUYERS_MIN * BUYERS_MIN;
+        if buyers == 0 {
+            return None;
+        }
+        let mut line = line.clone().with("buyers", buyers);
+        if self.experiments.iter().any(|it| it.name == Experiment::LastTickets) {
+            line = line.without(&["events"]).with("capacity", buyers / BUYERS_PER_SEAT);
+        }
+        Some(Next::new("To repeat the run with fewer buyers", &line.in_new_folder("fewer")))
+    }
+
+    fn after_calm_run(&self, line: &CommandLine) -> Option<Next> {
+        let outcomes: Vec<_> = self.experiments.iter().map(|it| it.finding().outcome).collect();
+        let has_passed_with_cluster =
+            |round: &RoundReport| round.strategy == Strategy::Raft && round.verdict == StrategyVerdict::Pass;
+        if outcomes.iter().any(|outcome| outcome.is_problem()) {
+            // The report has all reasons, so another run would add nothing.
+            None
+        } else if outcomes.iter().all(|outcome| *outcome == State::Skipped) {
+            self.on_new_shop(line)
+        } else if self.experiments.iter().any(|it| it.traffic.is_some()) {
+            Some(with_other_delay(line))
+        } else if outcomes.contains(&State::Untested) {
+            let usual = line.clone().without(&SIZES).in_new_folder("usual");
+            SIZES.iter().any(|flag| line.has(flag)).then(|| Next::new("To run it at its usual size", &usual))
+        } else if self.experiments.iter().flat_map(|it| it.rounds()).any(has_passed_with_cluster) {
+            let line = line.clone().for_same_shop().with("experiments", "traffic");
+            Some(Next::new("To see how few buyers are enough for a race", &line.in_new_folder("traffic")))
+        } else {
+            None
+        }
+    }
+
+    /// A new shop has the lock cluster and allows faults, but it has no other server.
+    fn on_new_shop(&self, line: &CommandLine) -> Option<Next> {
+        let mut strategies = self.experiments.iter().flat_map(|it| &it.sides).map(|side| side.result.name);
+        let can_run = strategies.all(|it| matches!(it.server(), None | Some(Server::LockCluster)));
+        let line = line.clone().for_own_shop()?.in_new_folder("new-shop");
+        can_run.then(|| Next::new("To run them on a new shop", &line))
+    }
+}
+
+fn with_other_delay(line: &CommandLine) -> Next {
+    let traffic =
+        line.clone().for_same_shop_with(&["quick", "rates", "capacity"]).with("experiments", "traffic");
+    if line.has("widen-ms") {
+        Next::new("To compare this with a shop without the delay", &traffic.in_new_folder("fast"))
+    } else {
+        let slower = traffic.with("widen-ms", DELAY_MS).in_new_folder("slow");
+        Next::new("To see a shop that is slower between read and write", &slower)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::CompareArgs;
+
+    /// A busy machine gets no such suggestion, so a test of the program would need luck.
+    #[test]
+    fn traffic_suggests_itself_with_the_other_delay_and_only_with_flags_that_it_accepts() {
+        let mut words = "compare --experiments all,traffic --buyers 9 --rates 5 --out here".to_owned();
+        for (delay_ms, folder) in [(20, "here/slow"), (0, "here/slow/fast")] {
+            let args = testkit::parse_flags::<CompareArgs>(words.split(' '));
+            let next = with_other_delay(&args.typed.line_of("compare").with_reports_in(&args.out));
+            words = next.command[next.command.rfind("compare ").unwrap()..].to_owned();
+            let next = testkit::parse_flags::<CompareArgs>(words.split(' '));
+            assert_eq!(next.check_unused_flags().unwrap(), [""; 0]);
+            assert_eq!(next.experiments, [Experiment::Traffic]);
+            assert_eq!(next.rates, [5]);
+            assert_eq!(next.widen_ms, delay_ms);
+            assert_eq!(next.out.to_str(), Some(folder));
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! Generates the facts of runs, and checks the sentences that all endings share against them.
+
+use buyers::{Account, RoundReport};
+use rand::RngExt as _;
+use rand::rngs::StdRng;
+use serde_json::json;
+
+use crate::cli::{Args, Typed};
+use crate::judge::conclusion::Conclusion;
+use crate::judge::story::Story;
+use crate::measurements::surroundings::{Fault, Rule};
+use crate::report::{Comparison, ExperimentReport, Profiles, Surroundings};
+
+/// The last answers of unserved buyers, and the words that must explain each.
+const CAUSES: [(&str, &str); 5] = [
+    ("503 overloaded", "too busy"),
+    ("202", "still in progress"),
+    ("503 lock-unavailable", "majority of the lock cluster"),
+    ("connection-refused", "the shop did not answer"),
+    ("503 database-busy", "\"503 database-busy\""),
+];
+
+/// Returns the labels with which a run turns buyers away. Half of the runs have none.
+pub(crate) fn labels(random: &mut StdRng) -> Vec<&'static str> {
+    let chance = if random.random_bool(0.5) { 0.0 } else { 0.35 };
+    CAUSES.iter().map(|(label, _)| *label).filter(|_| random.random_bool(chance)).collect()
+}
+
+pub(crate) fn surroundings(random: &mut StdRng) -> Surroundings {
+    let mut seen = Surroundings::default();
+    if random.random_bool(0.2) {
+        let scope = random.random_bool(0.3).then(|| "gala".to_owned());
+        let rule = Rule { effect: "drop-reply".to_owned(), percent: 30, scope };
+        seen.faults.insert(Fault { point: "gateway.after-charge".to_owned(), rule });
+    }
+    seen.unreachable.extend(random.random_bool(0.1).then(|| "http://billing-2:8300".to_owned()));
+    seen.open_url = random.random_bool(0.5).then(|| "http://127.0.0.1:8080".to_owned());
+    seen
+}
+
+/// Returns a round that has kept its promises, and has turned some of its buyers away with these labels.
+pub(crate) fn round(random: &mut StdRng, buyers: u64, seats: u64, labels: &[&str]) -> RoundReport {
+    let mut account = Account::default();
+    let mut served = buyers;
+    for label in labels {
+        if served > 1 {
+            let count = random.random_range(1..served);
+            account.unserved.insert(label.to_string(), count);
+            served -= count;
+        }
+    }
+    account.with_ticket = served.min(seats);
+    account.sold_out = served - account.with_ticket;
+    let times = json!({ "p50": 1.0, "p95": 1.0, "p99": 1.0, "max": 1.0 });
+    let kept = json!({ "verdict": "pass", "detail": "kept" });
+    let round = json!({
+        "seed": 1, "event_id": "e", "strategy": "raft", "payment_key": "stable",
+        "capacity": seats, "buyers": buyers, "unserved": buyers - served, "account": account,
+        "sold": account.with_ticket, "sold_out": account.sold_out, "oversold": 0, "undersold": 0,
+        "double_charged": 0, "charged_without_ticket": 0, "ticket_without_charge": 0, "outcomes": {},
+        "wall_ms": 10_000.0, "purchases_per_s": 1.0, "latency_ms": times, "lock_wait_ms": times,
+        "refused_writes": { "inventory": 0, "checkout": 0, "billing": 0 },
+        "lost_201": 0, "checks": { "I2": kept, "I4": kept }, "verdict": "pass", "reason": "a reason",
+    });
+    serde_json::from_value(round).expect("a round")
+}
+
+pub(crate) fn comparison(experiments: &[ExperimentReport]) -> Comparison {
+    static MACHINE: std::sync::LazyLock<service_kit::Machine> =
+        std::sync::LazyLock::new(service_kit::Machine::describe);
+    Comparison {
+        version: String::new(),
+        profiles: Profiles::with_shop("release".to_owned()),
+        machine: MACHINE.clone(),
+        settings: String::new(),
+        surroundings: Surroundings::default(),
+        experiments: experiments.to_vec(),
+        strategies: Vec::new(),
+        timelines: Vec::new(),
+    }
+}
+
+pub(crate) fn story_of(experiments: &[ExperimentReport]) -> Story {
+    let comparison = comparison(experiments);
+    comparison.story(&comparison.facts(), &Typed::default().line_of("compare"))
+}
+
+/// Returns all sentences of a story in one line.
+pub(crate) fn prose(story: &Story) -> String {
+    [std::slice::from_ref(&story.happened), &story.warnings, &story.why].concat().join(" ")
+}
+
+/// Returns the number that stands before these words, or 0 if the text does not have them.
+pub(crate) fn count_before(text: &str, words: &str) -> u64 {
+    let Some((before, _)) = text.split_once(words) else { return 0 };
+    let number = before.split_whitespace().next_back().and_then(|word| word.parse().ok());
+    number.unwrap_or_else(|| panic!("no number before `{words}` in {text}"))
+}
+
+/// Checks that an ending accounts for the buyers of these rounds, and blames only what the facts show.
+pub(crate) fn check_ending(conclusion: &Conclusion, rounds: &[&RoundReport], seen: &Surroundings) {
+    let story = conclusion.story.as_ref().expect("a story");
+    let text = prose(story);
+    let buyers = rounds.iter().map(|it| it.buyers.unsigned_abs()).sum::<u64>();
+    let unserved = rounds.iter().map(|it| it.unserved.unsigned_abs()).sum::<u64>();
+
+    // The buyers add up.
+    let says_all_were_served = text.contains(&format!("All {buyers} buyers were served"));
+    let said_unserved = count_before(&text, " were not served") + count_before(&text, " was not served");
+    assert_eq!(said_unserved, unserved, "{text}");
+    if says_all_were_served {
+        assert_eq!(unserved, 0, "{text}");
+    } else if buyers > 0 {
+        let (_, account) = text.split_once(&format!("Of {buyers} buyer")).expect(&text);
+        let served = count_before(account, " got a ticket") + count_before(account, " got \"sold out\"");
+        assert_eq!(served + said_unserved, buyers, "{text}");
+    }
+    let is_in_last_line = conclusion.reason.contains(&format!("Not served: {unserved} of {buyers} buyers"));
+    assert_eq!(is_in_last_line, unserved > 0 && !conclusion.verdict.is_problem(), "{conclusion:?}");
+
+    // Each cause is named if, and only if, it has happened.
+    let has = |label| rounds.iter().any(|round| round.account.unserved.contains_key(label));
+    let because = text.split_once(", because ").map_or("", |(_, causes)| causes);
+    for (label, words) in CAUSES {
+        assert_eq!(because.contains(words), has(label), "{label}: {text}");
+    }
+    assert_eq!(text.contains("gateway.after-charge=drop-reply for 30 %"), !seen.faults.is_empty(), "{text}");
+    assert_eq!(text.contains("billing-2"), !seen.unreachable.is_empty(), "{text}");
+    let has_fault = seen.faults.iter().any(|fault| fault.rule.scope.is_none());
+    let has_outage = !seen.unreachable.is_empty() || CAUSES[2..].iter().any(|(label, _)| has(label));
+    let was_too_slow = unserved > 0 && !has_fault && !has_outage;
+    assert_eq!(text.matches("too slow").count(), usize::from(was_too_slow), "{text}");
+
+    // A suggestion removes the trouble, and is a valid command.
+    let command = story.next().map_or("", |next| &next.command);
+    assert_eq!(command.starts_with("curl -X DELETE"), has_fault && seen.open_url.is_some(), "{command}");
+    if let Some(start) = command.rfind(" sale ").or(command.rfind(" compare ")) {
+        assert!(!has_fault && !has_outage, "{command}");
+        assert_eq!(story.next().is_some_and(|it| it.purpose.contains("fewer buyers")), was_too_slow);
+        testkit::parse_flags::<Args>(command[start..].split(' '));
+    }
+}

@@ -1,0 +1,84 @@
+//! Compares a sale with an earlier one, which `--baseline-file` names.
+//!
+//! The time of all answers together would mislead. A shop with a lock answers "sold out" more often, which is
+//! quick, so it looks faster while each ticket takes longer. So each kind of answer is compared by itself,
+//! after the settings that differ.
+
+use std::collections::BTreeMap;
+
+use super::{Figures, TIME_TO_SOLD_OUT, TIME_TO_TICKET, Times, time};
+
+/// How much the shares of tickets among the answers may differ, if the times of all answers are compared.
+const MIX_DIFFERS_MAX: f64 = 0.01;
+
+impl Figures {
+    /// Returns what has changed since the baseline, each line with its name.
+    pub(crate) fn changes_since(&self, baseline: &Self) -> Vec<(&'static str, String)> {
+        let Some(now) = self.tickets else { return Vec::new() };
+        let before = baseline.tickets;
+        let to_ticket = change(before.and_then(|it| it.ticket_ms), now.ticket_ms);
+        let to_ticket =
+            to_ticket.unwrap_or_else(|| "unknown: one of the two runs has no such time".to_owned());
+        let mut lines = vec![("settings", self.other_settings(baseline)), (TIME_TO_TICKET, to_ticket)];
+        let to_sold_out = change(before.and_then(|it| it.sold_out_ms), now.sold_out_ms);
+        lines.extend(to_sold_out.map(|text| (TIME_TO_SOLD_OUT, text)));
+
+        let counts = [
+            ("tickets", before.and_then(|it| it.sold), now.sold),
+            ("oversold", before.and_then(|it| it.oversold), now.oversold),
+            ("extra charges", before.and_then(|it| it.double_charged), now.double_charged),
+            ("errors", Some(baseline.total.errors.cast_signed()), Some(self.total.errors.cast_signed())),
+        ];
+        let counts = counts.iter().filter_map(|&(name, a, b)| Some(format!("{name} {} → {}", a?, b?)));
+        lines.push(("counts", counts.collect::<Vec<_>>().join(", ")));
+        lines
+    }
+
+    /// Whether the times of all answers together can be compared with those of the baseline.
+    pub(crate) fn has_same_mix_as(&self, baseline: &Self) -> bool {
+        let shares = self.share_of_tickets().zip(baseline.share_of_tickets());
+        self.tickets.is_none() || shares.is_some_and(|(now, before)| (now - before).abs() <= MIX_DIFFERS_MAX)
+    }
+
+    fn share_of_tickets(&self) -> Option<f64> {
+        Some(self.total.statuses.get(&201)?.count as f64 / self.total.count as f64)
+    }
+
+    fn other_settings(&self, baseline: &Self) -> String {
+        let before = baseline.known_options();
+        let mut differences = Vec::new();
+        let mut is_complete = !self.options.is_empty();
+        for (name, now) in self.known_options() {
+            match before.get(&name) {
+                Some(before) if *before == now => {}
+                Some(before) => differences.push(format!("{name} {} → {now}", before.escape_debug())),
+                None => is_complete = false,
+            }
+        }
+        if !is_complete {
+            differences.push("an earlier version has not recorded all settings".to_owned());
+        }
+        if differences.is_empty() { "the same".to_owned() } else { differences.join("; ") }
+    }
+
+    /// The report of an earlier release has no options, but its title and its tickets show three of them.
+    fn known_options(&self) -> BTreeMap<String, String> {
+        let Some(tickets) = self.tickets.filter(|_| self.options.is_empty()) else {
+            return self.options.clone();
+        };
+        let strategy = self.title.rsplit(' ').next().unwrap_or_default().to_owned();
+        let options = [
+            ("strategy", strategy),
+            ("events", tickets.events.to_string()),
+            ("seats", tickets.seats.to_string()),
+        ];
+        options.map(|(name, value)| (name.to_owned(), value)).into()
+    }
+}
+
+fn change(before: Option<Times>, now: Option<Times>) -> Option<String> {
+    let (before, now) = before.zip(now)?;
+    let ratio = now.p50 / before.p50;
+    let [p50_before, p50, p95_before, p95] = [before.p50, now.p50, before.p95, now.p95].map(time);
+    Some(format!("median {p50_before} → {p50} ms ({ratio:.2} ×), p95 {p95_before} → {p95} ms"))
+}

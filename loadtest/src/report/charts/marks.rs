@@ -1,0 +1,91 @@
+//! [`Marks`]: a picture with one mark for each seat or each charge, in rows.
+
+use std::fmt::Write as _;
+
+/// More marks would be too small to see. Beyond this, one mark stands for 10, 100 or more.
+const MARKS_MAX: u64 = 1200;
+/// A picture with few marks still has room for so many in a row, or they would be huge.
+const COLUMNS_MIN: u64 = 10;
+/// The width of the picture divided by its height.
+const ASPECT: f64 = 2.5;
+const ROW_HEIGHT: u64 = 10;
+
+pub(crate) struct Marks {
+    pub(crate) width: u64,
+    pub(crate) height: u64,
+    /// How many things one mark stands for.
+    pub(crate) scale: u64,
+    pub(crate) groups: Vec<Group>,
+}
+
+/// The marks of one colour.
+pub(crate) struct Group {
+    pub(crate) css_class: &'static str,
+    pub(crate) name: &'static str,
+    pub(crate) path: String,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Shape {
+    Seat,
+    Card,
+}
+
+impl Marks {
+    /// Takes the CSS class, the name and the count of each group. Returns `None` if all are empty.
+    ///
+    /// The picture has `room` for at least so many things. Two pictures with the same room have marks of the
+    /// same size, so that they can be compared.
+    pub(crate) fn of(shape: Shape, room: i64, counts: &[(&'static str, &'static str, i64)]) -> Option<Self> {
+        let counts: Vec<_> = counts.iter().filter(|(.., count)| *count > 0).collect();
+        let room = room.max(counts.iter().map(|(.., count)| count).sum());
+        // Rounded up, so that one oversold seat among thousands is still seen.
+        let marks = |count: i64, scale| count.unsigned_abs().div_ceil(scale);
+        let mut scale = 1;
+        while marks(room, scale) > MARKS_MAX {
+            scale *= 10;
+        }
+        let (column_width, outline) = match shape {
+            Shape::Seat => (10, "m0 8v-5q0-3 3-3h2q3 0 3 3v5z"),
+            Shape::Card => (14, "m1 0h10q1 0 1 1v6q0 1-1 1h-10q-1 0-1-1v-6q0-1 1-1zm1 2.5v2h2.5v-2z"),
+        };
+        let area = (marks(room, scale) * column_width * ROW_HEIGHT) as f64;
+        let columns = ((area * ASPECT).sqrt() / column_width as f64).round() as u64;
+        let columns = columns.max(COLUMNS_MIN);
+
+        let mut places = (0..).map(|n| (n % columns * column_width, n / columns * ROW_HEIGHT));
+        let mut groups = Vec::new();
+        for &&(css_class, name, count) in &counts {
+            let mut path = String::new();
+            for (x, y) in places.by_ref().take(marks(count, scale) as usize) {
+                // Writing to a string cannot fail.
+                let _ = write!(path, "M{x} {y}{outline}");
+            }
+            groups.push(Group { css_class, name, path });
+        }
+        let drawn: u64 = counts.iter().map(|(.., count)| marks(*count, scale)).sum();
+        let height = drawn.max(marks(room, scale)).div_ceil(columns) * ROW_HEIGHT;
+        (drawn > 0).then_some(Self { width: columns * column_width, height, scale, groups })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_thing_has_a_mark_until_they_are_too_many_and_damage_is_never_rounded_away() {
+        for (counts, scale, expected) in [
+            ([100, 900], 1, vec![100, 900]),
+            ([100, 0], 1, vec![100]),
+            ([1_000_000_000, 1], 1_000_000, vec![1000, 1]),
+        ] {
+            let marks = Marks::of(Shape::Seat, 1000, &counts.map(|count| ("", "", count))).unwrap();
+            let drawn: Vec<_> = marks.groups.iter().map(|it| it.path.matches('M').count()).collect();
+            assert_eq!(drawn, expected);
+            assert_eq!(marks.scale, scale);
+            assert_eq!(marks.width, 500, "all have the same room");
+        }
+        assert!(Marks::of(Shape::Card, 10, &[("", "", 0)]).is_none());
+    }
+}

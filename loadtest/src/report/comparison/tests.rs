@@ -1,0 +1,122 @@
+//! The endings and the first screens of generated comparisons.
+
+use buyers::failover::{Failover, Pause};
+use buyers::{Plan, RoundReport, StrategyVerdict, judge};
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use ticketing_types::audit::{Invariant, Verdict};
+
+use super::*;
+use crate::cli::CompareArgs;
+use crate::commands::compare::round_plans;
+use crate::experiment::Experiment;
+use crate::judge::facts::generated::{self, check_ending, count_before, prose};
+use crate::report::wrap::rows;
+use crate::report::{ExperimentReport, SideReport, scoreboard};
+
+/// What goes wrong in a generated run.
+struct Mishaps {
+    /// The answers of unserved buyers.
+    labels: Vec<&'static str>,
+    /// The chance of each odd verdict for each side.
+    chance: f64,
+}
+
+fn rounds(
+    random: &mut StdRng,
+    name: Experiment,
+    setting: &str,
+    plan: &Plan,
+    odd: &Mishaps,
+) -> Vec<RoundReport> {
+    let labels = if random.random_bool(0.25) { odd.labels.as_slice() } else { &[] };
+    let mut round = generated::round(random, plan.buyers.into(), plan.capacity.into(), labels);
+    let check = |verdict| Invariant { verdict, detail: "3 purchases pending".to_owned() };
+    round.checks.insert(judge::ELECTION.to_owned(), check(Verdict::Pass));
+    let [is_skipped, is_unknown, has_retries, is_broken] = [(); 4].map(|()| random.random_bool(odd.chance));
+    let is_unprotected = setting == name.unprotected();
+    if is_skipped {
+        return Vec::new();
+    } else if is_unknown {
+        round.checks.insert("I4".to_owned(), check(Verdict::Unknown));
+        round.verdict = StrategyVerdict::Unknown;
+    } else if has_retries && name == Experiment::DeliveredTwice {
+        round.checks.insert(judge::RETRIES.to_owned(), check(Verdict::Unknown));
+        (round.double_charged, round.charged_by_retries) = (6, 6);
+        round.verdict = StrategyVerdict::Unknown;
+    } else if is_unprotected || is_broken {
+        let damage = if name.is_about_seats() { &mut round.oversold } else { &mut round.double_charged };
+        *damage = random.random_range(1..plan.buyers).into();
+        round.verdict = if is_unprotected { StrategyVerdict::RaceReproduced } else { StrategyVerdict::Fail };
+    }
+    vec![round]
+}
+
+fn comparison(random: &mut StdRng, args: &CompareArgs) -> Comparison {
+    let odd = Mishaps { labels: generated::labels(random), chance: [0.0, 0.04][random.random_range(0..2)] };
+    let mut experiments = Vec::new();
+    for &name in &args.experiments {
+        let sides = round_plans::sides(name, args).into_iter().map(|(setting, plan)| {
+            let rounds = rounds(random, name, setting, &plan, &odd);
+            SideReport { setting, result: judge::strategy(plan.strategy, rounds) }
+        });
+        let longest_pause = Some(Pause { from_ms: 0.0, length_ms: 1300.0 });
+        experiments.push(ExperimentReport {
+            name,
+            scenario: round_plans::scenario(name, args),
+            differs: "",
+            same: String::new(),
+            sides: sides.collect(),
+            failover: (name == Experiment::LeaderFails)
+                .then(|| Failover { longest_pause, ..Failover::default() }),
+            traffic: None,
+        });
+    }
+    Comparison { surroundings: generated::surroundings(random), ..generated::comparison(&experiments) }
+}
+
+#[test]
+fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
+    let args = testkit::parse_flags::<CompareArgs>(["compare", "--quick"]);
+    let line = args.typed.line_of("compare").with_reports_in(&args.out);
+    let (mut smooth, mut shortened) = (0, 0);
+    for seed in 0..300 {
+        let comparison = comparison(&mut StdRng::seed_from_u64(seed), &args);
+        let conclusion = comparison.conclude(None, &line);
+        let story = conclusion.story.as_ref().unwrap();
+        let rounds: Vec<_> = comparison.experiments.iter().flat_map(ExperimentReport::rounds).collect();
+        check_ending(&conclusion, &rounds, &comparison.surroundings);
+        let text = ending(&comparison, &conclusion, &args.out, false);
+
+        // The table has the unserved buyers of each side.
+        let table_rows = text.lines().filter(|line| line.contains("(buyers not served)"));
+        let in_table =
+            table_rows.flat_map(|line| line.split(['(', ')'])).filter_map(|it| it.parse::<i64>().ok());
+        assert_eq!(in_table.sum::<i64>(), rounds.iter().map(|it| it.unserved).sum::<i64>(), "{text}");
+
+        let has_failed = rounds.iter().any(|round| round.verdict == StrategyVerdict::Fail);
+        assert_eq!(story.happened.contains("broken a promise"), has_failed, "{text}");
+        let by_retries: i64 = rounds.iter().map(|it| it.charged_by_retries).sum();
+        assert_eq!(count_before(&prose(story), " extra charges, which no lock"), by_retries.unsigned_abs());
+        for experiment in &comparison.experiments {
+            let lacks_result = |side| ["unknown", "untested", "skipped"].contains(&&*experiment.cell(side));
+            let has_gap = experiment.sides.iter().any(lacks_result);
+            assert_eq!(conclusion.reason.contains(&experiment.scenario), has_gap, "{text}");
+        }
+        if let Some(next) = story.next().filter(|next| next.command.contains(" compare ")) {
+            assert!(next.command.contains(" --out loadtest-report/"), "{next:?}");
+        }
+
+        // The first screen of the report does not hide a failure.
+        let mut cards =
+            scoreboard::of_comparison(&comparison.experiments).into_iter().flat_map(|it| it.cards);
+        assert_eq!(cards.any(|card| card.title.contains("promise was broken")), has_failed, "{text}");
+
+        let is_smooth = story.warnings.is_empty() && !has_failed && !conclusion.reason.contains("Not tested");
+        assert!(rows(&text) <= if is_smooth { 24 } else { 30 }, "seed {seed}:\n{text}");
+        assert!(story.warnings.iter().all(|it| text.contains(&crate::report::wrap(it, 0))), "{text}");
+        smooth += u32::from(is_smooth);
+        shortened += u32::from(text.contains("more note"));
+    }
+    assert!(smooth > 20 && shortened > 5, "{smooth} smooth, {shortened} shortened");
+}

@@ -1,0 +1,170 @@
+//! The first screen of a report: the damage in large numbers, each with a picture.
+//!
+//! A comparison has one [`Row`] for the seats and one for the cards, each without and with the protection. A
+//! sale has its seats and its cards side by side. A card shows what the table shows, so it has a green 0 only
+//! if the run has tested the protection.
+
+use buyers::{RoundReport, StrategyVerdict};
+use ticketing_types::plural;
+
+use super::charts::marks::{Marks, Shape};
+use crate::experiment::Experiment;
+use crate::judge::conclusion::{Conclusion, Kind, State};
+use crate::measurements::comparison::{ExperimentReport, SideReport};
+use crate::measurements::figures::Tickets;
+
+pub(super) struct Row {
+    pub(super) subject: &'static str,
+    pub(super) scenario: String,
+    pub(super) cards: Vec<Card>,
+}
+
+#[derive(Default)]
+pub(super) struct Card {
+    pub(super) title: String,
+    /// The damage, or a word such as "unknown".
+    pub(super) count: String,
+    /// What `count` counts. A word has nothing here.
+    pub(super) unit: String,
+    pub(super) css_class: &'static str,
+    /// Further counts, each on its own line.
+    pub(super) lines: Vec<String>,
+    pub(super) marks: Option<Marks>,
+    /// See [`Marks::of`].
+    room: i64,
+}
+
+/// Returns the rows of a comparison.
+pub(super) fn of_comparison(experiments: &[ExperimentReport]) -> Vec<Row> {
+    let row = |subject, is_about_seats| {
+        let candidates = experiments.iter().filter(|it| {
+            it.name.is_about_seats() == is_about_seats && it.traffic.is_none() && it.rounds().next().is_some()
+        });
+        // A failure must not hide behind another experiment's green 0.
+        let shown = candidates.min_by_key(|it| (it.finding().outcome != State::Fail, it.name as u8))?;
+        Some(Row { subject, scenario: shown.scenario.clone(), cards: shown.cards() })
+    };
+    [row("Seats", true), row("Cards", false)].into_iter().flatten().collect()
+}
+
+/// Returns the cards of a sale.
+pub(super) fn of_sale(tickets: &Tickets, conclusion: &Conclusion) -> Vec<Card> {
+    let (Some(sold), Some(oversold)) = (tickets.sold, tickets.oversold) else { return Vec::new() };
+    let is_unknown =
+        conclusion.checks.iter().any(|it| it.kind == Kind::Audit && it.verdict == State::Unknown);
+    let count = |damage: i64, chances: usize| match (damage, chances) {
+        (0, _) if is_unknown => State::Unknown.name().to_owned(),
+        (0, 0) => State::Untested.name().to_owned(),
+        _ => damage.to_string(),
+    };
+    let offered = tickets.sold_but_offered;
+    let mut seats = match (oversold, offered) {
+        (0, 1..) => Card::new("Seats", offered.to_string(), "sold seat", " still on offer"),
+        _ => Card::new("Seats", count(oversold, tickets.contested), "seat", " oversold"),
+    };
+    seats.draw_seats(tickets.seats, sold, oversold, offered);
+
+    let extra = tickets.double_charged.unwrap_or(0);
+    let mut cards = Card::new("Cards", count(extra, tickets.double_clicks), "extra charge", "");
+    cards.lines.push(format!("{} bought with a double click", plural(tickets.double_clicks, "buyer")));
+    cards.draw_charges(tickets.double_clicks as i64, extra);
+    vec![seats, cards]
+}
+
+impl ExperimentReport {
+    /// Returns the side without the protection, and one with it.
+    fn cards(&self) -> Vec<Card> {
+        let (without, with): (Vec<_>, Vec<_>) =
+            self.sides.iter().partition(|side| side.setting == self.name.unprotected());
+        let rank = |side: &&SideReport| {
+            let has_failed = side.result.verdict == StrategyVerdict::Fail;
+            (!has_failed, side.setting != "raft", !side.result.name.never_oversells())
+        };
+        let shown = without.into_iter().chain(with.into_iter().min_by_key(rank));
+        shown.map(|side| self.card(side)).collect()
+    }
+
+    fn card(&self, side: &SideReport) -> Card {
+        let title = match (self.name, side.setting) {
+            (_, "none") => "Without the lock".to_owned(),
+            (_, "raft-unfenced") => "With the lock alone".to_owned(),
+            (Experiment::PausedHolder, "raft") => "With the lock and its check".to_owned(),
+            (_, "raft") => "With the lock".to_owned(),
+            _ => format!("With {}", side.name()),
+        };
+        let count = self.cell(side).trim_end_matches(" fail").to_owned();
+        let mut card = if self.name.is_about_seats() {
+            Card::new(&title, count, "seat", " oversold")
+        } else {
+            Card::new(&title, count, "extra charge", "")
+        };
+        if side.result.verdict == StrategyVerdict::Fail {
+            card.title += ": a promise was broken";
+        }
+        let rounds = &side.result.rounds;
+        let worst = rounds.iter().filter(|round| round.is_counted()).max_by_key(|round| self.damage(round));
+        if let Some(round) = worst.filter(|_| card.count != State::Unknown.name()) {
+            self.draw(&mut card, round);
+            if rounds.len() > 1 {
+                card.lines.push(format!("in the worst of {} rounds", rounds.len()));
+            }
+        }
+        match side.unserved() {
+            0 => {}
+            count => card.lines.push(format!("{} not served", plural(count, "buyer"))),
+        }
+        card
+    }
+
+    fn draw(&self, card: &mut Card, round: &RoundReport) {
+        // Both sides get room for the most damage of any round.
+        let most = self.rounds().map(|round| self.damage(round)).max().unwrap_or(0);
+        if self.name.is_about_seats() {
+            card.room = round.capacity + most;
+            card.draw_seats(round.capacity, round.sold, round.oversold, 0);
+        } else {
+            let buyers = round.account.with_ticket;
+            card.room = round.buyers + most;
+            card.lines.push(format!("{} got a ticket", plural(buyers, "buyer")));
+            card.draw_charges(buyers.cast_signed(), round.double_charged);
+        }
+    }
+}
+
+impl Card {
+    /// The unit is `noun`, in the plural if needed, and then `rest`.
+    fn new(title: &str, count: String, noun: &str, rest: &str) -> Self {
+        let unit = match count.as_str() {
+            "1" => format!("{noun}{rest}"),
+            count if count.starts_with(|sign: char| sign.is_ascii_digit()) => format!("{noun}s{rest}"),
+            _ => String::new(),
+        };
+        Self {
+            title: title.to_owned(),
+            css_class: super::style::class_of(&count),
+            count,
+            unit,
+            ..Self::default()
+        }
+    }
+
+    fn draw_seats(&mut self, seats: i64, sold: i64, oversold: i64, sold_but_offered: i64) {
+        self.lines.push(format!("{} for {}", plural(sold, "ticket"), plural(seats, "seat")));
+        let taken = sold - oversold;
+        let groups = [
+            ("good", "sold", taken - sold_but_offered),
+            ("offered", "sold, but still on offer", sold_but_offered),
+            ("free", "free", seats - taken),
+            ("bad", "ticket without a seat", oversold),
+        ];
+        self.marks = Marks::of(Shape::Seat, self.room, &groups);
+    }
+
+    fn draw_charges(&mut self, first: i64, extra: i64) {
+        self.marks = Marks::of(
+            Shape::Card,
+            self.room,
+            &[("good", "first charge", first), ("bad", "extra charge", extra)],
+        );
+    }
+}

@@ -1,0 +1,101 @@
+//! The ending of a run says what has happened, also if the run was disturbed, and its suggestion works.
+
+mod baseline;
+mod disturbed;
+mod suggestions;
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+
+use axum::Json;
+use axum::http::{HeaderMap, Method, StatusCode, Uri};
+use axum::response::{IntoResponse as _, Response};
+use serde_json::{Value, json};
+
+use crate::toy::{Defect, ToyShop};
+
+const COMPARE: &str = "compare --quick --experiments last-tickets --retry-ms 0";
+const SALE: &str = "sale --iterations 1 --increase-rate 1000 --events 1 --report-file report.json";
+
+/// Two toy shops behind one address. The one for the strategy `none` oversells, and the other one is right.
+struct Front {
+    /// While this has a slug, each second purchase gets 503 with it.
+    refuses_with: Mutex<Option<&'static str>>,
+    /// Sees the path and the body of each answer, and can change the body.
+    edit: Box<Edit>,
+    shops: [ToyShop; 2],
+    /// The shop of the last event that was created.
+    current: AtomicU64,
+    purchases: AtomicU64,
+    url: String,
+}
+
+type Edit = dyn Fn(&str, &mut Value) + Send + Sync;
+
+impl Front {
+    async fn start(refuses_with: Option<&'static str>) -> Arc<Self> {
+        let front = Self::editing(|_, _| {}).await;
+        *front.refuses_with.lock().unwrap() = refuses_with;
+        front
+    }
+
+    async fn editing(edit: impl Fn(&str, &mut Value) + Send + Sync + 'static) -> Arc<Self> {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let front = Arc::new(Self {
+            refuses_with: Mutex::default(),
+            edit: Box::new(edit),
+            shops: [ToyShop::start(None).await, ToyShop::start(Some(Defect::SellsForever)).await],
+            current: AtomicU64::new(0),
+            purchases: AtomicU64::new(0),
+            url: format!("http://{}", listener.local_addr().unwrap()),
+        });
+        let (shared, client) = (Arc::clone(&front), testkit::http_client());
+        let answer = move |method: Method, uri: Uri, headers: HeaderMap, body: String| {
+            Arc::clone(&shared).answer(client.clone(), method, uri, headers, body)
+        };
+        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(answer)).into_future());
+        front
+    }
+
+    async fn answer(
+        self: Arc<Self>,
+        client: reqwest::Client,
+        method: Method,
+        uri: Uri,
+        mut headers: HeaderMap,
+        body: String,
+    ) -> Response {
+        // The sides of a comparison have the same keys. A real shop tells them apart by the buyer.
+        if let Some(key) = headers.get_mut("idempotency-key") {
+            *key = format!("{key:?}{}", body.parse::<Value>().unwrap()["buyer"]).parse().unwrap();
+        }
+        if uri == "/v1/events" {
+            // The name of a round's event has its strategy.
+            self.current.store(body.contains(" none ").into(), Relaxed);
+        }
+        let refusal = *self.refuses_with.lock().unwrap();
+        if let Some(slug) = refusal
+            && uri == "/v1/purchases"
+            && body.contains("\"round")
+            && self.purchases.fetch_add(1, Relaxed) % 2 == 1
+        {
+            let problem = Json(json!({ "type": format!("/problems/{slug}") }));
+            return (StatusCode::SERVICE_UNAVAILABLE, [("retry-after", "1")], problem).into_response();
+        }
+        let url = format!("{}{uri}", self.shops[self.current.load(Relaxed) as usize].base());
+        let answer = client.request(method, url).headers(headers).body(body).send().await.unwrap();
+        let (status, mut headers) = (answer.status(), answer.headers().clone());
+        headers.remove("content-length");
+        let mut body = answer.json().await.unwrap_or_default();
+        (self.edit)(uri.path(), &mut body);
+        (status, headers, Json(body)).into_response()
+    }
+}
+
+fn last_line(text: &str) -> &str {
+    text.lines().find(|line| line.starts_with("Result: ")).expect(text)
+}
+
+fn page(folder: &std::path::Path) -> String {
+    std::fs::read_to_string(folder.join("report.html")).unwrap()
+}
