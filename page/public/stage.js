@@ -58,7 +58,6 @@ function receiveRound(round) {
   // The round before, or its last message, was missed if the next one started at once.
   if (isNew) readRounds();
   showRounds();
-  if (!isRunning(round)) dismiss("round");
 }
 
 /** Messages and answers arrive in any order, so a finished round stays finished. */
@@ -120,7 +119,7 @@ async function run(which) {
   setBusy(true);
   const [first, then] = which.map(({ strategy }) => ({ strategy }));
   // The old results stay until the new round replaces them, because the shop may refuse it.
-  succeeded(await play({ ...first, then, capacity: Number(form.capacity.value), buyers: Number(form.buyers.value) }));
+  await play({ ...first, then, capacity: Number(form.capacity.value), buyers: Number(form.buyers.value) });
   await readRounds();
   setBusy(false);
 }

@@ -213,7 +213,7 @@ test("buying by hand, the locks and the audit", (t) =>
           new Set(await page.locator("#promises [data-look=good] small").allTextContents()),
           new Set(Object.keys(invariants)),
         );
-        await page.getByText("No seat is sold twice").click();
+        await page.getByText("No more tickets than seats").click();
         await shows(page, "#promises p", invariants.I2.detail);
         await shop.buy(id);
         await shows(

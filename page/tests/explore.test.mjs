@@ -172,7 +172,7 @@ test("Explore", (t) =>
       const visitor = await visit("/explore#steps");
       await page.close();
       await isArmed(["billing.after-capture"]);
-      await shows(visitor, "#result", /No scene is running/);
+      await shows(visitor, "#result", "Press a “Step” button to begin.");
       const { purchases, sold, verdict } = await shop.audit(eventId);
       assert.deepEqual([purchases.pending, sold, verdict], [0, 1, "pass"]);
       await eventually(async () => assert.deepEqual((await shop.get("/v1/locks")).locks, []));

@@ -32,6 +32,13 @@ export async function eventually(look) {
   }
 }
 
+/** Runs `work` while a service waits between its read and its write, so that requests are sure to meet. */
+export async function whileSlow(shop, service, delay, work) {
+  const fault = `/v1/faults/${service}.critical-section`;
+  await shop.call("PUT", fault, { effect: `delay=${delay}` });
+  await work().finally(() => shop.call("DELETE", fault));
+}
+
 /**
  * Reserves 100 ports until this process ends, and returns the first. As with `free_ports` in libs/kit, the
  * process that listens on the first port owns the others. They are below the ports of outgoing connections.

@@ -46,7 +46,7 @@ test("what the page claims", (t) =>
         // The notice disappears after ten seconds, or when the stream returns from a pause.
         await eventually(async () => {
           await sendBuyers(page);
-          assert.match(await page.textContent("#notice"), /a round is running/);
+          assert.match(await page.textContent("#notice"), /another round was running/);
         });
         await openTab(page, "Money");
         await sendBuyers(page, "Send the double clicks");

@@ -7,7 +7,7 @@ import { button, openTab, press, sendBuyers, shows, withShop } from "./browser.m
 import { checkSpanish } from "./english.mjs";
 import { checkAccessibility, checkLayout } from "./layout.mjs";
 import { play as playSteps } from "./scene.mjs";
-import { eventually } from "./shop.mjs";
+import { eventually, whileSlow } from "./shop.mjs";
 import { play, pressKey, settled } from "./talk.mjs";
 
 const GALA = "example-gala";
@@ -19,13 +19,6 @@ const BOTH_SIDES = ["Without the lock", "fail", "With the lock", "pass"];
 const WITHOUT_TOKEN = { makesToken: true };
 
 const fits = (page, name) => eventually(() => checkLayout(page, name));
-
-/** Runs `work` while a service waits between its read and its write, so that requests are sure to meet. */
-async function whileSlow(shop, service, delay, work) {
-  const fault = `/v1/faults/${service}.critical-section`;
-  await shop.call("PUT", fault, { effect: `delay=${delay}` });
-  await work().finally(() => shop.call("DELETE", fault));
-}
 
 /** A double click whose first half has taken effect before the second, as with a hand on a fast shop. */
 async function doubleClick(control, tookEffect) {
@@ -101,7 +94,7 @@ test("a visitor's clicks in Explore", (t) =>
         `Seats: 10. Sold: ${sold}. Oversold: ${oversold}.`,
         "Seats: 10. Sold: 10. No damage.",
       ]);
-      await shows(page, "#promises [data-look=bad] summary", /No seat is sold twice/);
+      await shows(page, "#promises [data-look=bad] summary", /No more tickets than seats/);
       await fits(page, "audit-both");
       await checkAccessibility(page);
       await page.locator("#audited button").last().click();
@@ -180,7 +173,7 @@ test("a visitor's clicks in Explore", (t) =>
       await playSteps(page, "", { protection: "none" });
       await openTab(page, "Audit");
       await shows(page, OPENED, ["Double clicks without the lock", "fail"]);
-      await shows(page, "#audited button", /Charged twice: \d+.*\|Double clicks with the lockpass/);
+      await shows(page, "#audited button", /Extra charges: \d+.*\|Double clicks with the lockpass/);
       await fits(page, "audit-money");
       const spanish = await visit("/explore?lang=es#audit");
       await shows(spanish, OPENED, ["Dobles clics sin bloqueo", "incorrecto"]);
@@ -218,7 +211,7 @@ test("a visitor's clicks in Explore", (t) =>
       await page.selectOption("#buy .strategies", "raft");
       await page.selectOption("[name=card]", "card_expiring");
       await press(page, "Buy");
-      await shows(page, "#ticket", "Your purchase was cancelled.");
+      await shows(page, "#ticket h3", "Your purchase was cancelled.");
       await press(page, "Clear");
       await shows(page, "#ticket, #answers li", []);
     });

@@ -1,4 +1,4 @@
-// The view "Audit": the verdicts on both sides of the last experiment, and on the user's own event. For one
+// The view "Audit": the verdicts on the last experiment of each kind, and on the user's own event. For one
 // of them, it shows the figures and each promise. A promise opens to show the evidence.
 
 import { ask } from "../api.js";
@@ -9,9 +9,10 @@ import { fill, find, whileShown } from "../view.js";
 import { LANGUAGE, ifEnglish, t } from "../words.js";
 import {
   EXAMPLE,
+  describeWrongStock,
   experimentOf,
   isListed,
-  lastExperiment,
+  lastExperiments,
   readEvent,
   readRounds,
   timeOf,
@@ -23,7 +24,7 @@ import { sayWhy } from "./notice.js";
 
 /**
  * @typedef {import("./catalog.js").Event} Event
- * @typedef {{ id: string, title: string, time: string }} Subject
+ * @typedef {{ id: string, title: string, time: string, isEarlier?: boolean }} Subject
  * @typedef {Subject & { report: Record<string, any>, readAt: string, isOld?: boolean }} Audit
  */
 
@@ -31,14 +32,14 @@ const REFRESH_MS = 1000;
 const TIMEOUT_MS = 3000;
 const PROMISES = {
   I1: "The seats add up",
-  I2: "No seat is sold twice",
+  I2: "No more tickets than seats",
   I3: "Each purchase is charged once",
   I4: "One purchase per purchase key",
   I5: "No refund is too high",
   I6: "Nothing stays unfinished",
   I7: "Each hold ends once",
   I8: "Fencing tokens never decrease",
-  I9: "No errors under load",
+  I9: "No server errors except “busy”",
   I10: "No free seat is refused",
   I11: "The records of all services agree about each purchase",
 };
@@ -147,7 +148,9 @@ async function findSubjects(events, rounds, isRunning) {
     time: experimentOf(event) ? timeOf(event) : "",
   });
   if (isRunning && !opened) return [];
-  const sides = isRunning ? [] : lastExperiment(events, rounds).map(subjectOf);
+  const sides = (isRunning ? [] : lastExperiments(events, rounds)).flatMap((experiment, at) =>
+    experiment.map((event) => ({ ...subjectOf(event), isEarlier: at > 0 })),
+  );
   const id = own || events.find((event) => isListed(event) && !experimentOf(event))?.id;
   if (!id || sides.some((side) => side.id === id)) return sides;
   const { ok, body } = await readEvent(id, TIMEOUT_MS);
@@ -174,13 +177,15 @@ function draw() {
   if (!audits) return;
   const open =
     audits.find(({ id }) => id === opened) ??
-    audits.find(({ report }) => report.verdict === "fail") ??
+    audits.find(({ report, isEarlier }) => report.verdict === "fail" && !isEarlier) ??
     audits[0];
   const { title, report, readAt, isOld } = open;
-  fill(
-    find("#audited"),
-    audits.map((audit) => drawVerdict(audit, audit === open)),
-  );
+  const verdictOf = (/** @type {Audit} */ audit) => drawVerdict(audit, audit === open);
+  const earlier = audits.filter(({ isEarlier }) => isEarlier).map(verdictOf);
+  fill(find("#audited"), [
+    ...audits.filter(({ isEarlier }) => !isEarlier).map(verdictOf),
+    ...(earlier.length ? [make("p", { id: "earlier-audits" }, t("Earlier:"), ...earlier)] : []),
+  ]);
   say(
     find("#audit-age"),
     isOld ? t("The sale has changed since this audit. Run it again.") : t("{0}, read at {1}.", title, readAt),
@@ -214,9 +219,13 @@ function drawVerdict({ id, title, time, report, isOld }, isOpen) {
 }
 
 /** @type {(report: Record<string, any>) => string} */
-function findingOf({ verdict, sold, capacity, oversold, double_charged: twice }) {
+function findingOf(report) {
+  const { verdict, sold, capacity, oversold, double_charged: extra } = report;
   if (verdict === "unknown") return t(SUMMARIES.unknown);
-  const damage = [oversold && t("Oversold: {0}.", oversold), twice && t("Charged twice: {0}.", twice)]
+  const damage = [
+    oversold ? t("Oversold: {0}.", oversold) : describeWrongStock(report),
+    extra && t("Extra charges: {0}.", extra),
+  ]
     .filter(Boolean)
     .join(" ");
   const otherwise = verdict === "pass" ? t("No damage.") : t("The audit has found a broken promise.");
@@ -264,7 +273,7 @@ function figuresOf({ purchases, ...report }) {
     figure(t("sold out"), purchases.sold_out),
     figure(t("pending"), purchases.pending),
     figure(t("charged"), report.charged),
-    harm(t("charged twice"), report.double_charged),
+    harm(t("extra charges"), report.double_charged),
     harm(t("charged, no ticket"), report.charged_without_ticket),
     harm(t("ticket, no charge"), report.ticket_without_charge),
     figure(t("stale tokens refused"), report.stale_tokens_rejected),

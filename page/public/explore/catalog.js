@@ -13,6 +13,7 @@ import { LANGUAGE, t } from "../words.js";
  *   id: string,
  *   name: string,
  *   price: import("../price.js").Money,
+ *   resell_cancelled?: boolean,
  *   created_at: string,
  * }} Event
  */
@@ -89,23 +90,58 @@ export function titleOf(event, rounds) {
 }
 
 /**
- * Returns the events of the last experiment that had buyers: both sides, if it compares two.
- * @type {(newestFirst: Event[], rounds: Round[]) => Event[]}
+ * Describes the stock that a lost write leaves. Returns "" if the seats add up.
+ * @type {(stock: Record<string, any>) => string}
  */
-export function lastExperiment(newestFirst, rounds) {
+export function describeWrongStock({ capacity, available, held, sold }) {
+  const taken = sold + held;
+  if (taken + available === capacity) return "";
+  return t(
+    "Wrong stock: {0} taken + {1} free = {2}, not {3}.",
+    taken,
+    available,
+    taken + available,
+    capacity,
+  );
+}
+
+/**
+ * Returns the events of the last experiment of each kind that had buyers, the newest experiment first.
+ * @type {(newestFirst: Event[], rounds: Round[]) => Event[][]}
+ */
+export function lastExperiments(newestFirst, rounds) {
   const roundOf = (/** @type {Event} */ { id }) => rounds.find((round) => round.event_id === id);
+  /** @param {Event} event Rounds are about seats or about money, and run alone or as a pair. */
+  function kindOf(event) {
+    const round = roundOf(event);
+    if (!round) return experimentOf(event);
+    const isPaired = Boolean(round.request.then) || rounds.some(({ next }) => next === round.id);
+    return [round.request.clicks, isPaired].join();
+  }
   const sales = newestFirst.filter((it) => experimentOf(it) && (it.sold || it.held || roundOf(it)));
   // A sale without a race would pass, and hide the damage that "Seats" still shows.
   const races = sales.filter((event) => !experimentOf(event)?.hasNoRace);
   const events = races.length ? races : sales.slice(0, 1);
+  const kinds = [...new Set(events.map(kindOf))];
+  return kinds.map((kind) =>
+    lastSides(
+      events.filter((event) => kindOf(event) === kind),
+      roundOf,
+    ),
+  );
+}
+
+/**
+ * Returns the newest of these events, or both sides if its experiment compares two.
+ * @type {(events: Event[], roundOf: (event: Event) => Round | undefined) => Event[]}
+ */
+function lastSides(events, roundOf) {
   const [last, before] = events;
-  if (!last) return [];
   if (roundOf(last)) {
     const sides = sideBySide(events.flatMap((event) => roundOf(event) ?? []).reverse(), sideOf);
     return sides.flatMap((side) => events.filter(({ id }) => id === side?.event_id));
   }
-  const isPair = before && experimentOf(before) === experimentOf(last) && before.capacity === last.capacity;
-  return isPair ? [before, last] : [last];
+  return before?.capacity === last.capacity ? [before, last] : [last];
 }
 
 /**

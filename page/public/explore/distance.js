@@ -157,7 +157,7 @@ async function fastestPurchase({ strategy, charge_strategy: chargeStrategy }) {
  */
 async function salesPerSecond(protection) {
   const answer = await play({ ...protection, capacity: AT_ONCE, buyers: AT_ONCE });
-  const result = succeeded(answer) ? answer.body?.result : undefined;
+  const result = answer.body?.result;
   return result?.verdict === "pass" && result.sold === AT_ONCE ? result.purchases_per_s : "unknown";
 }
 

@@ -55,8 +55,8 @@ export function start() {
 }
 
 /** From now on, only the user changes the menu's event. */
-export function keepChoice() {
-  chosen = menu.value;
+export function keepChoice(id = menu.value) {
+  chosen = id;
   writeAddress();
 }
 

@@ -3,7 +3,6 @@
 import { ask } from "../api.js";
 import { say } from "../dom.js";
 import { easel } from "./easel.js";
-import { succeeded } from "./notice.js";
 import { drawCards } from "../pictures/cards.js";
 import { HALF } from "../pictures/half.js";
 import { describe, lookOfRound, play } from "./rounds.js";
@@ -103,7 +102,7 @@ export function start() {
     // Only the protection of the money differs. There is a seat for every click, so that "sold out" prevents
     // no charge.
     const [first, then] = sides.map(({ strategy }) => ({ strategy: "raft", charge_strategy: strategy }));
-    succeeded(await play({ ...first, then, buyers: BUYERS, clicks: 2, capacity: 2 * BUYERS }));
+    await play({ ...first, then, buyers: BUYERS, clicks: 2, capacity: 2 * BUYERS });
     enable(button, true);
   });
   whileShown(find("#money"), REFRESH_MS, () => Promise.all(sides.map((side) => side.readStatements())));

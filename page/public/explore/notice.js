@@ -7,11 +7,11 @@ import { nodeOf } from "../verbatim.js";
 import { find, isFilledWith } from "../view.js";
 import { t } from "../words.js";
 
-/** @typedef {"connection" | "outage" | "round" | "scene" | "other"} Cause */
+/** @typedef {"connection" | "outage" | "scene" | "other"} Cause */
 
 const SHOWN_MS = 10_000;
 /** @type {Record<string, Cause>} */
-const CAUSES = { "round-running": "round", "action-refused": "scene", "vote-closed": "scene" };
+const CAUSES = { "action-refused": "scene", "vote-closed": "scene" };
 /** @type {Cause | undefined} */
 let cause;
 let timer = 0;

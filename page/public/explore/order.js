@@ -1,42 +1,93 @@
 // An order of the view "Buy": its purchase key, what the shop has answered to it, and its ticket.
 //
 // The key belongs to the order, and not to a click. That is why the shop can recognize a double click.
+// The tab stores its last order, because a new key after a reload would charge the card again.
 
 import { ask, freshKey, slug } from "../api.js";
 import { make } from "../dom.js";
 import { money } from "../price.js";
+import { tabStorage } from "../storage.js";
+import { STRATEGIES } from "../strategy-list.js";
 import { judgeSeat } from "../verdicts.js";
-import { t } from "../words.js";
+import { explain, ifEnglish, t } from "../words.js";
 
 /**
  * @typedef {{
  *   ok: boolean,
  *   status: number,
  *   body: any,
- *   words: string,
+ *   strategy: string,
  *   ms: number,
  *   replayed: boolean,
  *   servedBy: string | null,
  * }} Answer
- * @typedef {import("../phone/sale.js").Completed & { status: string, tickets: object[] }} Purchase
+ * @typedef {import("../phone/sale.js").Completed & {
+ *   id: string,
+ *   status: string,
+ *   reason?: string,
+ *   tickets: object[],
+ * }} Purchase
+ * @typedef {import("./catalog.js").Event} Event
  */
 
 /** These charge strategies make one purchase of two requests, however those overlap. */
 const SAFE = ["raft", "unique"];
+const STORED = "order";
 
 /** @type {(answer: Answer) => boolean} Whether the purchase may still succeed. */
 export const isOpen = (answer) =>
   [0, 202].includes(answer.status) || answer.status >= 500 || slug(answer) === "purchase-in-progress";
 
+/** @type {(answer: Answer) => boolean} An answer such as 401 says nothing about an earlier try. */
+const decides = (answer) => [201, 402, 409].includes(answer.status) && !isOpen(answer);
+
+/** @type {(answer: Answer) => string} */
+export const whyRefused = (answer) => explain(slug(answer), answer.status, answer.body);
+
 export class Order {
   key = freshKey();
+  eventId = "";
+  /** @type {Record<string, string>} The form, as it was last sent. */
+  fields = {};
   sent = 0;
+  /** The requests that are in progress. */
+  waiting = 0;
+  /** Whether each request had a safe strategy for the seats. */
+  isProtected = true;
   /** @type {Answer[]} */
   answers = [];
+  /** @type {{ purchase: Purchase, event: Event } | undefined} The event was read after the purchase. */
+  reading;
 
-  /** Whether the shop has sold or refused. An answer such as 401 says nothing about an earlier try. */
+  /** @returns {Order | undefined} The order that this tab has sent before the page was loaded. */
+  static recall() {
+    const stored = JSON.parse(tabStorage.getItem(STORED) ?? "null", (_, value) =>
+      value?.bigint ? BigInt(value.bigint) : value,
+    );
+    return stored?.sent ? Object.assign(new Order(), stored) : undefined;
+  }
+
+  store() {
+    const text = JSON.stringify({ ...this, waiting: 0, reading: undefined }, (_, value) =>
+      typeof value === "bigint" ? { bigint: String(value) } : value,
+    );
+    tabStorage.setItem(STORED, text);
+  }
+
+  /** Whether the shop has sold or refused. */
   get isDecided() {
-    return this.answers.some((answer) => [201, 402, 409].includes(answer.status) && !isOpen(answer));
+    return this.answers.some(decides) || Boolean(this.reading?.purchase.tickets.length);
+  }
+
+  /** Whether only another request can tell what the shop has done. */
+  get isUnknown() {
+    return !this.purchaseId && this.answers.every(isOpen);
+  }
+
+  /** @returns {string | undefined} The answer "in progress" also names the purchase. */
+  get purchaseId() {
+    const open = this.answers.some(decides) ? [] : this.answers.filter(isOpen);
+    return this.purchaseIds[0] ?? open.map(({ body }) => body?.purchase_id).find(Boolean);
   }
 
   /** @returns {string[]} More than one only without a lock on the key. */
@@ -44,11 +95,16 @@ export class Order {
     return [...new Set(this.answers.filter(({ ok }) => ok).map(({ body }) => body.id))];
   }
 
-  /** @type {(body: object, strategy: string) => Promise<Answer>} */
-  async send(body, strategy) {
-    this.sent++;
+  /** @returns {Promise<Answer>} */
+  async send() {
+    const { buyer, quantity, card, strategy } = this.fields;
+    const body = { buyer, card, items: [{ event_id: this.eventId, quantity: Number(quantity) }] };
     const headers = { "idempotency-key": this.key, "lock-strategy": strategy };
-    const answer = await ask("POST", "/v1/purchases", { headers, body });
+    this.isProtected &&= STRATEGIES.some(({ name, isSafe }) => name === strategy && isSafe);
+    this.sent++;
+    this.waiting++;
+    const answer = { ...(await ask("POST", "/v1/purchases", { headers, body })), strategy };
+    this.waiting--;
     this.answers.push(answer);
     return answer;
   }
@@ -56,7 +112,7 @@ export class Order {
   /** Says what the shop has made of several requests with this key, as soon as all have an answer. */
   explain() {
     const { sent, answers, purchaseIds } = this;
-    if (sent < 2 || answers.length < sent) return "";
+    if (sent < 2 || this.waiting) return "";
     if (purchaseIds.length > 1) {
       return t(
         "{0} requests, {1} purchases: without a shared lock, several read that the key was new.",
@@ -76,22 +132,55 @@ export class Order {
   }
 }
 
+/** @type {(order: Order) => HTMLElement} Draws the ticket, or says why there is none. */
+export function drawOutcome(order) {
+  const { reading, isProtected } = order;
+  if (reading?.purchase.status === "completed") {
+    return drawTicket(reading.purchase, reading.event, isProtected);
+  }
+  const [headline, ...reasons] = whyNoTicket(order);
+  return make("div", {}, make("h3", {}, headline), make("p", {}, reasons.join(" ")));
+}
+
+/** @type {(order: Order) => string[]} Returns a headline, and the sentences below it. */
+function whyNoTicket({ reading, answers, waiting, purchaseId }) {
+  if (reading?.purchase.status === "cancelled") {
+    return [
+      t("Your purchase was cancelled."),
+      reading.purchase.reason === "payment-voided"
+        ? t(
+            "The shop answered “bought” when the money was reserved on the card. That reservation expired, so no money was taken.",
+          )
+        : t("The shop keeps none of your money."),
+      reading.event.resell_cancelled ? "" : t("This event still counts cancelled seats as sold."),
+    ];
+  }
+  if (reading?.purchase.status === "rejected") {
+    return [t("No ticket"), t("No money was taken. Press “Buy” to see the reason.")];
+  }
+  const answer = answers.find(decides) ?? (waiting ? undefined : answers.at(-1));
+  if (!answer || purchaseId) return [t("Waiting for the shop…")];
+  if (isOpen(answer)) {
+    return [t("No ticket yet"), t("The result is not known. Press “Buy” to send the same order again.")];
+  }
+  // The server's titles are English. Their translations are whole sentences.
+  return [ifEnglish(answer.body?.title) ?? whyRefused(answer)];
+}
+
 /**
  * Draws a ticket like that of a phone.
- * @param {Purchase} purchase
- * @param {import("./catalog.js").Event} event as it was read after the purchase
- * @returns {HTMLElement}
+ * @type {(purchase: Purchase, event: Event, isProtected: boolean) => HTMLElement}
  */
-export function drawTicket({ status, buyer, amount, tickets, timings }, event) {
-  if (status !== "completed") {
-    return make("p", {}, t(status === "pending" ? "Buying…" : "Your purchase was cancelled."));
-  }
+function drawTicket({ buyer, amount, tickets, timings }, event, isProtected) {
   // This view does not know the other buyers' seats. So the ticket is green only while the stock adds up.
   const room = { event, read_at: "", is_protected: true, counted: 0, repeated: [] };
   const { look, number } = judgeSeat(room, { available_read: timings?.available_read });
   const seat = number ? t("Seat {0}", number) : t("Your seat");
   const isOne = tickets.length === 1;
   const alone = isOne ? t("The seat is yours alone.") : t("The seats are yours alone.");
+  const doubt = isProtected
+    ? t("This purchase was protected. Others made the seat count wrong.")
+    : t("Without protection, another ticket may have the same seat.");
   return make(
     "div",
     { "class": "ticket", "data-look": look },
@@ -102,6 +191,6 @@ export function drawTicket({ status, buyer, amount, tickets, timings }, event) {
       make("b", {}, isOne ? seat : t("{0} seats", tickets.length)),
       make("span", { translate: "no" }, buyer),
     ),
-    make("p", {}, look === "good" ? alone : t("It may have been sold again.")),
+    make("p", {}, look === "good" ? alone : doubt),
   );
 }

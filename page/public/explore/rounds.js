@@ -1,10 +1,11 @@
 // Runs a round, and puts its state into words. Whether all went well is the server's verdict: the page does
 // not decide it.
 
-import { ask } from "../api.js";
+import { ask, slug } from "../api.js";
 import { lookOf } from "../verdicts.js";
 import { sleep } from "../view.js";
 import { ifEnglish, t } from "../words.js";
+import { succeeded } from "./notice.js";
 
 /**
  * @typedef {object} Round
@@ -36,14 +37,18 @@ const PHASES = {
 
 /**
  * Runs a round to its end, and the second one if `request.then` names one. The front door starts that, so a
- * reload does not lose it. Returns the last answer.
+ * reload does not lose it. Shows a failure in the notice, and returns the last answer.
  * @param {object} request
  * @returns {Promise<{ ok: boolean, status: number, words: string, body?: Round }>}
  */
 export async function play(request) {
   // No test purchase first: the buyers themselves shall meet an election.
   let answer = await ask("POST", "/v1/rounds", { body: { ...request, retry_storm: false, probe: false } });
-  if (!answer.ok) return answer;
+  if (slug(answer) === "round-running") {
+    // The other round may end at once, so this sentence must stay true afterwards.
+    answer.words = t("Nothing was sent, because another round was running. Press the button again.");
+  }
+  if (!succeeded(answer)) return answer;
   let { id } = answer.body;
   while (answer.body?.status === "running" || answer.body?.next || answer.status === 0) {
     id = answer.body?.next ?? id;
@@ -52,6 +57,8 @@ export async function play(request) {
     // The stage was cleared, or the front door has restarted.
     if (answer.status === 404) return { ...answer, ok: true };
   }
+  // A good end leaves the notice alone, which may be about a later click.
+  if (!answer.ok) succeeded(answer);
   return answer;
 }
 

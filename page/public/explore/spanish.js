@@ -186,14 +186,14 @@ Object.assign(SPANISH, {
   "The records show that it was broken.": "Los registros muestran que no se cumplió.",
   "Records are missing, or purchases are in progress.": "Faltan registros, o hay compras en curso.",
   "The seats add up": "Los asientos cuadran",
-  "No seat is sold twice": "Ningún asiento se vende dos veces",
+  "No more tickets than seats": "No hay más boletos que asientos",
   "Each purchase is charged once": "Cada compra se cobra una vez",
   "One purchase per purchase key": "Una compra por clave de compra",
   "No refund is too high": "Ningún reembolso es demasiado alto",
   "Nothing stays unfinished": "Nada queda sin terminar",
   "Each hold ends once": "Cada reserva termina una vez",
   "Fencing tokens never decrease": "Los fencing tokens nunca disminuyen",
-  "No errors under load": "Sin errores bajo carga",
+  "No server errors except “busy”": "Sin errores del servidor, salvo «ocupado»",
   "No free seat is refused": "No se niega ningún asiento libre",
   "The records of all services agree about each purchase":
     "Los registros de todos los servicios coinciden en cada compra",
@@ -204,7 +204,7 @@ Object.assign(SPANISH, {
   "sold out": "agotado",
   "pending": "pendientes",
   "charged": "cobradas",
-  "charged twice": "cobradas dos veces",
+  "extra charges": "cobros de más",
   "charged, no ticket": "cobradas sin boleto",
   "ticket, no charge": "boleto sin cobro",
   "stale tokens refused": "tokens antiguos rechazados",
@@ -213,7 +213,10 @@ Object.assign(SPANISH, {
     "Los compradores siguen comprando. Después viene la auditoría…",
   "Nothing was sold yet. Send the buyers, or buy a ticket.":
     "Aún no se vendió nada. Envía a los compradores o compra un boleto.",
-  "Charged twice: {0}.": "Cobros dobles: {0}.",
+  "Extra charges: {0}.": "Cobros de más: {0}.",
+  "Wrong stock: {0} taken + {1} free = {2}, not {3}.":
+    "Inventario erróneo: {0} ocupados + {1} libres = {2}, no {3}.",
+  "Earlier:": "Antes:",
   "No damage.": "Sin daños.",
   // an order and its ticket
   "Purchase key of this order (Idempotency-Key)": "Clave de compra de este pedido (Idempotency-Key)",
@@ -233,6 +236,23 @@ Object.assign(SPANISH, {
     "{0} peticiones, una compra: llevaban la misma clave de compra, así que la tienda vendió una sola vez.",
   "The shop repeats its first answer to this order.": "La tienda repite su primera respuesta a este pedido.",
   "The seats are yours alone.": "Los asientos son solo tuyos.",
+  "Waiting for the shop…": "Esperando a la tienda…",
+  "No ticket yet": "Aún sin boleto",
+  "No ticket": "Sin boleto",
+  "No money was taken. Press “Buy” to see the reason.":
+    "No se cobró nada. Pulsa «Comprar» para ver el motivo.",
+  "bought, then cancelled": "comprado y luego cancelado",
+  "The shop answered “bought” when the money was reserved on the card. That reservation expired, so no money was taken.":
+    "La tienda respondió «comprado» al reservar el dinero en la tarjeta. Esa reserva caducó, así que no se cobró nada.",
+  "The shop keeps none of your money.": "La tienda no se queda con tu dinero.",
+  "This event still counts cancelled seats as sold.":
+    "Este evento cuenta los asientos cancelados como vendidos.",
+  "This purchase was protected. Others made the seat count wrong.":
+    "Esta compra tuvo protección. Otras dañaron la cuenta de asientos.",
+  "Without protection, another ticket may have the same seat.":
+    "Sin protección, otro boleto puede tener el mismo asiento.",
+  "Unprotected purchases overwrote each other’s count. A lock cannot repair that later. “Oversold” counts only the tickets beyond {0}.":
+    "Varias compras sin protección sobrescribieron la cuenta. Un bloqueo no la repara después. «Vendidos de más» solo cuenta los que pasan de {0}.",
   // the titles of events
   "The last ticket": "El último boleto",
   "Opening gala": "Gala de apertura",
@@ -263,6 +283,8 @@ Object.assign(SPANISH, {
   "etcd: a lock with a lease": "etcd: bloqueo con plazo",
   "consul: a key with a session": "consul: clave con sesión",
   // errors
+  "Nothing was sent, because another round was running. Press the button again.":
+    "No se envió nada, porque había otra ronda en curso. Pulsa el botón otra vez.",
   "The last request was lost. Try again.": "La última petición se perdió. Inténtalo de nuevo.",
   "Fill in this field.": "Completa este campo.",
   "This text is too long.": "Este texto es demasiado largo.",
@@ -302,7 +324,8 @@ Object.assign(SPANISH, {
   "No more keep-alives…": "Sin keep-alives…",
   "Lose the reply": "Perder la respuesta",
   "Vote at {0}": "Vota en {0}",
-  "No scene is running. Reset starts one.": "No hay escena en curso. Reiniciar empieza una.",
+  "Press a “Step” button to begin.": "Pulsa un botón «Avanza» para empezar.",
+  "Choose who takes the next step.": "Elige quién da el siguiente paso.",
   "{0}’s card:": "Tarjeta de {0}:",
   "Lock: {0}": "Bloqueo: {0}",
   "Votes: {0} yes, {1} no": "Votos: {0} sí, {1} no",

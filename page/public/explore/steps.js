@@ -188,8 +188,10 @@ function drawVote(shown) {
     find("#tally"),
     yes + no === 0 ? "" : result ? t("Votes: {0} yes, {1} no", yes, no) : t("Answers: {0}", yes + no),
   );
-  const invite = invitation.isReachable ? "Vote at {0}" : "";
-  const hint = !scene ? "No scene is running. Reset starts one." : isClosed ? "The vote is closed." : invite;
+  const isInviting = !isClosed && invitation.isReachable;
+  const next = shown.columns.every(({ answer }) => answer) ? "" : "Choose who takes the next step.";
+  const otherwise = isClosed && yes + no > 0 ? "The vote is closed." : next;
+  const hint = !scene ? "Press a “Step” button to begin." : isInviting ? "Vote at {0}" : otherwise;
   say(find("#result"), result || t(hint, invitation.address));
   find("#result").dataset.look = look;
 }

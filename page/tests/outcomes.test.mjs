@@ -1,0 +1,184 @@
+// "Explore" says what has become of an order or an experiment, and why. Each test has its own tab.
+
+import assert from "node:assert/strict";
+import test from "node:test";
+import { PROJECTOR, button, openTab, press, sendBuyers, shows, withShop } from "./browser.mjs";
+import { checkSpanish } from "./english.mjs";
+import { checkLayout } from "./layout.mjs";
+import { play } from "./scene.mjs";
+import { eventually, whileSlow } from "./shop.mjs";
+
+const SMALL_PHONE = { width: 375, height: 667 };
+const SIZES = [SMALL_PHONE, { width: 1366, height: 768 }, PROJECTOR];
+const BANK = "/v1/faults/gateway.before-charge";
+const WITHOUT_TOKEN = { makesToken: true };
+
+/** Checks a text and the layout in both languages. The link to Spanish loads the page again. */
+async function showsInBoth(page, name, selector, english, spanish) {
+  await shows(page, selector, english);
+  await eventually(() => checkLayout(page, name, SIZES));
+  await openTab(page, "ES");
+  await shows(page, selector, spanish);
+  await checkSpanish(page);
+  await eventually(() => checkLayout(page, `${name}-es`, SIZES));
+}
+
+test("the outcomes in Explore", (t) =>
+  withShop(async ({ shop, visit }) => {
+    const inTab = (name, path, work) =>
+      t.test(name, async () => {
+        const page = await visit(path);
+        await work(page).finally(() => page.context().close());
+      });
+    async function inBuy(name, eventId, seats, work) {
+      await shop.createEvent(eventId, seats);
+      await inTab(name, `/explore?event=${eventId}#sale`, (page) =>
+        shows(page, "#stock-available", seats).then(() => work(page)),
+      );
+    }
+
+    await inBuy("an order, its key and its ticket survive a reload", "opera", 5, async (page) => {
+      await page.fill("[name=buyer]", "Eva");
+      await page.selectOption("[name=card]", "card_slow");
+      await button(page, "Buy").focus();
+      const key = await page.textContent("#key");
+      // The shop gets the request, but the page gets no answer.
+      await page.route("**/v1/purchases", (route) => route.fetch(), { times: 1 });
+      await press(page, "Buy");
+      await shows(page, "#stock-available", 4);
+      await page.reload();
+      await shows(page, "#key, .ticket b", [key, "Seat 1"]);
+      await shop.audit("opera");
+      await press(page, "Buy");
+      await shows(page, "#repeated", /^3 requests, one purchase/);
+      await shows(page, "#answers li", /^201 · the same purchase/);
+      await page.goto("/explore#sale");
+      await showsInBoth(page, "reloaded", "#key, .ticket b", [key, "Seat 1"], [key, "Asiento 1"]);
+      const { sold, charged } = await shop.audit("opera");
+      assert.deepEqual({ sold, charged }, { sold: 1, charged: 1 });
+    });
+
+    await inBuy("Buy says that it waits", "ballet", 5, async (page) => {
+      await page.route("**/v1/purchases", () => {});
+      await press(page, "Buy");
+      await showsInBoth(
+        page,
+        "waiting",
+        "#ticket, #sale .empty",
+        "Waiting for the shop…",
+        /^Esperando[^|]*$/,
+      );
+    });
+
+    await inBuy("a wrong stock is explained, and the lock is not blamed", "tango", 100, async (page) => {
+      await page.selectOption("#buy .strategies", "none");
+      await whileSlow(shop, "checkout", "1s", () =>
+        whileSlow(shop, "inventory", "1s", async () => {
+          await press(page, "Send 3 at once");
+          await shows(page, "#repeated", /^3 requests, [23] purchases/);
+        }),
+      );
+      await shows(page, ".ticket p + p", /^Without protection/);
+      await eventually(() => checkLayout(page, "unprotected", SIZES));
+      await page.selectOption("#buy .strategies", "raft");
+      await press(page, "Buy");
+      await showsInBoth(
+        page,
+        "wrong-stock",
+        ".ticket p + p, #wrong-stock",
+        /^This purchase was protected.*\|Wrong stock: \d taken \+ 9\d free = 10[12], not 100\. Unprotected/,
+        /^Esta compra tuvo protección.*\|Inventario erróneo/,
+      );
+    });
+
+    await inBuy("a cancelled purchase has its reason, and names the money", "salsa", 5, async (page) => {
+      await page.selectOption("[name=card]", "card_expiring");
+      await press(page, "Buy");
+      await showsInBoth(
+        page,
+        "cancelled",
+        "#ticket, #answers [data-look=unsure] .status",
+        /expired, so no money was taken.*\|201 · bought, then cancelled$/,
+        /no se cobró nada.*\|201 · comprado y luego cancelado$/,
+      );
+      assert.equal((await shop.audit("salsa")).charged, 0);
+    });
+
+    await inBuy("a repeated refusal begins with its cause", "solo", 1, async (page) => {
+      await shop.buy("solo");
+      await press(page, "Send 3 at once");
+      await showsInBoth(page, "sold-out", "#outcome", /^Sold out/, /^No quedan/);
+    });
+
+    await inBuy("a phone shows the ticket, and still takes a double click", "jazz", 5, async (page) => {
+      await page.setViewportSize(SMALL_PHONE);
+      await button(page, "Buy").evaluate((buy) => buy.scrollIntoView(false));
+      await button(page, "Buy").dblclick();
+      await shows(page, ".ticket b, #repeated", /^Seat 1\|2 requests, one purchase/);
+      await eventually(async () => {
+        const { y, height } = await page.locator("#outcome").boundingBox();
+        assert(y >= 0 && y + height <= SMALL_PHONE.height, `the outcome is at ${y}`);
+      });
+    });
+
+    await inTab("Audit names a wrong stock that has oversold nothing", "/explore", async (page) => {
+      await page.fill("#send [name=capacity]", "20");
+      await page.fill("#send [name=buyers]", "10");
+      await whileSlow(shop, "inventory", "300ms", () => sendBuyers(page));
+      await openTab(page, "Audit");
+      await shows(page, "#promises [data-look=good] summary", /I2No more tickets than seats/);
+      await shows(page, "#audit-figures dt", /extra charges/);
+      await showsInBoth(
+        page,
+        "audit-stock",
+        "#audited .finding",
+        /^Seats: 20. Sold: 10. Wrong stock: 10 taken/,
+        /^[^|]*Inventario erróneo/,
+      );
+    });
+
+    await inTab("a refused round is still explained when the other has ended", "/explore", async (page) => {
+      await page.fill("#send [name=buyers]", "3");
+      await shop.call("PUT", BANK, { effect: "error=503" });
+      await press(page, "Send the buyers");
+      await shows(page, ".lane .status", /requests have an answer/);
+      await openTab(page, "Money");
+      // The notice must not reach its time limit, however long the rounds take.
+      await page.evaluate(() => {
+        const { setTimeout: start } = window;
+        window.setTimeout = (work, ms) => (ms === 10_000 ? 0 : start(work, ms));
+      });
+      await sendBuyers(page, "Send the double clicks");
+      await shop.call("DELETE", BANK);
+      await page.locator("#send-both:enabled").waitFor({ state: "attached" });
+      await shows(page, "#notice", /^Nothing was sent, because another round was running/);
+    });
+
+    await inTab("Step by step says what to press, and names no vote", "/explore#steps", async (page) => {
+      await shows(page, "#result", "Press a “Step” button to begin.");
+      await play(page, "AABB");
+      await showsInBoth(page, "no-vote", "#result", "Choose who takes the next step.", /^Elige quién/);
+    });
+
+    await inTab("Audit keeps the race after experiments of other kinds", "/explore", async (page) => {
+      await page.fill("#send [name=buyers]", "20");
+      await whileSlow(shop, "inventory", "100ms", () => sendBuyers(page));
+      const [, race] = await shop.rounds();
+      await openTab(page, "Distance");
+      await sendBuyers(page, "Measure");
+      await openTab(page, "Step by step");
+      await play(page, "AABBBBBAAA", { protection: "none" });
+      await openTab(page, "Money");
+      await sendBuyers(page, "Send the double clicks");
+      await openTab(page, "Audit");
+      await showsInBoth(
+        page,
+        "audit-earlier",
+        "#audited b",
+        /Step by step\|fail.*Without the lock\|fail\|With the lock\|pass$/,
+        /Sin el bloqueo\|incorrecto\|Con el bloqueo\|correcto$/,
+      );
+      await page.click(`#audited [value="${race.event_id}"]`);
+      await shows(page, "#audit-figures div:first-child dd", `${race.result.sold} / 10`);
+    });
+  }, WITHOUT_TOKEN));
