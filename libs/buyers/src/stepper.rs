@@ -1,7 +1,7 @@
 //! [`Stepper`]: a real purchase that waits at a breakpoint of inventory until the client lets it continue.
 //!
 //! The client chooses the order of the steps, so that order is the same on a slow machine. A
-//! breakpoint expires unless it is renewed (`libs/kit/src/breakpoints.rs`), and a task does that
+//! breakpoint expires unless it is renewed (`libs/kit/src/experiments/breakpoints.rs`), and a task does that
 //! for as long as the stepper exists. If the client crashes, the purchase continues by itself.
 //!
 //! A scene of the front door has its own code (`stage/workers/scenes/purchases.rs`). It is no

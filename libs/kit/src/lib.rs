@@ -3,27 +3,15 @@
 //!
 //! This crate is internal: it is not offered to other programs.
 //!
-//! | module | what it does |
-//! |---|---|
-//! | [`problem`] | every error is RFC 9457 `application/problem+json` |
-//! | [`extract`] | parses bodies, paths and queries, or says which field is wrong |
-//! | [`input`] | durations and URLs as people type them |
-//! | [`hosts`] | refuses requests that a foreign web page may have sent |
-//! | [`peer`] | calls another service; the outcome is done, not done or **unknown** |
-//! | [`instances`] | the instances of another service: a fixed list, or found by DNS |
-//! | [`Outgoing`] | one request to one instance, over the network or inside this process |
-//! | [`Attempts`] | how often, and after which pauses, something is tried again |
-//! | [`faults`], [`breakpoints`] | fault injection at named points; a request that runs step by step |
-//! | [`service`] | turns the routes of a service into a complete HTTP service |
-//! | [`server`] | binds, serves, drains; [`Slots`] decides which connection is closed when a port is full |
-//! | [`free_ports`], [`ReservedPort`] | finds free ports, and keeps a port for a server that starts later |
-//! | [`installed_postgres`] | finds the programs of a PostgreSQL server on this computer |
-//! | [`ready`] | waits until another service is ready |
-//! | [`Tasks`], [`repeat`] | work that must finish although the client has disconnected, and workers |
-//! | [`metrics`], [`telemetry`], [`traces`] | Prometheus metrics, logs, OpenTelemetry traces |
-//! | [`bearer`], [`secret`] | tokens, and secrets from files or the environment |
-//! | [`args`], [`shutdown`], [`limits`] | common flags, signals, the limit of open files |
-//! | [`machine`], [`profile`], [`table()`] | the machine, the profile of the build and the style of tables, for reports |
+//! | folder | what it does | begin with |
+//! |---|---|---|
+//! | `serving` | turns routes into a complete HTTP service, whose errors are problems (RFC 9457) | [`HttpService`], [`Problem`] |
+//! | `calling` | calls another service, and retries; the outcome is done, not done or **unknown** | [`Peer`], [`Attempts`] |
+//! | `experiments` | injects faults at named points, and runs a request step by step | [`faults`], [`breakpoints`] |
+//! | `observing` | writes logs, Prometheus metrics and OpenTelemetry traces | [`telemetry`], [`metrics`], [`traces`] |
+//! | `starting` | reads the common flags, finds ports, and turns signals into a shutdown | [`args`], [`shutdown`] |
+//!
+//! [`input`], [`secret`] and [`table()`] come from the crate `kit-text`.
 //!
 //! The start of a service:
 //!
@@ -39,57 +27,38 @@
 //! # }
 //! ```
 
-pub mod args;
-mod attempts;
-pub mod bearer;
-pub mod breakpoints;
-mod client;
-mod effect;
-pub mod extract;
-pub mod faults;
-mod health;
-pub mod hosts;
-mod identity;
-mod installed;
-pub mod instances;
-pub mod limits;
-mod lookups;
-pub mod machine;
-pub mod metrics;
-mod outgoing;
-pub mod peer;
-mod ports;
-pub mod problem;
-pub mod profile;
-pub mod ready;
-mod reserved;
-pub mod server;
-pub mod service;
-pub mod shutdown;
-pub mod slots;
-mod tasks;
-pub mod telemetry;
-pub mod traces;
+mod calling;
+mod experiments;
+mod observing;
+mod serving;
+mod starting;
 
-pub use args::{LockArgs, LogFormat, PresenterArgs, ServiceArgs, TelemetryArgs};
-pub use attempts::{Attempts, pause_after};
-pub use effect::{Effect, FaultSpec};
-pub use extract::{ApiJson, ApiPath, ApiQuery};
-pub use faults::{Faults, RequestFault};
-pub use hosts::Hosts;
-pub use installed::installed_postgres;
+// Other crates name a module without its folder, as in `service_kit::faults`.
+pub use calling::{instances, peer, ready};
+pub use experiments::{breakpoints, faults};
+pub use observing::{machine, metrics, profile, telemetry, traces};
+pub use serving::{bearer, connection_slots as slots, extract, hosts, problem, server, service};
+pub use starting::{args, limits, shutdown};
+
+pub use calling::outgoing::{NoResponse, Outgoing};
+pub use calling::peer::{Answer, CallError, Peer, http_client, http_client_builder};
+pub use calling::retries::{Attempts, pause_after};
+pub use experiments::fault_syntax::{Effect, FaultSpec};
+pub use experiments::faults::{Faults, RequestFault};
 pub use kit_text::{Secret, input, secret, table, table_of_numbers};
-pub use machine::Machine;
-pub use metrics::Metrics;
-pub use outgoing::{NoResponse, Outgoing};
-pub use peer::{Answer, CallError, Peer, http_client, http_client_builder};
-pub use ports::free_ports;
-pub use problem::{Failure, FieldError, Problem};
-pub use reserved::ReservedPort;
-pub use server::{Remote, Running, Starting, bind, serve};
-pub use service::HttpService;
-pub use slots::{Slot, Slots};
-pub use tasks::{Tasks, repeat};
+pub use observing::machine::Machine;
+pub use observing::metrics::Metrics;
+pub use serving::connection_slots::{Slot, Slots};
+pub use serving::extract::{ApiJson, ApiPath, ApiQuery};
+pub use serving::hosts::Hosts;
+pub use serving::problem::{Failure, FieldError, Problem};
+pub use serving::server::{Remote, Running, Starting, bind, serve};
+pub use serving::service::HttpService;
+pub use serving::tasks::{Tasks, repeat};
+pub use starting::args::{LockArgs, LogFormat, PresenterArgs, ServiceArgs, TelemetryArgs};
+pub use starting::free_ports::free_ports;
+pub use starting::installed_postgres::installed_postgres;
+pub use starting::reserved_port::ReservedPort;
 
 /// The earlier names of [`Slot`] and [`Slots`].
 pub mod seats {

@@ -1,7 +1,8 @@
 //! Holds requests at a fault point until the test releases them. So a test chooses the order of two requests,
 //! however slow the machine is.
 //!
-//! This uses the breakpoints of the services (`libs/kit/src/breakpoints.rs`), which must allow faults.
+//! This uses the breakpoints of the services (`libs/kit/src/experiments/breakpoints.rs`), which must allow
+//! faults.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! A front door that finds a service by DNS, while its instance starts, stops and is replaced. The service is
-//! the card gateway, because it needs no other part. `libs/kit/src/instances/tests.rs` has the cases with
-//! many instances.
+//! the card gateway, because it needs no other part. `libs/kit/src/calling/instances/tests.rs` has the cases
+//! with many instances.
 
 use std::path::Path;
 

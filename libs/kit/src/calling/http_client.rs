@@ -1,0 +1,49 @@
+//! The HTTP client with which the parts of this project call each other.
+
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use rustls_platform_verifier::BuilderVerifierExt as _;
+
+use crate::calling::dns_lookups::SharedLookups;
+
+/// The TLS settings of all clients, because reading the system's CA certificates is slow. `None` on a machine
+/// without any: reqwest would build no client there, although plain HTTP needs none.
+static TLS: LazyLock<Option<rustls::ClientConfig>> = LazyLock::new(|| {
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let builder = rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    Some(builder.ok()?.with_platform_verifier().ok()?.with_no_client_auth())
+});
+
+/// Creates the HTTP client of a process. Share it: each client has its own pool of connections.
+pub fn http_client() -> reqwest::Client {
+    let builder = reqwest::Client::builder().no_proxy();
+    let builder = match TLS.clone() {
+        Some(tls) => builder.tls_backend_preconfigured(tls),
+        None => builder.tls_certs_only([]),
+    };
+    builder
+        .redirect(reqwest::redirect::Policy::none())
+        .tcp_nodelay(true)
+        .dns_resolver(SharedLookups::default())
+        .connect_timeout(Duration::from_secs(1))
+        .pool_max_idle_per_host(1024)
+        // Shorter than the server's: a call on a connection that the server just closed has an unknown
+        // outcome.
+        .pool_idle_timeout(Duration::from_secs(20))
+        .build()
+        .expect("the TLS settings were checked before")
+}
+
+/// Begins a client that ignores the proxy variables of the environment, and works without CA certificates.
+pub fn http_client_builder() -> reqwest::ClientBuilder {
+    let builder = reqwest::Client::builder().no_proxy();
+    if TLS.is_some() { builder } else { builder.tls_certs_only([]) }
+}
+
+/// Returns the text of an error with its causes. The text of reqwest's errors ends before the interesting
+/// part.
+pub fn causes(error: &dyn std::error::Error) -> String {
+    let causes = std::iter::successors(Some(error), |error| error.source());
+    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}

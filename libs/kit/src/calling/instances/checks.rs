@@ -1,0 +1,116 @@
+//! Asks the instances of a service whether they are ready, the same way for a fixed list and for DNS.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use http::Response;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::expected::{service_in, why_wrong};
+use super::instance::Known;
+use super::{Instance, Status};
+use crate::calling::outgoing::{NoResponse, Outgoing};
+use crate::input::without_password;
+use crate::serving::problem::Problem;
+use crate::serving::readiness::{CHECK_TIMEOUT, STOPPING};
+
+/// The pause between the checks of a serving instance.
+const PAUSE: Duration = Duration::from_secs(1);
+/// The pause for any other instance. It is short, because an experiment that follows a fault may need both
+/// instances.
+const PAUSE_WHILE_SICK: Duration = Duration::from_millis(200);
+/// Longer than an instance waits for its dependencies. So one whose database hangs is unready, and not
+/// silent.
+const TIMEOUT: Duration = CHECK_TIMEOUT.saturating_add(Duration::from_millis(500));
+
+/// Shorter than the checks of its callers wait for this instance itself.
+const REACH_WITHIN: Duration = Duration::from_secs(1);
+
+/// Runs until it is dropped. The sick instances have their own loop, so that they do not delay the checks of
+/// the others.
+pub(super) async fn run(known: watch::Receiver<Known>, http: reqwest::Client) {
+    let repeat = async |pause, is_serving| {
+        loop {
+            sleep(pause).await;
+            let all = known.borrow().instances.clone();
+            check_where(&all, &http, move |status| (status == Status::Serving) == is_serving).await;
+        }
+    };
+    tokio::join!(repeat(PAUSE, true), repeat(PAUSE_WHILE_SICK, false));
+}
+
+/// Checks the instances whose status is wanted, and ends the requests that wait for a lost one.
+pub(super) async fn check_where(
+    all: &[Arc<Instance>],
+    http: &reqwest::Client,
+    is_wanted: impl Fn(Status) -> bool,
+) {
+    let wanted: Vec<_> = all.iter().filter(|instance| is_wanted(instance.status())).collect();
+    join_all(wanted.iter().map(|instance| check(instance, http))).await;
+    report_wrong_urls(all);
+    // Without a better instance, waiting is still the best chance of a request.
+    if all.iter().any(|instance| instance.status() < Status::Unreachable) {
+        for instance in wanted.iter().filter(|instance| instance.is_lost()) {
+            instance.give_up_requests();
+        }
+    }
+}
+
+pub(super) async fn check(instance: &Instance, http: &reqwest::Client) {
+    let answer = instance.ask(http, &Outgoing::get("/readyz"), TIMEOUT).await;
+    instance.note_found(answer.as_ref().ok().and_then(service_in));
+    match answer {
+        Ok(response) => instance.change_health(|health| {
+            let (status, reason) = read(&response);
+            health.note_check(status, reason);
+            health.remarks = serde_json::from_slice(response.body()).unwrap_or_default();
+        }),
+        Err(error) => instance.change_health(|health| health.note_missed_check(&error)),
+    }
+}
+
+/// Finds out which program is at each URL. Unlike a check, it does not wait for the instances' own
+/// dependencies.
+pub(super) async fn identify(all: &[Arc<Instance>], http: &reqwest::Client) {
+    join_all(all.iter().map(async |instance| {
+        if let Ok(answer) = Outgoing::get("/healthz").send(http, instance.url(), REACH_WITHIN).await {
+            instance.note_found(service_in(&answer));
+        }
+    }))
+    .await;
+    report_wrong_urls(all);
+}
+
+fn report_wrong_urls(all: &[Arc<Instance>]) {
+    for instance in all {
+        instance.report(instance.why_wrong().as_deref());
+    }
+}
+
+/// Asks `/healthz`, which depends on no further service.
+pub(super) async fn reach(instance: &Instance, service: &str, http: &reqwest::Client) -> Result<(), String> {
+    let why = match Outgoing::get("/healthz").send(http, instance.url(), REACH_WITHIN).await {
+        Ok(response) => match why_wrong(service, service_in(&response).as_deref()) {
+            Some(why) => why,
+            None if response.status().is_success() => return Ok(()),
+            None => format!("it responded {}", response.status()),
+        },
+        Err(NoResponse::NotSent(why) | NoResponse::Lost(why)) => why,
+        Err(NoResponse::Timeout) => "it did not respond in time".to_owned(),
+    };
+    Err(format!("{}: {why}", without_password(instance.url())))
+}
+
+fn read(response: &Response<Bytes>) -> (Status, Option<String>) {
+    if response.status().is_success() {
+        return (Status::Serving, None);
+    }
+    let problem = Problem::decode(response.status(), response.headers(), response.body());
+    let reason = problem.detail.clone().filter(|detail| !detail.is_empty());
+    let reason = reason.unwrap_or_else(|| format!("it responded {}", response.status()));
+    let has_no_other_trouble = reason.strip_prefix("not ready: ") == Some(STOPPING);
+    (if has_no_other_trouble { Status::Stopping } else { Status::Unready }, Some(reason))
+}

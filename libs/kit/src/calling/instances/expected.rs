@@ -1,0 +1,54 @@
+//! The rule that calls a URL wrong: another of our services has named itself there.
+//!
+//! Our services name themselves at `/healthz` and `/readyz`, and when they refuse a request that is meant for
+//! another service. Any other answer proves nothing. It may come from a proxy in front of the right service,
+//! or from a user's own version of it.
+
+use bytes::Bytes;
+use http::Response;
+
+use crate::serving::identity::WRONG_SERVICE;
+use crate::serving::problem::Problem;
+use crate::serving::readiness::Remarks;
+use crate::serving::service::layers::SERVED_BY;
+
+/// Returns the name that one of our services has put into this answer.
+pub(super) fn service_in(response: &Response<Bytes>) -> Option<String> {
+    // Other programs have a field `service`, too.
+    let is_ours = response.headers().contains_key(SERVED_BY)
+        || Problem::decode(response.status(), response.headers(), response.body()).slug == WRONG_SERVICE;
+    if !is_ours {
+        return None;
+    }
+    serde_json::from_slice::<Remarks>(response.body()).ok()?.service
+}
+
+/// Returns why a URL for the `expected` service is wrong, if another one was found there.
+pub(super) fn why_wrong(expected: &str, found: Option<&str>) -> Option<String> {
+    let other = found.filter(|found| *found != expected)?;
+    Some(format!("it is {other}, so this URL is wrong"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_name_of_another_of_our_services_makes_a_url_wrong() {
+        for (status, header, body, is_wrong) in [
+            (200, "served-by", r#"{"service": "billing"}"#, false),
+            (200, "served-by", r#"{"service": "inventory"}"#, true),
+            (503, "served-by", r#"{"service": "inventory", "status": 503}"#, true),
+            (421, "served-by", r#"{"type": "/problems/unknown-host"}"#, false),
+            (200, "server", r#"{"status": "ok", "service": "gateway"}"#, false),
+            (200, "server", r#"{"status": "UP", "checks": []}"#, false),
+            (200, "server", "ok", false),
+            (403, "server", "<html>", false),
+            (502, "server", "Bad Gateway", false),
+        ] {
+            let answer = Response::builder().status(status).header(header, "a").body(Bytes::from(body));
+            let found = service_in(&answer.expect("a response"));
+            assert_eq!(why_wrong("billing", found.as_deref()).is_some(), is_wrong, "{status} {body}");
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! [`Health`]: what a caller knows about one instance, and the rules that change it. It reads no clock and
+//! sends nothing.
+//!
+//! A *check* is a `GET /readyz`. Any request can show that an instance is sick, but only a check shows that
+//! it is well again.
+
+use std::time::{Duration, Instant};
+
+use crate::calling::outgoing::NoResponse;
+use crate::serving::readiness::Remarks;
+
+/// Longer than [`DRAIN`](crate::serving::server::DRAIN), so an instance that has closed its port can still
+/// finish its requests.
+const LOST_AFTER: Duration = Duration::from_secs(5);
+/// One missed check proves little: the caller itself may have been paused.
+const LOST_AFTER_CHECKS: u32 = 2;
+
+/// Whether an instance should get requests, best first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Status {
+    /// It was ready at the last check. An instance of a fixed list begins with this status.
+    Serving,
+    /// It still serves requests, but has announced its stop.
+    Stopping,
+    /// It answers, but is not ready. For example, it has lost its database.
+    Unready,
+    /// It was found by DNS, and has not been ready yet.
+    Starting,
+    /// It has not accepted a connection, has closed that of a check, or is another service.
+    Unreachable,
+    /// It answers nothing, like a paused process. That is the worst, because a request learns it only by
+    /// waiting.
+    Silent,
+}
+
+/// The status of an instance, and the evidence for it.
+#[derive(Debug)]
+pub(super) struct Health {
+    pub(super) status: Status,
+    /// Why the instance is not serving.
+    pub(super) reason: Option<String>,
+    /// From the last check that was answered.
+    pub(super) remarks: Remarks,
+    /// When the last response came, to a check or to any other request.
+    answered_at: Instant,
+    /// Checks without a response since then.
+    missed_checks: u32,
+}
+
+impl Health {
+    pub(super) fn new(status: Status, now: Instant) -> Self {
+        Self { status, reason: None, remarks: Remarks::default(), answered_at: now, missed_checks: 0 }
+    }
+
+    /// Records a response to any request.
+    pub(super) fn note_response(&mut self, now: Instant) {
+        self.answered_at = now;
+        self.missed_checks = 0;
+    }
+
+    /// Records any request without a response.
+    pub(super) fn note_failure(&mut self, error: &NoResponse, sent_at: Instant) {
+        match error {
+            NoResponse::NotSent(why) => self.set(Status::Unreachable, why),
+            NoResponse::Timeout if self.answered_at <= sent_at => {
+                self.set(Status::Silent, "it did not respond in time");
+            }
+            // The trouble is with this one request, such as a slow card, a long queue for a lock, or a lost
+            // reply.
+            NoResponse::Timeout | NoResponse::Lost(_) => {}
+        }
+    }
+
+    /// Records what the response to a check says.
+    pub(super) fn note_check(&mut self, status: Status, reason: Option<String>) {
+        let is_still_starting = (self.status, status) == (Status::Starting, Status::Unready);
+        if !is_still_starting {
+            self.status = status;
+        }
+        self.reason = reason;
+    }
+
+    /// Records a check without a response, after [`Self::note_failure`].
+    pub(super) fn note_missed_check(&mut self, error: &NoResponse) {
+        self.missed_checks = self.missed_checks.saturating_add(1);
+        match error {
+            NoResponse::NotSent(why) | NoResponse::Lost(why) => self.set(Status::Unreachable, why),
+            NoResponse::Timeout => self.set(self.status.max(Status::Unready), "it did not respond in time"),
+        }
+    }
+
+    /// Whether the instance has answered nothing for so long that requests should stop waiting for it.
+    pub(super) fn is_lost(&self, now: Instant) -> bool {
+        self.missed_checks >= LOST_AFTER_CHECKS && now - self.answered_at >= LOST_AFTER
+    }
+
+    fn set(&mut self, status: Status, reason: &str) {
+        self.status = status;
+        self.reason = Some(reason.to_owned());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a serving instance, and a function from seconds to a time.
+    fn serving() -> (Health, impl Fn(u64) -> Instant) {
+        let start = Instant::now();
+        (Health::new(Status::Serving, start), move |seconds| start + Duration::from_secs(seconds))
+    }
+
+    #[test]
+    fn after_a_timeout_only_a_check_brings_an_instance_back() {
+        let (mut health, at) = serving();
+        health.note_failure(&NoResponse::Timeout, at(1));
+        health.note_response(at(7));
+        assert_eq!(health.status, Status::Silent);
+        health.note_check(Status::Serving, None);
+        assert_eq!((health.status, health.reason), (Status::Serving, None));
+    }
+
+    #[test]
+    fn a_slow_request_or_a_lost_reply_is_not_a_sick_instance() {
+        let (mut health, at) = serving();
+        health.note_response(at(2));
+        health.note_failure(&NoResponse::Timeout, at(1));
+        health.note_failure(&NoResponse::Lost("reset".into()), at(3));
+        assert_eq!(health.status, Status::Serving);
+    }
+
+    #[test]
+    fn an_instance_is_lost_after_two_checks_and_five_seconds_without_any_response() {
+        let (mut health, at) = serving();
+        health.note_missed_check(&NoResponse::Timeout);
+        assert!(!health.is_lost(at(60)), "the caller may have been paused");
+        health.note_missed_check(&NoResponse::NotSent("refused".into()));
+        assert!(!health.is_lost(at(4)), "it may be finishing its requests");
+        assert!(health.is_lost(at(5)));
+        health.note_response(at(6));
+        assert!(!health.is_lost(at(60)));
+    }
+}

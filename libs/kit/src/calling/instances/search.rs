@@ -1,0 +1,178 @@
+//! [`Search`]: keeps the list of the instances that are behind a DNS name.
+//!
+//! Three loops run side by side, so that a slow one does not delay the others. The first looks the name up.
+//! The second asks the addresses of the name for new instances. The third confirms that each known instance
+//! is still at its own address.
+//!
+//! Only the third loop removes instances. So a DNS answer that is old, or a DNS server that is down, loses
+//! none.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use tokio::time::{sleep, timeout};
+
+use super::checks;
+use super::instance::{Instance, Known};
+use super::name::{Name, NotFound};
+use crate::serving::identity::Identity;
+
+/// Instances of one service. Further ones get no requests.
+pub(super) const INSTANCES_MAX: usize = 32;
+/// How often each loop runs.
+const EVERY: Duration = Duration::from_secs(1);
+/// Connections in each round to an address that may be a load balancer. Each can lead to another instance.
+const SAMPLES: usize = 4;
+/// An instance is forgotten if it misses this many rounds in a row. They take longer than
+/// [`DRAIN`](crate::serving::server::DRAIN), so an instance that stops can finish its requests.
+pub(super) const MISSES_MAX: u32 = 6;
+
+/// The search for the instances of one service.
+pub(super) struct Search {
+    name: Name,
+    /// From the last lookup that has succeeded.
+    addresses: Mutex<Vec<SocketAddr>>,
+    addresses_changed: Notify,
+    known: watch::Sender<Known>,
+}
+
+impl Search {
+    pub(super) fn new(name: Name) -> Self {
+        Self {
+            name,
+            addresses: Mutex::default(),
+            addresses_changed: Notify::new(),
+            known: watch::Sender::default(),
+        }
+    }
+
+    pub(super) fn subscribe(&self) -> watch::Receiver<Known> {
+        self.known.subscribe()
+    }
+
+    /// Runs until it is dropped.
+    pub(super) async fn run(self) {
+        let look_up = async {
+            loop {
+                self.note_lookup(self.name.look_up().await);
+                sleep(EVERY).await;
+            }
+        };
+        let find = async {
+            loop {
+                _ = timeout(EVERY, self.addresses_changed.notified()).await;
+                self.find_new().await;
+            }
+        };
+        let confirm = async {
+            loop {
+                tokio::join!(self.confirm_known(), sleep(EVERY));
+            }
+        };
+        tokio::join!(look_up, find, confirm);
+    }
+
+    pub(super) fn note_lookup(&self, lookup: Result<Vec<SocketAddr>, String>) {
+        let mut found = match lookup {
+            Ok(found) => found,
+            Err(why) => return self.note_trouble(why),
+        };
+        found.sort();
+        // An instance can have one address for IPv4 and one for IPv6.
+        found.truncate(2 * INSTANCES_MAX);
+        let mut addresses = self.addresses.lock();
+        if *addresses != found {
+            *addresses = found;
+            self.addresses_changed.notify_one();
+        }
+    }
+
+    /// Asks each address of the name, except for those of known instances.
+    pub(super) async fn find_new(&self) {
+        let mut addresses = self.addresses.lock().clone();
+        addresses.retain(|address| !self.known.borrow().has(|known| known.address == *address));
+        let samples = addresses.repeat(SAMPLES);
+        let results = join_all(samples.into_iter().map(|address| self.find_at(address))).await;
+        if let Some(error) = results.into_iter().find_map(Result::err) {
+            self.note_trouble(error.to_string());
+        }
+    }
+
+    async fn find_at(&self, address: SocketAddr) -> Result<(), NotFound> {
+        let identity = self.name.ask(address).await?;
+        if self.known.borrow().has(|known| known.is_same_instance(&identity)) {
+            return Ok(());
+        }
+        // Requests will not pass the load balancer, so the instance's own address must work from here.
+        if identity.address != address {
+            self.name.confirm(&identity).await?;
+        }
+        if let Some(instance) = self.add(&identity) {
+            checks::check(&instance, &self.name.http).await;
+        }
+        Ok(())
+    }
+
+    /// Returns nothing if another sample has added the instance meanwhile, or if the list is full.
+    pub(super) fn add(&self, identity: &Identity) -> Option<Arc<Instance>> {
+        let service = self.name.service;
+        let address = identity.address;
+        if self.known.borrow().has(|known| known.is_same_instance(identity)) {
+            return None;
+        }
+        if self.known.borrow().instances.len() >= INSTANCES_MAX {
+            self.note_trouble(format!("only {INSTANCES_MAX} instances of a service get requests"));
+            return None;
+        }
+        tracing::info!(service, name = identity.instance, %address, "found an instance");
+        let instance = Arc::new(Instance::found(identity.clone()));
+        self.known.send_modify(|known| {
+            known.instances.push(instance.clone());
+            // The length puts inventory-9 before inventory-10.
+            known.instances.sort_by_key(|instance| instance.name().map(|name| (name.len(), name.to_owned())));
+        });
+        Some(instance)
+    }
+
+    /// Asks each known instance whether it is still there.
+    pub(super) async fn confirm_known(&self) {
+        let instances = self.known.borrow().instances.clone();
+        join_all(instances.iter().map(|instance| self.confirm(instance))).await;
+    }
+
+    async fn confirm(&self, instance: &Arc<Instance>) {
+        let Some(expected) = &instance.identity else { return };
+        match self.name.confirm(expected).await {
+            Ok(_) => instance.note_presence(),
+            Err(why @ NotFound::Foreign(..)) => self.forget(instance, &why),
+            Err(why @ NotFound::NoAnswer(..)) => {
+                if instance.note_miss() >= MISSES_MAX {
+                    self.forget(instance, &why);
+                }
+            }
+        }
+    }
+
+    fn forget(&self, instance: &Arc<Instance>, why: &NotFound) {
+        let name = instance.name().unwrap_or_default();
+        tracing::info!(service = self.name.service, name, %why, "an instance has gone");
+        self.known.send_modify(|known| {
+            known.instances.retain(|other| !Arc::ptr_eq(other, instance));
+            // If this was the last instance, an older trouble would be shown as the reason.
+            known.trouble = Some(why.to_string());
+        });
+        instance.forgotten.cancel();
+    }
+
+    /// Logs a trouble once, and not again in each round.
+    fn note_trouble(&self, why: String) {
+        if self.known.borrow().trouble.as_ref() != Some(&why) {
+            tracing::info!(service = self.name.service, why, "the search may miss an instance");
+            self.known.send_modify(|known| known.trouble = Some(why));
+        }
+    }
+}

@@ -1,0 +1,9 @@
+//! Calls other services: finds an instance, sends a request, and retries it.
+
+pub(crate) mod dns_lookups;
+pub(crate) mod http_client;
+pub mod instances;
+pub(crate) mod outgoing;
+pub mod peer;
+pub mod ready;
+pub(crate) mod retries;

@@ -1,0 +1,329 @@
+//! [`Peer`]: calls from one service to another.
+//!
+//! A call over a network has three outcomes, and to confuse two of them loses money: it was **done**, it was
+//! **not done**, or the outcome is **unknown** (a timeout, a reset, a 5xx). After an unknown outcome the
+//! caller sends *the same request* again; the other service recognizes it by the id that the caller chose.
+//!
+//! [`Problem::failure`] says which of these an error response means.
+//!
+//! A peer has several instances over one database. [`Instances`] knows which there are, and how healthy each
+//! is. The healthiest take turns, and one that refuses the connection is skipped.
+
+use std::collections::HashMap;
+use std::panic::Location;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderValue, Response};
+use parking_lot::Mutex;
+use reqwest::header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER};
+use reqwest::{Method, StatusCode};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+pub use crate::calling::http_client::{causes, http_client, http_client_builder};
+use crate::calling::instances::{Instances, is_dns_url};
+use crate::calling::outgoing::{NoResponse, Outgoing};
+use crate::calling::retries::Attempts;
+use crate::observing::traces;
+use crate::serving::problem::{Failure, Problem};
+
+/// When to retry, if no service has named a time.
+const RETRY_SOON: Duration = Duration::from_secs(1);
+
+/// Why a call did not succeed, by what the caller can do next.
+#[derive(Debug, Clone, thiserror::Error)]
+#[expect(missing_docs, reason = "the fields are the name of the peer and the reason")]
+pub enum CallError {
+    /// A 4xx: not done, and a retry would not change that.
+    #[error("{peer} refused: {problem}")]
+    Refused { peer: &'static str, problem: Problem },
+    /// 503 or 429 with `Retry-After`: not done, a retry may succeed.
+    #[error("{peer} is busy: {problem}")]
+    Busy { peer: &'static str, problem: Problem },
+    /// No instance accepted the connection: not done.
+    #[error("cannot reach {peer}: {reason}")]
+    Unreachable { peer: &'static str, reason: String },
+    /// Done or not done: send the same request again to find out.
+    #[error("the outcome at {peer} is unknown: {reason}")]
+    Unknown {
+        peer: &'static str,
+        reason: String,
+        /// The error that the other service has sent, if any.
+        answer: Option<Problem>,
+    },
+}
+
+impl CallError {
+    /// Returns the problem that the other service sent, if nothing was done.
+    pub fn problem(&self) -> Option<&Problem> {
+        match self {
+            Self::Refused { problem, .. } | Self::Busy { problem, .. } => Some(problem),
+            Self::Unreachable { .. } | Self::Unknown { .. } => None,
+        }
+    }
+
+    /// Returns the slug of the problem, or "".
+    pub fn slug(&self) -> &str {
+        self.problem().map_or("", |problem| problem.slug.as_ref())
+    }
+}
+
+/// Passes the problem of the other service on. Without one, the response is a 503.
+impl From<CallError> for Problem {
+    fn from(error: CallError) -> Self {
+        let text = error.to_string();
+        match error {
+            CallError::Refused { problem, .. } | CallError::Busy { problem, .. } => problem,
+            CallError::Unreachable { peer, .. } => {
+                Self::busy(format!("{peer}-unavailable"), RETRY_SOON).detail(text)
+            }
+            CallError::Unknown { .. } => Self::outcome_unknown().detail(text),
+        }
+    }
+}
+
+/// Another service. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Peer {
+    inner: Arc<Inner>,
+}
+
+#[derive(Debug)]
+struct Inner {
+    name: &'static str,
+    instances: Instances,
+    has_checks: bool,
+    /// Each kind of call has its own counter. With a shared one, two kinds that alternate would each reach
+    /// only every second instance.
+    turns: Mutex<HashMap<Kind, usize>>,
+    http: reqwest::Client,
+    timeout: Duration,
+}
+
+/// A kind of call is the place in the code that prepares it. The path would not do, because it contains ids.
+type Kind = &'static Location<'static>;
+
+impl Inner {
+    fn next_turn(&self, kind: Kind) -> usize {
+        let mut turns = self.turns.lock();
+        // A random start, so that callers do not all begin with the same instance.
+        let turn = turns.entry(kind).or_insert_with(|| rand::random::<u16>().into());
+        *turn = turn.wrapping_add(1);
+        *turn
+    }
+
+    fn keep_checked(&self) {
+        if self.has_checks {
+            self.instances.keep_checked(&self.http);
+        }
+    }
+}
+
+/// A successful response.
+#[derive(Debug, Clone)]
+pub struct Answer<T> {
+    /// The status, a 2xx.
+    pub status: StatusCode,
+    /// The parsed body. An empty body reads as JSON `null`, so `()` and `Option<_>` fit.
+    pub body: T,
+}
+
+impl Peer {
+    /// A peer with these instances, or with those behind one `dns+http://` URL. `timeout` limits each attempt
+    /// of a call, unless the call has its own.
+    ///
+    /// The instances are checked in the background. A list of one is not, because there is nothing to choose.
+    pub fn new(
+        http: &reqwest::Client,
+        name: &'static str,
+        base_urls: &[String],
+        timeout: Duration,
+    ) -> anyhow::Result<Self> {
+        let has_choice = base_urls.len() > 1 || base_urls.iter().any(|url| is_dns_url(url));
+        Self::build(http, name, base_urls, timeout, has_choice)
+    }
+
+    /// Like [`Self::new`], for a caller that runs [`Instances::check`] at its own intervals.
+    pub fn checked_by_caller(
+        http: &reqwest::Client,
+        name: &'static str,
+        base_urls: &[String],
+        timeout: Duration,
+    ) -> anyhow::Result<Self> {
+        Self::build(http, name, base_urls, timeout, false)
+    }
+
+    fn build(
+        http: &reqwest::Client,
+        name: &'static str,
+        base_urls: &[String],
+        timeout: Duration,
+        has_checks: bool,
+    ) -> anyhow::Result<Self> {
+        let instances = Instances::new(name, base_urls)?;
+        let inner =
+            Inner { name, instances, has_checks, turns: Mutex::default(), http: http.clone(), timeout };
+        inner.keep_checked();
+        Ok(Self { inner: Arc::new(inner) })
+    }
+
+    /// Sends work only to instances of the [`HttpService`](crate::HttpService) with this name. A URL that
+    /// leads to another of our services is skipped, and reported in the log and at `/readyz`.
+    #[must_use]
+    pub fn only_to(self, service: &'static str) -> Self {
+        self.inner.instances.expect(service);
+        self
+    }
+
+    /// The base URLs as they were configured, without a slash at the end.
+    pub fn base_urls(&self) -> &[String] {
+        self.inner.instances.configured_urls()
+    }
+
+    /// The instances that get the calls.
+    pub fn instances(&self) -> &Instances {
+        &self.inner.instances
+    }
+
+    /// Checks that an instance of this service answers, ready or not. The error begins with the name of the
+    /// service.
+    pub(crate) async fn reach(&self) -> Result<(), String> {
+        let Inner { name, instances, http, .. } = &*self.inner;
+        instances.reach(name, http).await.map_err(|why| format!("{name} ({why})"))
+    }
+
+    /// Prepares a `GET` request.
+    #[track_caller]
+    pub fn get(&self, path: impl Into<String>) -> Call<'_> {
+        self.call(Method::GET, path)
+    }
+
+    /// Prepares a `PUT` request.
+    #[track_caller]
+    pub fn put(&self, path: impl Into<String>) -> Call<'_> {
+        self.call(Method::PUT, path)
+    }
+
+    /// Prepares a `POST` request.
+    #[track_caller]
+    pub fn post(&self, path: impl Into<String>) -> Call<'_> {
+        self.call(Method::POST, path)
+    }
+
+    /// Prepares a `DELETE` request.
+    #[track_caller]
+    pub fn delete(&self, path: impl Into<String>) -> Call<'_> {
+        self.call(Method::DELETE, path)
+    }
+
+    #[track_caller]
+    fn call(&self, method: Method, path: impl Into<String>) -> Call<'_> {
+        let request = Outgoing::new(method, path);
+        Call { peer: &self.inner, kind: Location::caller(), request, timeout: self.inner.timeout }
+    }
+}
+
+/// A call in preparation.
+#[derive(Debug, Clone)]
+#[must_use = "nothing is sent until `.send()`"]
+pub struct Call<'p> {
+    peer: &'p Inner,
+    kind: Kind,
+    request: Outgoing,
+    timeout: Duration,
+}
+
+impl Call<'_> {
+    /// Sends this as the JSON body.
+    pub fn json(mut self, body: &impl Serialize) -> Self {
+        self.request.body = serde_json::to_vec(body).expect("plain data with string keys").into();
+        self.request.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        self
+    }
+
+    /// Sends the context of the request that causes this call, as headers.
+    pub fn context(mut self, context: impl Into<HeaderMap>) -> Self {
+        self.request.headers.extend(context.into());
+        self
+    }
+
+    /// Limits each attempt.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    /// Sends the request once. Skips instances that refuse the connection.
+    pub async fn send<T: DeserializeOwned>(&self) -> Result<Answer<T>, CallError> {
+        let Inner { name: peer, instances, http, .. } = self.peer;
+        // The peer may have been made outside of a runtime.
+        self.peer.keep_checked();
+        instances.wait_for_search().await;
+        instances.identify_once(http).await;
+        let mut request = self.request.clone();
+        let mut refused = String::new();
+        traces::send(&mut request.headers);
+        for instance in instances.in_turn(self.peer.next_turn(self.kind)) {
+            match instance.send(http, &request, self.timeout).await {
+                Ok(response) => return classify(peer, &response),
+                Err(NoResponse::NotSent(why)) => refused = why,
+                Err(error) => {
+                    return Err(CallError::Unknown { peer, reason: error.to_string(), answer: None });
+                }
+            }
+        }
+        Err(CallError::Unreachable { peer, reason: instances.why_none().unwrap_or(refused) })
+    }
+
+    /// Sends the request until there is an answer, for at most `limit`. Only for requests that may be
+    /// repeated.
+    ///
+    /// After a try with an unknown outcome, only a decision of the service about this request ends the doubt.
+    /// A later try that was not executed says nothing about the earlier one.
+    pub async fn retry_for<T: DeserializeOwned>(&self, limit: Duration) -> Result<Answer<T>, CallError> {
+        let mut attempts = Attempts::within(limit);
+        let mut doubt = None;
+        loop {
+            let error = match self.send().await {
+                result @ (Ok(_) | Err(CallError::Refused { .. })) => return result,
+                Err(error @ CallError::Unknown { .. }) => doubt.insert(error).clone(),
+                Err(error) => error,
+            };
+            if !attempts.again().await {
+                return Err(doubt.unwrap_or(error));
+            }
+        }
+    }
+}
+
+fn classify<T: DeserializeOwned>(
+    peer: &'static str,
+    response: &Response<Bytes>,
+) -> Result<Answer<T>, CallError> {
+    let status = response.status();
+    let headers = response.headers();
+    let body = response.body().as_ref();
+    if status.is_success() {
+        let text: &[u8] = if body.is_empty() { b"null" } else { body };
+        // A body that cannot be read leaves open what exactly was done.
+        return serde_json::from_slice(text).map(|body| Answer { status, body }).map_err(|error| {
+            CallError::Unknown {
+                peer,
+                reason: format!("{status} with an unreadable body: {error}"),
+                answer: None,
+            }
+        });
+    }
+    let mut problem = Problem::decode(status, headers, body);
+    // A proxy may send a date in place of seconds.
+    if headers.contains_key(RETRY_AFTER) && problem.retry_after.is_none() {
+        problem = problem.retry_after(RETRY_SOON);
+    }
+    Err(match problem.failure() {
+        Failure::Refused => CallError::Refused { peer, problem },
+        Failure::Later(_) | Failure::Permanent(_) => CallError::Busy { peer, problem },
+        Failure::Unknown => CallError::Unknown { peer, reason: problem.to_string(), answer: Some(problem) },
+    })
+}

@@ -1,0 +1,220 @@
+//! Breakpoints: places at which one chosen request waits until it is released, as in a debugger.
+//!
+//! A controller sends its [`Orders`] under a name to every instance (`PUT /v1/breakpoints/{name}`), and then
+//! a request with the header `Breakpoints: <name>`. The request waits at a breakpoint for as long as the
+//! orders list it. The response to the orders says what the waiting request has seen, and since when it
+//! waits. Each [fault point](crate::experiments::faults) is a breakpoint, too. The tests use those.
+//!
+//! Orders describe a state, so they can be sent twice. They are valid for [`LEASE`]: a controller that
+//! crashes leaves no request waiting. Like all [faults](crate::experiments::faults), breakpoints exist only
+//! in a process with `--enable-faults`.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
+
+use crate::serving::problem::Problem;
+
+/// The header that names the orders for a request.
+pub const BREAKPOINTS: &str = "breakpoints";
+/// How long orders are valid if they are not sent again.
+pub const LEASE: Duration = Duration::from_secs(15);
+/// Names with valid orders in one process.
+const NAMES_MAX: usize = 256;
+
+/// What a controlled request shall do. The default releases it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Orders {
+    /// The breakpoints at which the request waits.
+    pub wait_at: Vec<String>,
+    /// Whether a waiting request also stops the keep-alive of its lock.
+    pub pause: bool,
+    /// The fault point at which one reply is lost.
+    pub drop_reply_at: Option<String>,
+}
+
+#[derive(Debug)]
+struct State {
+    orders: Orders,
+    valid_until: Instant,
+    /// The last breakpoint at which the request has waited, what it had seen, and when.
+    reached: Option<(&'static str, Value, Instant)>,
+    has_dropped_reply: bool,
+}
+
+impl State {
+    fn is_valid(&self) -> bool {
+        Instant::now() < self.valid_until
+    }
+
+    fn waits_at(&self, breakpoint: &str) -> bool {
+        self.is_valid() && self.orders.wait_at.iter().any(|name| name == breakpoint)
+    }
+}
+
+/// The orders of one process, by name. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Breakpoints(Arc<Mutex<HashMap<String, watch::Sender<State>>>>);
+
+impl Breakpoints {
+    /// Replaces the orders of a name. Returns what its request has seen, if the request still waits. An
+    /// object also gets the member `waited_us`, with which a controller can put the steps of several
+    /// processes in order without their clocks, and the member `waiting`, which counts the requests that wait
+    /// under this name.
+    pub(crate) fn order(&self, name: String, orders: Orders) -> Result<Option<Value>, Problem> {
+        let mut names = self.names();
+        let valid_until = Instant::now() + LEASE;
+        names.retain(|_, state| state.borrow().is_valid());
+        if let Some(state) = names.get(&name) {
+            state.send_modify(|state| (state.orders, state.valid_until) = (orders, valid_until));
+            let waiting = state.receiver_count();
+            let state = state.borrow();
+            let reached = state.reached.clone().filter(|(at, ..)| state.waits_at(at));
+            return Ok(reached.map(|(_, mut seen, since)| {
+                if let Some(members) = seen.as_object_mut() {
+                    members.insert("waited_us".to_owned(), (since.elapsed().as_micros() as u64).into());
+                    members.insert("waiting".to_owned(), waiting.into());
+                }
+                seen
+            }));
+        }
+        if names.len() >= NAMES_MAX {
+            let detail = format!("at most {NAMES_MAX} requests can have breakpoints");
+            return Err(Problem::busy("overloaded", LEASE).detail(detail));
+        }
+        let state = State { orders, valid_until, reached: None, has_dropped_reply: false };
+        names.insert(name, watch::Sender::new(state));
+        Ok(None)
+    }
+
+    /// Whether valid orders make a request wait.
+    pub(crate) fn any(&self) -> bool {
+        self.names()
+            .values()
+            .map(watch::Sender::borrow)
+            .any(|state| state.is_valid() && !state.orders.wait_at.is_empty())
+    }
+
+    pub(crate) fn find(&self, name: String) -> Controlled {
+        Controlled { state: self.names().get(&name).cloned(), name }
+    }
+
+    fn names(&self) -> MutexGuard<'_, HashMap<String, watch::Sender<State>>> {
+        self.0.lock()
+    }
+}
+
+/// A request with the header [`BREAKPOINTS`].
+#[derive(Debug, Clone)]
+pub struct Controlled {
+    /// The value of the header, for calls to other services.
+    pub name: String,
+    /// `None` if this process has no orders of that name.
+    state: Option<watch::Sender<State>>,
+}
+
+impl Controlled {
+    /// Waits while the orders list this breakpoint. `pause` stops the keep-alive of the lock until its result
+    /// is dropped.
+    pub async fn wait_at<P>(
+        &self,
+        breakpoint: &'static str,
+        seen: impl Serialize,
+        mut pause: impl FnMut() -> P,
+    ) {
+        let Some(state) = self.state.as_ref().filter(|state| state.borrow().waits_at(breakpoint)) else {
+            return;
+        };
+        let seen = serde_json::to_value(seen).expect("plain data with string keys");
+        state.send_modify(|state| state.reached = Some((breakpoint, seen, Instant::now())));
+        let mut changes = state.subscribe();
+        let mut paused = None;
+        loop {
+            let valid_until = {
+                let state = changes.borrow_and_update();
+                if !state.waits_at(breakpoint) {
+                    return;
+                }
+                if !state.orders.pause {
+                    paused = None;
+                } else if paused.is_none() {
+                    paused = Some(pause());
+                }
+                state.valid_until
+            };
+            _ = timeout_at(valid_until, changes.changed()).await;
+        }
+    }
+
+    /// Whether the reply is lost at this fault point. Only the first one is, so that the retry gets its
+    /// answer.
+    pub(crate) fn drops_reply_at(&self, point: &str) -> bool {
+        let Some(state) = &self.state else { return false };
+        state.send_if_modified(|state| {
+            let drops = state.orders.drop_reply_at.as_deref() == Some(point) && !state.has_dropped_reply;
+            if drops {
+                state.has_dropped_reply = true;
+            }
+            drops
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    fn order(breakpoints: &Breakpoints, wait_at: &str, pause: bool) -> Option<Value> {
+        let orders = Orders { wait_at: vec![wait_at.to_owned()], pause, drop_reply_at: None };
+        breakpoints.order("ana".to_owned(), orders).expect("the only name")
+    }
+
+    #[tokio::test]
+    async fn only_the_named_request_waits_and_it_pauses_only_while_the_orders_say_so() {
+        let (breakpoints, pauses) = (Breakpoints::default(), Arc::new(()));
+        assert_eq!(order(&breakpoints, "read", false), None);
+        let [ana, ben] = ["ana", "ben"].map(|name| breakpoints.find(name.to_owned()));
+        assert!(ben.wait_at("read", 1, || ()).now_or_never().is_some());
+        assert!(ana.wait_at("lock", 1, || ()).now_or_never().is_some());
+
+        let mut waiting = pin!(ana.wait_at("read", 7, || pauses.clone()));
+        assert!(waiting.as_mut().now_or_never().is_none());
+        for pause in [false, true, true, false] {
+            assert_eq!(order(&breakpoints, "read", pause), Some(7.into()));
+            assert!(waiting.as_mut().now_or_never().is_none());
+            assert_eq!(Arc::strong_count(&pauses), 1 + usize::from(pause));
+        }
+        assert_eq!(order(&breakpoints, "write", false), None);
+        assert!(waiting.now_or_never().is_some());
+    }
+
+    #[tokio::test]
+    async fn a_request_continues_when_its_orders_are_not_renewed() {
+        let breakpoints = Breakpoints::default();
+        order(&breakpoints, "read", false);
+        let soon = Instant::now() + Duration::from_millis(50);
+        breakpoints.names()["ana"].send_modify(|state| state.valid_until = soon);
+        let ana = breakpoints.find("ana".to_owned());
+        timeout_at(soon + LEASE, ana.wait_at("read", 1, || ())).await.expect("it continues");
+        assert!(Instant::now() >= soon);
+    }
+
+    #[test]
+    fn the_number_of_names_is_limited() {
+        let breakpoints = Breakpoints::default();
+        let accepted =
+            (0..=NAMES_MAX).filter(|n| breakpoints.order(n.to_string(), Orders::default()).is_ok());
+        assert_eq!(accepted.count(), NAMES_MAX);
+    }
+}

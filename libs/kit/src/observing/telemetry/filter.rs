@@ -1,0 +1,85 @@
+//! Reads `RUST_LOG`, which says what is logged.
+//!
+//! The value is a list. An entry is a general level (`info`), or a module with its own level (`guard=debug`).
+//! Many programs read this variable, so a shell may have it for another one. That must not hide our warnings:
+//! only a general level replaces the program's default, and a value that cannot be used is reported.
+
+use tracing_subscriber::filter::{LevelFilter, Targets};
+
+const LEVELS: &str = "off, error, warn, info, debug and trace";
+
+/// What is logged, and the warning about a value that does not do what its author has probably meant.
+pub(super) struct Chosen {
+    pub(super) filter: Targets,
+    pub(super) warning: Option<String>,
+}
+
+pub(super) fn choose(value: &str, default: &str) -> Chosen {
+    let default: Targets = default.parse().expect("the default filters can be read");
+    // The library would read an empty entry, as in `warn,`, as the level `error`.
+    let entries: Vec<_> = value.split(',').map(str::trim).filter(|entry| !entry.is_empty()).collect();
+    if entries.is_empty() {
+        return Chosen { filter: default, warning: None };
+    }
+    let is_complete = entries.iter().all(|entry| !entry.split('=').any(str::is_empty));
+    let named = match entries.join(",").parse::<Targets>() {
+        Ok(named) if is_complete => named,
+        _ => {
+            let warning = format!(
+                "RUST_LOG is ignored: it must be a list such as `warn,guard=debug`. The levels are {LEVELS}"
+            );
+            return Chosen { filter: default, warning: Some(warning) };
+        }
+    };
+    if named.default_level().is_some() {
+        return Chosen { filter: named, warning: None };
+    }
+    // A word that is not a level, such as `warning`, counts as a module that logs everything.
+    let word = entries.iter().find(|entry| !entry.contains('='));
+    let warning = word.map(|word| {
+        format!("RUST_LOG has {word:?}, which is read as the name of a module. The levels are {LEVELS}")
+    });
+    // The most specific entry wins, so the default must not keep one for a part of a named module.
+    let others = default.iter().filter(|(module, _)| !named.iter().any(|(name, _)| module.starts_with(name)));
+    let general = default.default_level().unwrap_or(LevelFilter::OFF);
+    Chosen { filter: named.clone().with_targets(others).with_default(general), warning }
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing::Level;
+
+    use super::*;
+    use crate::observing::telemetry::{DEFAULT_FILTER, QUIET_FILTER};
+
+    #[test]
+    fn only_a_general_level_hides_the_warnings() {
+        for (value, warns, is_reported) in [
+            ("", true, false),
+            ("warn,", true, false),
+            (" WARN , guard=debug", true, false),
+            ("my_blog=debug,tower_http=trace", true, false),
+            ("warning", true, true),
+            ("my_blog", true, true),
+            ("guard=loud", true, true),
+            ("info,=", true, true),
+            ("inventory=", true, true),
+            ("error", false, false),
+            ("off,boxoffice=warn", false, false),
+        ] {
+            for default in [DEFAULT_FILTER, QUIET_FILTER] {
+                let Chosen { filter, warning } = choose(value, default);
+                assert_eq!(filter.would_enable("inventory", &Level::WARN), warns, "{value}");
+                assert_eq!(warning.is_some(), is_reported, "{value}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_named_module_gets_its_level_and_the_others_keep_theirs() {
+        let filter = choose("goose=info", QUIET_FILTER).filter;
+        assert!(filter.would_enable("goose::goose", &Level::INFO));
+        assert!(!filter.would_enable("inventory", &Level::INFO));
+        assert!(!filter.would_enable("openraft::core", &Level::WARN));
+    }
+}

@@ -1,0 +1,146 @@
+//! Writes logs to stderr: as text on a terminal, as JSON lines otherwise. stdout has only the program's own
+//! output, such as `ready http://…`. [`kit_output`] keeps a closed or stalled log from affecting the program.
+
+mod filter;
+
+use tracing::{Level, Subscriber};
+use tracing_subscriber::{
+    Layer, fmt, layer::SubscriberExt as _, registry::LookupSpan, util::SubscriberInitExt as _,
+};
+
+use crate::{LogFormat, TelemetryArgs, input::with_scheme, observing::traces};
+
+/// What a service logs without `RUST_LOG`. openraft warns thirty times per second that a member is down; the
+/// lock node logs that once, so openraft's own messages are left out. So are those about refused and
+/// abandoned requests, whose callers get an answer. At `info`, raft_log writes a line for each flush.
+pub const DEFAULT_FILTER: &str = "info,openraft=warn,openraft::core=error,openraft::replication=error,\
+    openraft::engine::handler::replication_handler=error,openraft::raft::api::management=off,\
+    openraft::raft::responder=error,chunked_wal=warn,raft_log=warn,sqlx=warn,hyper=warn";
+/// What a program logs that people run on a terminal. goose warns of each request without a response, and its
+/// main module of each missed threshold. The result of the load test names both.
+pub const QUIET_FILTER: &str = "warn,openraft=off,goose=off,goose::=warn,goose::goose=error";
+
+/// The target of the spans that say which request or purchase a line is about. No filter hides them, because
+/// a warning needs them most. Create them at the level `error`, and with few fields.
+pub const CONTEXT: &str = "last_ticket::context";
+
+/// Starts logging for a service, and the export of [`traces`]. Does nothing if logging was started before.
+pub fn init(args: &TelemetryArgs) {
+    init_with(args, DEFAULT_FILTER);
+}
+
+/// The same for a program that people run on a terminal.
+pub fn init_quiet(args: &TelemetryArgs) {
+    init_with(args, QUIET_FILTER);
+}
+
+/// The same for a program that logs only what `RUST_LOG` names.
+pub fn init_silent(args: &TelemetryArgs) {
+    init_with(args, "off");
+}
+
+fn init_with(args: &TelemetryArgs, default_filter: &str) {
+    let value = std::env::var_os("RUST_LOG").unwrap_or_default();
+    let filter::Chosen { filter, warning } = filter::choose(&value.to_string_lossy(), default_filter);
+    let filter = filter.with_target(CONTEXT, Level::ERROR);
+    let registry = tracing_subscriber::registry();
+    let result = match traces_url(&args.otlp_endpoint, |name| std::env::var(name).unwrap_or_default()) {
+        None => registry.with(filter).with(logs(args.log_format)).try_init(),
+        // Each with its own filter: the export needs spans that are not in the logs.
+        Some(url) => {
+            registry.with(logs(args.log_format).with_filter(filter)).with(traces::layer(url)).try_init()
+        }
+    };
+    if result.is_err() {
+        tracing::debug!("logging was started before");
+    } else if let Some(warning) = warning {
+        tracing::warn!("{warning}");
+    }
+}
+
+/// Returns where traces are sent, by the flag and by the variables that OpenTelemetry defines.
+fn traces_url(collector: &str, variable: impl Fn(&str) -> String) -> Option<String> {
+    let exporters = variable("OTEL_TRACES_EXPORTER").to_lowercase();
+    let is_off = variable("OTEL_SDK_DISABLED").trim().eq_ignore_ascii_case("true")
+        || !exporters.split(',').any(|exporter| matches!(exporter.trim(), "" | "otlp"));
+    match (variable("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT").trim(), collector.trim()) {
+        _ if is_off => None,
+        ("", "") => None,
+        ("", collector) => Some(with_scheme("http", collector.trim_end_matches('/')) + "/v1/traces"),
+        (whole_url, _) => Some(with_scheme("http", whole_url)),
+    }
+}
+
+fn logs<S>(format: LogFormat) -> Box<dyn Layer<S> + Send + Sync>
+where
+    S: Subscriber + for<'span> LookupSpan<'span>,
+{
+    let is_terminal = kit_output::stderr().is_terminal();
+    if format == LogFormat::Human || format == LogFormat::Auto && is_terminal {
+        let has_colors = is_terminal && allows_colors(|name| std::env::var(name).unwrap_or_default());
+        fmt::layer().with_writer(kit_output::stderr).with_ansi(has_colors).with_target(false).boxed()
+    } else {
+        kit_output::report_drops_as_json();
+        fmt::layer().json().flatten_event(true).with_writer(kit_output::stderr).boxed()
+    }
+}
+
+/// Follows <https://no-color.org>, and the name of a terminal that has no escape sequences.
+fn allows_colors(variable: impl Fn(&str) -> String) -> bool {
+    variable("NO_COLOR").is_empty() && variable("TERM") != "dumb"
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing_subscriber::filter::Targets;
+
+    use super::*;
+
+    #[test]
+    fn a_terminal_gets_colors_unless_a_variable_forbids_them() {
+        for (name, value, has_colors) in [
+            ("TERM", "xterm", true),
+            ("NO_COLOR", "", true),
+            ("NO_COLOR", "1", false),
+            ("TERM", "dumb", false),
+        ] {
+            let variable = |asked: &str| if asked == name { value.to_owned() } else { String::new() };
+            assert_eq!(allows_colors(variable), has_colors, "{name}={value}");
+        }
+    }
+
+    #[test]
+    fn the_variables_of_opentelemetry_decide_where_traces_go() {
+        for (name, value, url) in [
+            ("OTEL_TRACES_EXPORTER", "otlp", Some("http://localhost:4318/v1/traces")),
+            ("OTEL_TRACES_EXPORTER", "none", None),
+            ("OTEL_SDK_DISABLED", "TRUE", None),
+            (
+                "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT",
+                "http://localhost:1/spans",
+                Some("http://localhost:1/spans"),
+            ),
+        ] {
+            let variable = |asked: &str| if asked == name { value.to_owned() } else { String::new() };
+            assert_eq!(traces_url("localhost:4318/", variable).as_deref(), url, "{name}={value}");
+        }
+    }
+
+    #[test]
+    fn a_service_logs_no_line_for_a_flush_of_the_raft_log() {
+        let filter: Targets = DEFAULT_FILTER.parse().expect("it can be read");
+        for target in
+            ["raft_log::raft_log::state_machine::payload_cache", "chunked_wal::wal", "openraft::engine"]
+        {
+            assert!(!filter.would_enable(target, &tracing::Level::INFO), "{target}");
+        }
+        assert!(filter.would_enable("lock_node", &tracing::Level::INFO));
+    }
+
+    #[test]
+    fn the_filters_can_be_read() {
+        for filter in [DEFAULT_FILTER, QUIET_FILTER] {
+            assert!(filter.parse::<Targets>().is_ok(), "{filter}");
+        }
+    }
+}

@@ -1,0 +1,291 @@
+//! Exports spans as OpenTelemetry traces, if a collector is configured. Otherwise nothing here does any work.
+//!
+//! Each request is a span, and its parent is the span of the caller: [`HttpService`](crate::HttpService)
+//! reads the header `traceparent`, and [`Peer`](crate::Peer) sends it. Work that is caused in another way
+//! joins its trace with [`join`].
+//!
+//! OpenTelemetry expects one service per process, but ours may run several. So [`join`] puts the service's
+//! name into the span's context. The sampler, which sees each new span, copies the name into an attribute.
+//! The exporter groups the spans by that attribute, and sends each group under its service's name.
+//!
+//! A slow collector delays no request: spans wait in a queue of 2048, and further ones are dropped.
+
+mod cause;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use axum::http::{HeaderMap, HeaderValue};
+use opentelemetry::propagation::TextMapPropagator as _;
+use opentelemetry::trace::{
+    Link, SpanKind, Status, TraceContextExt as _, TraceId, TraceState, TracerProvider as _,
+};
+use opentelemetry::{Context, KeyValue};
+use opentelemetry_otlp::{Protocol, WithExportConfig as _, WithHttpConfig as _};
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::error::OTelSdkResult;
+use opentelemetry_sdk::propagation::TraceContextPropagator;
+use opentelemetry_sdk::trace::{
+    Config, SamplingDecision, SamplingResult, SdkTracerProvider, ShouldSample, SpanData, SpanExporter,
+};
+use tokio::runtime::Handle;
+use tokio::time::timeout;
+use tracing::{Span, Subscriber};
+use tracing_opentelemetry::OpenTelemetrySpanExt as _;
+use tracing_subscriber::{Layer, filter::Targets, registry::LookupSpan};
+
+use crate::calling::http_client::http_client;
+use crate::input::without_password;
+
+/// The header of W3C Trace Context.
+pub const TRACEPARENT: &str = "traceparent";
+
+/// The spans that are exported, with the log messages inside of them. The spans at `debug` are parts of a
+/// request, which the logs leave out.
+const EXPORTED: &str = "info,openraft=off,guard=debug,inventory=debug,lock_node::service=debug";
+/// How long the collector may take to accept some spans.
+const EXPORT_MAX: Duration = Duration::from_secs(5);
+/// How long the end of the program may be delayed.
+const FLUSH_MAX: Duration = Duration::from_secs(2);
+const SERVICE_NAME: &str = "service.name";
+
+static PROVIDER: OnceLock<SdkTracerProvider> = OnceLock::new();
+
+/// Starts the exporter in the current runtime.
+pub(crate) fn layer<S>(url: String) -> impl Layer<S> + use<S>
+where
+    S: Subscriber + for<'span> LookupSpan<'span>,
+{
+    let exporter =
+        Exporter { url, http: http_client(), runtime: Handle::current(), is_failing: AtomicBool::new(false) };
+    // The default configuration has read OTEL_TRACES_SAMPLER and its argument.
+    let sampler = Sampler(Config::default().sampler);
+    let provider = SdkTracerProvider::builder().with_sampler(sampler).with_batch_exporter(exporter).build();
+    let tracer = PROVIDER.get_or_init(|| provider).tracer("service-kit");
+    tracing_opentelemetry::layer()
+        .with_tracer(tracer)
+        .with_context_activation(false)
+        .with_location(false)
+        .with_target(false)
+        .with_threads(false)
+        .with_tracked_inactivity(false)
+        .with_filter(EXPORTED.parse::<Targets>().expect("the filter can be read"))
+}
+
+/// Exports the last spans, for at most two seconds. Call it when the services have stopped, outside of the
+/// runtime.
+pub fn flush() {
+    if let Some(provider) = PROVIDER.get()
+        && let Err(error) = provider.shutdown_with_timeout(FLUSH_MAX)
+    {
+        tracing::debug!(%error, "the last spans were not exported");
+    }
+}
+
+/// Makes `span` a part of `service` and of the trace in `traceparent` (W3C Trace Context). Call it before the
+/// span is entered.
+pub fn join(span: &Span, service: &'static str, traceparent: Option<&str>) {
+    if PROVIDER.get().is_none() {
+        return;
+    }
+    let caller = traceparent.map(|value| (TRACEPARENT.to_owned(), value.to_owned()));
+    let headers = HashMap::<_, _>::from_iter(caller);
+    let context = TraceContextPropagator::new().extract_with_context(&Context::new(), &headers);
+    // It fails if the span is not exported.
+    let _ = span.set_parent(context.with_value(Service(service)));
+}
+
+/// Returns the `traceparent` of a call that the current span makes, if traces are exported.
+pub fn traceparent() -> Option<String> {
+    PROVIDER.get()?;
+    let context = Span::current().context();
+    let span = context.span();
+    let id = span.span_context();
+    id.is_valid().then(|| format!("00-{}-{}-{:02x}", id.trace_id(), id.span_id(), id.trace_flags()))
+}
+
+/// Creates the `traceparent` of a new trace.
+pub fn new_traceparent() -> String {
+    // `| 1`: an id of zeros would be invalid.
+    format!("00-{:032x}-{:016x}-01", rand::random::<u128>() | 1, rand::random::<u64>() | 1)
+}
+
+/// Returns the trace id in a `traceparent`, if that is valid: `00-<32 hex>-<16 hex>-<2 hex>` in lower case,
+/// with ids that are not all zero.
+pub fn trace_id(traceparent: &str) -> Option<&str> {
+    let mut parts = traceparent.split('-');
+    let mut hex = |len: usize| {
+        let is_hex = |part: &str| part.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+        parts.next().filter(|part| part.len() == len && is_hex(part))
+    };
+    let version = hex(2)?;
+    let trace = hex(32)?;
+    let span = hex(16)?;
+    let _flags = hex(2)?;
+    let is_set = |id: &str| id.bytes().any(|byte| byte != b'0');
+    (parts.next().is_none() && version != "ff" && is_set(trace) && is_set(span)).then_some(trace)
+}
+
+pub(crate) fn trace_id_in(headers: &HeaderMap) -> Option<&str> {
+    trace_id(headers.get(TRACEPARENT)?.to_str().ok()?)
+}
+
+pub(crate) fn is_exported() -> bool {
+    PROVIDER.get().is_some()
+}
+
+/// Gives a request without a valid `traceparent` a new one, so that all services log the same trace id. If
+/// traces are exported, the span of the request begins the trace.
+pub(crate) fn begin_if_missing(headers: &mut HeaderMap) {
+    if !is_exported() && trace_id_in(headers).is_none() {
+        let value = HeaderValue::try_from(new_traceparent()).expect("hexadecimal digits and dashes");
+        headers.insert(TRACEPARENT, value);
+    }
+}
+
+/// Does what [`join`] does for a request.
+pub(crate) fn receive(span: &Span, service: &'static str, path: &str, headers: &HeaderMap) {
+    if !is_exported() {
+        return;
+    }
+    span.set_attribute("url.path", path.to_owned());
+    let caller = trace_id_in(headers).and(headers.get(TRACEPARENT));
+    join(span, service, caller.and_then(|value| value.to_str().ok()));
+    if caller.is_none() {
+        span.record("trace.id", span.context().span().span_context().trace_id().to_string());
+    }
+}
+
+/// Makes the current span the parent of the request with these headers.
+pub(crate) fn send(headers: &mut HeaderMap) {
+    if let Some(value) = traceparent().and_then(|text| HeaderValue::try_from(text).ok()) {
+        headers.insert(TRACEPARENT, value);
+    }
+}
+
+/// The service to which the spans of a context belong.
+struct Service(&'static str);
+
+/// Decides which spans are exported, and adds the name of their service.
+#[derive(Debug, Clone)]
+struct Sampler(Box<dyn ShouldSample>);
+
+impl ShouldSample for Sampler {
+    fn should_sample(
+        &self,
+        context: Option<&Context>,
+        trace_id: TraceId,
+        name: &str,
+        kind: &SpanKind,
+        attributes: &[KeyValue],
+        links: &[Link],
+    ) -> SamplingResult {
+        let caller = context.map(|context| context.span().span_context().clone());
+        let is_of_interest = match caller.filter(|caller| caller.is_valid()) {
+            Some(_) => true,
+            // A trace begins with a request that writes. Health checks and open pages would hide the
+            // purchases.
+            None => attributes.iter().any(|field| {
+                field.key.as_str() == "http.method" && !matches!(&*field.value.as_str(), "GET" | "HEAD")
+            }),
+        };
+        let configured = self.0.should_sample(context, trace_id, name, kind, attributes, links);
+        let service = context.and_then(|context| context.get::<Service>());
+        SamplingResult {
+            decision: if is_of_interest { configured.decision } else { SamplingDecision::Drop },
+            attributes: service.map(|service| KeyValue::new(SERVICE_NAME, service.0)).into_iter().collect(),
+            trace_state: TraceState::default(),
+        }
+    }
+}
+
+/// Sends spans to the collector, as JSON over HTTP.
+#[derive(Debug)]
+struct Exporter {
+    url: String,
+    http: reqwest::Client,
+    runtime: Handle,
+    is_failing: AtomicBool,
+}
+
+impl Exporter {
+    /// Returns OpenTelemetry's own sender, set up for the spans of one service.
+    fn of(&self, service: String) -> anyhow::Result<opentelemetry_otlp::SpanExporter> {
+        let mut exporter = opentelemetry_otlp::SpanExporter::builder()
+            .with_http()
+            .with_http_client(self.http.clone())
+            .with_endpoint(&self.url)
+            .with_protocol(Protocol::HttpJson)
+            .build()?;
+        exporter.set_resource(&Resource::builder().with_service_name(service).build());
+        Ok(exporter)
+    }
+}
+
+/// Gives each span the name that a viewer shows, and groups the spans by their service.
+fn group_by_service(spans: Vec<SpanData>) -> BTreeMap<String, Vec<SpanData>> {
+    let mut services = BTreeMap::<String, Vec<SpanData>>::new();
+    for mut span in spans {
+        let field = |name| {
+            let field = span.attributes.iter().find(|field| field.key.as_str() == name);
+            field.map(|field| field.value.to_string())
+        };
+        let service = field(SERVICE_NAME).unwrap_or_default();
+        if let (Some(method), Some(route)) = (field("http.method"), field("http.route")) {
+            let status = field("http.status").and_then(|status| status.parse().ok());
+            describe_request(&mut span, method, &route, status);
+        } else if let Some(step) = field("step") {
+            span.name = step.into();
+        }
+        services.entry(service).or_default().push(span);
+    }
+    services
+}
+
+impl SpanExporter for Exporter {
+    async fn export(&self, spans: Vec<SpanData>) -> OTelSdkResult {
+        let exports: Vec<_> =
+            group_by_service(spans).into_iter().map(|(service, spans)| (self.of(service), spans)).collect();
+        let exporting = async {
+            for (exporter, spans) in exports {
+                exporter?.export(spans).await?;
+            }
+            anyhow::Ok(())
+        };
+        // This thread has no runtime, which the HTTP client needs.
+        let in_time = async { timeout(EXPORT_MAX, exporting).await.context("it did not answer in time")? };
+        let exported = self.runtime.spawn(in_time).await;
+        let exported = exported.unwrap_or_else(|stopped| Err(stopped.into()));
+        let was_failing = self.is_failing.swap(exported.is_err(), Relaxed);
+        if let Err(error) = exported
+            && !was_failing
+        {
+            let http = self.http.clone();
+            let url = self.url.clone();
+            let error = error.to_string();
+            let cause = self.runtime.spawn(async move { cause::find(&http, &url, error).await }).await;
+            tracing::warn!(
+                url = without_password(&self.url),
+                error = without_password(&cause.unwrap_or_else(|stopped| stopped.to_string())),
+                "cannot export traces; spans are lost until the collector answers"
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Adds what OpenTelemetry's semantic conventions define for the span of an HTTP server.
+fn describe_request(span: &mut SpanData, method: String, route: &str, status: Option<i64>) {
+    span.name = format!("{method} {route}").into();
+    span.span_kind = SpanKind::Server;
+    span.attributes
+        .extend([KeyValue::new("http.request.method", method), KeyValue::new("url.scheme", "http")]);
+    span.attributes.extend(status.map(|status| KeyValue::new("http.response.status_code", status)));
+    if let Some(status @ 500..) = status {
+        span.status = Status::error("");
+        span.attributes.push(KeyValue::new("error.type", status.to_string()));
+    }
+}

@@ -1,0 +1,304 @@
+//! Parses bodies, paths and queries. An error names the field: `{pointer: "/items/0/quantity", reason: "…"}`.
+//!
+//! Parsing is the validation: the types of the fields cannot hold an invalid value, so a handler needs no
+//! further checks.
+//!
+//! A body over the limit is read to its end (up to 8 MiB) before it is refused. Otherwise the client, which
+//! still sends, would see a reset connection instead of the 413.
+
+use std::{fmt::Display, str::FromStr, time::Duration};
+
+use axum::{
+    body::{Body, Bytes},
+    extract::{
+        FromRequest, FromRequestParts, Path, Query, RawPathParams, Request, path::ErrorKind,
+        rejection::PathRejection,
+    },
+    http::{HeaderMap, StatusCode, header, request::Parts},
+};
+use http_body_util::BodyExt as _;
+use serde::de::DeserializeOwned;
+use serde_json::error::Category;
+use serde_path_to_error::Segment;
+
+use crate::serving::problem::{FieldError, Problem};
+
+/// Longest body, in bytes.
+pub const BODY_LEN_MAX: usize = 64 * 1024;
+/// Longest body of a route that takes a list, in bytes: see [`crate::HttpService::with_long_bodies`].
+pub const LIST_LEN_MAX: usize = 1024 * 1024;
+/// How much of a longer body is read before it is refused, in bytes.
+const DISCARD_LEN_MAX: usize = 8 * 1024 * 1024;
+/// How long a client may take to send its body.
+const BODY_READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The limit of this request's body, if it is not [`BODY_LEN_MAX`].
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct BodyLimit(pub(crate) usize);
+
+/// A JSON body. 415 for another content type, 413 over 64 KiB, 400 `invalid-request` for everything else.
+#[derive(Debug, Clone, Copy)]
+pub struct ApiJson<T>(pub T);
+
+/// Path parameters. 400 `invalid-request` if they cannot be parsed.
+#[derive(Debug, Clone, Copy)]
+pub struct ApiPath<T>(pub T);
+
+/// Query parameters. 400 `invalid-request` if they cannot be parsed.
+#[derive(Debug, Clone, Copy)]
+pub struct ApiQuery<T>(pub T);
+
+impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for ApiJson<T> {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, _state: &S) -> Result<Self, Problem> {
+        let (parts, body) = request.into_parts();
+        let is_json = is_json(&parts.headers);
+        let bytes = read_body_of(&parts, body).await?;
+        if !is_json {
+            return Err(unsupported_media_type());
+        }
+        parse(&bytes).map(Self)
+    }
+}
+
+/// Parses a JSON body, which must be an object. (serde would accept a list of the values without their
+/// names.)
+pub fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
+    // Some editors begin a file with a byte order mark.
+    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+    if bytes.trim_ascii_start().starts_with(b"[") {
+        return Err(Problem::invalid("", "must be a JSON object"));
+    }
+    let mut json = serde_json::Deserializer::from_slice(bytes);
+    let value = serde_path_to_error::deserialize(&mut json).map_err(|error| {
+        let pointer = pointer_of(error.path());
+        explain(pointer, error.inner())
+    })?;
+    json.end().map_err(|error| explain(String::new(), &error))?;
+    Ok(value)
+}
+
+fn explain(pointer: String, error: &serde_json::Error) -> Problem {
+    let text = error.to_string();
+    // serde_json adds " at line 1 column 17", which only helps if the text is not valid JSON.
+    let (mut pointer, reason) = match error.classify() {
+        Category::Data => {
+            let reason = text.rfind(" at line ").map_or(text.as_str(), |at| &text[..at]);
+            match reason.rsplit_once(", expected ") {
+                Some((found, expected)) => (pointer, format!("{found}, expected {}", in_words(expected))),
+                None => (pointer, reason.to_owned()),
+            }
+        }
+        Category::Eof | Category::Syntax | Category::Io => (String::new(), format!("not valid JSON: {text}")),
+    };
+    // serde reports a missing field at the object that lacks it.
+    if let Some(field) = reason.strip_prefix("missing field `").and_then(|rest| rest.strip_suffix('`')) {
+        pointer.push('/');
+        pointer.push_str(field);
+    }
+    Problem::invalid_request(vec![FieldError { pointer, reason }])
+}
+
+/// Describes a type of Rust, which serde names in its errors, for a client that knows only JSON.
+fn in_words(expected: &str) -> &str {
+    match expected.trim_start_matches("a nonzero ") {
+        "u8" => "a whole number up to 255",
+        "u16" => "a whole number from 0 to 65535",
+        "u32" => "a whole number from 0 to 4294967295",
+        "u64" | "usize" => "a whole number of 0 or more, with up to 19 digits",
+        "i32" | "i64" => "a whole number",
+        "f32" | "f64" => "a number",
+        "a sequence" => "a list",
+        name if name == "a map" || name.starts_with("struct ") => "an object",
+        name if name.contains("enum ") || name.contains("struct ") => "another kind of value",
+        _ => expected,
+    }
+}
+
+fn pointer_of(path: &serde_path_to_error::Path) -> String {
+    use std::fmt::Write as _;
+    let mut pointer = String::new();
+    for segment in path {
+        // Writing to a string cannot fail.
+        let _ = match segment {
+            Segment::Seq { index } => write!(pointer, "/{index}"),
+            Segment::Map { key } => write!(pointer, "/{}", key.replace('~', "~0").replace('/', "~1")),
+            // Not part of a JSON pointer.
+            Segment::Enum { .. } | Segment::Unknown => Ok(()),
+        };
+    }
+    pointer
+}
+
+/// Parses a header, if the request has it. More than one value is an error.
+pub fn parse_header<T: FromStr<Err: Display>>(headers: &HeaderMap, name: &str) -> Result<Option<T>, Problem> {
+    let mut values = headers.get_all(name).iter();
+    let Some(value) = values.next() else {
+        return Ok(None);
+    };
+    if values.next().is_some() {
+        return Err(Problem::invalid("", format!("there is more than one header {name}")));
+    }
+    let Ok(text) = value.to_str() else {
+        return Err(Problem::invalid("", format!("the header {name} is not visible ASCII")));
+    };
+    text.trim().parse().map(Some).map_err(|why| Problem::invalid("", format!("the header {name}: {why}")))
+}
+
+/// Whether the content type of a request is JSON.
+pub fn is_json(headers: &HeaderMap) -> bool {
+    let Some(value) = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()) else {
+        return false;
+    };
+    let essence = value.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
+    essence == "application/json" || (essence.starts_with("application/") && essence.ends_with("+json"))
+}
+
+/// Reads a body of any type: at most 64 KiB, within ten seconds.
+pub async fn read_body(body: Body) -> Result<Bytes, Problem> {
+    read_in_time(body, BODY_LEN_MAX).await
+}
+
+pub(crate) async fn read_body_of(request: &Parts, body: Body) -> Result<Bytes, Problem> {
+    read_in_time(body, request.extensions.get().map_or(BODY_LEN_MAX, |limit: &BodyLimit| limit.0)).await
+}
+
+async fn read_in_time(body: Body, len_max: usize) -> Result<Bytes, Problem> {
+    tokio::time::timeout(BODY_READ_TIMEOUT, read(body, len_max))
+        .await
+        .unwrap_or_else(|_| Err(Problem::invalid("", "the body did not arrive in time")))
+}
+
+async fn read(mut body: Body, len_max: usize) -> Result<Bytes, Problem> {
+    let mut kept = Vec::new();
+    let mut len = 0;
+    while let Some(frame) = body.frame().await {
+        let frame = frame.map_err(|_| Problem::invalid("", "the body could not be read to its end"))?;
+        let Ok(data) = frame.into_data() else { continue };
+        len += data.len();
+        if len <= len_max {
+            kept.extend_from_slice(&data);
+        } else if len > DISCARD_LEN_MAX {
+            break;
+        }
+    }
+    if len > len_max { Err(too_large(len_max)) } else { Ok(kept.into()) }
+}
+
+impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for ApiPath<T> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
+        let error = match Path::from_request_parts(parts, state).await {
+            Ok(Path(value)) => return Ok(Self(value)),
+            Err(PathRejection::FailedToDeserializePathParams(error)) => error,
+            Err(rejection) => {
+                tracing::error!(%rejection, "a handler takes path parameters that its route does not have");
+                return Err(Problem::internal());
+            }
+        };
+        // Some errors have the position of the parameter and not its name. Without a position, it is the
+        // first one.
+        let (at, reason) = match error.into_kind() {
+            ErrorKind::InvalidUtf8InPathParam { key } => {
+                return Err(Problem::invalid(format!("/{key}"), "is not valid UTF-8"));
+            }
+            ErrorKind::ParseError { value, expected_type } => {
+                (0, format!("{value:?} is not {}", in_words(expected_type)))
+            }
+            ErrorKind::ParseErrorAtIndex { index, value, expected_type } => {
+                (index, format!("{value:?} is not {}", in_words(expected_type)))
+            }
+            other => (0, other.to_string()),
+        };
+        let params = RawPathParams::from_request_parts(parts, state).await.ok();
+        let name = params.as_ref().and_then(|params| params.iter().nth(at));
+        Err(Problem::invalid(name.map_or(String::new(), |(name, _)| format!("/{name}")), reason))
+    }
+}
+
+impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for ApiQuery<T> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
+        let rejection = match Query::from_request_parts(parts, state).await {
+            Ok(Query(value)) => return Ok(Self(value)),
+            Err(rejection) => rejection,
+        };
+        // "Failed to deserialize query string: limit: invalid digit found in string"
+        let text = rejection.body_text();
+        let text = text.strip_prefix("Failed to deserialize query string: ").unwrap_or(&text);
+        Err(match text.split_once(": ") {
+            Some((name, reason)) if name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') => {
+                Problem::invalid(format!("/{name}"), reason)
+            }
+            _ => Problem::invalid("", text),
+        })
+    }
+}
+
+fn unsupported_media_type() -> Problem {
+    Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported-media-type")
+        .detail("send a JSON body with Content-Type: application/json")
+}
+
+fn too_large(len_max: usize) -> Problem {
+    Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body-too-large")
+        .detail(format!("a body has at most {len_max} bytes"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Debug, serde::Deserialize)]
+    struct Cart {
+        #[allow(dead_code)]
+        buyer: String,
+        #[allow(dead_code)]
+        items: Vec<Item>,
+    }
+
+    #[derive(Debug, serde::Deserialize)]
+    struct Item {
+        #[allow(dead_code)]
+        quantity: std::num::NonZeroU8,
+    }
+
+    fn pointer_of_error_in(body: &str) -> String {
+        let problem = parse::<Cart>(body.as_bytes()).expect_err(body);
+        assert_eq!(problem.slug, "invalid-request");
+        let errors = problem.member::<Vec<serde_json::Value>>("errors").expect("a list");
+        errors[0]["pointer"].as_str().expect("a pointer").to_owned()
+    }
+
+    #[test]
+    fn no_message_names_a_type_of_rust() {
+        for (items, expected) in
+            [("[7]", "an object"), ("7", "a list"), (r#"[{"quantity": "1"}]"#, "a whole number up to 255")]
+        {
+            let body = format!("\u{feff}{{\"buyer\": \"b\", \"items\": {items}}}");
+            let problem = parse::<Cart>(body.as_bytes()).expect_err(items).to_string();
+            assert!(problem.ends_with(expected), "{problem}");
+        }
+    }
+
+    #[test]
+    fn the_pointer_names_the_wrong_place() {
+        for (body, pointer) in [
+            (r#"{"buyer": "b", "items": [{"quantity": 1}, {"quantity": 0}]}"#, "/items/1/quantity"),
+            (r#"{"buyer": "b", "items": [{"quantity": 1.5}]}"#, "/items/0/quantity"),
+            (r#"{"buyer": "b", "items": [{}]}"#, "/items/0/quantity"),
+            (r#"{"items": []}"#, "/buyer"),
+            (r#"{"buyer": 7, "items": []}"#, "/buyer"),
+            (r#"[]"#, ""),
+            (r#" ["b", []]"#, ""),
+            (r#"{"buyer": "b", "#, ""),
+            (r#"{"buyer": "b", "items": []} trailing"#, ""),
+            ("", ""),
+        ] {
+            assert_eq!(pointer_of_error_in(body), pointer, "{body}");
+        }
+    }
+}

@@ -1,0 +1,367 @@
+//! Listens on a port, serves requests, and stops.
+//!
+//! This replaces `axum::serve`, which waits forever for clients that do not stop reading. Here a shutdown
+//! accepts no new connections, closes idle ones, and gives requests in progress [`DRAIN`] to finish. Then the
+//! remaining connections are closed.
+//!
+//! The number of connections is limited ([`Slots`]), and so is the time of each part: 75 s for the head of a
+//! request, 10 s for its body, and on Linux 30 s for a response that the client does not read.
+//!
+//! [`Hosts`] refuses requests that a foreign web page may have sent, before they reach the routes.
+//!
+//! HTTP/1.1 only: if a connection is lost, one request is lost, not hundreds.
+
+use std::{
+    convert::Infallible,
+    io,
+    net::SocketAddr,
+    pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use anyhow::Context as _;
+use axum::{Router, body::Body, response::Response};
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use http::{HeaderValue, StatusCode, header};
+use hyper::{
+    Request,
+    body::{Body as HttpBody, Frame, Incoming, SizeHint},
+    server::conn::http1,
+    service::service_fn,
+};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use parking_lot::Mutex;
+use tokio::{
+    io::AsyncWriteExt as _,
+    net::{TcpListener, TcpStream},
+    task::{JoinHandle, JoinSet},
+};
+use tokio_util::sync::CancellationToken;
+use tower::ServiceExt as _;
+
+use crate::{
+    calling::outgoing::Inside,
+    serving::connection_slots::{Slot, Slots},
+    serving::hosts::Hosts,
+    serving::identity::{self, Local},
+    serving::problem::{self, Problem},
+    starting::limits,
+    starting::reserved_port::{self, listen},
+};
+
+/// How long requests in progress may continue after a shutdown has begun.
+pub const DRAIN: Duration = Duration::from_secs(4);
+/// How long a connection may be idle. Our clients close theirs earlier.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
+
+/// How long a client may take to read a response.
+#[cfg(target_os = "linux")]
+const UNREAD_MAX: Duration = Duration::from_secs(30);
+
+/// How long a connection without a slot may take to accept its refusal.
+const REFUSE_MAX: Duration = Duration::from_secs(1);
+
+/// The other end of a connection. Each request from the network has it as an extension.
+#[derive(Debug, Clone, Copy)]
+pub struct Remote(pub SocketAddr);
+
+/// Listens on an address, or takes the socket of its [`ReservedPort`](crate::ReservedPort). An error names
+/// the address.
+pub fn bind(addr: SocketAddr) -> anyhow::Result<TcpListener> {
+    bind_for_flag(addr, "--listen")
+}
+
+/// Does the same as [`bind`], for an address that is set with another flag than `--listen`.
+pub fn bind_for_flag(addr: SocketAddr, flag: &str) -> anyhow::Result<TcpListener> {
+    let listener = reserved_port::take(addr).map_or_else(|| listen(addr), TcpListener::from_std);
+    listener.map_err(|error| cannot_listen(addr, flag, error))
+}
+
+/// Explains why a program cannot listen on an address, and advises the flag that changes it.
+pub fn cannot_listen(addr: SocketAddr, flag: &str, error: io::Error) -> anyhow::Error {
+    let advice = match error.kind() {
+        io::ErrorKind::AddrInUse => "another program uses this port. Stop it, or choose another port",
+        io::ErrorKind::PermissionDenied if addr.port() < 1024 => {
+            "only an administrator may use a port below 1024. Choose a higher port"
+        }
+        _ => return anyhow::Error::new(error).context(format!("cannot listen on {addr} ({flag})")),
+    };
+    anyhow::anyhow!("cannot listen on {addr}: {advice} with {flag}")
+}
+
+/// What the `start` function of a service returns.
+///
+/// It is boxed to save compile time: every crate that awaits an `async fn` compiles its body again, which
+/// would be the whole service.
+pub type Starting = BoxFuture<'static, anyhow::Result<Running>>;
+
+/// A running service. It stops when its shutdown token is cancelled.
+pub struct Running {
+    /// The address, with the real port if port 0 was requested.
+    pub addr: SocketAddr,
+    tasks: Vec<JoinHandle<()>>,
+    /// The mutex makes `Running` shareable between threads.
+    last: Mutex<Vec<BoxFuture<'static, ()>>>,
+}
+
+impl Running {
+    /// Adds a worker, which must stop at the same shutdown token.
+    #[must_use]
+    pub fn also(mut self, worker: JoinHandle<()>) -> Self {
+        self.tasks.push(worker);
+        self
+    }
+
+    /// Adds work to do after all workers have stopped, such as closing the database.
+    #[must_use]
+    pub fn finally(mut self, last: impl Future<Output = ()> + Send + 'static) -> Self {
+        self.last.get_mut().push(Box::pin(last));
+        self
+    }
+
+    /// Waits until the service has stopped. An error means that a part of it panicked.
+    pub async fn join(self) -> anyhow::Result<()> {
+        let mut result = Ok(());
+        for task in self.tasks {
+            if let Err(error) = task.await {
+                result = Err(error).context("a part of the service failed");
+            }
+        }
+        for last in self.last.into_inner() {
+            last.await;
+        }
+        result
+    }
+}
+
+impl std::fmt::Debug for Running {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Running").field("addr", &self.addr).finish_non_exhaustive()
+    }
+}
+
+/// Serves requests to `hosts` until `shutdown` is cancelled.
+pub fn serve(listener: TcpListener, router: Router, hosts: Hosts, shutdown: CancellationToken) -> Running {
+    let addr = listener.local_addr().expect("a listening socket has an address");
+    let inside = Inside::open(addr, router.clone());
+    let task = tokio::spawn(run(listener, inside, router, hosts.into(), shutdown));
+    Running { addr, tasks: vec![task], last: Mutex::default() }
+}
+
+async fn run(
+    listener: TcpListener,
+    inside: Inside,
+    router: Router,
+    hosts: Arc<Hosts>,
+    shutdown: CancellationToken,
+) {
+    let slots = Slots::new(limits::connections_max());
+    let mut connections = JoinSet::new();
+    loop {
+        tokio::select! {
+            () = shutdown.cancelled() => break,
+            accepted = listener.accept() => match accepted {
+                Ok((stream, remote)) => {
+                    // While the port is full, further connections wait in the kernel.
+                    let Some(slot) = shutdown.run_until_cancelled(slots.wait()).await else { break };
+                    let router = router.clone();
+                    let hosts = hosts.clone();
+                    connections.spawn(
+                        serve_connection(stream, Remote(remote), router, hosts, shutdown.clone(), slot)
+                    );
+                }
+                Err(error) => {
+                    // Mostly too many open files. An immediate retry would use a whole processor.
+                    tracing::warn!(%error, "cannot accept a connection");
+                    tokio::time::sleep(Duration::from_millis(50)).await;
+                }
+            },
+            Some(_) = connections.join_next() => {}
+        }
+    }
+    drop(listener);
+    let in_progress = async {
+        tokio::join!(inside.drain(), async { while connections.join_next().await.is_some() {} });
+    };
+    if tokio::time::timeout(DRAIN, in_progress).await.is_err() {
+        tracing::info!(connections = connections.len(), "closing connections that did not finish in time");
+        connections.shutdown().await;
+    }
+}
+
+async fn serve_connection(
+    stream: TcpStream,
+    remote: Remote,
+    router: Router,
+    hosts: Arc<Hosts>,
+    shutdown: CancellationToken,
+    slot: Slot,
+) {
+    if let Err(error) = prepare(&stream) {
+        tracing::debug!(%error, "cannot set a connection's options");
+    }
+    let Ok(local) = stream.local_addr().map(Local) else { return };
+    let slot = Arc::new(slot);
+    let was_answered = Arc::new(AtomicBool::new(false));
+    let service = service_fn({
+        let slot = slot.clone();
+        let was_answered = was_answered.clone();
+        move |mut request: Request<Incoming>| {
+            // If there is a body, the request is in progress when the body is complete.
+            if request.body().is_end_stream() {
+                slot.work();
+            }
+            // An upgraded connection keeps its slot.
+            request.extensions_mut().insert(slot.clone());
+            request.extensions_mut().insert(remote);
+            request.extensions_mut().insert(local);
+            let refused = hosts
+                .check(request.method(), request.headers())
+                .and_then(|()| identity::check(request.headers()))
+                .err()
+                .map(|why| crate::serving::hosts::refusal(why, request.headers(), request.uri().path()));
+            let router = router.clone();
+            let slot = slot.clone();
+            let was_answered = was_answered.clone();
+            async move {
+                let mut response = match refused {
+                    Some(refusal) => refusal,
+                    None => router.oneshot(request).await?,
+                };
+                close_if_stopping(&mut response);
+                was_answered.store(true, Relaxed);
+                Ok::<_, Infallible>(response.map(|body| Served { body, slot }))
+            }
+        }
+    });
+    let mut connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(IDLE_TIMEOUT)
+        .serve_connection(TokioIo::new(stream), service)
+        .with_upgrades();
+    let result = tokio::select! {
+        result = &mut connection => result,
+        () = slot.lost() => {
+            // Clients expect the end of a connection that was used and is idle, but not that of a new one.
+            if !was_answered.load(Relaxed)
+                && let Some(parts) = connection.into_parts()
+            {
+                _ = tokio::time::timeout(REFUSE_MAX, refuse(parts.io.into_inner())).await;
+            }
+            return;
+        }
+        () = shutdown.cancelled() => {
+            Pin::new(&mut connection).graceful_shutdown();
+            connection.await
+        }
+    };
+    if let Err(error) = result {
+        tracing::debug!(%error, "connection ended");
+    }
+}
+
+/// Makes this the last response of its connection if the process is about to stop. Closing an idle connection
+/// later would lose a request that the client sends in the same moment.
+fn close_if_stopping(response: &mut Response) {
+    if crate::starting::shutdown::is_announced() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
+        response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+    }
+}
+
+/// Answers 503 on a connection that has lost its slot. Its request may have begun in that moment, so the
+/// outcome is unknown.
+async fn refuse(mut stream: TcpStream) -> io::Result<()> {
+    let problem = Problem::outcome_unknown();
+    let body = problem.detail("this port has too many connections; send the same request again").to_body();
+    let media_type = problem::MEDIA_TYPE;
+    let len = body.len();
+    let response = format!(
+        "HTTP/1.1 503 Service Unavailable\r\nretry-after: 1\r\nconnection: close\r\n\
+         content-type: {media_type}\r\ncontent-length: {len}\r\n\r\n{body}"
+    );
+    stream.write_all(response.as_bytes()).await?;
+    stream.shutdown().await?;
+    // Closing with an unread request would reset the connection.
+    stream.try_read(&mut [0; 4096]).map(drop)
+}
+
+fn prepare(stream: &TcpStream) -> io::Result<()> {
+    // Send small responses at once.
+    stream.set_nodelay(true)?;
+    // The kernel closes a connection if the client does not read, or has disappeared.
+    #[cfg(target_os = "linux")]
+    socket2::SockRef::from(stream).set_tcp_user_timeout(Some(UNREAD_MAX))?;
+    Ok(())
+}
+
+/// The body of a response. The connection is busy until the body is sent or dropped.
+struct Served {
+    body: Body,
+    slot: Arc<Slot>,
+}
+
+impl HttpBody for Served {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        Pin::new(&mut self.body).poll_frame(cx)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+impl Drop for Served {
+    fn drop(&mut self) {
+        self.slot.rest();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncReadExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_new_connection_that_loses_its_slot_gets_503() {
+        let listener = bind(SocketAddr::from(([127, 0, 0, 1], 0))).expect("a port");
+        let addr = listener.local_addr().expect("it listens");
+        let (client, accepted) = tokio::join!(TcpStream::connect(addr), listener.accept());
+        let slots = Slots::new(1);
+        let (slot, _next) = (slots.take().expect("a slot is free"), slots.take());
+        let (stream, _) = accepted.expect("a connection");
+        let remote = Remote(stream.peer_addr().expect("it is connected"));
+        serve_connection(stream, remote, Router::new(), Arc::default(), CancellationToken::new(), slot).await;
+        let mut answer = String::new();
+        client.expect("a connection").read_to_string(&mut answer).await.expect("an answer");
+        assert!(answer.starts_with("HTTP/1.1 503") && answer.ends_with('}'), "{answer}");
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn the_kernel_closes_connections_whose_client_does_not_read() {
+        let listener = bind(SocketAddr::from(([127, 0, 0, 1], 0))).expect("a port");
+        let addr = listener.local_addr().expect("it listens");
+        let (_near, accepted) = tokio::join!(TcpStream::connect(addr), listener.accept());
+        let (far, _) = accepted.expect("a connection");
+        prepare(&far).expect("options");
+        let timeout = socket2::SockRef::from(&far).tcp_user_timeout().expect("an option");
+        assert_eq!(timeout, Some(UNREAD_MAX));
+    }
+}

@@ -1,0 +1,239 @@
+//! The tower layers between the server and the handlers of a service.
+//!
+//! A request passes them from the first to the last, and its response from the last to the first.
+
+use std::{
+    future, io,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use axum::{
+    BoxError, Router,
+    body::{Body, Bytes, HttpBody as _},
+    error_handling::HandleErrorLayer,
+    extract::{MatchedPath, Request, State},
+    http::{HeaderName, HeaderValue, StatusCode},
+    middleware::{Next, from_fn_with_state},
+    response::{IntoResponse, Response},
+};
+use tower::{ServiceBuilder, limit::GlobalConcurrencyLimitLayer};
+use tower_http::{catch_panic::CatchPanicLayer, set_header::SetResponseHeaderLayer, trace::TraceLayer};
+use tracing::{Level, Span, field::Empty};
+
+use super::around::around;
+use crate::{
+    experiments::faults::{Faults, RequestFault},
+    observing::metrics::Metrics,
+    observing::telemetry::CONTEXT,
+    observing::traces,
+    serving::connection_slots::Slot,
+    serving::extract::{BodyLimit, LIST_LEN_MAX, read_body_of},
+    serving::identity,
+    serving::problem::{self, Problem},
+};
+
+/// Names the instance that sent the response, so that clients can see the load balancing.
+pub(crate) const SERVED_BY: HeaderName = HeaderName::from_static("served-by");
+
+/// What the layers need to know of a service.
+pub(super) struct Layers {
+    pub(super) service: &'static str,
+    pub(super) instance: Arc<str>,
+    pub(super) metrics: Metrics,
+    pub(super) faults: Faults,
+    pub(super) in_flight_max: usize,
+    pub(super) long_bodies: &'static [&'static str],
+}
+
+impl Layers {
+    pub(super) fn apply_to(self, routes: Router) -> Router {
+        let Self { service, instance, metrics, faults, in_flight_max, long_bodies } = self;
+        let served_by = served_by(&instance);
+        let metrics = Arc::new(metrics);
+        let refused = metrics.refused.clone();
+        let refuse = move |_: BoxError| {
+            refused.inc();
+            future::ready(overloaded())
+        };
+        let trace = TraceLayer::new_for_http()
+            .make_span_with(move |request: &Request| span(service, &instance, request))
+            .on_request(())
+            .on_response(log)
+            .on_eos(())
+            .on_failure(());
+        let stack = ServiceBuilder::new()
+            .layer(around(move |request| inject_faults(faults.clone(), request)))
+            .layer(around(complete_problem))
+            // Before the limit: a client that sends its body slowly must not count among the requests in
+            // progress.
+            .layer(from_fn_with_state((service, long_bodies), admit))
+            .layer(HandleErrorLayer::new(refuse))
+            .load_shed()
+            // `concurrency_limit` would count each route by itself. A permit ends with the handler, not with
+            // the body, so an event stream does not count.
+            .layer(GlobalConcurrencyLimitLayer::new(in_flight_max))
+            .layer(served_by)
+            .map_request(begin_trace)
+            .layer(trace)
+            .map_request(become_parent)
+            .layer(around(move |request| count(metrics.clone(), request)))
+            .map_response(IntoResponse::into_response)
+            .layer(CatchPanicLayer::custom(panicked));
+        routes.layer(stack)
+    }
+}
+
+/// Adds [`SERVED_BY`]. The front door keeps the name of the service whose response it passes on.
+pub(super) fn served_by(instance: &str) -> SetResponseHeaderLayer<HeaderValue> {
+    let name = HeaderValue::from_str(instance).unwrap_or(HeaderValue::from_static("unnamed"));
+    SetResponseHeaderLayer::if_not_present(SERVED_BY, name)
+}
+
+/// Gives the handler the fault points, and drops its response if a fault asks for that.
+fn inject_faults(faults: Faults, request: &mut Request) -> impl FnOnce(Response) -> Response + use<> {
+    let fault = RequestFault::default();
+    request.extensions_mut().insert(fault.clone());
+    request.extensions_mut().insert(faults);
+    move |response| if fault.is_reply_dropped() { lost_reply() } else { response }
+}
+
+/// Returns a response that never reaches the client: its body fails before hyper has sent the head, so hyper
+/// closes the connection. To the client this looks like a crash between the work and the response.
+fn lost_reply() -> Response {
+    let broken =
+        futures::stream::once(async { Err::<Bytes, _>(io::Error::other("reply dropped by a fault")) });
+    Response::new(Body::from_stream(broken))
+}
+
+/// Adds the path of the request to a problem.
+pub(super) fn complete_problem(request: &mut Request) -> impl FnOnce(Response) -> Response + use<> {
+    let uri = request.uri().clone();
+    move |response| problem::complete(response, uri.path())
+}
+
+/// Refuses a request that is meant for another service. Reads the whole body, within its limits of size and
+/// time.
+async fn admit(
+    State((service, long_bodies)): State<(&'static str, &'static [&'static str])>,
+    mut request: Request,
+    next: Next,
+) -> Result<Response, Problem> {
+    identity::check_service(request.headers(), service)?;
+    if long_bodies.contains(&route(&request)) {
+        request.extensions_mut().insert(BodyLimit(LIST_LEN_MAX));
+    }
+    if !request.body().is_end_stream() {
+        let (parts, body) = request.into_parts();
+        let bytes = read_body_of(&parts, body).await?;
+        request = Request::from_parts(parts, bytes.into());
+        if let Some(slot) = request.extensions().get::<Arc<Slot>>() {
+            slot.work();
+        }
+    }
+    Ok(next.run(request).await)
+}
+
+fn overloaded() -> Problem {
+    Problem::busy("overloaded", Duration::from_secs(1))
+        .detail("too many requests are in progress; this one was not executed")
+}
+
+fn begin_trace(mut request: Request) -> Request {
+    traces::begin_if_missing(request.headers_mut());
+    request
+}
+
+/// Opens the span of a request. The handler records the empty fields that it knows.
+fn span(service: &'static str, instance: &str, request: &Request) -> Span {
+    let route = route(request);
+    let trace_id = traces::trace_id_in(request.headers());
+    // Each further field costs time in each request. A log that has only warnings gets those that name the
+    // request.
+    if !traces::is_exported() && !tracing::enabled!(Level::INFO) {
+        return tracing::error_span!(
+            target: CONTEXT,
+            "request",
+            service.instance = %instance,
+            http.method = %request.method(),
+            http.route = %route,
+            trace.id = trace_id,
+        );
+    }
+    let span = tracing::error_span!(
+        target: CONTEXT,
+        "request",
+        service.instance = %instance,
+        http.method = %request.method(),
+        http.route = %route,
+        http.status = Empty,
+        trace.id = trace_id,
+        purchase.id = Empty,
+        payment.id = Empty,
+        hold.id = Empty,
+        event.id = Empty,
+        lock.name = Empty,
+        fencing_token = Empty,
+        strategy = Empty,
+        duration_ms = Empty,
+    );
+    // The id of a lock session is a secret, and must not reach the collector.
+    let exported_path = if route.contains("{session_id}") { route } else { request.uri().path() };
+    traces::receive(&span, service, exported_path, request.headers());
+    span
+}
+
+fn log(response: &Response, took: Duration, span: &Span) {
+    let status = response.status();
+    span.record("http.status", status.as_u16());
+    span.record("duration_ms", took.as_micros() as f64 / 1000.0);
+    let slug = response.extensions().get::<Problem>().map(|problem| problem.slug.as_ref());
+    match status {
+        // A busy service responds with 503. Every other 5xx is a defect.
+        StatusCode::SERVICE_UNAVAILABLE => tracing::debug!(problem = slug, "answered"),
+        _ if status.is_server_error() => tracing::warn!(status = status.as_u16(), problem = slug, "answered"),
+        _ => tracing::debug!(problem = slug, "answered"),
+    }
+}
+
+/// Makes the span of the request the parent of the calls that pass its headers on.
+fn become_parent(mut request: Request) -> Request {
+    traces::send(request.headers_mut());
+    request
+}
+
+fn count(metrics: Arc<Metrics>, request: &Request) -> impl FnOnce(Response) -> Response + use<> {
+    let started = Instant::now();
+    let method = request.method().clone();
+    let route = route(request).to_owned();
+    metrics.in_flight.inc();
+    let in_flight = Decrement(metrics.clone());
+    move |response| {
+        metrics.observe(method.as_str(), &route, response.status().as_u16(), started.elapsed());
+        drop(in_flight);
+        response
+    }
+}
+
+/// Counts down also if the client disconnects and the handler is dropped.
+struct Decrement(Arc<Metrics>);
+
+impl Drop for Decrement {
+    fn drop(&mut self) {
+        self.0.in_flight.dec();
+    }
+}
+
+fn panicked(cause: Box<dyn std::any::Any + Send + 'static>) -> Response {
+    let cause = cause
+        .downcast_ref::<&str>()
+        .map(|text| (*text).to_owned())
+        .or_else(|| cause.downcast_ref::<String>().cloned())
+        .unwrap_or_else(|| "not a text".to_owned());
+    tracing::error!(panic = %cause, "a handler panicked");
+    Problem::internal().into_response()
+}
+
+fn route(request: &Request) -> &str {
+    request.extensions().get::<MatchedPath>().map_or("(none)", MatchedPath::as_str)
+}

@@ -1,0 +1,224 @@
+//! [`HttpService`]: turns the routes of a service into a complete HTTP service.
+//!
+//! Adds what every service offers: `/healthz`, `/readyz`, `/instance`, `/metrics`, `/openapi.json`,
+//! `/v1/faults`, and problems for unknown paths and methods. Every request to the service's own routes passes
+//! the tower layers of `service/layers.rs`.
+//!
+//! Health and metrics are outside of the limit: an overloaded service must still be able to report its state.
+
+mod around;
+pub(crate) mod layers;
+
+use std::fmt;
+use std::sync::Arc;
+
+use axum::{
+    Json, Router,
+    body::Bytes,
+    extract::Request,
+    http::{HeaderMap, StatusCode, header},
+    response::IntoResponse,
+    routing::get,
+};
+use serde_json::json;
+use utoipa::openapi::{OpenApi, RefOr};
+
+pub use self::around::around;
+use self::layers::{Layers, complete_problem};
+pub use crate::observing::traces::TRACEPARENT;
+use crate::{
+    experiments::faults::Faults,
+    observing::metrics::{Format, Metrics, Sample},
+    observing::profile,
+    serving::identity,
+    serving::problem::Problem,
+    serving::readiness::Checks,
+};
+
+/// A service instance under construction.
+#[derive(Debug)]
+pub struct HttpService {
+    name: &'static str,
+    instance: String,
+    /// To register more metrics than those of HTTP.
+    pub metrics: Metrics,
+    faults: Option<Faults>,
+    checks: Checks,
+    in_flight_max: usize,
+    long_bodies: &'static [&'static str],
+    docs: &'static str,
+}
+
+impl HttpService {
+    /// A service without fault points that is always ready.
+    pub fn new(name: &'static str, instance: &str) -> Self {
+        Self {
+            name,
+            instance: instance.to_owned(),
+            metrics: Metrics::new(name, instance),
+            faults: None,
+            checks: Checks::default(),
+            in_flight_max: 4096,
+            long_bodies: &[],
+            docs: "/openapi.json",
+        }
+    }
+
+    /// Adds the fault points, and `/v1/faults` to control them.
+    pub fn faults(mut self, faults: Faults) -> Self {
+        self.faults = Some(faults);
+        self
+    }
+
+    /// Adds a dependency that must work for `/readyz` to say "ready".
+    pub fn ready_if<S, F, Fut, E>(mut self, name: &'static str, dependency: S, check: F) -> Self
+    where
+        S: Clone + Send + Sync + 'static,
+        F: Fn(S) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<(), E>> + Send + 'static,
+        E: fmt::Display,
+    {
+        self.checks.add(name, dependency, check);
+        self
+    }
+
+    /// Names a service that this one calls. `/readyz` remarks if it cannot be reached, and still says
+    /// "ready".
+    pub fn calls(mut self, peer: crate::Peer) -> Self {
+        self.checks.peers.push(peer);
+        self
+    }
+
+    /// Calls `read` for each request to `/metrics`, and adds its samples. It must limit its own time and
+    /// work.
+    pub fn samples<F, Fut>(mut self, read: F) -> Self
+    where
+        F: Fn() -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Vec<Sample>> + Send + 'static,
+    {
+        self.metrics.read_samples = Some(Arc::new(move || Box::pin(read())));
+        self
+    }
+
+    /// Limits the requests in progress; the next one gets 503 `overloaded`.
+    pub fn in_flight_max(mut self, requests: usize) -> Self {
+        self.in_flight_max = requests;
+        self
+    }
+
+    /// Allows bodies of [`crate::serving::extract::LIST_LEN_MAX`] bytes on these routes, which take lists of
+    /// a thousand entries.
+    pub fn with_long_bodies(mut self, routes: &'static [&'static str]) -> Self {
+        self.long_bodies = routes;
+        self
+    }
+
+    /// Names the page that describes the routes. The error for an unknown path points there.
+    pub fn documented_at(mut self, path: &'static str) -> Self {
+        self.docs = path;
+        self
+    }
+
+    /// Completes the service's own routes.
+    pub fn router(self, (routes, openapi): (Router, OpenApi)) -> Router {
+        let Self { name, instance, metrics, faults, checks, in_flight_max, long_bodies, docs } = self;
+        let layers = Layers {
+            service: name,
+            instance: instance.as_str().into(),
+            metrics: metrics.clone(),
+            faults: faults.clone().unwrap_or_else(Faults::disabled),
+            in_flight_max,
+            long_bodies,
+        };
+        let alive = json!({
+            "status": "ok",
+            "service": name,
+            "instance": instance,
+            "version": env!("CARGO_PKG_VERSION"),
+            "profile": profile::NAME,
+        });
+        let openapi: Bytes = with_descriptions(openapi).to_json().expect("a document of plain data").into();
+        let beside = Router::new()
+            .route("/healthz", get(move || async move { Json(alive) }))
+            .route(identity::PATH, identity::route(name, &instance))
+            .route("/readyz", get(move || async move { checks.run(name).await }))
+            .route("/metrics", get(move |headers: HeaderMap| async move { scrape(&metrics, &headers).await }))
+            .route(
+                "/openapi.json",
+                get(move || async move { ([(header::CONTENT_TYPE, "application/json")], openapi) }),
+            )
+            .merge(faults.map_or_else(Router::new, |faults| faults.routes()))
+            .method_not_allowed_fallback(method_not_allowed)
+            .layer(around(complete_problem))
+            .layer(layers::served_by(&instance));
+        let routes = routes.fallback(move |request| unknown_path(request, docs));
+        layers.apply_to(routes.method_not_allowed_fallback(method_not_allowed)).merge(beside)
+    }
+}
+
+/// OpenAPI requires a description of each response. One without a description gets the name of its status.
+fn with_descriptions(mut openapi: OpenApi) -> OpenApi {
+    let paths = openapi.paths.paths.values_mut();
+    let operations =
+        paths.flat_map(|path| [&mut path.get, &mut path.put, &mut path.post, &mut path.delete]).flatten();
+    for (status, response) in operations.flat_map(|operation| &mut operation.responses.responses) {
+        if let (Ok(status), RefOr::T(response)) = (status.parse::<StatusCode>(), response)
+            && response.description.is_empty()
+        {
+            response.description = status.canonical_reason().unwrap_or("Done").to_owned();
+        }
+    }
+    openapi
+}
+
+async fn scrape(metrics: &Metrics, request: &HeaderMap) -> impl IntoResponse + use<> {
+    let format = Format::accepted_by(request);
+    let headers = [(header::CONTENT_TYPE, format.content_type()), (header::VARY, "accept")];
+    (headers, format.convert(metrics.scrape().await))
+}
+
+async fn unknown_path(request: Request, docs: &str) -> Problem {
+    Problem::not_found(format!("there is nothing at {}; {docs} lists all requests", request.uri().path()))
+}
+
+async fn method_not_allowed(request: Request) -> Problem {
+    Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed").detail(format!(
+        "{} is not possible at {}",
+        request.method(),
+        request.uri().path()
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::body::Body;
+    use tower::ServiceExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_request_above_the_limit_gets_503_and_health_still_responds() {
+        let service = HttpService::new("demo", "demo-1").in_flight_max(1);
+        let metrics = service.metrics.clone();
+        let slow = Router::new().route("/slow", get(std::future::pending::<()>));
+        let router = service.router((slow, OpenApi::default()));
+        let ask = |path: &str| {
+            let request = Request::get(path).body(Body::empty()).expect("a request");
+            router.clone().oneshot(request)
+        };
+
+        let mut first = Box::pin(ask("/slow"));
+        assert!(futures::poll!(&mut first).is_pending());
+        let second = ask("/slow").await.expect("infallible");
+        assert_eq!(second.status(), StatusCode::SERVICE_UNAVAILABLE);
+        assert_eq!(second.headers()[header::RETRY_AFTER], "1");
+        let other_route = ask("/nowhere").await.expect("infallible");
+        assert_eq!(other_route.status(), StatusCode::SERVICE_UNAVAILABLE, "all routes share the limit");
+        assert_eq!((metrics.in_flight.get(), metrics.refused.get()), (1, 2));
+        assert_eq!(ask("/healthz").await.expect("infallible").status(), StatusCode::OK);
+
+        drop(first); // its client disconnected
+        assert_eq!(metrics.in_flight.get(), 0);
+        assert_eq!(ask("/nowhere").await.expect("infallible").status(), StatusCode::NOT_FOUND);
+    }
+}

@@ -1,0 +1,8 @@
+//! Starts and ends a program: its flags, ports, open files and signals.
+
+pub mod args;
+pub(crate) mod free_ports;
+pub(crate) mod installed_postgres;
+pub mod limits;
+pub(crate) mod reserved_port;
+pub mod shutdown;

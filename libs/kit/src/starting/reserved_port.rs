@@ -1,0 +1,74 @@
+//! [`ReservedPort`]: a port that belongs to this process before its server starts.
+//!
+//! A port that was only found free may be taken by another program a moment later. A reservation listens at
+//! once, and [`bind`](crate::bind) passes that socket to the server.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+
+use parking_lot::{Mutex, MutexGuard};
+use tokio::net::{TcpListener, TcpSocket};
+
+/// Connections that wait to be accepted. The system may allow fewer, and delays or resets the others. macOS
+/// allows 128.
+const BACKLOG: u32 = 16_384;
+
+/// The socket is `None` when its server has taken it.
+type Sockets = BTreeMap<SocketAddr, Option<std::net::TcpListener>>;
+
+/// A reservation. Keep it until all parts that call this address have stopped: after its server has stopped,
+/// another program may get the port, and [`Outgoing`](crate::Outgoing) sends nothing to it while the
+/// reservation exists.
+#[derive(Debug)]
+pub struct ReservedPort(SocketAddr);
+
+impl ReservedPort {
+    /// Listens on an address. Port 0 takes a free one. Call it inside a runtime.
+    ///
+    /// # Errors
+    /// The port is taken, or this user may not listen on it.
+    pub fn new(addr: SocketAddr) -> io::Result<Self> {
+        let socket = listen(addr)?.into_std()?;
+        let addr = socket.local_addr()?;
+        sockets().insert(addr, Some(socket));
+        Ok(Self(addr))
+    }
+
+    /// The port, also if port 0 was requested.
+    pub fn port(&self) -> u16 {
+        self.0.port()
+    }
+}
+
+impl Drop for ReservedPort {
+    fn drop(&mut self) {
+        sockets().remove(&self.0);
+    }
+}
+
+/// Opens a listening socket, for a reservation or for a server that has none.
+pub(crate) fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
+    if crate::starting::free_ports::would_share(addr) {
+        return Err(io::ErrorKind::AddrInUse.into());
+    }
+    let socket = if addr.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    socket.set_reuseaddr(true)?; // connections of the previous run may still exist
+    socket.bind(addr)?;
+    socket.listen(BACKLOG)
+}
+
+/// Returns the socket that is reserved for this address, once.
+pub(crate) fn take(addr: SocketAddr) -> Option<std::net::TcpListener> {
+    sockets().get_mut(&addr)?.take()
+}
+
+/// Whether only a server of this process may answer at this URL.
+pub(crate) fn covers(base_url: &str) -> bool {
+    base_url.trim_start_matches("http://").parse().is_ok_and(|addr| sockets().contains_key(&addr))
+}
+
+fn sockets() -> MutexGuard<'static, Sockets> {
+    static SOCKETS: Mutex<Sockets> = Mutex::new(BTreeMap::new());
+    SOCKETS.lock()
+}
