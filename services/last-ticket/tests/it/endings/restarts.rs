@@ -152,8 +152,8 @@ async fn after_a_restart_with_an_earlier_clock_purchases_holds_and_payments_end(
 testkit::for_each_engine! {
     on_postgres: #[thorough::only];
 
-    async fn the_purchases_that_70437ec_has_left_stuck_end_after_the_upgrade(db: TestDb) {
-        let (_dir, config) = stored_shop(Release("70437ec/stuck"), &db).await;
+    async fn the_purchases_that_v0_2_0_has_left_stuck_end_after_the_upgrade(db: TestDb) {
+        let (_dir, config) = stored_shop(Release("format-3-v0.2.0/stuck"), &db).await;
         let door = Door::at(&config.ports);
         let shop = Shop::start(config, CancellationToken::new()).await.unwrap();
         for (name, card, status) in [
@@ -166,8 +166,8 @@ testkit::for_each_engine! {
         shop.stop().await.unwrap();
     }
 
-    async fn the_purchases_that_66f674d_has_left_stuck_end_after_the_upgrade(db: TestDb) {
-        let (_dir, config) = stored_shop(Release("66f674d/stuck"), &db).await;
+    async fn the_purchases_that_v0_5_0_has_left_stuck_end_after_the_upgrade(db: TestDb) {
+        let (_dir, config) = stored_shop(Release("format-6-v0.5.0/stuck"), &db).await;
         let door = Door::at(&config.ports);
         let shop = Shop::start(config, CancellationToken::new()).await.unwrap();
         let refunded = Purchase { name: "refunded-at-gateway".to_owned(), card: "card_ok" };

@@ -1,7 +1,7 @@
 //! The routes, fields, flags and environment variables of a release still exist.
 //!
-//! 77b3d8f removed some of 432e785. Those flags name their replacement, and `removed.txt` lists those routes
-//! and fields.
+//! Format 2 removed some of format 1. Those flags name their replacement, and `removed.txt` lists those
+//! routes and fields.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -11,13 +11,13 @@ use tokio_util::sync::CancellationToken;
 use super::Release;
 use super::data::{assert_node_continues, assert_shop_continues, execute, stored_shop};
 
-const FIRST: Release = Release("432e785");
+const FIRST: Release = Release("format-1-v0.1.0");
 
 testkit::for_each_engine! {
     on_postgres: #[thorough::only];
 
     async fn one_newer_store_keeps_all_stores_as_they_are(db: TestDb) {
-        let (dir, config) = stored_shop(Release("77b3d8f"), &db).await;
+        let (dir, config) = stored_shop(Release("format-2-v0.1.0"), &db).await;
         let identity = dir.path().join("lock-node-3/identity");
         let before = fs::read_to_string(&identity).unwrap();
         let log = files_in(&dir.path().join("lock-node-1/log"));

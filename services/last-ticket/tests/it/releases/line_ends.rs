@@ -9,14 +9,14 @@ use super::data::{assert_shop_continues, execute, stored_shop};
 /// `sha384sum` of the gateway's first migration with CRLF, for SQLite and for PostgreSQL.
 const CHECKSUMS: [(Release, [&str; 2]); 2] = [
     (
-        Release("432e785"),
+        Release("format-1-v0.1.0"),
         [
             "725356f52e1d14969dd14fb209aa33e892af780266921dce4d3eb65b76cfc1151100883142f99dded00e946a8ad35c57",
             "f546a98218f136bcc5176c60566899f349ca77ba5ffece19214981a6e7fe0d972ec764fd34065a4a8cdcf31110d581cf",
         ],
     ),
     (
-        Release("70437ec"),
+        Release("format-3-v0.2.0"),
         [
             "cadced37a8c5e69f279bf297807475ae888295320b86c9bb77d3d0e02734f785e49aeb214961442eacfb5b4ebb73ac88",
             "20347afbd632a29606a580ad20e37c03ae9b92b9079660aa7745c5b58641423b08534aa0f1a1980859c8f0b32694239b",

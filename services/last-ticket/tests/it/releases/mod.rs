@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-/// A release, named by its commit.
+/// A release, named by its folder in `tests/releases`.
 #[derive(Clone, Copy)]
 pub(crate) struct Release(pub(crate) &'static str);
 
@@ -32,7 +32,7 @@ impl Release {
 }
 
 macro_rules! release {
-    ($module:ident, $commit:literal $(, interface: #[$interface:meta])?) => {
+    ($module:ident, $folder:literal $(, interface: #[$interface:meta])?) => {
         mod $module {
             use super::*;
 
@@ -40,38 +40,38 @@ macro_rules! release {
                 on_postgres: #[thorough::only];
 
                 async fn the_shop_continues(db: testkit::TestDb) {
-                    let (dir, config) = data::stored_shop(Release($commit), &db).await;
+                    let (dir, config) = data::stored_shop(Release($folder), &db).await;
                     data::assert_shop_continues(dir.path(), config).await;
                 }
             }
 
             #[tokio::test]
             async fn a_lock_node_keeps_its_locks_and_restores_its_backup() {
-                data::assert_node_continues(Release($commit).unpack("lock-node").path()).await;
+                data::assert_node_continues(Release($folder).unpack("lock-node").path()).await;
             }
 
             $(#[$interface])?
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn no_route_or_field_is_gone() {
-                interface::no_route_or_field_is_gone(Release($commit)).await;
+                interface::no_route_or_field_is_gone(Release($folder)).await;
             }
 
             $(#[$interface])?
             #[test]
             fn no_flag_or_variable_is_gone() {
-                interface::no_flag_or_variable_is_gone(Release($commit));
+                interface::no_flag_or_variable_is_gone(Release($folder));
             }
         }
     };
 }
 
 // The newest release has the routes and flags of all others, so the quick run compares only those.
-release!(of_432e785, "432e785", interface: #[thorough::only]);
-release!(of_77b3d8f, "77b3d8f", interface: #[thorough::only]);
-release!(of_70437ec, "70437ec", interface: #[thorough::only]);
-release!(of_138fb7f, "138fb7f", interface: #[thorough::only]);
-release!(of_f5e0f62, "f5e0f62", interface: #[thorough::only]);
-release!(of_66f674d, "66f674d", interface: #[thorough::only]);
-release!(of_6293b5d, "6293b5d", interface: #[thorough::only]);
-release!(of_a53a03f, "a53a03f", interface: #[thorough::only]);
-release!(of_6bdbf38, "6bdbf38");
+release!(format_1_v0_1_0, "format-1-v0.1.0", interface: #[thorough::only]);
+release!(format_2_v0_1_0, "format-2-v0.1.0", interface: #[thorough::only]);
+release!(format_3_v0_2_0, "format-3-v0.2.0", interface: #[thorough::only]);
+release!(format_4_v0_3_0, "format-4-v0.3.0", interface: #[thorough::only]);
+release!(format_5_v0_4_0, "format-5-v0.4.0", interface: #[thorough::only]);
+release!(format_6_v0_5_0, "format-6-v0.5.0", interface: #[thorough::only]);
+release!(format_7_v0_6_0, "format-7-v0.6.0", interface: #[thorough::only]);
+release!(format_8_v0_7_0, "format-8-v0.7.0", interface: #[thorough::only]);
+release!(format_9_v0_8_0, "format-9-v0.8.0");
