@@ -23,20 +23,9 @@ use ticketing_types::header::IGNORED_INPUT;
 use utoipa::openapi::path::{Operation, ParameterIn};
 use utoipa::openapi::{OpenApi, RefOr};
 
-/// The headers with which a client wants to change what its request does, without their hyphens. Browsers and
-/// proxies add many others, which no client relies on.
-const RELIED_ON: [&str; 10] = [
-    "idempotencykey",
-    "lockstrategy",
-    "strategy",
-    "chargestrategy",
-    "paymentkey",
-    "fault",
-    "ifmatch",
-    "ifnonematch",
-    "ifunmodifiedsince",
-    "prefer",
-];
+/// How the headers begin with which a client wants to change what its request does. So a misspelled end, as
+/// in `Lock-Stratgy`, is found, too. Browsers and proxies add many others, which no client relies on.
+const RELIED_ON: [&str; 8] = ["idempoten", "lock", "strateg", "charge", "payment", "fault", "if-", "prefer"];
 /// Most names in the header, and most bytes of one name. Proxies refuse a response with 4 KiB of headers.
 const NAMES_MAX: usize = 10;
 const NAME_LEN_MAX: usize = 64;
@@ -185,11 +174,9 @@ impl Route {
     }
 }
 
-/// Also accepts the usual misspellings, such as `X-Lock-Strategy` and `Lock_Strategy`.
 fn is_relied_on(header: &HeaderName) -> bool {
     let name = header.as_str().trim_start_matches("x-");
-    let letters = name.bytes().filter(|sign| !b"-_".contains(sign));
-    RELIED_ON.iter().any(|known| known.bytes().eq(letters.clone()))
+    RELIED_ON.iter().any(|start| name.starts_with(start))
 }
 
 /// Returns the JSON pointer of a field (RFC 6901), as in the error `invalid-request`.

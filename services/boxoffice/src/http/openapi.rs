@@ -26,8 +26,8 @@ const PRESENTER: &str = "presenter";
             first.\n\n\
             If a request has a query parameter, a field or a header that the shop ignores, the response \
             names it in the header `Ignored-Input`, as in `?cursor, lock-strategy, /items/0/seat`. `body` \
-            means that the route takes no body. Of the headers, it names only those of a purchase, also \
-            with `X-` or `_` in their names, and `If-Match`, `If-None-Match`, `If-Unmodified-Since` and \
+            means that the route takes no body. Of the headers, it names only those that begin like the \
+            headers of a purchase, also after `X-`, conditions such as `If-Match`, and \
             `Prefer`. It has up to 10 percent-encoded names of up to 64 bytes, and `...` for the rest. \
             It may lack fields if the body is invalid or has not reached its service. Only a new event or \
             purchase may have unknown fields; other routes refuse them with 400.\n\n\

@@ -10,9 +10,9 @@ use super::saga::Rejection;
 #[derive(Debug, thiserror::Error)]
 pub enum CheckoutError {
     #[error(
-        "this buyer already has a purchase with this Idempotency-Key, for another cart or card. To retry \
-         that purchase, send its request unchanged, with the cart's lines in the same order. A new key makes \
-         a further purchase, with its own charge"
+        "this buyer has used this Idempotency-Key for another cart or card, and that order may be paid. To \
+         learn its outcome, send it again unchanged, with the cart's lines in the same order. Use a new key \
+         only if it was refused, or to buy and pay again"
     )]
     KeyReused,
     #[error("the same request is in progress; send it again to get its answer")]

@@ -133,6 +133,6 @@ async fn a_retry_with_reordered_lines_is_led_to_its_first_answer() {
     let refusal = buy(&["line-b", "line-a"]).await.problem(422, "idempotency-key-reused");
     let advice = refusal.body["detail"].as_str().unwrap();
     assert!(advice.contains("lines in the same order"), "{advice}");
-    assert!(advice.contains("A new key makes a further purchase, with its own charge"), "{advice}");
+    assert!(advice.contains("Use a new key only if it was refused, or to buy and pay again"), "{advice}");
     assert_eq!(buy(&["line-a", "line-b"]).await.text, first.text);
 }

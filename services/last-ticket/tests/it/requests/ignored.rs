@@ -68,6 +68,7 @@ async fn a_header_that_a_client_relies_on_is_named_unless_the_route_reads_it() {
         (buy().header("X-Request-Id", "1").header("Accept-Language", "es"), None),
         (buy().header("X-Lock-Strategy", "none"), Some("x-lock-strategy")),
         (buy().header("Payment_Key", "fresh"), Some("payment_key")),
+        (buy().header("Lock-Stratgy", "none"), Some("lock-stratgy")),
         (buy().header("If-Match", "7"), Some("if-match")),
         (post("/v1/rounds").header("Lock-Strategy", "none"), Some("lock-strategy")),
         (post("/v1/events?dry").header("Idempotency-Key", "k"), Some("?dry, idempotency-key")),
