@@ -52,9 +52,19 @@ pub fn round(evidence: &Evidence) -> RoundReport {
 /// Judges one round of an experiment. It passes only if its race has taken place. Unless the experiment
 /// pauses a holder, the lock alone (`raft-unfenced`) must be enough.
 pub fn experiment(evidence: &Evidence, race: Race) -> RoundReport {
+    experiment_with(Promises::of(evidence, matches!(race, Race::PausedHolder { .. })), evidence, race)
+}
+
+/// Like [`experiment`], for a shop in which a fault pauses the holders of the lock. The lock alone promises
+/// nothing there.
+pub fn experiment_with_pauses(evidence: &Evidence, race: Race) -> RoundReport {
+    experiment_with(Promises::of(evidence, true), evidence, race)
+}
+
+fn experiment_with(promises: Promises, evidence: &Evidence, race: Race) -> RoundReport {
     let mut checks = checks::all(evidence);
     checks.insert(RACE.into(), race.check(evidence));
-    report(evidence, Promises::of(evidence, matches!(race, Race::PausedHolder { .. })), checks)
+    report(evidence, promises, checks)
 }
 
 /// Judges a round in which the lock's leader is cut off. It passes only if another member has become the

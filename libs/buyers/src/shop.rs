@@ -150,7 +150,10 @@ impl Shop {
         let until = Instant::now() + self.retry_for;
         loop {
             let answer = self.buy(&order, plan.request_timeout).await;
-            let detail = answer.detail.clone().unwrap_or_else(|| answer.label());
+            let detail = match answer.status {
+                Some(202) => "the shop has begun it, but not finished it".to_owned(),
+                _ => answer.detail.clone().unwrap_or_else(|| answer.label()),
+            };
             match answer.problem_kind() {
                 Some(ProblemKind::StrategyUnavailable | ProblemKind::FaultsDisabled) => {
                     return Err(ShopError::StrategyUnavailable { detail });

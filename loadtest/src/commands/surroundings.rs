@@ -12,7 +12,7 @@ use crate::target::Target;
 pub(super) async fn watch<T>(
     target: &Target,
     seen: &mut Surroundings,
-    run: impl Future<Output = anyhow::Result<T>>,
+    run: impl AsyncFnOnce(&Surroundings) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let known = seen.faults.clone();
     seen.look_at(target).await;
@@ -20,7 +20,7 @@ pub(super) async fn watch<T>(
     for fault in seen.general_faults().filter(|fault| !known.contains(fault)) {
         errln!("{}", wrap(&format!("loadtest: a fault is on: {fault}"), 2).trim_end());
     }
-    let result = run.await;
+    let result = run(seen).await;
     seen.look_at(target).await;
     match result {
         Err(error) if !seen.is_calm() => {

@@ -14,6 +14,10 @@ use super::story::{Next, list};
 use crate::cli::quoted;
 use crate::measurements::surroundings::Surroundings;
 
+/// The two things that a sale can test.
+pub(crate) const LAST_SEAT: &str = "the last seat";
+pub(crate) const DOUBLE_CHARGES: &str = "double charges";
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Facts {
     /// The buyers of all sides and rounds.
@@ -21,9 +25,9 @@ pub(crate) struct Facts {
     /// Unserved buyers who have a ticket that they do not know of. There can be more.
     pub(crate) completed_later: i64,
     pub(crate) surroundings: Surroundings,
-    /// Extra charges from retries with a fresh key, without those of the experiment that provokes them.
-    pub(crate) charged_by_retries: i64,
-    /// What the run has not tested, such as "double clicks".
+    /// The scenarios in which retries with a fresh key have made extra charges by accident, and how many.
+    pub(crate) charged_by_retries: Vec<(String, i64)>,
+    /// What the run has not tested, such as [`LAST_SEAT`].
     pub(crate) untested: Vec<String>,
     pub(crate) is_debug_build: bool,
     /// Whether the run itself slows each sale down, with `--widen-ms`.
@@ -47,6 +51,7 @@ enum Cause {
     Busy,
     Unfinished,
     LockCluster,
+    Timeout,
     NoAnswer,
     /// The status and the slug of any other error.
     Other(String),
@@ -82,11 +87,11 @@ impl Facts {
         if self.buyers.not_served() > 0 {
             warnings.push(self.unserved_in_words());
         }
-        if self.charged_by_retries > 0 {
+        for (scenario, count) in &self.charged_by_retries {
             warnings.push(format!(
-                "Replies of the card gateway were late or lost, so billing retried with fresh keys. That \
-                 made {}, which no lock can prevent.",
-                plural(self.charged_by_retries, "extra charge")
+                "In \"{scenario}\", replies of the card gateway were late or lost. In all columns together, \
+                 billing's retries made {}, which no lock can prevent.",
+                plural(count, "extra charge")
             ));
         }
         warnings
@@ -119,8 +124,12 @@ impl Facts {
             text +=
                 &format!(" The shop completed at least {} of their purchases later.", self.completed_later);
         }
-        if self.trouble() == Some(Trouble::Overload) {
-            text += &format!(" {}", self.too_slow());
+        match self.trouble() {
+            Some(Trouble::Overload) => text += &format!(" {}", self.too_slow()),
+            Some(Trouble::Outage) if self.surroundings.is_calm() && !self.surroundings.is_own_shop => {
+                text += " The shop's log may say why.";
+            }
+            _ => {}
         }
         text
     }
@@ -128,7 +137,9 @@ impl Facts {
     /// Says that the machine was too slow, and what to change.
     pub(crate) fn too_slow(&self) -> String {
         match self {
-            Self { has_own_delay: true, .. } => "The shop was too slow for this load: lower --widen-ms.",
+            Self { has_own_delay: true, .. } => {
+                "The machine was too slow, or the delay too long: close other programs, or lower --widen-ms."
+            }
             Self { is_debug_build: true, .. } => {
                 "The machine was too slow for this load: close other programs, or build with --release."
             }
@@ -170,7 +181,8 @@ impl Cause {
             (_, Some(Overloaded | Busy | Contended | LockWaitTimeout)) => Self::Busy,
             ("202", _) | (_, Some(PurchaseInProgress)) => Self::Unfinished,
             (_, Some(LockUnavailable)) => Self::LockCluster,
-            ("timeout" | "connection-refused" | "connection-lost", _) => Self::NoAnswer,
+            ("timeout", _) => Self::Timeout,
+            ("connection-refused" | "connection-lost", _) => Self::NoAnswer,
             _ => Self::Other(label.to_owned()),
         }
     }
@@ -180,6 +192,7 @@ impl Cause {
             Self::Busy => "the shop was too busy".to_owned(),
             Self::Unfinished => "their purchase was still in progress".to_owned(),
             Self::LockCluster => "no majority of the lock cluster answered in time".to_owned(),
+            Self::Timeout => "their timeout ended before the answer came".to_owned(),
             Self::NoAnswer => "the shop did not answer".to_owned(),
             Self::Other(label) => format!("the shop answered \"{}\"", label.escape_debug()),
         }

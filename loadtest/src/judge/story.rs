@@ -19,6 +19,9 @@ pub(crate) struct Story {
     pub(crate) warnings: Vec<String>,
     /// The reasons of the verdict, the most important first. Each element begins a new line.
     pub(crate) why: Vec<String>,
+    /// What the run has not tested.
+    #[serde(default)]
+    pub(crate) untested: Vec<String>,
     /// Its texts are empty if no command would help. Programs that read the JSON expect an object.
     next: Next,
 }
@@ -33,7 +36,13 @@ pub(crate) struct Next {
 
 impl Story {
     pub(crate) fn new(happened: String, facts: &Facts, why: Vec<String>, next: Option<Next>) -> Self {
-        Self { happened, warnings: facts.warnings(), why, next: next.unwrap_or_default() }
+        Self {
+            happened,
+            warnings: facts.warnings(),
+            why,
+            untested: facts.untested.clone(),
+            next: next.unwrap_or_default(),
+        }
     }
 
     pub(crate) fn next(&self) -> Option<&Next> {

@@ -71,6 +71,12 @@ impl Surroundings {
         self.faults.iter().filter(|fault| fault.rule.scope.is_none())
     }
 
+    /// Whether a fault pauses the requests of this service while they hold its lock.
+    pub(crate) fn pauses_holders_in(&self, service: &str) -> bool {
+        let section = format!("{service}.critical-section");
+        self.general_faults().any(|fault| fault.point == section && fault.rule.effect.starts_with("pause"))
+    }
+
     /// Whether nothing is known that could have disturbed the run.
     pub(crate) fn is_calm(&self) -> bool {
         self.general_faults().next().is_none() && self.unreachable.is_empty()

@@ -119,7 +119,8 @@ impl Story {
         let sentences = [&self.happened].into_iter().chain(&self.warnings).chain(shown);
         let mut text: String = sentences.map(|sentence| wrap(sentence, 0)).collect();
         if !hidden.is_empty() {
-            text += &format!("The report has {}.\n", plural(hidden.len(), "more note"));
+            text +=
+                &format!("A report, or a run with --details, has {}.\n", plural(hidden.len(), "more note"));
         }
         if let Some(next) = self.next() {
             text += &format!("{}  {}\n", wrap(&format!("{}:", next.purpose), 0), next.command);

@@ -10,6 +10,7 @@ use ticketing_types::plural;
 use super::charts::marks::{Marks, Shape};
 use crate::experiment::Experiment;
 use crate::judge::conclusion::{Conclusion, Kind, State};
+use crate::judge::facts::{DOUBLE_CHARGES, LAST_SEAT};
 use crate::measurements::comparison::{ExperimentReport, SideReport};
 use crate::measurements::figures::Tickets;
 
@@ -52,21 +53,24 @@ pub(super) fn of_sale(tickets: &Tickets, conclusion: &Conclusion) -> Vec<Card> {
     let (Some(sold), Some(oversold)) = (tickets.sold, tickets.oversold) else { return Vec::new() };
     let is_unknown =
         conclusion.checks.iter().any(|it| it.kind == Kind::Audit && it.verdict == State::Unknown);
-    let count = |damage: i64, chances: usize| match (damage, chances) {
-        (0, _) if is_unknown => State::Unknown.name().to_owned(),
-        (0, 0) => State::Untested.name().to_owned(),
+    let is_gap = |name| conclusion.story.iter().flat_map(|story| &story.untested).any(|gap| gap == name);
+    let count = |damage: i64, chances: usize, name| match damage {
+        0 if is_unknown => State::Unknown.name().to_owned(),
+        // The story of an earlier release lists no gaps.
+        0 if chances == 0 || is_gap(name) => State::Untested.name().to_owned(),
         _ => damage.to_string(),
     };
     let offered = tickets.sold_but_offered;
     let mut seats = match (oversold, offered) {
         (0, 1..) => Card::new("Seats", offered.to_string(), "sold seat", " still on offer"),
-        _ => Card::new("Seats", count(oversold, tickets.contested), "seat", " oversold"),
+        _ => Card::new("Seats", count(oversold, tickets.contested, LAST_SEAT), "seat", " oversold"),
     };
     seats.draw_seats(tickets.seats, sold, oversold, offered);
 
     let extra = tickets.double_charged.unwrap_or(0);
-    let mut cards = Card::new("Cards", count(extra, tickets.double_clicks), "extra charge", "");
-    cards.lines.push(format!("{} bought with a double click", plural(tickets.double_clicks, "buyer")));
+    let mut cards =
+        Card::new("Cards", count(extra, tickets.double_clicks, DOUBLE_CHARGES), "extra charge", "");
+    cards.lines.push(format!("{} could be charged twice", plural(tickets.double_clicks, "double click")));
     cards.draw_charges(tickets.double_clicks as i64, extra);
     vec![seats, cards]
 }
@@ -108,6 +112,9 @@ impl ExperimentReport {
             if rounds.len() > 1 {
                 card.lines.push(format!("in the worst of {} rounds", rounds.len()));
             }
+        }
+        if self.has_other_damage(side) {
+            card.lines.push("but the shop's records are wrong".to_owned());
         }
         match side.unserved() {
             0 => {}

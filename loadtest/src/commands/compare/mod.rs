@@ -48,7 +48,7 @@ async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Re
     let profiles = Profiles::with_shop(target.profile().await);
     let has_details = args.details || !kit_output::stdout().is_terminal();
     let mut surroundings = Surroundings::default();
-    let run = run_experiments(args, &target, has_details);
+    let run = async |at_start: &_| run_experiments(args, &target, at_start, has_details).await;
     let (experiments, timelines) = super::surroundings::watch(&target, &mut surroundings, run).await?;
     let last_tickets = experiments.iter().filter(|it| it.name == Experiment::LastTickets);
     let comparison = Comparison {
@@ -77,6 +77,7 @@ async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Re
 async fn run_experiments(
     args: &CompareArgs,
     target: &Target,
+    surroundings: &Surroundings,
     has_details: bool,
 ) -> anyhow::Result<(Vec<ExperimentReport>, Vec<Timeline>)> {
     let mut experiments = Vec::new();
@@ -87,7 +88,7 @@ async fn run_experiments(
         .map(|&it| round_plans::sides(it, args).len() as u64 * u64::from(round_plans::rounds(it, args)));
     let meter = Meter::new(rounds.sum());
     for &experiment in &args.experiments {
-        let rounds = Rounds { experiment, args, shop: &target.shop, meter: &meter };
+        let rounds = Rounds { experiment, args, shop: &target.shop, surroundings, meter: &meter };
         let (report, first_rounds) = rounds.run().await?;
         if has_details {
             meter.print(&(report::experiment(&report) + "\n"));

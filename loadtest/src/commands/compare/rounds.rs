@@ -14,13 +14,14 @@ use super::round_plans;
 use crate::cli::CompareArgs;
 use crate::drive_goose::send_buyers;
 use crate::experiment::Experiment;
-use crate::report::{ExperimentReport, SideReport, Timeline};
+use crate::report::{ExperimentReport, SideReport, Surroundings, Timeline};
 
 /// An experiment in progress.
 pub(super) struct Rounds<'a> {
     pub(super) experiment: Experiment,
     pub(super) args: &'a CompareArgs,
     pub(super) shop: &'a Shop,
+    pub(super) surroundings: &'a Surroundings,
     pub(super) meter: &'a Meter,
 }
 
@@ -111,7 +112,12 @@ impl Rounds<'_> {
             );
             bail!(ShopError::StrategyUnavailable { detail });
         }
-        let report = RoundReport { goose_requests, ..judge::experiment(&evidence, self.experiment.race()) };
+        let report = if self.surroundings.pauses_holders_in(self.experiment.service()) {
+            judge::experiment_with_pauses(&evidence, self.experiment.race())
+        } else {
+            judge::experiment(&evidence, self.experiment.race())
+        };
+        let report = RoundReport { goose_requests, ..report };
         Ok((report, Timeline::of(plan.strategy, &evidence.burst.records)))
     }
 

@@ -63,6 +63,7 @@ pub(super) fn add_settings(
         ("charge strategy", charge_strategy.to_string()),
         ("events", plan.events.to_string()),
         ("seats", (plan.events * plan.capacity).to_string()),
+        ("timeout", format!("{} s", plan.request_timeout.as_secs_f64())),
         ("target", shop.to_owned()),
         ("build", profiles.shop.clone()),
         ("faults", if faults.is_empty() { "none".to_owned() } else { faults.join(", ") }),

@@ -119,7 +119,7 @@ async fn check_and_sell(args: SaleArgs, begun: Arc<AtomicU32>) -> anyhow::Result
     let status = async {
         let ended = sell_and_audit(&args, settings, begun).await?;
         let conclusion = &ended.conclusion;
-        out!("{}", terminal::text(&args, &ended, reports.baseline.as_ref()));
+        out!("{}", terminal::text(&args, &ended, &reports));
         reserved.write(conclusion, reports.render(conclusion, Some(&ended.figures))?)?;
         for file in &reports.files {
             errln!("wrote {}", file.path.display());
@@ -195,7 +195,7 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
         Ok(burst)
     };
     let progress = Progress::default();
-    let round = round::play(&target.shop, &plan, &progress, send_buyers);
+    let round = async |_: &_| round::play(&target.shop, &plan, &progress, send_buyers).await;
     let mut surroundings = Surroundings::default();
     let evidence = super::surroundings::watch(&target, &mut surroundings, round).await?;
     let report = judge::round(&evidence);
@@ -219,6 +219,7 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
     checks.push(Check::audit(format!("audit ({})", audit.name), verdict, audit.reason.clone()));
     if is_cut_short {
         checks.push(Check::end(State::Incomplete, CUT_SHORT));
+        figures.options.insert("length".to_owned(), format!("stopped after {:.1} s", figures.seconds));
     }
     let conclusion = Conclusion::of_shop(std::slice::from_ref(&audit), checks);
 

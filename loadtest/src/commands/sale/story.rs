@@ -7,7 +7,7 @@ use ticketing_types::{ChargeStrategy, Strategy, plural};
 use super::advice::{Advice, Load};
 use crate::cli::CommandLine;
 use crate::judge::conclusion::State;
-use crate::judge::facts::Facts;
+use crate::judge::facts::{DOUBLE_CHARGES, Facts, LAST_SEAT};
 use crate::judge::story::{Next, Story, briefly, why_unknown};
 use crate::measurements::figures::Tickets;
 use crate::measurements::surroundings::Surroundings;
@@ -55,20 +55,21 @@ pub(super) struct Audited<'a> {
 impl Audited<'_> {
     pub(super) fn facts(&self, surroundings: Surroundings, is_debug_build: bool) -> Facts {
         let Tickets { contested, double_clicks, oversold, double_charged, .. } = *self.tickets;
-        // Damage needs no contest to count, and a 0 needs one.
-        let is_tested = |chances: usize, damage: Option<i64>| {
-            damage.is_some_and(|damage| damage > 0 || (chances > 0 && self.verdict != State::Unknown))
+        // Damage needs no contest to count. A 0 needs one, and a protection that promises it.
+        let is_tested = |damage: Option<i64>, chances: usize, is_promised: bool| match damage {
+            None => false,
+            Some(0) => chances > 0 && is_promised && self.verdict != State::Unknown,
+            Some(_) => true,
         };
+        let wrong_seats = oversold.map(|count| count + self.tickets.sold_but_offered);
         let mut untested = Vec::new();
-        if !is_tested(contested, oversold.map(|count| count + self.tickets.sold_but_offered)) {
-            untested.push("the last seat".to_owned());
+        if !is_tested(wrong_seats, contested, self.plan.strategy.never_oversells()) {
+            untested.push(LAST_SEAT.to_owned());
         }
-        if double_clicks == 0 || !is_tested(double_clicks, double_charged) {
-            untested.push("double clicks".to_owned());
+        if !is_tested(double_charged, double_clicks, self.charge_strategy().never_charges_twice()) {
+            untested.push(DOUBLE_CHARGES.to_owned());
         }
-        let charged_by_retries = self.report.charged_by_retries;
-        let mut facts =
-            Facts { surroundings, charged_by_retries, untested, is_debug_build, ..Facts::default() };
+        let mut facts = Facts { surroundings, untested, is_debug_build, ..Facts::default() };
         facts.add_buyers_of(self.report);
         facts
     }
@@ -148,8 +149,9 @@ impl Audited<'_> {
         match self.tickets.double_clicks {
             0 if double_charged == 0 => None,
             0 => Some(format!("The shop {damage}.")),
+            // The count has only those whose two clicks could both be charged.
             clicks => Some(format!(
-                "{} bought with a double click, and the shop {damage}.",
+                "At least {} bought with a double click, and the shop {damage}.",
                 plural(clicks, "buyer")
             )),
         }
@@ -160,7 +162,7 @@ impl Audited<'_> {
     }
 
     fn has_raced_for_money(&self) -> bool {
-        self.report.double_charged > self.report.charged_by_retries && self.tickets.double_clicks > 0
+        self.report.double_charged > 0 && self.tickets.double_clicks > 0
     }
 
     /// Explains damage that the settings allow.

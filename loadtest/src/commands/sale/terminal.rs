@@ -7,14 +7,23 @@ use super::{Ended, prints_tables_itself};
 use crate::cli::SaleArgs;
 use crate::measurements::figures::{Figures, LABEL_WIDTH, Tickets};
 use crate::report;
-use crate::report::goose_files::Tables;
+use crate::report::goose_files::{GooseReports, Tables};
 
-/// Returns what is printed before the thresholds and the result. Without the details, it fits on one screen.
-pub(super) fn text(args: &SaleArgs, ended: &Ended, baseline: Option<&Figures>) -> String {
-    let has_details = args.details || !kit_output::stdout().is_terminal();
-    let mut text = if has_details { details(&args.goose, ended) } else { String::new() };
-    text += &format!("\n{}\n", ended.conclusion.story_text());
-    text += &labelled(&ended.figures.lines());
+/// Returns what is printed before the names of the reports, the thresholds and the result. Without the
+/// details, all that fits on one screen.
+pub(super) fn text(args: &SaleArgs, ended: &Ended, reports: &GooseReports) -> String {
+    let conclusion = &ended.conclusion;
+    let figures = figures(ended, reports.baseline.as_ref());
+    if args.details || !kit_output::stdout().is_terminal() {
+        return format!("{}\n{}\n{figures}", details(&args.goose, ended), conclusion.story_text());
+    }
+    let rows_of_reports = "\n".repeat(reports.files.len());
+    let rest = format!("\n\n{figures}{rows_of_reports}\n{}", conclusion.text());
+    format!("\n{}\n{figures}", conclusion.story_text_above(&rest))
+}
+
+fn figures(ended: &Ended, baseline: Option<&Figures>) -> String {
+    let mut text = labelled(&ended.figures.lines());
     if ended.profiles.is_slow_shop() {
         text += "The shop is a debug build, so these times are longer than those of a release.\n";
     }

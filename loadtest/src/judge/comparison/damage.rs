@@ -4,9 +4,10 @@
 //! competed, and the side without the protection, if there is one, has done damage. Otherwise a word such as
 //! "untested" takes its place.
 
-use buyers::{RoundReport, StrategyReport, StrategyVerdict, judge};
+use buyers::{RoundReport, StrategyReport, StrategyVerdict};
 use ticketing_types::audit::Verdict;
 
+use crate::experiment::Experiment;
 use crate::judge::conclusion::State;
 use crate::measurements::comparison::{ExperimentReport, SideReport};
 
@@ -14,11 +15,37 @@ impl ExperimentReport {
     pub(crate) fn damage(&self, round: &RoundReport) -> i64 {
         if self.name.is_about_seats() {
             round.oversold
-        } else if round.checks.contains_key(judge::RETRIES) {
+        } else if self.has_only_retries(round) {
             // These charges say nothing about the lock, so they must not stand in its column.
             0
         } else {
             round.double_charged
+        }
+    }
+
+    /// Whether this experiment tests a lock on the money, and retries have made all extra charges of a round.
+    fn has_only_retries(&self, round: &RoundReport) -> bool {
+        matches!(self.name, Experiment::DoubleClick | Experiment::DeliveredTwice)
+            && round.double_charged > 0
+            && round.double_charged == round.charged_by_retries
+    }
+
+    /// Whether a side has expected damage that neither its cell nor a warning about retries shows, such as a
+    /// wrong number of free seats.
+    pub(crate) fn has_other_damage(&self, side: &SideReport) -> bool {
+        let is_unexplained = |round: &RoundReport| {
+            round.verdict == StrategyVerdict::RaceReproduced && round.charged_by_retries == 0
+        };
+        !self.has_damage(side) && side.result.rounds.iter().any(is_unexplained)
+    }
+
+    /// Returns the verdict that agrees with the cell of a side.
+    pub(crate) fn verdict(&self, side: &SideReport) -> State {
+        let of_audit = State::from(side.result.verdict);
+        match (&self.traffic, of_audit) {
+            (Some(curve), State::Pass) if curve.has_missed_too_many() => State::Unknown,
+            (_, State::Pass) => self.without_result(side).unwrap_or(State::Pass),
+            _ => of_audit,
         }
     }
 
@@ -56,6 +83,9 @@ impl ExperimentReport {
 
     /// Returns why a side without damage has not shown that its protection works.
     pub(crate) fn why_untested(&self, side: &SideReport) -> Option<&'static str> {
+        if side.result.rounds.iter().any(|round| self.has_only_retries(round)) {
+            return Some("retries have made all its extra charges");
+        }
         let lacks_seats = |round: &RoundReport| round.sold + round.sold_out > round.capacity;
         if self.name.is_about_seats() && !side.result.rounds.iter().any(lacks_seats) {
             return Some("there were seats for all served buyers");

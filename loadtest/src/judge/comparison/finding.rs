@@ -102,8 +102,12 @@ impl ExperimentReport {
                 (outcome, "These settings do not answer the whole question.")
             }
         };
-        let sides: Vec<_> =
-            self.sides.iter().zip(&cells).map(|(side, cell)| format!("{} {cell}", side.setting)).collect();
+        let sides: Vec<_> = self
+            .sides
+            .iter()
+            .zip(&cells)
+            .map(|(side, cell)| format!("{cell} with {}", side.name()))
+            .collect();
         let damage = if self.name.is_about_seats() { "oversold" } else { "extra charges" };
         let things = if self.name.is_about_seats() { "Seats" } else { "The" };
         let mut short = format!("{damage}: {}", sides.join(", "));

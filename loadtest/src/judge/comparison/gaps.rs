@@ -67,9 +67,9 @@ impl ExperimentReport {
         let round_with = |verdict| result.rounds.iter().find(|round| round.verdict == verdict);
         match state {
             State::Fail => round_with(StrategyVerdict::Fail).map(|round| briefly(&round.reason)),
-            State::Damage if self.has_damage(side) => None,
-            State::Damage => round_with(StrategyVerdict::RaceReproduced)
-                .map(|_| "the race has left wrong records, which the table does not count".to_owned()),
+            State::Damage => self
+                .has_other_damage(side)
+                .then(|| "the shop's records are wrong in a way that the table does not count".to_owned()),
             _ if self.without_result(side) != Some(state) => None,
             // A warning of the story has this reason, with the count of all sides.
             State::Unknown if result.rounds.iter().any(|it| it.checks.contains_key(judge::RETRIES)) => None,

@@ -28,9 +28,10 @@ impl Comparison {
             for round in experiment.rounds() {
                 facts.add_buyers_of(round);
                 facts.has_own_delay |= round.fault.as_ref().is_some_and(|fault| fault.contains("=delay="));
-                if experiment.name != Experiment::LostReply {
-                    facts.charged_by_retries += round.charged_by_retries;
-                }
+            }
+            let by_retries = experiment.rounds().map(|round| round.charged_by_retries).sum();
+            if by_retries > 0 && experiment.name != Experiment::LostReply {
+                facts.charged_by_retries.push((experiment.scenario.clone(), by_retries));
             }
         }
         facts
@@ -48,7 +49,7 @@ impl Comparison {
             sentences.push(happened(&others));
         }
         if !others.iter().any(|it| it.finding().outcome.is_problem()) {
-            why.extend(lessons(&others));
+            why.extend(lessons(&others, facts));
         }
         let mut course = Vec::from_iter(served_in_words(facts));
         let pauses = others.iter().filter_map(|it| it.longest_pause_s());
@@ -133,13 +134,14 @@ fn no_damage_in_words(experiments: &[&ExperimentReport]) -> String {
         kinds.push("oversold no seat");
     }
     if ran().any(|it| !it.name.is_about_seats()) {
-        kinds.push("charged no card twice");
+        let has_retries = ran().flat_map(|it| it.rounds()).any(|round| round.charged_by_retries > 0);
+        kinds.push(if has_retries { "charged cards twice only by retries" } else { "charged no card twice" });
     }
     format!("The shop {}.", kinds.join(" and "))
 }
 
 /// Returns the cause of each kind of damage, in the order of the table.
-fn lessons(experiments: &[&ExperimentReport]) -> Vec<String> {
+fn lessons(experiments: &[&ExperimentReport], facts: &Facts) -> Vec<String> {
     use Experiment::{DeliveredTwice, DoubleClick, LastTickets, LostReply, PausedHolder};
     let named = |name| experiments.iter().filter(move |it| it.name == name);
     let has_damage = |name| named(name).any(|it| it.damaged_sides().next().is_some());
@@ -147,9 +149,14 @@ fn lessons(experiments: &[&ExperimentReport]) -> Vec<String> {
         |name| named(name).flat_map(|it| it.rounds()).any(|it| it.double_charged > it.charged_by_retries);
     let has_race =
         has_damage(LastTickets) || has_raced_for_money(DoubleClick) || has_raced_for_money(DeliveredTwice);
+    let has_pauses = |it: &&&ExperimentReport| {
+        it.name == PausedHolder || facts.surroundings.pauses_holders_in(it.name.service())
+    };
+    let mut after_pauses = experiments.iter().filter(has_pauses).flat_map(|it| it.damaged_sides());
+    let has_lost_lock = after_pauses.any(|side| side.setting == "raft-unfenced");
     let lessons = [
         (has_race, "In a race, two requests read the same data, and both sell or charge."),
-        (has_damage(PausedHolder), "A paused request loses its lock, so a check must refuse its late write."),
+        (has_lost_lock, "A paused request loses its lock, so a check must refuse its late write."),
         (
             has_damage(LostReply),
             "With fresh keys, no lock helps after a lost reply. A retry needs the same key.",

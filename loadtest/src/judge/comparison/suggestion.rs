@@ -54,8 +54,8 @@ impl Comparison {
             None
         } else if outcomes.iter().all(|outcome| *outcome == State::Skipped) {
             self.on_new_shop(line)
-        } else if self.experiments.iter().any(|it| it.traffic.is_some()) {
-            Some(with_other_delay(line))
+        } else if let Some(curve) = self.experiments.iter().find_map(|it| it.traffic.as_ref()) {
+            curve.known().any(|point| !point.is_saturated()).then(|| with_other_delay(line))
         } else if outcomes.contains(&State::Untested) {
             let usual = line.clone().without(&SIZES).in_new_folder("usual");
             SIZES.iter().any(|flag| line.has(flag)).then(|| Next::new("To run it at its usual size", &usual))

@@ -88,9 +88,9 @@ impl Curve {
     fn damage_in_words(&self, point: &Point, in_hall: Estimate) -> String {
         let [from, to] = in_hall.between.map(amount);
         format!(
-            "Without a lock, the shop sold too many tickets at {} per second. At that rate, a hall of {} \
-             would sell about {} too many. This is an estimate, between {from} and {to}. With the lock, it \
-             oversold nothing.",
+            "Without a lock, the shop sold too many tickets at {} per second. If that rate lasts, a hall of \
+             {} would sell about {} too many. This is an estimate, between {from} and {to}. With the lock, \
+             it oversold nothing.",
             plural(point.rate, "buyer"),
             plural(grouped(self.hall_seats.into()), "seat"),
             amount(in_hall.mean)
@@ -100,11 +100,15 @@ impl Curve {
     /// Explains the damage at this rate, which is the lowest one with damage.
     fn rule(&self, point: &Point, is_slow_shop: bool) -> Vec<String> {
         let time = point.none.race_ms.map(|ms| {
+            if point.is_saturated() {
+                return "At this rate most sales overlap, so that time is unknown, and the estimate is rough. "
+                    .to_owned();
+            }
             let build = if is_slow_shop { " in this slow debug build" } else { "" };
             format!("That time was about {:.4} s{build}. ", ms / 1000.0)
         });
         let mut why = vec![
-            "This is expected: if two sales overlap, one overwrites the other's count. So:".to_owned(),
+            "If two sales overlap without a lock, one overwrites the other's count. So:".to_owned(),
             format!("  {RULE}"),
             time.unwrap_or_default() + WHERE_IT_HOLDS,
         ];
@@ -127,6 +131,12 @@ impl Curve {
 }
 
 impl Point {
+    /// Whether the next buyer usually comes before a sale has written. All buyers of a small event then race,
+    /// however long that takes, so a longer time can neither be measured nor do more damage.
+    pub(super) fn is_saturated(&self) -> bool {
+        self.none.race_ms.is_some_and(|ms| f64::from(self.rate) * ms >= 1000.0)
+    }
+
     fn is_known(&self) -> bool {
         self.none.unknown.is_none() && self.raft.unknown.is_none()
     }
@@ -134,8 +144,8 @@ impl Point {
     fn in_words(&self) -> String {
         let too_many = self.none.too_many_per_1000.map_or(0.0, |it| it.mean);
         format!(
-            "at {} per second, the shop sold {} tickets too many for each 1,000 seats without the lock, and \
-             none with it",
+            "at {} per second, the shop would sell {} tickets too many for each 1,000 seats without the \
+             lock, and none with it",
             plural(self.rate, "buyer"),
             amount(too_many)
         )
@@ -205,8 +215,8 @@ mod tests {
         let curve =
             Curve { load: 100, seats: 20, hall_seats: 2000, points: points.into(), not_run: Vec::new() };
         let story = story_of(&[report(StrategyVerdict::Pass, &curve)]);
-        let hall = "at 3 buyers per second. At that rate, a hall of 2,000 seats would sell about 9.0 too \
-            many. This is an estimate, between 4.1 and 17.";
+        let hall = "at 3 buyers per second. If that rate lasts, a hall of 2,000 seats would sell about \
+            9.0 too many. This is an estimate, between 4.1 and 17.";
         assert!(story.happened.contains(hall), "{}", story.happened);
         let why = story.why.join(" ");
         for words in
@@ -214,6 +224,10 @@ mod tests {
         {
             assert!(why.contains(words), "{words}: {why}");
         }
+        let rush = Curve { points: curve.points[5..].into(), ..curve.clone() };
+        let rush = story_of(&[report(StrategyVerdict::Pass, &rush)]);
+        assert!(rush.why.join(" ").contains("that time is unknown") && rush.next().is_none(), "{rush:?}");
+        assert!(story.next().is_some());
         assert_eq!(curve.points[0].cells()[..4], ["1", "0", "0–1.8", "0"]);
         assert_eq!([0.0, 0.0016, 0.04, 0.06, 1234.5].map(amount), ["0", "0.002", "0.04", "0.1", "1,235"]);
     }

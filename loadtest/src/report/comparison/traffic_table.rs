@@ -1,6 +1,7 @@
 //! The table of the experiment `traffic`, with one row for each rate, and its notes.
 
 use service_kit::table_of_numbers;
+use ticketing_types::plural;
 
 use crate::judge::comparison::traffic_curve::amount;
 use crate::judge::story::list;
@@ -28,7 +29,9 @@ impl Curve {
         let reason = match &self.reasons()[..] {
             [] => None,
             [only] => Some(only.clone()),
-            [first, others @ ..] => Some(format!("{first} The report has {} more.", others.len())),
+            [first, others @ ..] => {
+                Some(format!("{first} The report has {}.", plural(others.len(), "more reason")))
+            }
         };
         let notes: String = reason.iter().chain(&self.notes()).map(|note| wrap(note, 2)).collect();
         format!("\n{TITLE}\n{}\n{notes}", table.trim_fmt())
@@ -61,7 +64,10 @@ impl Curve {
         let mut notes = Vec::new();
         if !self.not_run.is_empty() {
             let rates: Vec<_> = self.not_run.iter().map(u32::to_string).collect();
-            notes.push(format!("So the run has ended early, without {} per second.", list(&rates)));
+            notes.push(format!(
+                "Left out, because they could not change the result: {} per second.",
+                list(&rates)
+            ));
         }
         if self.known().any(|point| point.rate > self.load) {
             notes.push(format!(

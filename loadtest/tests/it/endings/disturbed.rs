@@ -10,7 +10,7 @@ use crate::{command, for_each_at_once, has_row, loadtest, real_shop, report, run
 async fn a_sale_counts_its_unserved_buyers_and_names_the_cause() {
     let cases = [
         ("overloaded", "the shop was too busy. The machine was too slow"),
-        ("lock-unavailable", "no majority of the lock cluster answered in time. No seat"),
+        ("lock-unavailable", "no majority of the lock cluster answered in time. The shop's log"),
     ];
     for_each_at_once(cases, async |(slug, cause)| {
         let (front, out) = (Front::start(Some(slug)).await, tempfile::tempdir().unwrap());
@@ -22,7 +22,7 @@ async fn a_sale_counts_its_unserved_buyers_and_names_the_cause() {
         assert!(!says(&text, "enough for all"));
         assert!(
             last_line(&text)
-                .ends_with("Not served: 6 of 12 buyers. Not tested: the last seat; double clicks.")
+                .ends_with("Not served: 6 of 12 buyers. Not tested: the last seat; double charges.")
         );
     })
     .await;
@@ -66,7 +66,7 @@ async fn a_late_reply_is_not_blamed_on_the_lock_and_a_forgotten_fault_is_named()
     let (status, text) = loadtest(&words, out.path()).await;
     assert_eq!(status, Some(2));
     assert!(says(&text, " unknown unknown ") && !says(&text, "broken a promise"));
-    assert!(says(&text, "Replies of the card gateway were late or lost, so billing retried with fresh keys"));
+    assert!(says(&text, "replies of the card gateway were late or lost"));
     let round = &report(out.path())["experiments"][0]["sides"][2]["rounds"][0];
     assert!(round["double_charged"].as_u64() >= Some(3));
     assert_eq!(round["charged_by_retries"], round["double_charged"]);
@@ -78,6 +78,35 @@ async fn a_late_reply_is_not_blamed_on_the_lock_and_a_forgotten_fault_is_named()
 
     assert_eq!(super::suggestions::paste(out.path(), "To switch the fault off").await.0, Some(0));
     assert!(!says(&loadtest(&sale, out.path()).await.1, "switched on"));
+}
+
+#[tokio::test]
+async fn only_a_fault_that_pauses_its_holders_excuses_the_lock_alone() {
+    let cases = [
+        ("raft-unfenced", "inventory", json!({ "effect": "pause=7s", "percent": 15 }), 0),
+        ("raft-unfenced", "inventory", json!({ "effect": "pause=7s", "percent": 15, "scope": "gala" }), 1),
+        ("raft-unfenced", "inventory", json!({ "effect": "delay=7s", "percent": 15 }), 1),
+        ("raft-unfenced", "billing", json!({ "effect": "pause=7s", "percent": 15 }), 1),
+        ("raft", "inventory", json!({ "effect": "pause=7s", "percent": 15 }), 1),
+    ];
+    for_each_at_once(cases, async |(strategy, service, rule, expected)| {
+        let point = json!({ "point": format!("{service}.critical-section"), "rule": rule });
+        let front = Front::editing(move |path, body| {
+            if path == "/v1/faults" {
+                *body = json!({ "points": [point] });
+            } else if path.starts_with("/v1/audit/") {
+                body["oversold"] = json!(1);
+                body["invariants"]["I2"]["verdict"] = json!("fail");
+            }
+        });
+        let (front, out) = (front.await, tempfile::tempdir().unwrap());
+        let words =
+            format!("{COMPARE} --strategies {strategy} --buyers 4 --capacity 2 --target {}", front.url);
+        let (status, text) = loadtest(&words, out.path()).await;
+        assert_eq!(status, Some(expected), "{strategy}, {service}, {rule}");
+        assert_eq!(says(&text, "A paused request loses its lock"), expected == 0);
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -115,7 +144,7 @@ async fn traffic_ends_with_one_reason_when_half_of_its_rates_are_unknown() {
     assert_eq!(curve["not_run"], json!([1, 3]));
     assert_eq!([0, 1].map(|at| &curve["points"][at]["rate"]), [500, 1000]);
     assert_eq!(text.matches("could not keep up").count(), 1);
-    assert!(says(&text, "ended early, without 1 and 3 per second"));
+    assert!(says(&text, "Left out, because they could not change the result: 1 and 3 per second"));
 }
 
 #[tokio::test]

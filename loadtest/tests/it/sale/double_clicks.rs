@@ -13,7 +13,7 @@ const SALE: &str = "sale --users 4 --iterations 1 --events 1 --threshold double_
 async fn the_threshold_on_double_charges_needs_a_buyer_who_has_bought_with_a_double_click() {
     let forgets = Some(Defect::ForgetsKeys);
     let cases = [
-        ("--capacity 3", None, "untested", 0, "Not tested: double clicks."),
+        ("--capacity 3", None, "untested", 0, "Not tested: double charges."),
         ("--capacity 3", forgets, "untested", 0, "--double-clicks 20"),
         (
             "--capacity 3 --double-clicks 100%",

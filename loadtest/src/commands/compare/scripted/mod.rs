@@ -89,7 +89,7 @@ async fn compare(
         for &strategy in &strategies {
             errln!("round {round}/{} {strategy}", args.rounds);
             let target = Target::open(&args.shop).await?;
-            let run = one_run(args, &target, script, strategy);
+            let run = async |_: &_| one_run(args, &target, script, strategy).await;
             runs.push(surroundings::watch(&target, &mut surroundings, run).await?);
         }
         strategies.rotate_left(1);

@@ -95,9 +95,10 @@ fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
             assert!(must_hold || !text.contains(words), "{words}: {text}");
         }
         let has_lost_seats = report.oversold + tickets.sold_but_offered > 0;
+        let is_open = strategy == Strategy::None;
         for (gap, had_no_chance) in [
-            ("the last seat", tickets.contested == 0 && !has_lost_seats),
-            ("double clicks", tickets.double_clicks == 0),
+            ("the last seat", (tickets.contested == 0 || is_open) && !has_lost_seats),
+            ("double charges", (tickets.double_clicks == 0 || is_open) && report.double_charged == 0),
         ] {
             assert_eq!(conclusion.reason.contains(gap), had_no_chance || verdict == State::Unknown, "{text}");
         }

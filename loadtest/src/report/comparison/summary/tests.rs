@@ -161,7 +161,11 @@ fn a_failover_that_has_tested_nothing_still_reports_its_pause_and_its_unserved_b
     let longest_pause = Some(Pause { from_ms: 0.0, length_ms: 2500.0 });
     report.failover = Some(Failover { longest_pause, ..Failover::default() });
     let answer = report.finding().answer;
-    assert!(answer.ends_with("untested; sales paused for 2.5 s; 105 buyers were not served."), "{answer}");
+    assert!(answer.contains("untested with"), "{answer}");
+    assert!(
+        answer.ends_with("lock + check; sales paused for 2.5 s; 105 buyers were not served."),
+        "{answer}"
+    );
 }
 
 #[test]
@@ -212,9 +216,26 @@ fn a_race_that_oversells_nothing_is_not_called_harmless() {
     });
     let notes = reasons(&[&report]).join("\n");
     assert!(
-        notes.contains("with no lock): the race has left wrong records") && !notes.contains("either"),
+        notes.contains("with no lock): the shop's records are wrong") && !notes.contains("either"),
         "{notes}"
     );
+}
+
+#[test]
+fn a_lock_is_untested_and_not_damaged_if_retries_have_made_all_its_extra_charges() {
+    let name = Experiment::DoubleClick;
+    let report = experiment(name, |side| {
+        vec![RoundReport {
+            charged_by_retries: 8,
+            ..round(name, Damage, if side == "none" { 35 } else { 8 }, None)
+        }]
+    });
+    assert_eq!(
+        report.sides.iter().map(|side| report.cell(side)).collect::<Vec<_>>(),
+        ["35", "untested", "untested"]
+    );
+    assert_eq!(report.gap().as_deref(), Some("50 buyers click twice"));
+    assert!(story_of(&[report]).warnings[0].contains("24 extra charges"));
 }
 
 #[test]
