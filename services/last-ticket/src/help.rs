@@ -1,6 +1,21 @@
 //! The layout of `-h` and `--help`.
 
+use clap::{Command, CommandFactory as _};
 use kit_output::{Help, Summary};
+
+use crate::cli::Args;
+
+/// The end of `workshop --help`.
+const AFTER_WORKSHOP: &str = "\
+You do not need the flags that all commands accept: --log-format, --otlp-endpoint, --worker-threads and \
+--stop-delay-ms, or the variables LOG_FORMAT, OTEL_EXPORTER_OTLP_ENDPOINT, WORKER_THREADS and STOP_DELAY_MS. \
+`last-ticket --help` explains them.
+
+Your files and your progress are in the current folder, or in my-workshop if that folder has other files.
+
+Examples:
+  last-ticket workshop --plan short
+  last-ticket workshop --lang es --language javascript";
 
 const LANG: (&str, &str) = ("--lang LANG", "Language of the texts: en or es");
 const LANGUAGE: (&str, &str) = ("--language NAME", "python, javascript or rust");
@@ -27,7 +42,7 @@ pub(crate) const HELP: Help = Help {
         },
         Summary {
             command: "last-ticket workshop",
-            flags: &[LANG, LANGUAGE],
+            flags: &[LANG, LANGUAGE, ("--plan NAME", "short (90 minutes) or whole (half a day)")],
             examples: &["last-ticket workshop", "last-ticket workshop --lang es --language javascript"],
         },
         Summary {
@@ -105,3 +120,15 @@ pub(crate) const HELP: Help = Help {
         ("Logs and the process", "--log-format --otlp-endpoint --worker-threads --stop-delay-ms --page-dir"),
     ],
 };
+
+/// Returns the commands as the help describes them. The workshop inherits flags that are for operators, and
+/// its help only names those.
+pub(crate) fn command() -> Command {
+    let mut program = Args::command();
+    program.build(); // gives each subcommand its inherited flags
+    if let Some(workshop) = program.find_subcommand_mut("workshop") {
+        let own = workshop.clone().mut_args(|arg| if arg.is_global_set() { arg.hide(true) } else { arg });
+        *workshop = own.after_help(AFTER_WORKSHOP);
+    }
+    program
+}

@@ -26,7 +26,7 @@ fn main() -> ExitCode {
     let args = match cli::Args::read() {
         Ok(args) => args,
         Err(error) => {
-            return output.finish(help::HELP.usage(&error, cli::Args::command(), &cli::arguments(), 2), 1);
+            return output.finish(help::HELP.usage(&error, help::command(), &cli::arguments(), 2), 1);
         }
     };
     let failed = match args.command {

@@ -69,3 +69,14 @@ fn the_error_for_a_wrong_value_names_its_variable() {
         assert_eq!(error.contains(&format!("unset {variable}")), is_the_cause, "{line}: {error}");
     }
 }
+
+#[test]
+fn the_help_of_the_workshop_is_for_learners_and_the_flags_for_operators_still_work() {
+    let help = output_of("last-ticket workshop --help");
+    for word in ["OpenTelemetry", "SIGTERM"] {
+        assert!(!help.contains(word), "{help}");
+        assert!(output_of("last-ticket --help").contains(word));
+    }
+    assert!(help.ends_with("--language javascript\n"), "{help}");
+    output_of("last-ticket workshop --log-format json --worker-threads 1 --stop-delay-ms 0");
+}
