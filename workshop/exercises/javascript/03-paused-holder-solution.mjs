@@ -5,8 +5,8 @@ import * as shop from "./shop.mjs";
 async function buy() {
   // en: The shop refuses a write with an old token. Then begin again, with a new token.
   // es: La tienda rechaza una escritura con un token antiguo. Entonces se repite con un token nuevo.
-  // en: Do not copy this yet: the token alone is not enough, as exercise 4 shows.
-  // es: Aún no lo copies: con el token no basta, como muestra el ejercicio 4.
+  // en: Do not copy this yet: the token alone is not enough, as the next exercise shows.
+  // es: Aún no lo copies: con el token no basta, como muestra el siguiente ejercicio.
   let done = false;
   while (!done) {
     const token = await shop.lock("gala");

@@ -139,13 +139,21 @@ let unfinished;
 
 process.on("exit", () => {
   if (!unfinished || unfinished.isAwaited) return;
-  const caller = unfinished.origin.stack
-    ?.split("\n")
-    .slice(1)
-    .find((line) => !line.includes(import.meta.url));
-  console.error(`${caller?.match(/([^/]+:\d+):\d+\)?$/)?.[1] ?? "?"}: ${NOT_AWAITED}`);
+  console.error(`${basename(callerOf(unfinished.origin))}: ${NOT_AWAITED}`);
   process.exitCode = 1;
 });
+
+/**
+ * en: Returns the file and the line of your call, which the judge shows if the call is wrong.
+ * es: Devuelve el archivo y la línea de tu llamada, que el juez muestra si la llamada es incorrecta.
+ * @param {Error} [origin]
+ */
+function callerOf(origin) {
+  const frames = origin?.stack?.split("\n").slice(1);
+  const caller = frames?.find((line) => !line.includes(import.meta.url));
+  const [, scheme, place = "?"] = caller?.match(/(file:\/\/)?(\/.+:\d+):\d+\)?$/) ?? [];
+  return scheme ? decodeURIComponent(place) : place;
+}
 
 /** @param {object} options */
 function named(options) {
@@ -200,7 +208,8 @@ async function send(method, path, body) {
   const paused = `Paused-Ms: ${Math.floor(real.now() - repliedAt)}`;
   const socket = connect(Number(SHOP.port), SHOP.hostname).setEncoding("utf8");
   const headers = `${paused}\r\nSlept-Ms: ${sleptMs}\r\nContent-Length: ${Buffer.byteLength(body)}`;
-  socket.write(`${method} ${SHOP.pathname}/${path} HTTP/1.0\r\n${headers}\r\n\r\n${body}`);
+  const caller = `Called-At: ${callerOf(unfinished?.origin)}`;
+  socket.write(`${method} ${SHOP.pathname}/${path} HTTP/1.0\r\n${headers}\r\n${caller}\r\n\r\n${body}`);
   let reply = "";
   for await (const part of socket) reply += part;
   nowMs += Number(reply.match(/elapsed-ms: (\d+)/)?.[1] ?? 0);

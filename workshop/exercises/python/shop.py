@@ -138,10 +138,10 @@ def call(method: str, path: str, **parameters: object) -> dict[str, int]:
     body = json.dumps(parameters, default=str)
     paused_ms = int((_Clock.real() - _Clock.replied_at) * 1000)
     headers = f"Paused-Ms: {paused_ms}\r\nSlept-Ms: {_Clock.slept_ms}\r\nContent-Length: {len(body)}"
-    request = f"{method} /{base}/{path} HTTP/1.0\r\n{headers}\r\n\r\n{body}"
+    request = f"{method} /{base}/{path} HTTP/1.0\r\n{headers}\r\nCalled-At: {_caller()}\r\n\r\n{body}"
     with socket.socket() as connection:
         connection.connect((host, int(port)))
-        connection.sendall(request.encode())
+        connection.sendall(request.encode(errors="replace"))
         head, _, reply = connection.makefile("rb").read().partition(b"\r\n\r\n")
     _Clock.now_ms += int(head.partition(b"elapsed-ms:")[2].partition(b"\r")[0] or 0)
     _Clock.thread = _thread.get_ident()
@@ -149,6 +149,15 @@ def call(method: str, path: str, **parameters: object) -> dict[str, int]:
     if b'"error"' in reply:
         _Clock.fix_jitter()
     return dict(json.loads(reply))
+
+
+# en: Returns the file and the line of your call, which the judge shows if the call is wrong.
+# es: Devuelve el archivo y la línea de tu llamada, que el juez muestra si la llamada es incorrecta.
+def _caller() -> str:
+    frame = sys._getframe()
+    while frame.f_back and frame.f_globals is globals():
+        frame = frame.f_back
+    return f"{frame.f_code.co_filename}:{frame.f_lineno}"
 
 
 # en: The rest of this file gives your program the judge's clock. Replies and sleeps move it forward at once.

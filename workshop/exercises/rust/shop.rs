@@ -43,6 +43,7 @@ pub fn events() -> Vec<String> {
 
 /// en: Reads the stock. With a token, the shop refuses writes with a lower token from now on.
 /// es: Lee el inventario. Con un token, la tienda rechaza desde ahora las escrituras con un token menor.
+#[track_caller]
 pub fn read(event: &str, with: &[With]) -> Stock {
     let reply = call("GET", &stock_path(event, with));
     Stock { seats: number(&reply, "seats").expect(&reply), version: number(&reply, "version").expect(&reply) }
@@ -52,12 +53,14 @@ pub fn read(event: &str, with: &[With]) -> Stock {
 /// en: It refuses a token that is lower than one it has seen, and a version that is not the current one.
 /// es: Guarda el número de asientos libres y vende un boleto. Devuelve si la tienda aceptó la escritura.
 /// es: Rechaza un token menor que otro que ya vio, y una versión que no es la actual.
+#[track_caller]
 pub fn write(event: &str, seats: i64, with: &[With]) -> bool {
     call("POST", &format!("{}&seats={seats}", stock_path(event, with))).contains("true")
 }
 
 /// en: Waits for the lock, and returns its fencing token.
 /// es: Espera el bloqueo y devuelve su fencing token.
+#[track_caller]
 pub fn lock(name: &str) -> i64 {
     let reply = call("POST", &format!("lock?name={}", encode(name)));
     number(&reply, "token").expect(&reply)
@@ -65,18 +68,21 @@ pub fn lock(name: &str) -> i64 {
 
 /// en: Returns the token, or None if the lock is busy.
 /// es: Devuelve el token, o None si el bloqueo está ocupado.
+#[track_caller]
 pub fn try_lock(name: &str) -> Option<i64> {
     number(&call("POST", &format!("lock?wait=false&name={}", encode(name))), "token")
 }
 
 /// en: Returns whether this copy holds the lock at this moment.
 /// es: Devuelve si esta copia tiene el bloqueo en este momento.
+#[track_caller]
 pub fn holds(name: &str) -> bool {
     call("GET", &format!("lock?name={}", encode(name))).contains("true")
 }
 
 /// en: Releases the lock. Does nothing if it has expired.
 /// es: Libera el bloqueo. No hace nada si ya caducó.
+#[track_caller]
 pub fn unlock(name: &str) {
     call("POST", &format!("unlock?name={}", encode(name)));
 }
@@ -97,6 +103,7 @@ pub fn record_payment() -> bool {
 /// en: Without a reply, the card may or may not be charged.
 /// es: Cobra a la tarjeta, pero solo una vez por clave. Devuelve si llegó una respuesta.
 /// es: Sin respuesta, puede que se haya cobrado o puede que no.
+#[track_caller]
 pub fn charge(key: Option<&str>) -> bool {
     let query = key.map(|key| format!("?key={}", encode(key))).unwrap_or_default();
     call("POST", &format!("charge{query}")).contains("true")
@@ -104,13 +111,18 @@ pub fn charge(key: Option<&str>) -> bool {
 
 /// en: Sends one HTTP request, and returns the JSON object of the reply.
 /// es: Envía una petición HTTP y devuelve el objeto JSON de la respuesta.
+#[track_caller]
 pub fn call(method: &str, path: &str) -> String {
     let paused_ms = clock(|clock| clock.replied_at).map_or(0, |at| at.elapsed().as_millis());
     let url = variable("SHOP_URL");
     let (address, base) = url.trim_start_matches("http://").split_once('/').expect(&url);
     let mut connection = TcpStream::connect(address).expect(&url);
     let slept = clock(|clock| clock.slept).map(|slept| format!("Slept-Ms: {}\r\n", slept.as_millis()));
-    let headers = format!("Paused-Ms: {paused_ms}\r\n{}", slept.unwrap_or_default());
+    // en: The judge shows this line of your program if the call is wrong.
+    // es: El juez muestra esta línea de tu programa si la llamada es incorrecta.
+    let caller = ::std::panic::Location::caller();
+    let caller = format!("Called-At: {}:{}", caller.file(), caller.line());
+    let headers = format!("{caller}\r\nPaused-Ms: {paused_ms}\r\n{}", slept.unwrap_or_default());
     connection
         .write_all(format!("{method} /{base}/{path} HTTP/1.0\r\n{headers}\r\n").as_bytes())
         .expect(&url);

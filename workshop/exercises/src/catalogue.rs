@@ -2,6 +2,7 @@
 //! needed.
 
 use crate::model::{Faults, Goal};
+use crate::usage::{self, Usage};
 
 /// English and Spanish.
 pub(crate) type Text = [&'static str; 2];
@@ -16,6 +17,8 @@ pub(crate) struct Exercise {
     pub(crate) faults: Faults,
     pub(crate) title: Text,
     pub(crate) task: Text,
+    /// What the repair needs from the helper file.
+    pub(crate) calls: &'static [Usage],
     pub(crate) starter: Code,
     pub(crate) solution: Code,
 }
@@ -55,6 +58,7 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
              escritura que la tienda acepta vende un boleto. Cambia el programa para que exactamente uno de \
              los dos reciba un boleto.",
         ],
+        calls: &[usage::LOCK, usage::UNLOCK],
         starter: code!("01-race"),
         solution: code!("01-race-solution"),
     },
@@ -70,6 +74,7 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
             "Este programa lee con un bloqueo y escribe con un bloqueo. Aun así, Ana y Ben pueden conseguir \
              los dos el último asiento. Cámbialo para que exactamente uno reciba un boleto.",
         ],
+        calls: &[usage::LOCK, usage::UNLOCK],
         starter: code!("02-released-early"),
         solution: code!("02-released-early-solution"),
     },
@@ -87,6 +92,7 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
              bloqueo caduca y el otro comprador se lleva el último asiento. Luego el primero continúa, sin \
              saber de la pausa. Vende exactamente un boleto.",
         ],
+        calls: &[usage::TOKEN, usage::WRITE_TOKEN],
         starter: code!("03-paused-holder"),
         solution: code!("03-paused-holder-solution"),
     },
@@ -103,6 +109,7 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
              continuar en cualquier momento, incluso antes de que escriba el siguiente. Vende exactamente un \
              boleto.",
         ],
+        calls: &[usage::VERSION, usage::WRITE_VERSION],
         starter: code!("04-writes-first"),
         solution: code!("04-writes-first-solution"),
     },
@@ -118,6 +125,7 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
             "Ana hace clic dos veces, así que dos copias de este programa pagan la misma compra. Cobra a su \
              tarjeta exactamente una vez y registra el pago.",
         ],
+        calls: &[usage::LOCK, usage::UNLOCK, usage::PURCHASE],
         starter: code!("05-double-click"),
         solution: code!("05-double-click-solution"),
     },
@@ -137,6 +145,7 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
              registra los dos pagos. Una caída puede durar muchos intentos. Tras tres, puedes terminar sin \
              registrar nada: el comprador ejecutará el programa otra vez.",
         ],
+        calls: &[usage::CHARGE, usage::PURCHASE],
         starter: code!("06-lost-reply"),
         solution: code!("06-lost-reply-solution"),
     },
@@ -154,6 +163,7 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
              debe recibir los dos boletos, el otro ninguno, y los dos programas deben terminar. El programa \
              también debe funcionar con carritos que solo tienen un evento en común.",
         ],
+        calls: &[usage::LOCK, usage::UNLOCK, usage::EVENTS],
         starter: code!("07-two-locks"),
         solution: code!("07-two-locks-solution"),
     },

@@ -67,11 +67,11 @@ pub(crate) static BY_EXERCISE: [[Text; HINTS]; EXERCISES.len()] = [
         ],
         [
             "`lock` returns a fencing token, a number that grows with each holder. Send it with `write`. \
-             If the shop refuses the write, begin again with `lock`. Exercise 4 shows why the token alone is \
-             not enough.",
+             If the shop refuses the write, begin again with `lock`. The next exercise shows why the token \
+             alone is not enough.",
             "`lock` devuelve un fencing token, un número que crece con cada titular. Envíalo con `write`. Si \
-             la tienda rechaza la escritura, empieza otra vez con `lock`. El ejercicio 4 muestra por qué el \
-             token solo no basta.",
+             la tienda rechaza la escritura, empieza otra vez con `lock`. El siguiente ejercicio muestra por \
+             qué el token solo no basta.",
         ],
     ],
     // 4. The paused holder who writes first
@@ -103,9 +103,9 @@ pub(crate) static BY_EXERCISE: [[Text; HINTS]; EXERCISES.len()] = [
             "La tarjeta ya se cobró cuando el segundo clic consulta el pago. ¿Por qué no lo encuentra?",
         ],
         [
-            "This is the race of exercise 1: both copies look before one of them records. The second \
+            "This is the same race as before: both copies look before one of them records. The second \
              click must wait for the first. What do the two clicks have in common?",
-            "Es la carrera del ejercicio 1: las dos copias consultan antes de que una registre el pago. \
+            "Es la misma carrera de antes: las dos copias consultan antes de que una registre el pago. \
              El segundo clic debe esperar al primero. ¿Qué tienen en común los dos clics?",
         ],
         [

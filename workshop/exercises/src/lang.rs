@@ -47,7 +47,7 @@ pub(crate) fn plural(count: i32) -> &'static str {
 }
 
 /// Keeps the comments of one language. In the sources, each line of a comment starts with `en:` or `es:`.
-pub(crate) fn translate(code: &str, lang: Lang) -> String {
+pub fn translate(code: &str, lang: Lang) -> String {
     let (own, foreign) = if lang == Lang::En { (" en: ", " es: ") } else { (" es: ", " en: ") };
     code.split_inclusive('\n')
         .filter(|line| !line.contains(foreign))

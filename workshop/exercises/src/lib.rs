@@ -15,6 +15,7 @@
 //! |---|---|
 //! | `catalogue` | the exercises: rules, texts and programs |
 //! | `hints` | three hints for each exercise |
+//! | `usage` | how a call is written in each programming language |
 //! | `lang` | English and Spanish |
 //! | `layout` | fits text and tables into the terminal |
 //! | `model` | the worlds, the shop and the search, without clock and I/O |
@@ -32,9 +33,11 @@ pub mod layout;
 mod model;
 pub mod plan;
 mod program;
+mod usage;
 
 pub use cli::{
-    COULD_NOT_RUN, ExerciseArgs, Judgement, Language, OldRuntime, Sources, Task, parse_timeout, run,
+    COULD_NOT_RUN, ExerciseArgs, Judgement, Language, OldRuntime, Sources, Task, create_file, parse_timeout,
+    run,
 };
 pub use hints::HINTS;
-pub use lang::Lang;
+pub use lang::{Lang, translate};

@@ -14,7 +14,6 @@ use crate::model::order::{CALLS_MAX, REPEATS_MAX};
 use crate::model::world::World;
 use crate::plan::exercise_command;
 use crate::program::Problem;
-use crate::program::http::{BODY_BYTES_MAX, BadCall, ROUTES};
 use crate::program::process::OUTPUT_BYTES_MAX;
 
 /// Steps that an error shows. An endless loop has many more.
@@ -168,14 +167,8 @@ impl Report<'_> {
                  Espera cada respuesta antes de la siguiente llamada: mira si falta un `await`, y no uses \
                  hilos ni tareas en segundo plano."
             ),
-            Problem::BadCall { request, reason } => {
-                let reason = self.bad_call(reason);
-                let calls = exercise_command(lang, "calls");
-                tr!(
-                    lang,
-                    "sent `{request:.80}`: {reason}.\nSee: {calls}",
-                    "envió `{request:.80}`: {reason}.\nConsulta: {calls}"
-                )
+            Problem::BadCall { request, reason, caller } => {
+                self.wrong_call(request, reason, caller.as_deref())
             }
             Problem::Differs { before, now } => self.difference(world, earlier, before, now),
             Problem::Io(error) => tr!(lang, "cannot be observed: {error}", "no se puede observar: {error}"),
@@ -250,34 +243,5 @@ impl Report<'_> {
             "acts differently in the same order.\nOne run: `{before}`. Another run: `{now}`.\n{cause}",
             "actúa distinto en el mismo orden.\nUna ejecución: `{before}`. Otra: `{now}`.\n{cause}"
         )
-    }
-
-    fn bad_call(&self, reason: &BadCall) -> String {
-        let lang = self.lang;
-        match reason {
-            BadCall::Route => tr!(
-                lang,
-                "there is no such call.\nThe calls are {ROUTES}",
-                "esa llamada no existe.\nLas llamadas son {ROUTES}"
-            ),
-            BadCall::Body => tr!(
-                lang,
-                "the body must be a form or a JSON object of at most {BODY_BYTES_MAX} bytes",
-                "el cuerpo debe ser un formulario o un objeto JSON de {BODY_BYTES_MAX} bytes como máximo"
-            ),
-            BadCall::Missing(name) => tr!(lang, "`{name}` is missing", "falta `{name}`"),
-            BadCall::Invalid(name, value) => {
-                let value = value.escape_debug().to_string();
-                tr!(lang, "`{name}` cannot be \"{value:.80}\"", "`{name}` no puede ser \"{value:.80}\"")
-            }
-            BadCall::Unexpected(name) => {
-                let name = name.escape_debug().to_string();
-                tr!(
-                    lang,
-                    "`{name:.80}` is unknown here, or given twice",
-                    "`{name:.80}` no existe aquí, o aparece dos veces"
-                )
-            }
-        }
     }
 }

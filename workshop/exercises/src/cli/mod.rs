@@ -12,6 +12,7 @@ mod starters;
 mod table;
 mod task;
 mod watch;
+mod wrong_call;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -27,7 +28,7 @@ use crate::layout::{self, paragraph};
 use crate::plan::{self, exercise_command};
 use crate::program::Program;
 pub use runtime::OldRuntime;
-pub use starters::Language;
+pub use starters::{Language, create_file};
 pub use task::{Judgement, Task};
 pub use watch::Sources;
 

@@ -22,6 +22,9 @@ const EARLIER: &[[u64; 2]] = &[
     [0x3baf_7702_7a42_dc10, 0x4194_2778_af8a_3b24], // shop.mjs
     [0x1c31_a81c_c0d7_0032, 0x4440_45f7_0025_5ce4], // shop.mjs
     [0x124d_c066_dc87_483b, 0xc811_7c90_3feb_becb], // shop.mjs
+    [0x5a99_908e_ba07_2d61, 0x5518_db2e_910d_6d6e], // shop.py
+    [0x1ebb_b2d3_0271_cc64, 0xcfe5_2bc5_4faf_47b7], // shop.rs
+    [0x69b3_a97d_4fe3_a2a3, 0x273f_3da6_210d_fdbb], // shop.mjs
 ];
 
 /// Returns a line for the learner if it has replaced the file in the current folder.

@@ -11,6 +11,7 @@ use crate::catalogue::{EXERCISES, Exercise, HELPER};
 use crate::lang::{Lang, tr, translate};
 use crate::layout::TEXT_WIDTH;
 use crate::plan::{self, exercise_command};
+use crate::usage;
 
 /// The file that all starters import, without its extension.
 const HELPER_NAME: &str = "shop";
@@ -37,6 +38,15 @@ impl Language {
     pub(super) fn of_this_folder() -> Self {
         let has_helper = |language: &Self| Path::new(&language.file(HELPER_NAME)).exists();
         Self::ALL.into_iter().find(has_helper).unwrap_or(Self::Python)
+    }
+
+    pub(super) fn of_file(name: &str) -> Option<Self> {
+        match name.rsplit_once('.')?.1 {
+            "py" => Some(Self::Python),
+            "rs" => Some(Self::Rust),
+            "mjs" | "js" => Some(Self::JavaScript),
+            _ => None,
+        }
     }
 
     /// Returns whether the current folder has a starter in this language.
@@ -107,7 +117,7 @@ pub(super) fn write(language: Language, lang: Lang, report: fn(&str)) -> Result<
             report(&line);
             continue;
         }
-        let line = match create(&name, &text) {
+        let line = match create_file(&name, &text) {
             Ok(()) => tr!(lang, "wrote {name}", "escrito: {name}"),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 tr!(lang, "kept  {name} (it exists)", "sin cambios: {name} (ya existe)")
@@ -147,12 +157,13 @@ pub(super) fn task(exercise: &Exercise, language: Language, lang: Lang, width: u
         )
     };
     let task = textwrap::fill(&format!("{} {further_cases}", exercise.task[lang as usize]), width);
+    let calls = usage::list(exercise.calls, language, lang, width);
     let check = language.check_command(exercise, lang);
     let judge = exercise_command(lang, number);
     tr!(
         lang,
-        "Exercise {number}: {title}\n\n{task}\n\nCheck: {check}\nHint:  {judge} --hint",
-        "Ejercicio {number}: {title}\n\n{task}\n\nPrueba: {check}\nPista:  {judge} --hint"
+        "Exercise: {title}\n\n{task}\n\n{calls}\n\nCheck: {check}\nHint:  {judge} --hint",
+        "Ejercicio: {title}\n\n{task}\n\n{calls}\n\nPrueba: {check}\nPista:  {judge} --hint"
     )
 }
 
@@ -202,11 +213,12 @@ fn files(language: Language, lang: Lang) -> Vec<(String, String)> {
     files
 }
 
-fn create(name: &str, text: &str) -> io::Result<()> {
+/// Writes a file that does not exist yet. After an error, such as a full disk, no part of it remains.
+pub fn create_file(name: &str, text: &str) -> io::Result<()> {
     let mut file = File::create_new(name)?;
     let written = file.write_all(text.as_bytes());
     if written.is_err() {
-        // The next `init` would keep a file that is only half written.
+        // The next start would keep a file that is only half written.
         _ = fs::remove_file(name);
     }
     written

@@ -11,6 +11,7 @@ use super::{check, hint};
 use crate::catalogue::{EXERCISES, Exercise};
 use crate::lang::Lang;
 use crate::program::Program;
+use crate::{layout, usage};
 
 /// An exercise, and the learner's program for it in the current folder.
 pub struct Task {
@@ -51,6 +52,11 @@ impl Task {
     /// Returns what the learner must achieve.
     pub fn description(&self) -> &'static str {
         self.exercise.task[self.lang as usize]
+    }
+
+    /// Returns the calls that the repair needs, as lines that fit the terminal.
+    pub fn calls(&self) -> String {
+        layout::fit(&usage::list(self.exercise.calls, self.language, self.lang, layout::width()))
     }
 
     /// Returns the name of the file that the learner edits.

@@ -6,6 +6,7 @@
 
 use std::io;
 use std::net::Ipv4Addr;
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::{Arc, Mutex};
 
@@ -37,6 +38,20 @@ pub(crate) enum BadCall {
     Missing(&'static str),
     Invalid(&'static str, String),
     Unexpected(String),
+}
+
+/// The place of a call in the learner's program. Our helpers send it as `Called-At: FILE:LINE`.
+pub(crate) struct Caller {
+    pub(crate) file: PathBuf,
+    pub(crate) line: usize,
+}
+
+impl Caller {
+    fn of(request: &Request) -> Option<Self> {
+        let header = request.headers().get("called-at")?;
+        let (file, line) = str::from_utf8(header.as_bytes()).ok()?.rsplit_once(':')?;
+        Some(Self { file: file.into(), line: parse(line)? })
+    }
 }
 
 /// A request that waits for its reply.
@@ -87,7 +102,9 @@ async fn hold(State(shared): State<Arc<Shared>>, request: Request) -> Result<imp
     let line = format!("{} {}", request.method(), request.uri().path());
     let slept_ms = request.headers().get("slept-ms").and_then(|value| parse(value.to_str().ok()?));
     let paused_ms = request.headers().get("paused-ms").and_then(|value| parse(value.to_str().ok()?));
-    let call = read(shared.goal, request).await.map_err(|reason| Problem::BadCall { request: line, reason });
+    let caller = Caller::of(&request).map(Box::new);
+    let call = read(shared.goal, request).await;
+    let call = call.map_err(|reason| Problem::BadCall { request: line, reason, caller });
     let (reply_to, reply) = oneshot::channel();
     shared.judge.send(Held { call, slept_ms, paused_ms, reply_to }).await.map_err(|_| StatusCode::GONE)?;
     let (reply, elapsed_ms) = reply.await.map_err(|_| StatusCode::GONE)?;

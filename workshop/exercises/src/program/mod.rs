@@ -20,7 +20,7 @@ use crate::model::behaviour::Behaviour;
 use crate::model::call::{Call, Name, Next, Reply};
 use crate::model::world::World;
 use clock::Moment;
-use http::{BadCall, Held, Server};
+use http::{BadCall, Caller, Held, Server};
 use process::Process;
 use renaming::Renaming;
 use sleeps::{Lengths, Sleeps};
@@ -83,6 +83,7 @@ pub(crate) enum Problem {
     BadCall {
         request: String,
         reason: BadCall,
+        caller: Option<Box<Caller>>,
     },
     Differs {
         before: Box<Next>,

@@ -4,6 +4,7 @@
 
 mod attempts;
 mod bad_programs;
+mod calls;
 mod causes;
 mod clocks;
 mod commands;

@@ -1,0 +1,77 @@
+//! Explains a call that the shop does not understand.
+//!
+//! A learner who uses our helper has never seen the HTTP request. She gets her own line, and an example in
+//! her programming language. Any other program gets the request that it has sent.
+
+use super::Language;
+use super::report::Report;
+use super::watch::beginning;
+use crate::lang::{Lang, tr};
+use crate::plan::exercise_command;
+use crate::program::http::{BODY_BYTES_MAX, BadCall, Caller, ROUTES};
+use crate::usage;
+
+impl Report<'_> {
+    /// Continues the words "the program of Ana".
+    pub(super) fn wrong_call(&self, request: &str, reason: &BadCall, caller: Option<&Caller>) -> String {
+        let lang = self.lang;
+        let reason = explain(reason, lang);
+        caller.and_then(|caller| self.with_line(request, &reason, caller)).unwrap_or_else(|| {
+            let calls = exercise_command(lang, "calls");
+            tr!(
+                lang,
+                "sent `{request:.80}`: {reason}.\nSee: {calls}",
+                "envió `{request:.80}`: {reason}.\nConsulta: {calls}"
+            )
+        })
+    }
+
+    fn with_line(&self, request: &str, reason: &str, caller: &Caller) -> Option<String> {
+        let file = caller.file.file_name()?.to_str()?;
+        let language = Language::of_file(file)?;
+        let example = usage::example(request, self.exercise)?[language as usize];
+        let line = caller.line;
+        let code = code_at(caller).map(|code| format!("\n  {code:.200}")).unwrap_or_default();
+        Some(tr!(
+            self.lang,
+            "has a wrong call.\n{file}, line {line}:{code}\n\
+             In this call, {reason}. A correct call looks like this:\n  {example}",
+            "tiene una llamada incorrecta.\n{file}, línea {line}:{code}\n\
+             En esta llamada, {reason}. Una llamada correcta es así:\n  {example}"
+        ))
+    }
+}
+
+fn code_at(caller: &Caller) -> Option<String> {
+    let source = beginning(&caller.file)?;
+    let index = caller.line.checked_sub(1)?;
+    String::from_utf8_lossy(&source).lines().nth(index).map(|code| code.trim().to_owned())
+}
+
+fn explain(reason: &BadCall, lang: Lang) -> String {
+    match reason {
+        BadCall::Route => tr!(
+            lang,
+            "there is no such call.\nThe calls are {ROUTES}",
+            "esa llamada no existe.\nLas llamadas son {ROUTES}"
+        ),
+        BadCall::Body => tr!(
+            lang,
+            "the body must be a form or a JSON object of at most {BODY_BYTES_MAX} bytes",
+            "el cuerpo debe ser un formulario o un objeto JSON de {BODY_BYTES_MAX} bytes como máximo"
+        ),
+        BadCall::Missing(name) => tr!(lang, "`{name}` is missing", "falta `{name}`"),
+        BadCall::Invalid(name, value) => {
+            let value = value.escape_debug().to_string();
+            tr!(lang, "`{name}` cannot be \"{value:.80}\"", "`{name}` no puede ser \"{value:.80}\"")
+        }
+        BadCall::Unexpected(name) => {
+            let name = name.escape_debug().to_string();
+            tr!(
+                lang,
+                "`{name:.80}` is unknown here, or given twice",
+                "`{name:.80}` no existe aquí, o aparece dos veces"
+            )
+        }
+    }
+}
