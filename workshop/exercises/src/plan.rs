@@ -17,7 +17,7 @@ pub enum Part {
     Lab(usize),
     /// The exercise with this number.
     Exercise(usize),
-    /// The worksheet for the learner's own service.
+    /// The worksheet: the learner repairs a shop with SQL, and then examines her own service.
     Worksheet,
 }
 
@@ -34,14 +34,13 @@ pub const WHOLE: &[Part] = &[
     Lab(7), Lab(11), Worksheet,
 ];
 
-/// The plan for 90 minutes.
+/// The plan for 90 minutes: the race and the shared lock, the lock that expires, charging once, and SQL.
 #[rustfmt::skip]
 pub const SHORT: &[Part] = &[
-    Lab(1), Lab(2), Lab(3), Exercise(1),
-    Lab(13),
-    Lab(5), Exercise(3), Exercise(4),
+    Lab(1), Lab(3), Exercise(1),
+    Lab(5),
     Lab(12), Lab(6), Exercise(6),
-    Lab(7), Worksheet,
+    Worksheet,
 ];
 
 /// Returns the numbers of all labs, from the lowest to the highest.
@@ -80,8 +79,8 @@ impl Part {
         if [whole, short].contains(&Some(Worksheet)) {
             lines.push(tr!(
                 lang,
-                "The worksheet is about your own service. Then follow docs/your-service.md.",
-                "La hoja de trabajo trata de tu propio servicio. Después sigue docs/your-service.md."
+                "In the worksheet, you repair a shop with SQL. Then follow docs/your-service.md.",
+                "En la hoja reparas una tienda con SQL. Después sigue docs/your-service.md."
             ));
         }
         lines.join("\n")

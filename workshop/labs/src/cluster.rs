@@ -10,6 +10,7 @@ use ticketing_types::Strategy;
 use crate::RightGuess;
 use crate::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES, wait_until};
 use crate::guess::{Effect, Quiz};
+use crate::missed;
 use crate::projector::Part;
 use crate::terminal::time;
 use crate::words::*;
@@ -49,10 +50,13 @@ pub(crate) async fn leader_lost(bench: &Bench, quiz: &Quiz<'_>) -> anyhow::Resul
     bench.table(&rows).await?;
     // The front door looks at the members twice a second.
     let is_replaced = wait_until(async || Ok(leader(bench).await.is_ok_and(|new| new != old))).await?;
-    let right = (is_replaced && all_served && bench.audit(&plan).await?.sold == 6).then_some(2);
-    if right.is_none() {
-        return quiz.answer(None).await;
+    if !is_replaced {
+        return quiz.answer(Err(missed::NO_NEW_LEADER)).await;
     }
+    if !all_served || bench.audit(&plan).await?.sold != 6 {
+        return quiz.answer(Err(missed::NO_TICKET)).await;
+    }
+    let right = Ok(2);
     // The result would replace the logs on the shop's page, so the page gets it last.
     let effect = quiz.explain(right).await?;
     if has_page {
@@ -119,7 +123,7 @@ pub(crate) async fn no_lock_needed(bench: &Bench) -> anyhow::Result<RightGuess> 
         }
     }
     bench.table(&rows).await?;
-    Ok(seen.then_some(3))
+    Ok(seen.then_some(3).ok_or(missed::NOT_RESUMED))
 }
 
 /// Returns the table of lab 7, and whether it shows the effect.

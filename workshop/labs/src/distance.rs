@@ -12,9 +12,9 @@ use ticketing_types::Strategy;
 
 use crate::bench::{Bench, TRIES};
 use crate::guess::Effect;
-use crate::second_half;
 use crate::terminal::time;
 use crate::words::{UNKNOWN, Word, words};
+use crate::{RightGuess, missed, second_half};
 
 /// The round trips between the members: in one building, and on two continents.
 const NEAR: Duration = Duration::from_millis(2);
@@ -58,7 +58,7 @@ pub(crate) async fn far_nodes(bench: &Bench) -> anyhow::Result<Effect> {
     }
     let quiz = second_half::ask(bench, 3, TITLE).await?;
     let times = measure(bench).await?;
-    let right = adds_round_trips(&times, ABOUT_THREE).then_some(ONE_FOR_EACH_LOCK);
+    let right = right_guess(&times, ABOUT_THREE);
     quiz.answer_with(&rows(bench, &times), right).await
 }
 
@@ -81,7 +81,7 @@ async fn measure(bench: &Bench) -> anyhow::Result<Times> {
                 *best = fastest.into_iter().chain(*best).min();
             }
         }
-        if pass >= PASSES_MIN && adds_round_trips(&times, CLEARLY_THREE) {
+        if pass >= PASSES_MIN && right_guess(&times, CLEARLY_THREE).is_ok() {
             break;
         }
     }
@@ -107,14 +107,18 @@ async fn fastest_purchase(bench: &Bench, strategy: Strategy) -> anyhow::Result<O
     Ok(times.into_iter().min())
 }
 
-/// Whether distance has added this many round trips to a purchase with the locks, and none to the control.
-fn adds_round_trips([near, far]: &Times, expected: Range<f64>) -> bool {
+/// Requires that distance has added this many round trips to a purchase with the locks, and none to the
+/// control.
+fn right_guess([near, far]: &Times, expected: Range<f64>) -> RightGuess {
     let added_round_trips = |column: usize| {
         let added = far[column]?.as_secs_f64() - near[column]?.as_secs_f64();
         Some(added / (FAR.as_secs_f64() - NEAR.as_secs_f64()))
     };
-    added_round_trips(0).is_some_and(|with_locks| expected.contains(&with_locks))
-        && added_round_trips(1).is_some_and(|control| control.abs() < 0.5)
+    let with_locks = added_round_trips(0).ok_or(missed::NO_TICKET)?;
+    let control = added_round_trips(1).ok_or(missed::NO_TICKET)?;
+    missed::unless(control.abs() < 0.5, missed::CONTROL_CHANGED)?;
+    missed::unless(expected.contains(&with_locks), missed::OTHER_DIFFERENCE)?;
+    Ok(ONE_FOR_EACH_LOCK)
 }
 
 fn rows(bench: &Bench, times: &Times) -> Vec<Vec<String>> {
@@ -146,9 +150,10 @@ mod tests {
 
     #[test]
     fn the_answer_needs_three_more_round_trips_and_an_unchanged_control() {
-        assert!(adds_round_trips(&times([285, 33]), ABOUT_THREE));
-        for far in [[56, 30], [134, 30], [524, 30], [285, 260]] {
-            assert!(!adds_round_trips(&times(far), ABOUT_THREE), "{far:?}");
+        assert_eq!(right_guess(&times([285, 33]), ABOUT_THREE), Ok(ONE_FOR_EACH_LOCK));
+        assert_eq!(right_guess(&times([285, 260]), ABOUT_THREE), Err(missed::CONTROL_CHANGED));
+        for far in [[56, 30], [134, 30], [524, 30]] {
+            assert_eq!(right_guess(&times(far), ABOUT_THREE), Err(missed::OTHER_DIFFERENCE), "{far:?}");
         }
     }
 
@@ -156,7 +161,7 @@ mod tests {
     fn there_is_no_answer_if_a_buyer_got_no_ticket() {
         let mut times = times([285, 33]);
         times[1][0] = None;
-        assert!(!adds_round_trips(&times, ABOUT_THREE));
+        assert_eq!(right_guess(&times, ABOUT_THREE), Err(missed::NO_TICKET));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use crate::page::Page;
 use crate::pager::LAST_ROWS;
 use crate::projector::{Findings, Part};
 use crate::terminal::paragraph;
-use crate::{RightGuess, options, words};
+use crate::{RightGuess, missed, options, words};
 
 /// Whether an experiment has shown what its page describes. A race does not happen every time.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -68,7 +68,7 @@ impl Quiz<'_> {
         let verdict = verdict(&self.page, self.guess, right, self.bench.lang);
         self.bench.pager.print(&style(paragraph(&verdict)).bold().to_string()).await?;
         self.bench.pager.print_above(&paragraph(&self.page.why), LAST_ROWS).await?;
-        Ok(if right.is_some() { Effect::Seen } else { Effect::NotSeen })
+        Ok(if right.is_ok() { Effect::Seen } else { Effect::NotSeen })
     }
 }
 
@@ -82,11 +82,28 @@ pub(crate) fn prompt(page: &Page, lang: Lang) -> String {
 
 /// Says which answer is right, and whether the learner has chosen it.
 fn verdict(page: &Page, guess: Option<usize>, right: RightGuess, lang: Lang) -> String {
-    let Some(right) = right else { return words::NOT_SEEN[lang as usize].to_owned() };
+    let right = match right {
+        Ok(right) => right,
+        Err(reason) => return missed::explain(reason, lang),
+    };
     let words = match guess {
         None => words::RIGHT_ANSWER,
         Some(guess) if guess == right => words::GUESSED_RIGHT,
         Some(_) => words::GUESSED_WRONG,
     };
     format!("{} {}: {}.", words[lang as usize], options::letter(right), page.guesses[right - 1])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missed_effect_is_explained_and_the_guess_is_not_judged() {
+        for lang in [Lang::En, Lang::Es] {
+            let said = verdict(&Page::read(1, lang), Some(1), Err(missed::NO_RACE), lang);
+            assert!(said.contains(missed::NO_RACE[lang as usize]), "{said}");
+            assert!(!said.contains(words::GUESSED_WRONG[lang as usize]), "{said}");
+        }
+    }
 }

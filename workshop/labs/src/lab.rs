@@ -15,8 +15,9 @@ use crate::{
     LabArgs, StartShop, cluster, distance, failover, isolation, locks, money, paused, race, slow_work, words,
 };
 
-pub(crate) fn title(number: usize, page: &Page, lang: Lang) -> String {
-    format!("{} {number}: {}", words::LAB[lang as usize], page.title)
+/// Leaves out the lab's number, which a room would take for a step of the workshop's list.
+pub(crate) fn title(page: &Page, lang: Lang) -> String {
+    format!("{}: {}", words::LAB[lang as usize], page.title)
 }
 
 /// Runs a lab whose question is on the screen. Without a guess, it asks for one when the phones have the
@@ -41,7 +42,7 @@ pub(crate) async fn run(
             bench.pager.note(&format!("{invitation}\n  {}", bench.link().await));
         }
         let page = Page::read(number, lang);
-        let mut quiz = Quiz { bench: &bench, title: title(number, &page, lang), page, guess };
+        let mut quiz = Quiz { bench: &bench, title: title(&page, lang), page, guess };
         quiz.show(Part::Question).await?;
         quiz.ask().await?;
         quiz.show(Part::Experiment { shows_log }).await?;

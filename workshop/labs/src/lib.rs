@@ -12,6 +12,8 @@
 //! | `workshop` | the guide |
 //! | `lab` | the course of one lab |
 //! | `guess` | takes the guess, and answers it |
+//! | `missed` | why a lab has not shown its effect |
+//! | `sql_shop` | the shop that the learner repairs in the worksheet |
 //! | `page` | reads the pages |
 //! | `words` | the words that the labs print, in English and Spanish |
 //! | `terminal`, `keyboard`, `options` | format paragraphs and tables, read lines, and understand a guess |
@@ -32,6 +34,7 @@ mod isolation;
 mod keyboard;
 mod lab;
 mod locks;
+mod missed;
 mod money;
 mod options;
 mod orders;
@@ -43,6 +46,7 @@ mod projector;
 mod race;
 mod second_half;
 mod slow_work;
+mod sql_shop;
 mod terminal;
 mod words;
 pub mod workshop;
@@ -64,13 +68,13 @@ use page::Page;
 /// The exit status of a lab that could not run.
 pub const COULD_NOT_RUN: u8 = 3;
 
-/// The number of the guess that an experiment has confirmed; `None` if it did not show its effect.
-type RightGuess = Option<usize>;
+/// The number of the guess that an experiment has confirmed, or why it has [`missed`] its effect.
+type RightGuess = Result<usize, words::Word>;
 
 /// Flags of `last-ticket lab`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct LabArgs {
-    /// Number of the lab; `worksheet` prints the worksheet for your own service [default: lists all labs]
+    /// Number of the lab; `worksheet` prints the worksheet [default: lists all labs]
     #[arg(value_name = "N")]
     number: Option<String>,
 
@@ -153,7 +157,7 @@ pub async fn run(args: LabArgs, start_shop: StartShop) -> ExitCode {
         return ExitCode::SUCCESS;
     };
     if number.eq_ignore_ascii_case("worksheet") {
-        out!("{}", page::worksheet(args.lang));
+        out!("{}", page::worksheet(&sql_shop::command(&workshop::path_of(sql_shop::FILE)), args.lang));
         return ExitCode::SUCCESS;
     }
     match run_lab(number, &args, start_shop).await {
@@ -181,7 +185,7 @@ async fn run_lab(number: &str, args: &LabArgs, start_shop: StartShop) -> anyhow:
     }
     let guess = args.guess.as_deref().map(|guess| offered(guess, &page, lang)).transpose()?;
 
-    outln!("{}\n\n{}", lab::title(number, &page, lang), guess::question(&page));
+    outln!("{}\n\n{}", lab::title(&page, lang), guess::question(&page));
     let effect = lab::run(number, guess, args, start_shop, &shutdown::on_signal()?).await?;
     let lab = plan::Part::Lab(number);
     let program = lang.keep_in(program());
@@ -206,7 +210,10 @@ fn offered(guess: &str, page: &Page, lang: Lang) -> anyhow::Result<usize> {
 
 /// Returns the beginning of a command that starts this program in the way in which it was started.
 fn program() -> String {
-    // `cargo run` sets this variable. Then the program is usually not in the `PATH`.
-    let by_cargo = std::env::var("CARGO_PKG_NAME").is_ok_and(|name| name == "last-ticket");
-    if by_cargo { service_kit::profile::cargo("run") + " --" } else { plan::program() }
+    if is_run_by_cargo() { service_kit::profile::cargo("run") + " --" } else { plan::program() }
+}
+
+/// `cargo run` sets this variable. Then our programs are usually not in the `PATH`.
+fn is_run_by_cargo() -> bool {
+    std::env::var("CARGO_PKG_NAME").is_ok_and(|name| name == "last-ticket")
 }

@@ -13,6 +13,7 @@ use tokio::process::Command;
 use crate::RightGuess;
 use crate::bench::{Bench, fault};
 use crate::guess::{Effect, Quiz};
+use crate::missed;
 use crate::second_half::{heading, not_seen};
 use crate::terminal::time;
 use crate::words::*;
@@ -51,7 +52,7 @@ pub(crate) async fn opposite_order(bench: &Bench) -> anyhow::Result<RightGuess> 
         vec![bench.say(TOGETHER), bench.of(together, 2)],
     ];
     bench.table(&rows).await?;
-    Ok((one_by_one == 0 && together == 2).then_some(3))
+    Ok((one_by_one == 0 && together == 2).then_some(3).ok_or(missed::NO_DEADLOCK))
 }
 
 /// The second half of lab 9: one lock for everything makes all buyers wait.
@@ -66,8 +67,11 @@ pub(crate) async fn one_for_everything(bench: &Bench) -> anyhow::Result<Effect> 
         vec![bench.say(LOCK_ALL), bench.of(sold_all, EVENTS), time(took_all)],
     ];
     bench.table(&rows).await?;
-    if [sold_each, sold_all] != [EVENTS as usize; 2] || took_all <= took_each {
-        return not_seen(bench).await;
+    if [sold_each, sold_all] != [EVENTS as usize; 2] {
+        return not_seen(bench, missed::NO_TICKET).await;
+    }
+    if took_all <= took_each {
+        return not_seen(bench, missed::NOT_SLOWER).await;
     }
     bench.conclude(&bench.say(LOCK_LITTLE)).await?;
     Ok(Effect::Seen)
@@ -108,7 +112,8 @@ pub(crate) async fn holder_killed(bench: &Bench, quiz: &Quiz<'_>) -> anyhow::Res
     let mut rows = vec![vec![String::new(), bench.say(NEXT_WAITS)], session(2, short), session(5, long)];
     rows.extend(in_go.iter().map(|wait| vec!["article.go".to_owned(), time(*wait)]));
     bench.table(&rows).await?;
-    let effect = quiz.answer((short > Duration::from_secs(1) && long > short).then_some(2)).await?;
+    let is_seen = short > Duration::from_secs(1) && long > short;
+    let effect = quiz.answer(is_seen.then_some(2).ok_or(missed::OTHER_WAITS)).await?;
     // A container would not find the Go that the learner installs.
     if let Err(reason) = in_go
         && !exercises::plan::is_in_compose()

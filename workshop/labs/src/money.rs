@@ -15,6 +15,7 @@ use tokio::process::{Child, Command};
 use crate::OwnShop;
 use crate::RightGuess;
 use crate::bench::{Bench, fault};
+use crate::missed;
 use crate::terminal::time;
 use crate::words::*;
 
@@ -33,7 +34,7 @@ pub(crate) async fn double_click(bench: &Bench) -> anyhow::Result<RightGuess> {
         results.push((charges(&audit), audit.sold));
     }
     bench.table(&rows).await?;
-    Ok((results == [(2, 2), (1, 1)]).then_some(2))
+    Ok((results == [(2, 2), (1, 1)]).then_some(2).ok_or(missed::OTHER_CHARGES))
 }
 
 /// Lab 6: the card is charged and the reply is lost. Only the idempotency key prevents a second charge.
@@ -49,7 +50,7 @@ pub(crate) async fn reply_lost(bench: &Bench) -> anyhow::Result<RightGuess> {
         rows.push(vec![bench.say(name), bench.outcome(&answer), statement(bench, &audit).await?]);
     }
     bench.table(&rows).await?;
-    Ok((results == [2, 1]).then_some(2))
+    Ok((results == [2, 1]).then_some(2).ok_or(missed::OTHER_CHARGES))
 }
 
 /// Counts the charges of an event that has one buyer: the first one, and those beyond it.
@@ -90,7 +91,8 @@ pub(crate) async fn crash(bench: &Bench) -> anyhow::Result<RightGuess> {
         ])
         .await?;
     let counts = (crashed.sold, continued.sold, last.sold, last.charged, last.double_charged);
-    Ok((answer.is_silent() && again.is_completed() && counts == (0, 1, 1, 1, 0)).then_some(3))
+    let is_seen = answer.is_silent() && again.is_completed() && counts == (0, 1, 1, 1, 0);
+    Ok(is_seen.then_some(3).ok_or(missed::NOT_RECOVERED))
 }
 
 /// Starts a third checkout as a separate process, and returns its URL.

@@ -5,6 +5,8 @@
 use exercises::{Lang, plan};
 use include_dir::{Dir, include_dir};
 
+use crate::sql_shop;
+
 /// The line of a page that loads the shell functions. `--commands` prints them instead, so that it needs no
 /// repository.
 const SOURCE: &str = "source workshop/labs/by-hand.sh";
@@ -38,7 +40,7 @@ impl Page {
         let sql = text.split("```").find_map(|block| block.strip_prefix("sql\n"));
         Self {
             sql: sql.unwrap_or_default(),
-            title: top.lines().next().and_then(|line| line.split_once(". ")).unwrap_or_default().1,
+            title: top.lines().next().and_then(|line| line.strip_prefix("# ")).unwrap_or_default(),
             question: question_in(top),
             guesses: guesses_in(top),
             why: one_line(why),
@@ -74,13 +76,16 @@ fn guesses_in(text: &str) -> Vec<&str> {
     text.lines().filter_map(|line| Some(line.strip_prefix("- ")?.split_once(". ")?.1)).collect()
 }
 
-/// Returns the worksheet for a reader outside of the repository's pages.
-pub(crate) fn worksheet(lang: Lang) -> String {
-    let mut text = text_of("worksheet.md", lang).to_owned();
-    if plan::is_in_compose() {
-        let command = format!("\n{} loadtest race http://host.docker.internal:", plan::program());
-        text = text.replace("\nloadtest race ", &command);
-    }
+/// Returns the worksheet for a reader outside of the repository's pages. `test` is her command for the shop
+/// of its first part.
+pub(crate) fn worksheet(test: &str, lang: Lang) -> String {
+    let race = if plan::is_in_compose() {
+        format!("\n{} loadtest race http://host.docker.internal:", plan::program())
+    } else {
+        format!("\n{} race ", sql_shop::loadtest())
+    };
+    let text = text_of("worksheet.md", lang).replace("\nloadtest race ", &race);
+    let text = text.replace(sql_shop::PLAIN_COMMAND, test);
     // The marks of its code blocks are for the checks of the documentation.
     text.split_inclusive('\n').filter(|line| !line.starts_with("```")).collect()
 }
@@ -122,10 +127,8 @@ mod tests {
             for number in plan::labs() {
                 let page = Page::read(number, lang);
                 let name = format!("lab {number}, {lang:?}");
-                assert!(
-                    text_of(&file_of(number), lang).starts_with(&format!("# {number}. ")),
-                    "{name}: title"
-                );
+                assert!(!page.title.is_empty(), "{name}: no title");
+                assert!(!page.title.starts_with(char::is_numeric), "{name}: only the steps have numbers");
                 assert!(page.question.ends_with('?'), "{name}: the question is {:?}", page.question);
                 assert!((2..=6).contains(&page.guesses.len()), "{name}: the guesses are {:?}", page.guesses);
                 assert!(page.question.len() <= 500 && page.why.len() <= 800, "{name}: too long for a poll");

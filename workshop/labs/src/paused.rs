@@ -15,7 +15,7 @@ use crate::bench::{Bench, REST, buy_to_the_end};
 use crate::guess::{Effect, Quiz};
 use crate::page::Page;
 use crate::words::*;
-use crate::{projector, terminal};
+use crate::{missed, projector, terminal};
 
 const ANA: usize = 0;
 const BEN: usize = 1;
@@ -71,7 +71,7 @@ pub(crate) async fn lock_expired(bench: &Bench, quiz: &Quiz<'_>) -> anyhow::Resu
     let unchecked: Vec<_> = rows[..=UNCHECKED].iter().map(|row| row[..3].to_vec()).collect();
     bench.table(&unchecked).await?;
     let is_seen = results == [(2, NOTHING), (2, NOTHING), (1, TOKEN), (1, VERSION)];
-    let effect = quiz.answer(is_seen.then_some(3)).await?;
+    let effect = quiz.answer(is_seen.then_some(3).ok_or(missed::OTHER_WRITES)).await?;
 
     rows.drain(1..=UNCHECKED);
     show_checked(bench, &rows, &steps[UNCHECKED..]).await?;

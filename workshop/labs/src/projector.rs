@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use ticketing_types::audit::AuditReport;
 use ticketing_types::stepping::Step;
 
-use crate::RightGuess;
 use crate::page::Page;
-use crate::words::{NOT_SEEN, RIGHT_ON_PAGE};
+use crate::words::RIGHT_ON_PAGE;
+use crate::{RightGuess, missed};
 
 /// The fields that a shop without polls refuses.
 const NEWER_FIELDS: [&str; 3] = ["is_running", "right", "scenes"];
@@ -50,18 +50,18 @@ pub(crate) fn body(title: &str, page: &Page, part: Part, findings: &Findings, la
         Part::Result(right) => {
             lab["result"] = json!(findings.table.get());
             lab["scenes"] = json!(findings.scenes.get_or_init(Vec::new));
-            lab["right"] = json!(right.map(|number| number - 1));
-            lab["why"] = json!(format!("{} {}", verdict(page, right, lang), page.why));
+            lab["right"] = json!(right.ok().map(|number| number - 1));
+            lab["why"] = json!(verdict(page, right, lang));
         }
     }
     lab
 }
 
-/// Names the right answer. Each phone judges its own guess.
+/// Explains the right answer, or why there is none. Each phone judges its own guess.
 fn verdict(page: &Page, right: RightGuess, lang: Lang) -> String {
     match right.map(|number| page.guesses[number - 1]) {
-        Some(answer) => format!("{} {answer}.", RIGHT_ON_PAGE[lang as usize]),
-        None => NOT_SEEN[lang as usize].to_owned(),
+        Ok(answer) => format!("{} {answer}. {}", RIGHT_ON_PAGE[lang as usize], page.why),
+        Err(reason) => missed::explain(reason, lang).replace('\n', " "),
     }
 }
 
@@ -125,14 +125,16 @@ mod tests {
 
     #[test]
     fn a_run_without_its_effect_names_no_right_answer() {
-        assert_eq!(body_of(Part::Result(Some(1)))["right"], 0);
-        assert!(body_of(Part::Result(None))["right"].is_null());
+        assert_eq!(body_of(Part::Result(Ok(1)))["right"], 0);
+        let lab = body_of(Part::Result(Err(missed::NO_RACE)));
+        assert!(lab["right"].is_null());
+        assert!(lab["why"].as_str().unwrap().contains(missed::NO_RACE[0]), "{lab}");
     }
 
     #[test]
     fn an_older_shop_gets_only_the_fields_that_it_knows() {
         let known = ["title", "question", "guesses", "result", "why", "shows_log"];
-        for part in [Part::Experiment { shows_log: false }, Part::Result(Some(1))] {
+        for part in [Part::Experiment { shows_log: false }, Part::Result(Ok(1))] {
             let lab = for_older_shop(body_of(part));
             assert!(lab.as_object().unwrap().keys().all(|name| known.contains(&name.as_str())), "{lab}");
         }

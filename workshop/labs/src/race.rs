@@ -14,6 +14,7 @@ use ticketing_types::{CallContext, Strategy};
 use crate::RightGuess;
 use crate::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES};
 use crate::guess::{Effect, Quiz};
+use crate::missed;
 use crate::orders;
 use crate::terminal::{paragraph, time};
 use crate::words::*;
@@ -61,7 +62,11 @@ pub(crate) async fn mutex(bench: &Bench) -> anyhow::Result<RightGuess> {
             vec![bench.say(TWO_INSTANCES), bench.of(two, 10)],
         ])
         .await?;
-    Ok((one == 10 && two > 10).then_some(2))
+    Ok(match (one, two) {
+        (10, 11..) => Ok(2),
+        (10, _) => Err(missed::NO_RACE),
+        _ => Err(missed::NOT_TEN),
+    })
 }
 
 /// Lets 40 buyers reserve 10 seats at this many instances of inventory. Returns how many succeeded.
@@ -87,7 +92,7 @@ async fn reserve(bench: &Bench, instances: usize) -> anyhow::Result<usize> {
 /// Lab 3: a lock that all instances share, and its price.
 pub(crate) async fn shared_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
     bench.tell(CROWD).await?;
-    let seen = compare(bench, &[(NO_LOCK, Strategy::None), (LOCK, Strategy::Raft)]).await?.is_some();
+    let sold = compare(bench, &[(NO_LOCK, Strategy::None), (LOCK, Strategy::Raft)]).await?;
     let wait = median_wait(bench).await?;
     let took = time(wait);
     let result = tr!(
@@ -96,11 +101,7 @@ pub(crate) async fn shared_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
         "En otra venta, los compradores llegaron de uno en uno. Uno típico esperó el bloqueo {took}."
     );
     bench.pager.print(&paragraph(&result)).await?;
-    Ok(seen.then_some(match wait.as_micros() {
-        ..100 => 1,
-        100..=1_000_000 => 2,
-        _ => 3,
-    }))
+    Ok(sold.and(Ok(2)))
 }
 
 /// Returns how long a buyer waits for a lock that no other buyer wants.
@@ -130,12 +131,12 @@ fn guess_for_sold(sold: i64) -> usize {
     }
 }
 
-/// Runs a round with each strategy and prints the results. Returns the tickets of the first round, if exactly
-/// those strategies oversold that promise nothing.
-async fn compare(bench: &Bench, rounds: &[(Word, Strategy)]) -> anyhow::Result<Option<i64>> {
+/// Runs a round with each strategy and prints the results. Returns the tickets of the first round, if the
+/// strategies that promise nothing have oversold, and the others have sold each seat once.
+async fn compare(bench: &Bench, rounds: &[(Word, Strategy)]) -> anyhow::Result<Result<i64, Word>> {
     let mut rows = vec![vec![String::new(), bench.say(SEATS), bench.say(SOLD), bench.say(OVERSOLD)]];
-    let mut seen = true;
-    let mut first = None;
+    let mut seen = Ok(());
+    let mut sold = Vec::new();
     for &(name, strategy) in rounds {
         let mut round = bench.round(strategy).await?;
         for _ in 1..TRIES {
@@ -143,8 +144,11 @@ async fn compare(bench: &Bench, rounds: &[(Word, Strategy)]) -> anyhow::Result<O
                 round = bench.round(strategy).await?;
             }
         }
-        seen &= (round.oversold == 0) == strategy.never_oversells();
-        first.get_or_insert(round.sold);
+        seen = seen.and(match strategy.never_oversells() {
+            true => missed::unless(round.oversold == 0 && round.sold == 10, missed::NOT_TEN),
+            false => missed::unless(round.oversold > 0, missed::NO_RACE),
+        });
+        sold.push(round.sold);
         rows.push(vec![
             bench.say(name),
             round.capacity.to_string(),
@@ -153,5 +157,5 @@ async fn compare(bench: &Bench, rounds: &[(Word, Strategy)]) -> anyhow::Result<O
         ]);
     }
     bench.table(&rows).await?;
-    if seen { Ok(first) } else { Ok(None) }
+    Ok(seen.map(|()| sold[0]))
 }

@@ -4,9 +4,10 @@ use console::style;
 
 use crate::bench::Bench;
 use crate::guess::{Effect, Quiz, question};
+use crate::missed;
 use crate::page::Page;
 use crate::projector::Part;
-use crate::words::{NOT_SEEN, Word, words};
+use crate::words::{Word, words};
 
 words! {
     START: "Press Enter for the second half.", "Pulsa Enter para ver la segunda parte.";
@@ -36,7 +37,7 @@ pub(crate) async fn ask(bench: &Bench, lab: usize, title: Word) -> anyhow::Resul
 }
 
 /// Ends a second half whose result differs from what its explanation describes.
-pub(crate) async fn not_seen(bench: &Bench) -> anyhow::Result<Effect> {
-    bench.conclude(&bench.say(NOT_SEEN)).await?;
+pub(crate) async fn not_seen(bench: &Bench, reason: Word) -> anyhow::Result<Effect> {
+    bench.conclude(&missed::explain(reason, bench.lang)).await?;
     Ok(Effect::NotSeen)
 }

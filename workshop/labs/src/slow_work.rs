@@ -9,6 +9,7 @@ use ticketing_types::Strategy;
 
 use crate::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES, fault};
 use crate::guess::Effect;
+use crate::missed;
 use crate::second_half;
 use crate::words::{SOLD, UNKNOWN, Word, words};
 
@@ -42,15 +43,15 @@ words! {
          restricciones, que son reglas que impone la base de datos. Da una clave a cada petición, para \
          reconocer su reintento. Suele bastar.";
     ROW_LOCK: "2. If you must read first, read with `for update`. This row lock makes the next buyer wait \
-         until your transaction ends (lab 13).",
+         until your transaction ends.",
         "2. Si debes leer antes, lee con `for update`. Este bloqueo de fila hace esperar al siguiente \
-         comprador hasta que termina tu transacción (laboratorio 13).";
+         comprador hasta que termina tu transacción.";
     DISTRIBUTED_LOCK: "3. Add a distributed lock, such as that of the lock cluster, only if the work is \
          too long for a transaction, or your programs share no database. Such a lock can expire, so check \
-         each write, too (lab 5).",
+         each write, too.",
         "3. Añade un bloqueo distribuido, como el del clúster, solo si el trabajo es demasiado largo para \
          una transacción, o tus programas no comparten base de datos. Ese bloqueo puede caducar, así que \
-         controla también cada escritura (laboratorio 5).";
+         controla también cada escritura.";
 }
 
 struct Sale {
@@ -89,10 +90,10 @@ pub(crate) async fn lock_saves_calls(bench: &Bench) -> anyhow::Result<Effect> {
         let calls = sale.calls.map_or(bench.say(UNKNOWN), |calls| calls.to_string());
         rows.push(vec![bench.say(name), sale.sold.to_string(), calls]);
     }
-    let right = if is_seen { right } else { None };
+    let right = right.filter(|_| is_seen).ok_or(missed::OTHER_CALLS);
     let effect = quiz.answer_with(&rows, right).await?;
     if effect == Effect::Seen {
-        // In both plans, this is the last lab that compares protections.
+        // This is the last lab that compares protections.
         bench.pager.pause(TO_ADVICE).await?;
         bench.tell(ALWAYS).await?;
         bench.tell(ROW_LOCK).await?;

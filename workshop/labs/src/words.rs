@@ -33,8 +33,6 @@ words! {
          borde discontinuo hasta que la tiene la mayoría.\n\
          Pulsa Enter para empezar la venta.";
     MORE: "Press Enter to read on.", "Pulsa Enter para seguir leyendo.";
-    NOT_SEEN: "The lab did not show its effect this time. Run it again.",
-        "Esta vez el laboratorio no mostró su efecto. Repítelo.";
     BY_HAND: "By hand, in bash:", "A mano, en bash:";
     AT_THE_END: "At the end:", "Para terminar:";
     CANNOT_RUN: "The lab could not run:", "El laboratorio no pudo ejecutarse:";
@@ -145,10 +143,9 @@ words! {
          They happen only if the two come at nearly the same moment.",
         "secuencias venden el asiento dos veces: aquellas en las que los dos leen antes de que uno \
          escriba. Solo ocurren si los dos llegan casi a la vez.";
-    CROWD: "First, 100 buyers come at once. Without a lock, many read the same number of free seats, as in \
-         lab 1.",
+    CROWD: "First, 100 buyers come at once. Without a lock, many read the same number of free seats.",
         "Primero llegan 100 compradores a la vez. Sin bloqueo, muchos leen el mismo número de asientos \
-         libres, como en el laboratorio 1.";
+         libres.";
     BEFORE_RECONNECTING: "Look at the log on the page: the new entry of the isolated member stays dashed.\n\
          Press Enter to reconnect it.",
         "Mira el registro en la página: la entrada nueva del miembro aislado sigue con borde discontinuo.\n\

@@ -23,6 +23,7 @@ use self::shop::SeparateShop;
 use self::words::*;
 use crate::bench::{Bench, TRIES};
 use crate::guess::Effect;
+use crate::missed;
 use crate::second_half::{heading, not_seen};
 use crate::words::{TICKETS, UNKNOWN, Word};
 
@@ -72,7 +73,7 @@ async fn report(bench: &Bench, sales: &[Sale; 4]) -> anyhow::Result<Effect> {
     let mut rows = rows(sales, |word| bench.say(word));
     if *sales != SALES.map(|(_, sale)| sale) {
         bench.table(&rows).await?;
-        return not_seen(bench).await;
+        return not_seen(bench, missed::OTHER_FAILOVER).await;
     }
     let checked = rows.remove(SALES.len());
     bench.pager.pause(TO_RESULT).await?;

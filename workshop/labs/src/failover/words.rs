@@ -46,9 +46,9 @@ words! {
         "Ahora la base de datos controla cada escritura, y la rechaza si el asiento cambió desde la \
          lectura.";
     WHY_CHECK: "Both still got the lock, but the database refused Ben's write. Raft needs this check, \
-         too, because a lock can expire (lab 5).",
+         too, because a lock can expire.",
         "Los dos recibieron el bloqueo, pero la base de datos rechazó la escritura de Ben. Raft también \
-         necesita este control, porque un bloqueo puede caducar (laboratorio 5).";
+         necesita este control, porque un bloqueo puede caducar.";
     LEFT_OUT:
         "Left out: the second half, in which Redis loses its leader, too, and a seat is sold twice. Its page \
          is workshop/labs/en/lab-04.md.",

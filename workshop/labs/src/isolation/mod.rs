@@ -29,6 +29,7 @@ use tokio_util::task::TaskTracker;
 use crate::LabArgs;
 use crate::bench::Bench;
 use crate::guess::{Effect, Quiz};
+use crate::missed;
 use crate::pager::Stopped;
 use installed::OwnServer;
 use postgres::Measured;
@@ -41,8 +42,8 @@ const BOTH: usize = 3;
 /// project.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct DatabaseArgs {
-    /// PostgreSQL database for lab 13, which creates its own schema there and deletes it [default: starts a
-    /// temporary server, if PostgreSQL is installed]
+    /// PostgreSQL database for the lab about transactions, which creates its own schema there and deletes it
+    /// [default: starts a temporary server, if PostgreSQL is installed]
     #[arg(long, env = "LAB_DATABASE_URL", hide_env_values = true, value_name = "URL")]
     #[arg(default_value = "", hide_default_value = true)]
     #[arg(value_parser = |url: &str| Ok::<_, Infallible>(Secret::new(url)))]
@@ -78,13 +79,16 @@ pub(crate) async fn transactions(
         };
         anyhow::Ok((postgres, sqlite::race().await?))
     });
-    let (postgres, (1, Some(refusal))) = sales.await?? else { return quiz.answer(None).await };
+    let (postgres, (1, Some(refusal))) = sales.await?? else {
+        return quiz.answer(Err(missed::OTHER_SQLITE)).await;
+    };
 
     let reason = match postgres {
         Postgres::Measured(measured) => {
             let results = Results::measured(bench, &measured);
             results.of_the_question().await?;
-            let effect = quiz.answer(is_as_explained(&measured).then_some(BOTH)).await?;
+            let right = is_as_explained(&measured).then_some(BOTH).ok_or(missed::OTHER_POSTGRES);
+            let effect = quiz.answer(right).await?;
             if effect == Effect::Seen {
                 results.of_usual_code().await?;
                 results.of_repairs().await?;
@@ -100,7 +104,7 @@ pub(crate) async fn transactions(
     let results = Results::recorded(bench);
     bench.tell(words::NOT_MEASURED).await?;
     results.of_the_question().await?;
-    let effect = quiz.answer(Some(BOTH)).await?;
+    let effect = quiz.answer(Ok(BOTH)).await?;
     results.of_usual_code().await?;
     results.of_repairs().await?;
     report::without_postgres(bench, &reason, &refusal).await?;

@@ -11,6 +11,9 @@ use super::view::View;
 use super::welcome::is_installed;
 use crate::terminal::paragraph;
 
+pub(super) const HINT_KEYS: [&str; 4] = ["h", "hint", "p", "pista"];
+pub(super) const SOLUTION_KEYS: [&str; 4] = ["!", "solution", "solución", "solucion"];
+
 /// The help that the learner has asked for. It stays on the screen when the file is saved.
 #[derive(Default)]
 struct Help {
@@ -43,7 +46,7 @@ pub(super) async fn show(
         let sources = task.sources();
         let columns = layout::columns();
         let footer = help.hints(&task).pop().unwrap_or_default();
-        View { body: paragraph(task.description()), footer, ..step.view() }.draw(0, lang);
+        View { body: description(&task), footer, ..step.view() }.draw(0, lang);
         let mut typed = None;
         let (judgement, old_runtime) = tokio::select! {
             result = task.judge_with_cause() => result,
@@ -118,18 +121,16 @@ impl Judged<'_> {
             Input::Move(next) => Ok(Key::Leave(next)),
             Input::Enter if matches!(self.judgement, Judgement::Solved(_)) => Ok(Key::Leave(Move::Forward)),
             Input::Enter => Ok(Key::Again),
-            Input::Text(text) => match text.as_str() {
-                "h" | "hint" | "p" | "pista" => Ok(Key::Hint),
-                "!" | "solution" | "solución" | "solucion" => Ok(Key::Solution),
-                _ => Err(explain_keys(self.step.progress.lang())),
-            },
+            Input::Text(key) if HINT_KEYS.contains(&key.as_str()) => Ok(Key::Hint),
+            Input::Text(key) if SOLUTION_KEYS.contains(&key.as_str()) => Ok(Key::Solution),
+            Input::Text(_) => Err(explain_keys(self.step.progress.lang())),
         }
     }
 
     /// Shows everything if it fits. If not, the newest text comes first, and the latest hint is on each page.
     fn view(&self, help: &Help, last_key: Option<Key>) -> View {
         let Self { step, task, judgement, .. } = *self;
-        let description = paragraph(task.description());
+        let description = description(task);
         let verdict = verdict(judgement);
         let (solution, hints) = match help.shows_solution {
             true => (task.solution().replace("\n\n\n", "\n\n"), Vec::new()),
@@ -154,7 +155,11 @@ impl Judged<'_> {
     }
 }
 
-fn paragraphs<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
+fn description(task: &Task) -> String {
+    format!("{}\n{}", paragraph(task.description()), task.calls())
+}
+
+pub(super) fn paragraphs<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
     let texts = texts.into_iter().map(|text| text.trim_end()).filter(|text| !text.is_empty());
     texts.collect::<Vec<_>>().join("\n\n")
 }
@@ -184,7 +189,7 @@ fn verdict(judgement: &Judgement) -> String {
 }
 
 /// Highlights the words before the first colon.
-fn coloured(text: &str, colour: Color) -> String {
+pub(super) fn coloured(text: &str, colour: Color) -> String {
     let (label, details) = text.split_at(text.find(':').unwrap_or_default());
     format!("{}{details}", style(label).fg(colour).bold())
 }

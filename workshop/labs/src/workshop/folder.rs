@@ -43,6 +43,15 @@ pub(super) fn choose() -> &'static Path {
     Path::new(if is_empty || has_starters || Path::new(PROGRESS_FILE).exists() { "." } else { OWN_FOLDER })
 }
 
+/// Returns the path at which a workshop that is started in the current folder keeps this file.
+pub(crate) fn path_of(file: &str) -> String {
+    join(choose(), file)
+}
+
+fn join(folder: &Path, file: &str) -> String {
+    folder.join(file).to_string_lossy().trim_start_matches("./").to_owned()
+}
+
 /// Reads the progress file in this folder. Without one, the learner is at the start.
 pub(super) fn read(folder: &Path, lang: Lang) -> anyhow::Result<Saved> {
     let path = folder.join(PROGRESS_FILE);
@@ -90,7 +99,7 @@ impl Folder {
 
     /// Returns the path under which the learner finds a file of this folder.
     pub(super) fn name_of(&self, file: &str) -> String {
-        self.relative_path.join(file).to_string_lossy().trim_start_matches("./").to_owned()
+        join(&self.relative_path, file)
     }
 
     /// Replaces the progress file in one step, so that a crash leaves the old or the new one.
@@ -112,7 +121,7 @@ impl Folder {
 
     /// Writes a file, unless it exists.
     pub(super) fn create(&self, name: &str, text: &str, lang: Lang) -> anyhow::Result<()> {
-        match File::create_new(name).and_then(|mut file| file.write_all(text.as_bytes())) {
+        match exercises::create_file(name, text) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
             written => written.with_context(|| cannot_write(&self.path, lang)),
         }

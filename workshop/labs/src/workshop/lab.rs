@@ -57,7 +57,15 @@ pub(super) async fn show(
             outln!("{}", step.done());
             (tr!(lang, "Enter continue", "Enter continuar"), Move::Forward)
         }
-        Ok(Effect::NotSeen) => (again, Move::To(step.part)),
+        Ok(Effect::NotSeen) => {
+            let note = tr!(
+                lang,
+                "This run earns no tick, because it missed its effect. Your guess is not the cause.",
+                "Esta ejecución no da la marca, porque no mostró su efecto. La causa no es tu respuesta."
+            );
+            outln!("{}", paragraph(&note));
+            (again, Move::To(step.part))
+        }
         Err(error) if error.is::<Stopped>() => return Ok(Move::Quit),
         Err(error) => {
             outln!("{}\n", paragraph(&format!("{} {error:#}", words::CANNOT_RUN[lang as usize])));

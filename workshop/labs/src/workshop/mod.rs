@@ -35,6 +35,7 @@ use crate::isolation::DatabaseArgs;
 use crate::terminal::paragraph;
 use crate::{COULD_NOT_RUN, StartShop};
 use folder::Folder;
+pub(crate) use folder::path_of;
 use progress::{Plan, Progress};
 use screen::{Move, Screen, Step};
 
@@ -122,7 +123,8 @@ async fn lead(
 ) -> anyhow::Result<()> {
     let mut next = Move::Path;
     loop {
-        let part = progress.current();
+        // By its name, the learner can also choose a part that her plan lacks.
+        let part = if let Move::To(chosen) = next { chosen } else { progress.current() };
         folder.save(progress)?;
         let step = Step { screen, folder, progress, part };
         next = match (next, part) {

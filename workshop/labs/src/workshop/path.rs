@@ -6,12 +6,12 @@ use exercises::{layout, tr};
 use kit_output::{errln, outln};
 
 use super::folder::PROGRESS_FILE;
-use super::progress::{Progress, name, part_named};
-use super::screen::{Input, Move, Screen, title, workshop_title};
+use super::progress::{Progress, part_named};
+use super::screen::{Input, Move, Screen, kind, title, workshop_title};
 use super::view::{View, heading, keys};
 
 const CURRENT: &str = "→";
-/// The columns of a row: before the title, for the title, and for the longest name.
+/// The columns of a row: before the title, for the title, and for the longest kind.
 const COLUMNS: [usize; 3] = [8, 46, 15];
 
 /// Shows the path, and asks for the step to take.
@@ -60,12 +60,12 @@ pub(super) fn print(progress: &Progress, is_damaged: bool, program: &str) {
     }
 }
 
-/// Reads the number of a step, or a name such as `lab 5`, which a teacher would say.
+/// Reads the number of a step, or the name of a part's own command, such as `lab 5`.
 fn chosen(text: &str, progress: &Progress) -> Option<Part> {
     let number = text.trim_start_matches("step").trim_start_matches("paso").trim_matches([' ', '.']);
     let number = number.parse();
-    let named = part_named(text);
-    progress.parts().iter().copied().find(|&part| number == Ok(progress.step_of(part)) || named == Some(part))
+    let step = progress.parts().iter().copied().find(|&part| number == Ok(progress.step_of(part)));
+    step.or_else(|| part_named(text))
 }
 
 /// Returns a long and a short form.
@@ -86,13 +86,13 @@ fn steps(progress: &Progress) -> String {
         let step = progress.step_of(part);
         let tick = style(if progress.done.contains(&part) { "✓" } else { "·" }).green();
         let title = title(part, lang);
-        let name = name(part, lang);
-        // In a narrow terminal, the names end at its right edge.
+        let kind = kind(part, lang);
+        // In a narrow terminal, the kinds end at its right edge.
         let room = match layout::width() {
-            width if width < COLUMNS.iter().sum() => width.saturating_sub(COLUMNS[0] + name.len()),
+            width if width < COLUMNS.iter().sum() => width.saturating_sub(COLUMNS[0] + kind.len()),
             _ => COLUMNS[1],
         };
-        let text = format!("{step:>2}  {:<room$}{name}", title + " ");
+        let text = format!("{step:>2}  {:<room$}{kind}", title + " ");
         if part == progress.current() {
             format!("{} {tick} {}\n", style(CURRENT).cyan().bold(), style(text).cyan().bold())
         } else {

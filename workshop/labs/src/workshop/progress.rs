@@ -83,7 +83,7 @@ impl Progress {
         if self.parts().contains(&self.at) { self.at } else { self.open_after(self.at) }
     }
 
-    /// Returns the place of a part in the plan, from 1.
+    /// Returns the place of a part in the plan, from 1. This is the only number that the learner sees.
     pub(super) fn step_of(&self, part: Part) -> usize {
         self.parts().iter().take_while(|it| **it != part).count() + 1
     }
@@ -93,14 +93,15 @@ impl Progress {
         self.parts().iter().copied().filter(|part| *part != Part::Worksheet && !self.done.contains(part))
     }
 
-    /// Returns the next part without a tick. The worksheet never gets one, because no program can check it.
+    /// Returns the next part without a tick. The worksheet never gets one.
     pub(super) fn open_after(&self, part: Part) -> Part {
         let mut later = WHOLE.iter().copied().skip_while(|it| *it != part).skip(1);
         later.find(|it| self.open().any(|open| open == *it)).unwrap_or(Part::Worksheet)
     }
 
     pub(super) fn before(&self, part: Part) -> Part {
-        self.parts().iter().copied().take_while(|it| *it != part).last().unwrap_or(part)
+        let earlier = WHOLE.iter().copied().take_while(|it| *it != part);
+        earlier.filter(|it| self.parts().contains(it)).last().unwrap_or(part)
     }
 }
 
@@ -125,8 +126,8 @@ impl fmt::Display for Progress {
     }
 }
 
-/// Returns the name that a part has in the manual, such as `lab 8`.
-pub(super) fn name(part: Part, lang: Lang) -> String {
+/// Returns the name that a part has in the progress file and in commands, such as `lab 8`.
+fn name(part: Part, lang: Lang) -> String {
     match part {
         Part::Lab(number) => tr!(lang, "lab {number}", "laboratorio {number}"),
         Part::Exercise(number) => tr!(lang, "exercise {number}", "ejercicio {number}"),
@@ -167,6 +168,15 @@ mod tests {
 
     #[test]
     fn a_part_outside_of_the_plan_leads_to_the_next_one_without_a_tick() {
-        assert_eq!(Progress::parse(FILE).progress.current(), Part::Exercise(3));
+        assert_eq!(Progress::parse(FILE).progress.current(), Part::Lab(12));
+    }
+
+    #[test]
+    fn ticks_outside_of_the_short_plan_are_kept() {
+        let file = "plan: short\nat: lab 7\ndone: lab 2\ndone: lab 13\ndone: exercise 3\ndone: exercise 4\n";
+        let progress = Progress::parse(file).progress;
+        assert_eq!(progress.to_string(), file);
+        assert_eq!(progress.current(), Part::Worksheet);
+        assert_eq!(progress.before(Part::Lab(13)), Part::Exercise(1));
     }
 }

@@ -8,7 +8,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use super::folder::Folder;
-use super::progress::{Progress, name};
+use super::progress::Progress;
 use super::view::{View, heading, keys, prompt};
 use crate::keyboard;
 use crate::page::Page;
@@ -139,9 +139,12 @@ impl Step<'_> {
         let lang = self.progress.lang();
         let steps = self.progress.parts().len();
         let step = self.progress.step_of(self.part);
-        let name = name(self.part, lang);
-        let place = tr!(lang, "{name} · step {step} of {steps}", "{name} · paso {step} de {steps}");
-        let notes = [place, format!("{name} · {step}/{steps}"), name];
+        let kind = kind(self.part, lang);
+        let place = match self.progress.parts().contains(&self.part) {
+            true => tr!(lang, "step {step} of {steps}", "paso {step} de {steps}"),
+            false => tr!(lang, "not in your plan", "fuera de tu plan"),
+        };
+        let notes = [format!("{kind} · {place}"), place];
         View { heading: heading(&title(self.part, lang), &notes), ..View::default() }
     }
 
@@ -163,10 +166,10 @@ impl Step<'_> {
     /// Returns the line that ends a step with a tick.
     pub(super) fn done(&self) -> String {
         let lang = self.progress.lang();
-        let name = name(self.progress.at, lang);
+        let step = self.progress.step_of(self.progress.at);
         let title = title(self.progress.at, lang);
         let done = style(tr!(lang, "✓ Done.", "✓ Hecho.")).green().bold();
-        paragraph(&tr!(lang, "{done} Next: {title} ({name})", "{done} Sigue: {title} ({name})"))
+        paragraph(&tr!(lang, "{done} Next is step {step}: {title}", "{done} Sigue el paso {step}: {title}"))
     }
 
     /// Returns the keys of this step, and those that all steps have.
@@ -192,7 +195,17 @@ pub(super) fn title(part: Part, lang: Lang) -> String {
     match part {
         Part::Lab(number) => Page::read(number, lang).title.to_owned(),
         Part::Exercise(number) => Task::title(number, lang).to_owned(),
-        Part::Worksheet => tr!(lang, "Your own service", "Tu propio servicio"),
+        Part::Worksheet => {
+            tr!(lang, "A shop with SQL, and your service", "Una tienda con SQL, y tu servicio")
+        }
+    }
+}
+
+pub(super) fn kind(part: Part, lang: Lang) -> String {
+    match part {
+        Part::Lab(_) => tr!(lang, "lab", "laboratorio"),
+        Part::Exercise(_) => tr!(lang, "exercise", "ejercicio"),
+        Part::Worksheet => tr!(lang, "worksheet", "hoja de trabajo"),
     }
 }
 

@@ -27,7 +27,7 @@ async fn lab_3_sells_every_seat_once_and_pays_a_round_trip_for_each_lock() {
     };
     let run = tokio::join!(lab.kill_on_drop(true).output(), end_help).0.unwrap();
     let said = String::from_utf8_lossy(&run.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains(": 10 seats, and "), "{run:?}");
+    assert!(said.contains("The right answer is B: exactly 10."), "{run:?}");
     assert_answers_first(&String::from_utf8_lossy(&run.stdout));
     assert!(said.contains("with a shared lock 10 10 0 ") && said.contains("A typical one waited "), "{said}");
     assert!(!said.contains("noise") && !said.contains("mutex"), "no figure needs an excuse: {said}");
@@ -35,6 +35,8 @@ async fn lab_3_sells_every_seat_once_and_pays_a_round_trip_for_each_lock() {
     // A busy machine can hide the effect, but it cannot make a purchase faster than its round trips.
     let has_answer = said.contains("The right answer is C: about 240 ms");
     assert_eq!(run.status.code(), Some(i32::from(!has_answer)), "{run:?}");
+    let reasons = ["so the computer is busy", "too far from three round trips", "at least one did not"];
+    assert_eq!(reasons.iter().any(|reason| said.contains(reason)), !has_answer, "{said}");
     for (row, least_ms) in [("one building 2 ms ", 6.0), ("two continents 80 ms ", 240.0)] {
         let mut cells = said.split_once(row).expect(&said).1.split(' ');
         let time: f64 = cells.next().unwrap().parse().expect(&said);

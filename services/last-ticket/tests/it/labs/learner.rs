@@ -112,6 +112,16 @@ impl Learner {
         screen
     }
 
+    /// Like [`Learner::enters`], for a screen with lines to copy. These are left to the terminal to break.
+    pub(super) async fn enters_for_code(&mut self, line: &str, text: &str) -> String {
+        self.types(&format!("{line}\n")).await;
+        let screen = self.sees("").await;
+        assert!(screen.contains(text), "expected {text:?}:\n{screen}");
+        let rows = screen.lines().map(|line| line.chars().count().div_ceil(self.columns).max(1));
+        assert!(rows.sum::<usize>() <= self.rows, "{screen}");
+        screen
+    }
+
     /// Waits for the end of the workshop. Returns its last words.
     pub(super) async fn ends_with(mut self, status: i32) -> String {
         let _keyboard = self.terminal.stdin.take();

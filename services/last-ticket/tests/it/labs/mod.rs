@@ -7,6 +7,7 @@ mod failover;
 mod isolation;
 mod learner;
 mod panel;
+mod sql_shop;
 mod stopped;
 mod workshop;
 

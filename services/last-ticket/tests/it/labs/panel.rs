@@ -37,16 +37,18 @@ async fn each_question_verdict_and_hint_fits_a_panel() {
                 assert!(learner.enters("h", &format!("{hint} {step}")).await.contains(not_yet));
             }
             learner.enters("m", &format!("{hint} 3")).await;
-            learner.types("!\n").await;
-            let solution = learner.sees("import shop").await;
-            let rows = solution.lines().map(|line| line.chars().count().div_ceil(PANEL.0).max(1));
-            assert!(rows.sum::<usize>() <= PANEL.1, "{solution}");
+            let solution = learner.enters_for_code("!", "import shop").await;
             // The rest of a broken comment would be a syntax error in the learner's copy.
             let comment = solution.lines().find(|line| line.starts_with("    #"));
             assert!(comment.is_none_or(|line| line.ends_with('.')), "{solution}");
             learner.enters("l", "→").await;
         }
-        learner.enters(&STEPS.to_string(), ".md").await;
+        learner.enters_for_code(&STEPS.to_string(), "python3 sql-shop.py").await;
+        learner.enters_for_code("m", ".md").await;
+        for step in 1..=3 {
+            learner.enters_for_code("h", &format!("{hint} {step}")).await;
+        }
+        learner.enters_for_code("!", "return None").await;
     }
 }
 
@@ -106,7 +108,8 @@ async fn under_compose_the_paths_and_commands_are_those_of_the_host() {
     learner.enters(&step(Exercise(1)).to_string(), "Edit my-workshop/01-race.py").await;
     assert!(read(folder, "01-race.py").contains("Check: docker compose run --rm workshop exercise 1 --"));
     learner.enters("l", "").await;
-    learner.enters(&STEPS.to_string(), "my-workshop/my-service.md").await;
+    learner.enters_for_code(&STEPS.to_string(), "my-workshop/sql-shop.py").await;
+    learner.enters_for_code("m", "my-workshop/my-service.md").await;
     assert!(read(folder, "my-service.md").contains("\ndocker compose run --rm workshop loadtest race"));
     learner.types("q\n").await;
     assert!(learner.ends_with(0).await.ends_with("  docker compose run --rm workshop\r\n"));

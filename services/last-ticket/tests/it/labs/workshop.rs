@@ -88,7 +88,7 @@ async fn walk(locale: &str, taken: &[usize], [question, lab, not_yet, solved]: [
         let mut screen = learner.enters("", "").await;
         let mut guesses = ["C", "b", "2"].into_iter().cycle();
         while let (Some(Lab(number)), Some(guess)) = (parts.next(), guesses.next()) {
-            assert!(screen.contains(&format!("{lab} {number} ·")), "{screen}");
+            assert!(screen.contains(&format!("{lab} {} ", self::step(Lab(*number)))), "{screen}");
             screen = match taken.contains(number) {
                 true => take_lab(&mut learner, folder, *number, guess).await,
                 false => learner.enters("s", "").await,
@@ -111,13 +111,13 @@ async fn walk(locale: &str, taken: &[usize], [question, lab, not_yet, solved]: [
 #[thorough::only]
 #[tokio::test]
 async fn an_empty_folder_leads_to_the_third_solved_exercise_in_english() {
-    walk("en_US.UTF-8", &[1, 2, 4], ["which language", "lab", "not yet:", "solved:"]).await;
+    walk("en_US.UTF-8", &[1, 2, 4], ["which language", "lab · step", "not yet:", "solved:"]).await;
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn an_empty_folder_leads_to_the_third_solved_exercise_in_spanish() {
-    walk("es_MX", &[5], ["qué lenguaje", "laboratorio", "todavía no:", "resuelto:"]).await;
+    walk("es_MX", &[5], ["qué lenguaje", "laboratorio · paso", "todavía no:", "resuelto:"]).await;
 }
 
 #[tokio::test]
@@ -142,11 +142,42 @@ async fn a_lab_gets_its_tick_and_a_skipped_step_gets_none() {
     // The lab has no tick if its race did not happen. `take_lab` has checked that.
     let done = usize::from(read(folder, PROGRESS).contains("done: lab 12\n"));
     learner.enters("l", &format!("{done} de {TICKS}")).await;
-    learner.enters(&format!("Paso {STEPS}"), &format!("pendientes: {}", TICKS - done)).await;
+    learner.enters_for_code(&format!("Paso {STEPS}"), &format!("pendientes: {}", TICKS - done)).await;
     assert!(read(folder, "mi-servicio.md").starts_with("# Hoja de trabajo"));
     learner.enters("", &heading(1)).await;
 
     assert!(Learner::starts(folder, "C", &[]).ends_with(3).await.contains("already running"));
+}
+
+#[tokio::test]
+async fn the_list_and_the_headings_have_only_the_numbers_of_the_steps() {
+    let Some(folder) = folder() else { return };
+    let mut learner = Learner::starts(folder.path(), "C", &["--language=py", "--plan=short"]);
+    let list = learner.sees("").await;
+    for (step, row) in (1..=SHORT.len()).zip(list.lines().skip(2)) {
+        assert_eq!(row.matches(char::is_numeric).collect::<String>(), step.to_string(), "{list}");
+    }
+    assert!(learner.enters("4", "lab · step 4 of 8").await.starts_with("The lock that expired"));
+    assert!(learner.enters("<", "exercise · step 3 of 8").await.contains("shop.lock(\"name\")"));
+    learner.enters("l", "→ ·  3").await;
+    learner.enters("lab 13", "lab · not in your plan").await;
+    learner.enters("s", "step 4 of 8").await;
+}
+
+#[tokio::test]
+async fn a_full_disk_leaves_no_part_of_a_file() {
+    let Some(folder) = folder() else { return };
+    let folder = folder.path();
+    // The terminal is a Python program, whose limit the workshop inherits. Only the progress file fits.
+    let limit = "import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (1000, 1000))";
+    save(folder, ".bin/sitecustomize.py", limit);
+    save(folder, PROGRESS, "language: python\nat: worksheet\n");
+    let variables = [("PYTHONPATH", ".bin"), ("PYTHONDONTWRITEBYTECODE", "1")];
+    let mut learner = Learner::starts_in((80, 24), folder, &variables, &[]);
+    learner.sees("").await;
+    learner.types("\n").await;
+    assert!(learner.ends_with(3).await.contains("cannot write its files"));
+    assert!(!folder.join("sql-shop.py").exists());
 }
 
 #[tokio::test]
@@ -201,7 +232,7 @@ async fn a_save_replaces_an_endless_program_and_the_tick_follows_the_verdict() {
     for hint in ["Hint 1 of 3", "Hint 2 of 3", "Call `lock`"] {
         learner.enters("h", hint).await;
     }
-    learner.enters("!", "shop.lock(").await;
+    learner.enters("!", "shop.lock(\"gala\")").await;
     assert_eq!(read(folder, "01-race.py"), "");
 }
 
