@@ -289,6 +289,22 @@ fn lab_12_charges_a_double_click_twice_without_the_lock() {
     assert!(said.contains("The right answer is B: 98 €."));
 }
 
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lab_that_misses_its_effect_says_why_in_the_terminal_and_on_the_page() {
+    let (shop, url) = guarded_shop().await;
+    // No purchase begins, so no card is charged.
+    let rule = shop.door.request(Method::PUT, "/v1/faults/checkout.critical-section");
+    send_retrying(rule.bearer_auth(TOKENS[0].1).json(&json!({ "effect": "error=503" }))).await.is(200);
+    let run = lab(&["6", "--guess", "b", "--target", &url]);
+    let said = String::from_utf8_lossy(&run.stdout);
+    let reason = "The first row should have two charges";
+    assert_eq!(run.status.code(), Some(1), "{run:?}");
+    assert!(said.contains(&format!("did not show its effect this time.\n{reason}")), "{said}");
+    page_receives(&shop, reason).await;
+    shop.stop().await;
+}
+
 #[test]
 fn a_guess_that_the_lab_does_not_offer_is_refused_before_anything_starts() {
     for guess in ["0", "4", "d"] {
