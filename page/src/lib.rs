@@ -13,6 +13,12 @@ static FILES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/public");
 /// The script that starts the page of the API's documentation.
 pub const DOCS_SCRIPT: &str = include_str!("../public/docs.js");
 
+/// The page's font as WOFF2, by its weight. The reports of the load test use it, too.
+pub const FONTS: [(u16, &[u8]); 2] = [
+    (400, include_bytes!("../public/pictures/font/roboto-400.woff2")),
+    (700, include_bytes!("../public/pictures/font/roboto-700.woff2")),
+];
+
 /// Returns the content of a file such as `talk/talk.html`.
 pub fn file(name: &str) -> Option<&'static [u8]> {
     FILES.get_file(name).map(|file| file.contents())

@@ -5,14 +5,9 @@ use base64::prelude::BASE64_STANDARD;
 
 const RULES: &str = include_str!("../../templates/report.css");
 
-/// The font by its weight. A report is handed on as one file, so it contains them.
-const FONTS: [(u16, &[u8]); 2] = [
-    (400, include_bytes!("../../../page/public/pictures/font/roboto-400.woff2")),
-    (700, include_bytes!("../../../page/public/pictures/font/roboto-700.woff2")),
-];
-
+/// Returns the rules with the font itself, because a report is handed on as one file.
 pub(super) fn sheet() -> String {
-    let faces = FONTS.map(|(weight, font)| {
+    let faces = ticketing_page::FONTS.map(|(weight, font)| {
         let url = format!("data:font/woff2;base64,{}", BASE64_STANDARD.encode(font));
         format!("@font-face {{ font-family: \"Ticket Sans\"; font-weight: {weight}; src: url({url}) }}\n")
     });
@@ -37,8 +32,7 @@ mod tests {
 
     #[test]
     fn a_report_has_the_colours_of_the_page() {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../page/public/explore/explore.css");
-        let page = std::fs::read_to_string(page).unwrap();
+        let page = str::from_utf8(ticketing_page::file("explore/explore.css").unwrap()).unwrap();
         for name in ["--paper:", "--card:", "--ink:", "--soft:", "--line:", "--good:", "--bad:", "--unsure:"]
         {
             let colour = page.lines().find(|line| line.contains(name)).expect(name);

@@ -51,7 +51,7 @@ impl GooseReports {
         if files.is_empty() && !has_run_folder && !saves_dashboard {
             // goose reads the baseline only for a report.
             if let (Some(path), None) = (baseline_file, &baseline) {
-                bail!("--baseline-file {}: this is no JSON report of a finished run", path.display());
+                bail!("--baseline-file {}: this is not the JSON report of a finished run", path.display());
             }
             return Ok(Self { baseline, ..Self::default() });
         }
