@@ -12,6 +12,7 @@ import sys
 import tempfile
 import threading
 import time
+import traceback
 from contextlib import closing
 from http.server import BaseHTTPRequestHandler
 from socketserver import ThreadingTCPServer
@@ -44,6 +45,10 @@ class Server(ThreadingTCPServer):
     request_queue_size = 128
     daemon_threads = True
     database: str
+    error = ""
+
+    def handle_error(self, request: object, client_address: object) -> None:
+        self.error = traceback.format_exc(limit=-1)
 
 
 class Routes(BaseHTTPRequestHandler):
@@ -52,6 +57,9 @@ class Routes(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         order = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         with closing(sqlite3.connect(self.server.database, timeout=30)) as db:
+            # en: Each statement takes a moment, as with a database server. So no gap is too short to find.
+            # es: Cada sentencia tarda un momento, como con un servidor. Así ningún hueco es demasiado corto.
+            db.set_trace_callback(lambda _: time.sleep(0.03))
             ticket = buy(db, order["buyer"])
             db.commit()
         if ticket:
@@ -61,7 +69,7 @@ class Routes(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         with closing(sqlite3.connect(self.server.database, timeout=30)) as db:
-            self.answer(200, db.execute("select count(*) from ticket").fetchone()[0])
+            self.answer(200, count(db)[0])
 
     def answer(self, status: int, body: object) -> None:
         self.send_response_only(status)
@@ -76,14 +84,20 @@ def create(database: str, seats: int) -> sqlite3.Connection:
     return db
 
 
+def count(db: sqlite3.Connection) -> tuple[int, int]:
+    tickets, seats = db.execute("select (select count(*) from ticket), seats from stock").fetchone()
+    return tickets, seats
+
+
 def main(test: list[str]) -> int:
     if "race" not in test:
         sys.exit("Use the command at the top of this file / Usa el comando del principio de este archivo")
-    # en: With these trial purchases, a typing error in `buy` is shown once, and not for each buyer.
-    # es: Con estas compras de ensayo, una errata en `buy` se muestra una vez, y no por cada comprador.
-    for seats in (1, 0):
-        with closing(create(":memory:", seats)) as db:
-            buy(db, "ana")
+    with closing(create(":memory:", 1)) as db:
+        if not buy(db, "ana") or count(db) != (1, 0):
+            sys.exit(
+                "With 1 free seat, `buy` must subtract 1, insert 1 ticket, and return its id.\n"
+                "Con 1 asiento libre, `buy` debe restar 1, insertar 1 boleto y devolver su id."
+            )
     with tempfile.TemporaryDirectory() as folder, Server(("127.0.0.1", 0), Routes) as server:
         server.database = f"{folder}/shop.db"
         create(server.database, SEATS).close()
@@ -92,13 +106,20 @@ def main(test: list[str]) -> int:
         command = [*test, f"{url}/buy", "--seats", str(SEATS), "--twice", "0", "--count", f"{url}/sold"]
         print("$", *command, flush=True)
         try:
-            return subprocess.call(command)
+            status = subprocess.call(command)
         except FileNotFoundError:
             sys.exit(f"Not found / No se encontró: {test[0]}")
         except KeyboardInterrupt:
             return 130
         finally:
             server.shutdown()
+        with closing(sqlite3.connect(server.database)) as db:
+            tickets, seats = count(db)
+    if server.error:
+        sys.exit(f"\nRepair this first / Repara esto primero:\n{server.error}")
+    if status != 1 and (tickets + seats != SEATS or seats < 0):
+        sys.exit(f"\nNot repaired / Sin reparar: tickets = {tickets}, seats = {seats}")
+    return status
 
 
 if __name__ == "__main__":

@@ -61,6 +61,18 @@ async fn the_shop_oversells_until_its_update_has_a_condition_and_the_changed_row
         assert_result(&command, &ignores_the_count, 1, "Oversold: your shop sold 31 tickets for 10 seats"),
         assert_result(&command, &never_refuses, 1, "Oversold: "),
     );
+
+    let keeps_a_seat = edit(&repaired, "seats >= 1", "seats > 1");
+    assert_result(&command, &keeps_a_seat, 1, "With 1 free seat, `buy` must").await;
+    let subtracts_first = edit(
+        &starter,
+        UPDATE,
+        "    db.execute('update stock set seats = seats - 1')\n    if count(db)[1] < 0: return None",
+    );
+    assert_result(&command, &subtracts_first, 1, "Sin reparar: tickets = 10, seats = -21").await;
+    let crashes = edit(&repaired, "== 0:\n        return None", "== 0:\n        return none");
+    let said = assert_result(&command, &crashes, 1, "Repair this first").await;
+    assert_eq!(said.matches("NameError").count(), 1, "{said}");
 }
 
 #[tokio::test]
