@@ -65,7 +65,7 @@ impl Front {
         mut headers: HeaderMap,
         body: String,
     ) -> Response {
-        // The sides of a comparison have the same keys. A real shop tells them apart by the buyer.
+        // The sides of a comparison have the same keys. A real shop also compares the buyer.
         if let Some(key) = headers.get_mut("idempotency-key") {
             *key = format!("{key:?}{}", body.parse::<Value>().unwrap()["buyer"]).parse().unwrap();
         }
