@@ -212,13 +212,13 @@ async fn a_hold_says_what_its_section_has_read_and_how_many_milliseconds_it_took
     let section_ms = timings["section_ms"].as_f64().expect("a number");
     assert!((20.0..=request_ms).contains(&section_ms), "{timings}");
 
-    // The metrics have the same wait, in seconds.
+    // The metrics have the same wait, in seconds. The answer rounds it to a microsecond.
     let metrics = shop.client.get(format!("{}/metrics", shop.urls[0])).send().await.expect("an answer");
     let metrics = metrics.text().await.expect("a text");
     let line = metrics.lines().find(|line| line.contains("phase=\"waiting\""));
     let seconds: f64 = line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).expect("a counter");
     let lock_wait_ms = timings["lock_wait_ms"].as_f64().expect("a number");
-    assert!((lock_wait_ms - seconds * 1000.0).abs() < 1e-6, "{timings}, {seconds} s");
+    assert!((lock_wait_ms - seconds * 1000.0).abs() < 0.000_501, "{timings}, {seconds} s");
 
     let atomic = shop.place(0, "h2", &wish, Strategy::Atomic).await.is(201);
     assert!(atomic.body["timings"]["available_read"].is_null(), "its write does not use the read");
