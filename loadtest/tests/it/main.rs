@@ -8,10 +8,10 @@ mod toy;
 
 mod causes;
 mod conclusions;
-mod endings;
 mod everyday_traffic;
 mod figures;
 mod k6;
+mod last_screen;
 mod leader;
 mod outputs;
 mod profiles;
