@@ -13,6 +13,7 @@ import tempfile
 import threading
 import time
 import traceback
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from http.server import BaseHTTPRequestHandler
 from socketserver import ThreadingTCPServer
@@ -56,12 +57,7 @@ class Routes(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         order = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        with closing(sqlite3.connect(self.server.database, timeout=30)) as db:
-            # en: Each statement takes a moment, as with a database server. So no gap is too short to find.
-            # es: Cada sentencia tarda un momento, como con un servidor. Así ningún hueco es demasiado corto.
-            db.set_trace_callback(lambda _: time.sleep(0.03))
-            ticket = buy(db, order["buyer"])
-            db.commit()
+        ticket = serve(self.server.database, order["buyer"])
         if ticket:
             self.answer(201, {"id": ticket})
         else:
@@ -78,6 +74,16 @@ class Routes(BaseHTTPRequestHandler):
         self.wfile.write(json.dumps(body).encode())
 
 
+def serve(database: str, buyer: str) -> int | None:
+    with closing(sqlite3.connect(database, timeout=30)) as db:
+        # en: Each statement takes a moment, as with a database server. So no gap is too short to find.
+        # es: Cada sentencia tarda un momento, como con un servidor. Así ningún hueco es demasiado corto.
+        db.set_trace_callback(lambda _: time.sleep(0.03))
+        ticket = buy(db, buyer)
+        db.commit()
+    return ticket
+
+
 def create(database: str, seats: int) -> sqlite3.Connection:
     db = sqlite3.connect(database)
     db.executescript(f"{TABLES} insert into stock values (1, {seats});")
@@ -89,15 +95,28 @@ def count(db: sqlite3.Connection) -> tuple[int, int]:
     return tickets, seats
 
 
-def main(test: list[str]) -> int:
-    if "race" not in test:
-        sys.exit("Use the command at the top of this file / Usa el comando del principio de este archivo")
+def check_that_it_sells() -> None:
     with closing(create(":memory:", 1)) as db:
         if not buy(db, "ana") or count(db) != (1, 0):
             sys.exit(
                 "With 1 free seat, `buy` must subtract 1, insert 1 ticket, and return its id.\n"
                 "Con 1 asiento libre, `buy` debe restar 1, insertar 1 boleto y devolver su id."
             )
+    with tempfile.TemporaryDirectory() as folder, ThreadPoolExecutor() as threads:
+        database = f"{folder}/shop.db"
+        create(database, 2).close()
+        tickets = list(threads.map(lambda buyer: serve(database, buyer), ["ben", "cleo"]))
+    if not all(tickets):
+        sys.exit(
+            '2 buyers wanted 2 free seats at once, but `buy` said "sold out".\n'
+            "2 compradores querían a la vez 2 asientos libres, pero `buy` dijo «agotado»."
+        )
+
+
+def main(test: list[str]) -> int:
+    if "race" not in test:
+        sys.exit("Use the command at the top of this file / Usa el comando del principio de este archivo")
+    check_that_it_sells()
     with tempfile.TemporaryDirectory() as folder, Server(("127.0.0.1", 0), Routes) as server:
         server.database = f"{folder}/shop.db"
         create(server.database, SEATS).close()

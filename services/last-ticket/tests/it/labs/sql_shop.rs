@@ -24,11 +24,12 @@ fn edit(code: &str, old: &str, new: &str) -> String {
     code.replace(old, new)
 }
 
-/// Replaces the shop's pause by a barrier. Then the buyers 9 to 30, who want the last seat, all read before
-/// one of them writes, however busy the machine is.
+/// Replaces the shop's pause by barriers. Then the buyers 9 to 30, who want the last seat, all read before
+/// one of them writes, however busy the machine is. So do the two buyers of the shop's own check.
 fn without_luck(code: &str) -> String {
     let code = edit(code, "time.sleep(0.1)", "if buyer in map(str, range(9, 31)): RUSH.wait()");
-    edit(&code, "SEATS = 10", "SEATS = 10\nRUSH = threading.Barrier(22)")
+    let code = edit(&code, "RUSH.wait()", "RUSH.wait()\n    if buyer in ('ben', 'cleo'): PAIR.wait()");
+    edit(&code, "SEATS = 10", "SEATS = 10\nRUSH = threading.Barrier(22)\nPAIR = threading.Barrier(2)")
 }
 
 /// Runs the command with this code, and checks its exit status and a part of its output.
@@ -44,15 +45,21 @@ async fn assert_result(command: &str, code: &str, status: i32, text: &str) -> St
     said
 }
 
-#[tokio::test]
-async fn the_shop_oversells_until_its_update_has_a_condition_and_the_changed_rows_are_counted() {
-    let Some(folder) = folder() else { return };
-    let (mut learner, command) = at_the_last_step(folder.path(), &[]).await;
+/// Returns the learner's command, her file, and that file with the solution from her screen.
+async fn before_and_after(folder: &Path) -> [String; 3] {
+    let (mut learner, command) = at_the_last_step(folder, &[]).await;
     let screen = learner.enters_for_code("!", "rowcount").await;
     let solution: Vec<_> = screen.lines().filter(|line| line.starts_with("    ")).collect();
 
-    let starter = without_luck(&read(folder.path(), FILE));
+    let starter = without_luck(&read(folder, FILE));
     let repaired = edit(&starter, UPDATE, &solution.join("\n"));
+    [command, starter, repaired]
+}
+
+#[tokio::test]
+async fn the_shop_oversells_until_its_update_has_a_condition_and_the_changed_rows_are_counted() {
+    let Some(folder) = folder() else { return };
+    let [command, starter, repaired] = before_and_after(folder.path()).await;
     let ignores_the_count = edit(&repaired, ".rowcount == 0", " is None");
     let never_refuses = edit(&ignores_the_count, EARLY_REFUSAL, "");
     tokio::join!(
@@ -61,9 +68,17 @@ async fn the_shop_oversells_until_its_update_has_a_condition_and_the_changed_row
         assert_result(&command, &ignores_the_count, 1, "Oversold: your shop sold 31 tickets for 10 seats"),
         assert_result(&command, &never_refuses, 1, "Oversold: "),
     );
+}
 
+#[thorough::only]
+#[tokio::test]
+async fn a_repair_that_does_other_damage_is_refused() {
+    let Some(folder) = folder() else { return };
+    let [command, starter, repaired] = before_and_after(folder.path()).await;
     let keeps_a_seat = edit(&repaired, "seats >= 1", "seats > 1");
     assert_result(&command, &keeps_a_seat, 1, "With 1 free seat, `buy` must").await;
+    let gives_up = edit(&repaired, "seats >= 1\"", "seats = %d\" % seats");
+    assert_result(&command, &gives_up, 1, "2 buyers wanted 2 free seats").await;
     let subtracts_first = edit(
         &starter,
         UPDATE,
