@@ -170,9 +170,9 @@ fn keys(failure: &Failure, lang: Lang) -> Option<String> {
         Wrong::ChargedTwice { purchase } if arrived_keys(failure, purchase).contains(&None) => tr!(
             lang,
             "A charge arrived without a key. If you meant to send one, check that it has a value, and that \
-             it is in the parameter `key` or the header `Idempotency-Key`.",
+             it is in the parameter `key`.",
             "Un cobro llegó sin clave. Si querías enviar una, comprueba que tiene un valor y que va en el \
-             parámetro `key` o en la cabecera `Idempotency-Key`."
+             parámetro `key`."
         ),
         Wrong::ChargedTwice { .. } => tr!(
             lang,

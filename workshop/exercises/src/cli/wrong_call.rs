@@ -65,13 +65,14 @@ fn explain(reason: &BadCall, lang: Lang) -> String {
             let value = value.escape_debug().to_string();
             tr!(lang, "`{name}` cannot be \"{value:.80}\"", "`{name}` no puede ser \"{value:.80}\"")
         }
+        BadCall::Several(name) => tr!(
+            lang,
+            "`{name}` has several values, but must have one",
+            "`{name}` tiene varios valores, pero debe tener uno"
+        ),
         BadCall::Unexpected(name) => {
             let name = name.escape_debug().to_string();
-            tr!(
-                lang,
-                "`{name:.80}` is unknown here, or given twice",
-                "`{name:.80}` no existe aquí, o aparece dos veces"
-            )
+            tr!(lang, "`{name:.80}` is unknown here", "`{name:.80}` no existe aquí")
         }
     }
 }

@@ -37,6 +37,8 @@ pub(crate) enum BadCall {
     Body,
     Missing(&'static str),
     Invalid(&'static str, String),
+    /// A parameter has more than one value, for example the whole result of a read.
+    Several(&'static str),
     Unexpected(String),
 }
 
@@ -190,7 +192,19 @@ impl Parameters {
         }
     }
 
+    /// Takes a parameter that can have only one value.
     fn take<T>(
+        &mut self,
+        name: &'static str,
+        read: impl Fn(&str) -> Option<T>,
+    ) -> Result<Option<T>, BadCall> {
+        if self.0.iter().filter(|(given, _)| given == name).count() > 1 {
+            return Err(BadCall::Several(name));
+        }
+        self.take_next(name, read)
+    }
+
+    fn take_next<T>(
         &mut self,
         name: &'static str,
         read: impl Fn(&str) -> Option<T>,
@@ -210,7 +224,7 @@ impl Parameters {
 
     fn names(&mut self) -> Result<Vec<Name>, BadCall> {
         let mut names: Vec<_> =
-            std::iter::from_fn(|| self.take("name", name).transpose()).collect::<Result<_, _>>()?;
+            std::iter::from_fn(|| self.take_next("name", name).transpose()).collect::<Result<_, _>>()?;
         // They are granted together, so their sequence has no meaning. It is random if they come from a hash
         // set.
         names.sort();

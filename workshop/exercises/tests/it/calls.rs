@@ -39,6 +39,7 @@ fn a_wrong_call_in_python_is_shown_with_its_line_and_an_example() {
     for (number, case) in [
         (1, ["shop.lock()", "`name` is missing", r#"shop.lock("name")"#]),
         (1, ["shop.unlock()", "`name` is missing", r#"shop.unlock("name")"#]),
+        (3, ["shop.write(shop.read())", "`seats` has several", "shop.write(seats, token=token)"]),
         (3, ["shop.write(0, token='a')", "`token` cannot be", "shop.write(seats, token=token)"]),
         (7, ["shop.read()", "`event` is missing", r#"shop.read(event="rock")"#]),
     ] {
