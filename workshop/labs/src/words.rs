@@ -125,11 +125,11 @@ words! {
         "Pulsa Enter para ver paso a paso una venta con control.";
     TO_OTHER_STEPS: "Press Enter to see the other one.", "Pulsa Enter para ver la otra.";
     TO_SQL: "Press Enter to see the SQL.", "Pulsa Enter para ver el SQL.";
-    SQL_REPORTED: "Copy this. The shop ran its last two checks:",
-        "Copia esto. La tienda usó sus dos últimos controles:";
+    SQL_REPORTED: "For your own shop. Ours ran the last two checks:",
+        "Para tu tienda. La nuestra usó los dos últimos controles:";
     SQL_UNKNOWN:
-        "Copy this. Whether this shop ran its checks is unknown: its inner ports did not report them.",
-        "Copia esto. No se sabe si esta tienda usó sus controles: sus puertos internos no los informaron.";
+        "For your own shop. Whether ours ran the checks is unknown: its inner ports did not report them.",
+        "Para tu tienda. No se sabe si la nuestra usó los controles: sus puertos internos no lo dicen.";
     SQL_ADVICE:
         "Save the ticket in the same transaction, only if this has changed a row. Otherwise lock and read \
          again.",

@@ -26,18 +26,34 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use exercises::plan::{Part, workshop_command};
-use exercises::{Lang, Language, tr};
+use exercises::{Lang, Language};
 use kit_output::{errln, outln};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::isolation::DatabaseArgs;
 use crate::terminal::paragraph;
+use crate::words::Word;
 use crate::{COULD_NOT_RUN, StartShop};
 use folder::Folder;
 pub(crate) use folder::path_of;
 use progress::{Plan, Progress};
 use screen::{Move, Screen, Step};
+
+const SAVED: Word = [
+    "Your progress is saved. To continue, run this in the same folder:",
+    "Tu avance está guardado. Para continuar, ejecuta esto en la misma carpeta:",
+];
+const SHORT_PLAN_DONE: Word = [
+    "You have done each lab and exercise of the short plan. The whole plan has more, and keeps your ticks. \
+     To take it, run this in the same folder:",
+    "Hiciste todos los laboratorios y ejercicios del plan corto. El plan completo tiene más, y conserva tus \
+     marcas. Para seguirlo, ejecuta esto en la misma carpeta:",
+];
+const WHOLE_PLAN_DONE: Word = [
+    "You have done each lab and exercise. To see a step again, run this in the same folder:",
+    "Hiciste todos los laboratorios y ejercicios. Para repetir un paso, ejecuta esto en la misma carpeta:",
+];
 
 /// Flags of `last-ticket workshop`.
 #[derive(Debug, Clone, clap::Args)]
@@ -103,13 +119,20 @@ async fn open(args: &WorkshopArgs, start_shop: StartShop) -> anyhow::Result<()> 
     let language = welcome::language(&screen, &folder, &mut progress, args.timeout).await;
     let Some(language) = language else { return Ok(()) };
     lead(&screen, &folder, &mut progress, language, args, start_shop).await?;
-    let goodbye = tr!(
-        progress.lang(),
-        "Your progress is saved. To continue, run this in the same folder:",
-        "Tu avance está guardado. Para continuar, ejecuta esto en la misma carpeta:"
-    );
-    outln!("\n{}\n  {}", paragraph(&goodbye), workshop_command(&program));
+    outln!("\n{}", goodbye(&progress, &workshop_command(&program)));
     Ok(())
+}
+
+/// Returns the last words, with the command that starts the workshop again.
+fn goodbye(progress: &Progress, command: &str) -> String {
+    let lang = progress.lang();
+    let has_open_steps = progress.open().next().is_some();
+    let (text, flags) = match (has_open_steps, progress.plan) {
+        (true, _) => (SAVED, ""),
+        (false, Plan::Short) => (SHORT_PLAN_DONE, " --plan whole"),
+        (false, Plan::Whole) => (WHOLE_PLAN_DONE, ""),
+    };
+    format!("{}\n  {command}{flags}", paragraph(text[lang as usize]))
 }
 
 /// Shows one screen after the other, until the learner quits.

@@ -16,6 +16,13 @@ use crate::terminal::paragraph;
 const LANGUAGES: [(Language, &str); 3] =
     [(Language::Python, "Python"), (Language::JavaScript, "JavaScript"), (Language::Rust, "Rust")];
 
+/// An answer on the first screen: the language of the code, or that of the texts.
+enum Choice {
+    Code(Language),
+    Texts(Lang),
+    Quit,
+}
+
 /// What a learner does about a runtime that is too old.
 enum Decision {
     Continue,
@@ -68,21 +75,36 @@ async fn warn(screen: &Screen, old: &OldRuntime, lang: Lang) -> Decision {
 async fn choose(screen: &Screen, folder: &Folder, progress: &mut Progress) -> Option<Language> {
     // The container has no Rust, and the learner cannot install it there.
     let offered = if plan::is_in_compose() { &LANGUAGES[..2] } else { &LANGUAGES[..] };
-    let names: Vec<_> = offered.iter().map(|(_, name)| *name).collect();
     while !offered.iter().any(|(language, _)| progress.language == Some(*language)) {
         let lang = progress.lang();
-        let answer = match screen.ask(lang, || greeting(folder, offered, lang), Ok).await {
-            Input::Move(Move::Quit) => return None,
-            Input::Move(_) | Input::Enter => continue,
-            Input::Text(answer) => answer,
+        let understand = |input| match input {
+            Input::Move(Move::Quit) => Ok(Choice::Quit),
+            Input::Text(answer) => choice_of(&answer, offered).ok_or_else(|| not_offered(lang)),
+            Input::Move(_) | Input::Enter => Err(not_offered(lang)),
         };
-        progress.lang = Lang::from_str(&answer, true).ok().or(progress.lang);
-        progress.language = match options::chosen(&answer, &names) {
-            Some(number) => Some(offered[number - 1].0),
-            None => Language::from_str(&answer, true).ok(),
-        };
+        match screen.ask(lang, || greeting(folder, offered, lang), understand).await {
+            Choice::Code(language) => progress.language = Some(language),
+            Choice::Texts(lang) => progress.lang = Some(lang),
+            Choice::Quit => return None,
+        }
     }
     progress.language
+}
+
+fn choice_of(answer: &str, offered: &[(Language, &str)]) -> Option<Choice> {
+    if let Ok(lang) = Lang::from_str(answer, true) {
+        return Some(Choice::Texts(lang));
+    }
+    let names: Vec<_> = offered.iter().map(|(_, name)| *name).collect();
+    let language = match options::chosen(answer, &names) {
+        Some(number) => offered[number - 1].0,
+        None => Language::from_str(answer, true).ok()?,
+    };
+    offered.iter().any(|(it, _)| *it == language).then_some(Choice::Code(language))
+}
+
+fn not_offered(lang: Lang) -> String {
+    tr!(lang, "That is not in the list.", "Eso no está en la lista.")
 }
 
 fn greeting(folder: &Folder, offered: &[(Language, &str)], lang: Lang) -> View {

@@ -191,7 +191,7 @@ async fn lab_5_needs_the_token_in_one_order_and_the_version_in_the_other() {
     let sql = sql.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(sql.ends_with("and fencing_token <= $token and version = $version_read"));
     assert!(sql.contains("available = available - $quantity") && sql.contains("between 1 and available"));
-    assert!(said.contains(&format!("The shop ran its last two checks: {sql} Save")), "{sql}");
+    assert!(said.contains(&format!("Ours ran the last two checks: {sql} Save")), "{sql}");
 }
 
 /// Checks that the page has received the four sales, and the last two with the tokens that the lab has

@@ -127,7 +127,7 @@ async fn a_lab_gets_its_tick_and_a_skipped_step_gets_none() {
     let heading = |step: usize| format!("paso {step} de {STEPS}");
     let mut learner = Learner::starts(folder, "es_MX", &[]);
     learner.sees("JavaScript (necesita node").await;
-    learner.enters("d", "A, B o C").await;
+    assert!(learner.enters("d", "no está en la lista").await.contains("A, B o C"));
     learner.enters("js", &format!("0 de {TICKS}")).await;
     learner.enters(&(STEPS + 1).to_string(), "no tiene ese paso").await;
     learner.enters("Lab 12", "B. 98 €").await;
@@ -162,6 +162,27 @@ async fn the_list_and_the_headings_have_only_the_numbers_of_the_steps() {
     learner.enters("l", "→ ·  3").await;
     learner.enters("lab 13", "lab · not in your plan").await;
     learner.enters("s", "step 4 of 8").await;
+}
+
+#[tokio::test]
+async fn the_end_of_the_short_plan_leads_to_the_whole_one() {
+    let Some(folder) = folder() else { return };
+    let ticks = SHORT.iter().map(|part| match part {
+        Lab(number) => format!("done: lab {number}\n"),
+        Exercise(number) => format!("done: exercise {number}\n"),
+        Part::Worksheet => "at: worksheet\n".to_owned(),
+    });
+    save(folder.path(), PROGRESS, &ticks.collect::<String>());
+    for (plan, words, command) in [
+        ("--plan=short", "of the short plan", "workshop --plan whole"),
+        ("--plan=whole", "Your progress is saved", "workshop"),
+    ] {
+        let mut learner = Learner::starts(folder.path(), "C", &["--language=py", plan]);
+        learner.sees("").await;
+        learner.types("q\n").await;
+        let said = learner.ends_with(0).await;
+        assert!(said.contains(words) && said.trim_end().ends_with(command), "{said}");
+    }
 }
 
 #[tokio::test]
