@@ -53,6 +53,8 @@ jobs:
         if: matrix.stages == 'test machines'
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run ${{ matrix.stages }}
+        env:
+          THOROUGH: "1" # for the slow tests of the page
 
   # The cargo commands of CONTRIBUTING.md, with the oldest Rust that we promise.
   quick:

@@ -10,7 +10,8 @@ import { checkScene } from "./scene.mjs";
  * played once.
  */
 const TALK_MS = 1000 * Number(process.env.TALK_SECONDS ?? 0);
-const TIMES = TALK_MS ? 1 : 10;
+const REPETITIONS = process.env.THOROUGH ? 10 : 2;
+const TIMES = TALK_MS ? 1 : REPETITIONS;
 const [FIRST, SECOND, EXPIRE] = ["step-first", "step-second", "expire-lock"].map(
   (action) => `[value=${action}]`,
 );

@@ -220,10 +220,12 @@ test("one click on the first slide shows both halls, and a visitor learns how to
     await shop.call("DELETE", "/v1/stage");
   }));
 
-// One shop can give only one talk at a time.
+// One shop can give only one talk at a time. So a shop that is already running gets the second talk only in
+// the thorough run.
+const SCRIPTS = process.env.SHOP_URL && !process.env.THOROUGH ? { en } : { en, es };
 test("the talk", { concurrency: !process.env.SHOP_URL }, (t) =>
   Promise.all(
-    Object.entries({ en, es }).map(([language, script]) =>
+    Object.entries(SCRIPTS).map(([language, script]) =>
       t.test(language, { concurrency: 1 }, (t) => withShop((world) => giveTalk(t, world, language, script))),
     ),
   ),
