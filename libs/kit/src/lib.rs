@@ -48,7 +48,7 @@ pub use experiments::faults::{Faults, RequestFault};
 pub use kit_text::{Secret, input, secret, table, table_of_numbers};
 pub use observing::machine::Machine;
 pub use observing::metrics::Metrics;
-pub use observing::overload::report_overload;
+pub use observing::overload::{OverloadClock, report_overload};
 pub use serving::connection_slots::{Slot, Slots};
 pub use serving::extract::{ApiJson, ApiPath, ApiQuery};
 pub use serving::hosts::Hosts;

@@ -12,6 +12,11 @@ use crate::{Buyer, Cart, ChargeStrategy, Currency, Money, PaymentKey, ProblemKin
 pub const QUEUE_FULL_FIELD: &str = "queue_full";
 /// A field of the same problem: true if the instance is shutting down, so that another one may have room.
 pub const STOPPING_FIELD: &str = "stopping";
+/// A field of checkout's problem `sold-out`: true if it comes from the cache of events that stay sold out.
+pub const CACHED_FIELD: &str = "cached";
+/// How many purchases of one event a checkout instance sends to inventory at once. Further buyers wait in the
+/// admission queue. With fewer, the buyers of a burst would hardly race.
+pub const EVENT_PERMITS: usize = 32;
 
 /// `POST /v1/purchases`, with an `Idempotency-Key` header.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -51,6 +56,13 @@ pub struct PurchaseTimings {
     /// From the arrival of the request to its answer.
     #[serde(serialize_with = "crate::milliseconds::rounded")]
     pub total_ms: f64,
+    /// Waiting in checkout's admission queue. Missing for a step-by-step purchase, and before version 0.10.0.
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        serialize_with = "crate::milliseconds::rounded_or_null"
+    )]
+    pub admission_wait_ms: Option<f64>,
     /// Waiting for inventory's lock.
     #[serde(serialize_with = "crate::milliseconds::rounded")]
     pub lock_wait_ms: f64,

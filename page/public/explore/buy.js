@@ -158,9 +158,12 @@ function describe(answer) {
   }
   if (!ok) return whyRefused(answer);
   const waited = body.timings && t("{0} ms waiting for locks", body.timings.lock_wait_ms.toFixed(1));
+  const queuedMs = body.timings?.admission_wait_ms;
+  const queued = queuedMs >= 1 && t("{0} ms in the admission queue", queuedMs.toFixed(1));
   return [
     `${t("Tickets")}: ${body.tickets?.length ?? 0}`,
     body.amount && money(body.amount),
+    queued,
     waited,
     servedBy,
   ]

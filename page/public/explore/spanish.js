@@ -172,6 +172,7 @@ Object.assign(SPANISH, {
   "replayed": "repetida",
   "Answers": "Respuestas",
   "No answers yet.": "Aún no hay respuestas.",
+  "{0} ms in the admission queue": "{0} ms en la cola de admisión",
   "{0} ms waiting for locks": "{0} ms esperando bloqueos",
   "Services": "Servicios",
   "Locks": "Bloqueos",

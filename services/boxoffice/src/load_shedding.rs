@@ -4,12 +4,16 @@
 //! thousands per second checkout would hardly finish a purchase. So when checkout reports a full queue, the
 //! front door briefly repeats that response to the queue's new buyers. It still forwards a retry, because
 //! checkout may have its stored response.
+//!
+//! Requests for a sold-out event skip checkout's queue, so they have one here (`load_shedding/sold_out.rs`).
 
+mod sold_out;
 #[cfg(test)]
 mod tests;
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use axum::body::Bytes;
@@ -19,20 +23,23 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
-use service_kit::{Metrics, Problem, report_overload};
-use ticketing_types::checkout::{BuyTickets, QUEUE_FULL_FIELD};
+use service_kit::{Metrics, OverloadClock, Problem, report_overload};
+use ticketing_types::checkout::{BuyTickets, CACHED_FIELD, QUEUE_FULL_FIELD};
 use ticketing_types::header::{BREAKPOINTS, CHARGE_STRATEGY, LOCK_STRATEGY};
 use ticketing_types::{IdempotencyKey, ProblemKind};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use sold_out::{QueueFull, SoldOutQueue};
+
 /// Open purchases. A service accepts 4,096 requests at once, so 512 remain for the page, the audit and
 /// cancellations, however many instances of checkout let their buyers wait.
 const PURCHASES_MAX: usize = 3584;
-/// Checkout's rejection is repeated until it has responded to this many purchases of that queue. That is the
-/// length of a shortened queue, so checkout does not run out of work, however fast it is.
-const REPEATED_FOR_RESPONSES: usize = 32;
+/// A rejection is repeated until its queue has had this many responses: an eighth of the open purchases,
+/// within this range. With more, a shortened queue would run empty. With fewer, a long queue would soon be
+/// full again, and checkout would have to reject far more requests itself.
+const REPEATED_FOR_RESPONSES: RangeInclusive<usize> = 32..=128;
 /// The repetition also ends after this time, because the buyers in the queue may have left.
 const REPEATED_FOR: Duration = Duration::from_secs(1);
 /// At least so many of the last keys are remembered, and at most twice as many.
@@ -41,12 +48,14 @@ const KEYS_REMEMBERED: usize = 100_000;
 pub(crate) struct LoadShedder {
     open: Semaphore,
     full_queues: Mutex<HashMap<u64, FullQueue>>,
+    sold_out: SoldOutQueue,
     forwarded: Mutex<Keys>,
     hasher: RandomState,
+    overload: OverloadClock,
     rejected: Counter,
 }
 
-/// Checkout's rejection, and how long it is still repeated.
+/// A full queue's rejection, and how long it is still repeated.
 struct FullQueue {
     headers: HeaderMap,
     body: Bytes,
@@ -79,20 +88,23 @@ impl LoadShedder {
         Self {
             open: Semaphore::new(PURCHASES_MAX),
             full_queues: Mutex::default(),
+            sold_out: SoldOutQueue::new(),
             forwarded: Mutex::default(),
             hasher: RandomState::new(),
+            overload: OverloadClock::default(),
             rejected: Counter::default(),
         }
     }
 
     /// Counts a purchase as open until the result is dropped.
     pub(crate) fn open(&self) -> Result<SemaphorePermit<'_>, Problem> {
-        self.open.try_acquire().map_err(|_| {
-            self.rejected.inc();
-            ProblemKind::Overloaded.problem().retry_after(Duration::from_secs(1)).detail(
-                "too many purchases are open, so this one was not executed; send it again with the same key",
-            )
-        })
+        self.open.try_acquire().map_err(|_| self.reject("too many purchases are open"))
+    }
+
+    fn reject(&self, why: &str) -> Problem {
+        self.rejected.inc();
+        let problem = ProblemKind::Overloaded.problem().retry_after(self.overload.reject());
+        problem.detail(format!("{why}, so this request was not executed; send it again with the same key"))
     }
 
     pub(crate) fn identify(
@@ -123,19 +135,37 @@ impl LoadShedder {
         Some(queue.rejection())
     }
 
-    /// Notes that a purchase is forwarded to checkout, so that its retries are, too.
-    pub(crate) fn remember(&self, purchase: PurchaseHashes) {
+    /// Waits until a purchase may be forwarded, and remembers its key. Only a new key for a sold-out event
+    /// waits, and gets a permit to keep until the response.
+    pub(crate) async fn admit(
+        &self,
+        purchase: PurchaseHashes,
+    ) -> Result<Option<SemaphorePermit<'_>>, Problem> {
+        let is_retry = self.forwarded.lock().contains(purchase.key);
         self.forwarded.lock().insert(purchase.key);
+        if is_retry {
+            return Ok(None);
+        }
+        let permit = self.sold_out.acquire(purchase.queue).await;
+        permit.map_err(|QueueFull| self.reject("too many buyers are waiting").with(QUEUE_FULL_FIELD, true))
     }
 
-    /// Learns from checkout's response to a purchase.
+    /// Learns from the response to a purchase.
     pub(crate) fn learn(&self, purchase: PurchaseHashes, head: &Parts, body: &Bytes) {
-        let is_full = head.status == StatusCode::SERVICE_UNAVAILABLE
-            && Problem::decode(head.status, &head.headers, body).member(QUEUE_FULL_FIELD) == Some(true);
-        if is_full {
+        let has = |status, field| {
+            head.status == status && Problem::decode(status, &head.headers, body).member(field) == Some(true)
+        };
+        if has(StatusCode::SERVICE_UNAVAILABLE, QUEUE_FULL_FIELD) {
             self.forwarded.lock().remove_one(purchase.key);
             self.repeat(purchase.queue, &head.headers, body);
-        } else if let Some(queue) = self.full_queues.lock().get_mut(&purchase.queue) {
+            return;
+        }
+        if has(StatusCode::CONFLICT, CACHED_FIELD) {
+            // Nothing is stored for this key. Millions of such keys would displace those of ticket holders.
+            self.forwarded.lock().remove_one(purchase.key);
+            self.sold_out.note_sold_out(purchase.queue);
+        }
+        if let Some(queue) = self.full_queues.lock().get_mut(&purchase.queue) {
             queue.responses_left = queue.responses_left.saturating_sub(1);
         }
     }
@@ -143,11 +173,13 @@ impl LoadShedder {
     fn repeat(&self, queue: u64, headers: &HeaderMap, body: &Bytes) {
         // The other headers are about that one request.
         let general = headers.iter().filter(|(name, _)| [CONTENT_TYPE, RETRY_AFTER].contains(name));
+        let open = PURCHASES_MAX - self.open.available_permits();
+        let (fewest, most) = REPEATED_FOR_RESPONSES.into_inner();
         let full = FullQueue {
             headers: general.map(|(name, value)| (name.clone(), value.clone())).collect(),
             body: body.clone(),
             until: Instant::now() + REPEATED_FOR,
-            responses_left: REPEATED_FOR_RESPONSES,
+            responses_left: (open / 8).clamp(fewest, most),
         };
         let mut full_queues = self.full_queues.lock();
         full_queues.retain(|_, queue| queue.is_still_full());

@@ -1,16 +1,47 @@
-//! Logs load shedding as a periodic summary. A line for each rejection would flood the log, and take CPU time
-//! from the requests that were admitted.
+//! What checkout and the front door share when they shed load: the `Retry-After`, and the log.
 
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use prometheus_client::metrics::{counter::Counter, gauge::Gauge};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 const REPORT_EVERY: Duration = Duration::from_secs(5);
+const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
+/// An overload counts as over after this time without a rejection.
+const OVERLOAD_ENDS_AFTER: Duration = Duration::from_secs(5);
+
+/// Measures how long an overload has lasted, which is how long a rejected client should wait.
+///
+/// If all clients came back after a second, their number would grow until the shop did nothing but reject
+/// them.
+#[derive(Debug, Default)]
+pub struct OverloadClock(Mutex<Option<Overload>>);
+
+#[derive(Debug, Clone, Copy)]
+struct Overload {
+    first_rejection: Instant,
+    last_rejection: Instant,
+}
+
+impl OverloadClock {
+    /// Notes a rejection, and returns its `Retry-After`.
+    pub fn reject(&self) -> Duration {
+        let mut overload = self.0.lock();
+        let now = Instant::now();
+        let ongoing = overload.filter(|overload| now - overload.last_rejection < OVERLOAD_ENDS_AFTER);
+        let first_rejection = ongoing.map_or(now, |overload| overload.first_rejection);
+        *overload = Some(Overload { first_rejection, last_rejection: now });
+        (now - first_rejection).clamp(RETRY_AFTER_MIN, RETRY_AFTER_MAX)
+    }
+}
 
 /// Logs a warning every few seconds while `rejected` grows, until the shutdown. `waiting` is the length of
 /// the instance's queue, if it has one.
+///
+/// A line for each rejection would flood the log, and take CPU time from the requests that were admitted.
 pub async fn report_overload(
     instance: &str,
     rejected: &Counter,

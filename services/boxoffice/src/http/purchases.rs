@@ -6,7 +6,7 @@ use axum::body::{Bytes, to_bytes};
 use axum::extract::{Request, State};
 use axum::http::response::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
-use axum::response::Response;
+use axum::response::{IntoResponse as _, Response};
 use service_kit::{Problem, extract};
 use ticketing_types::checkout::{BuyTickets, PurchaseView};
 use ticketing_types::header::{CHARGE_STRATEGY, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, LOCK_STRATEGY};
@@ -57,20 +57,25 @@ pub(super) async fn buy(
         if extract::is_json(&request.headers)
             && let Some(key) = &key
         {
-            let purchase = state.shedder.identify(&order, key, &request.headers);
-            state.shedder.remember(purchase);
-            forwarded = Some(purchase);
+            forwarded = Some(state.shedder.identify(&order, key, &request.headers));
             example::create_events(state.inventory(), &order.items).await?;
         }
         add_room_strategies(&mut request.headers, &order.items);
         ignored = unknown_fields;
     }
 
-    // 2. Send the request to checkout. It may be sent twice only with a key, by which checkout recognizes the
-    //    copy.
+    // 2. Send the request to checkout. If its event is sold out, it first waits for a permit. It may be sent
+    //    twice only with a key, by which checkout recognizes the copy.
     let is_repeatable = request.headers.contains_key(IDEMPOTENCY_KEY);
-    let response = ignored.attach_to(state.checkout().send(&request, is_repeatable).await?);
-    let (head, body) = read(response).await?;
+    let admitted = match forwarded {
+        Some(purchase) => state.shedder.admit(purchase).await,
+        None => Ok(None),
+    };
+    let response = match admitted {
+        Ok(_permit) => state.checkout().send(&request, is_repeatable).await?,
+        Err(overloaded) => overloaded.into_response(),
+    };
+    let (head, body) = read(ignored.attach_to(response)).await?;
 
     // 3. Show a new sale on the pages. The stored answer to a retry is not a new sale.
     let is_new_sale = head.status == StatusCode::CREATED && !head.headers.contains_key(IDEMPOTENT_REPLAYED);
@@ -78,7 +83,7 @@ pub(super) async fn buy(
         stage.show_sale(&purchase, key.as_ref());
     }
 
-    // 4. Note whether its queue is full. If so, `load_shedding.rs` rejects its next buyers.
+    // 4. Note whether its queue is full or its event is sold out, which affects its next buyers.
     if let Some(purchase) = forwarded {
         state.shedder.learn(purchase, &head, &body);
     }

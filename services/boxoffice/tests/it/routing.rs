@@ -366,6 +366,43 @@ async fn the_front_door_repeats_the_answer_of_a_full_queue() {
     assert!(metrics.contains(&counted), "{metrics}");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn requests_for_a_sold_out_event_wait_at_the_front_door() {
+    const FORWARDED_MAX: usize = 16;
+    const BUYERS: usize = 20;
+    // Only the first request gets its response.
+    let respond = async |headers: axum::http::HeaderMap| {
+        if headers["idempotency-key"] != "first" {
+            std::future::pending::<()>().await;
+        }
+        ticketing_types::ProblemKind::SoldOut.problem().with("cached", true)
+    };
+    // After a stall, the front door may have forgotten the event, or may forward without a permit.
+    testkit::repeat_until("buyers that wait for a permit", async || {
+        let checkout = Stub::with(Router::new().route("/v1/purchases", post(respond)));
+        let door = Door::open(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
+        let buying = |key: &str, event: &str| {
+            let items = json!([{ "event_id": event, "quantity": 1 }]);
+            let order = json!({ "buyer": "ana", "card": "card_ok", "items": items });
+            door.http.post(door.url("/v1/purchases")).header("idempotency-key", key).json(&order)
+        };
+        testkit::send(buying("first", "gala")).await.problem(409, "sold-out");
+        for buyer in 0..BUYERS {
+            tokio::spawn(buying(&format!("k-{buyer}"), "gala").send());
+        }
+        let have_arrived = async || {
+            let metrics = door.get("/metrics").await.text().await.unwrap();
+            let line = metrics.lines().find(|line| line.starts_with("http_requests_in_flight")).unwrap();
+            (line.ends_with(&format!(" {BUYERS}")) && checkout.count("POST") > FORWARDED_MAX).then_some(())
+        };
+        testkit::eventually(DEADLINE, "all buyers at the front door", have_arrived).await;
+
+        testkit::send(buying("first", "opera")).await.problem(409, "sold-out");
+        (checkout.count("POST") == FORWARDED_MAX + 2).then_some(())
+    })
+    .await;
+}
+
 fn overloaded_checkout(is_stopping: bool) -> Stub {
     let problem = service_kit::Problem::busy("overloaded", std::time::Duration::from_secs(1));
     let problem = problem.with("stopping", is_stopping);

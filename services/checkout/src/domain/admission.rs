@@ -20,9 +20,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
-use service_kit::{Metrics, report_overload};
+use service_kit::{Metrics, OverloadClock, report_overload};
 use tokio::sync::Semaphore;
 use tokio::task::unconstrained;
 use tokio::time::{Instant, sleep};
@@ -34,10 +33,8 @@ use concurrency::{ConcurrencyLimit, InstancePermit};
 pub(super) use queue::EventPermit;
 use queue::{QueueName, Queues};
 
-const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
-/// An overload counts as over after this time without a rejection.
-const OVERLOAD_ENDS_AFTER: Duration = Duration::from_secs(5);
+/// Another instance may have room, so a shutdown does not count as overload.
+const RETRY_AFTER_SHUTDOWN: Duration = Duration::from_secs(1);
 
 /// The admission control of one instance. Clones share it.
 #[derive(Debug, Clone)]
@@ -48,15 +45,9 @@ struct Shared {
     queues: Arc<Queues>,
     concurrency: Arc<ConcurrencyLimit>,
     abandonment: Arc<Abandonment>,
-    overload: Mutex<Option<Overload>>,
+    overload: OverloadClock,
     rejected: Counter,
     shutdown: CancellationToken,
-}
-
-#[derive(Debug, Clone, Copy)]
-struct Overload {
-    first_rejection: Instant,
-    last_rejection: Instant,
 }
 
 /// What an admitted purchase gets.
@@ -66,6 +57,7 @@ pub(super) struct Admitted {
     pub(super) permits: Permits,
     /// For the request, which is dropped at a disconnect.
     pub(super) response: PendingResponse,
+    pub(super) waited: Duration,
 }
 
 /// The permits of a running purchase. The default is for one that skips the queue.
@@ -92,7 +84,7 @@ impl AdmissionControl {
             queues: Arc::default(),
             concurrency: ConcurrencyLimit::start(),
             abandonment: Arc::default(),
-            overload: Mutex::default(),
+            overload: OverloadClock::default(),
             rejected: Counter::default(),
             shutdown,
         }))
@@ -103,8 +95,9 @@ impl AdmissionControl {
         let arrived = Instant::now();
         let name = QueueName::of(purchase);
         let permits = self.acquire(&name, wait).await?;
-        let response = self.0.abandonment.watch(name, arrived.elapsed());
-        Ok(Admitted { permits, response })
+        let waited = arrived.elapsed();
+        let response = self.0.abandonment.watch(name, waited);
+        Ok(Admitted { permits, response, waited })
     }
 
     async fn acquire(&self, name: &QueueName, wait: Duration) -> Result<Permits, NotAdmitted> {
@@ -142,20 +135,9 @@ impl AdmissionControl {
     }
 
     /// Counts a rejected request, and returns its `Retry-After`.
-    ///
-    /// The client should wait as long as the overload has lasted. If all clients came back after a second,
-    /// their number would grow until the shop did nothing but reject them.
     pub(super) fn reject(&self, why: NotAdmitted) -> Duration {
         self.0.rejected.inc();
-        if why == NotAdmitted::Stopping {
-            return RETRY_AFTER_MIN;
-        }
-        let mut overload = self.0.overload.lock();
-        let now = Instant::now();
-        let ongoing = overload.filter(|overload| now - overload.last_rejection < OVERLOAD_ENDS_AFTER);
-        let first_rejection = ongoing.map_or(now, |overload| overload.first_rejection);
-        *overload = Some(Overload { first_rejection, last_rejection: now });
-        (now - first_rejection).clamp(RETRY_AFTER_MIN, RETRY_AFTER_MAX)
+        if why == NotAdmitted::Stopping { RETRY_AFTER_SHUTDOWN } else { self.0.overload.reject() }
     }
 
     pub(crate) fn instance_permits(&self) -> Arc<Semaphore> {

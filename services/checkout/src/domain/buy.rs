@@ -62,12 +62,13 @@ impl Checkout {
     pub async fn buy(&self, order: Order, context: CallContext) -> Result<Bought, CheckoutError> {
         let mut terms = Terms::of(&context, self.settings.default_strategy);
         terms.charge_strategy = self.guards.charge_strategy(terms.charge_strategy);
-        let purchase = Purchase::new(order, terms);
+        let mut purchase = Purchase::new(order, terms);
         tracing::Span::current().record("strategy", purchase.terms.strategy.name());
 
         // The later parts are boxed, so that a queued request needs little memory.
         match self.wait_for_admission(&purchase, &context).await {
-            Arrival::Admitted(Admitted { permits, response }) => {
+            Arrival::Admitted(Admitted { permits, response, waited }) => {
+                purchase.timings.admission_wait_ms = Some(waited.as_secs_f64() * 1000.0);
                 let bought = Box::pin(self.run_in_task(purchase, context, permits)).await;
                 response.sent();
                 bought

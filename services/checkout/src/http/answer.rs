@@ -10,6 +10,7 @@ use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use service_kit::problem::MEDIA_TYPE;
 use service_kit::{Failure, Problem};
+use ticketing_types::checkout::CACHED_FIELD;
 use ticketing_types::header::IDEMPOTENT_REPLAYED;
 use ticketing_types::{ProblemKind, PurchaseId};
 
@@ -53,7 +54,7 @@ impl From<CheckoutError> for Problem {
                 .with("purchase_id", &id)
                 .retry_after(RETRY_AFTER),
             CheckoutError::Busy(why) => busy(&why),
-            CheckoutError::SoldOut(why) => problem_of(&why),
+            CheckoutError::SoldOut(why) => problem_of(&why).with(CACHED_FIELD, true),
             CheckoutError::NotFound => ProblemKind::PurchaseNotFound.problem().detail(detail),
             CheckoutError::Injected(problem) => problem,
             CheckoutError::Database(error) => service_db::problem(&error),

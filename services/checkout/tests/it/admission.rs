@@ -151,7 +151,7 @@ async fn a_buyer_of_an_event_that_is_sold_out_does_not_wait() {
             () = until_waiting(&shop, 1) => None,
         }
     });
-    refused.await.problem(409, "sold-out");
+    assert_eq!(refused.await.problem(409, "sold-out").body["cached"], true);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -236,6 +236,20 @@ async fn buyers_who_get_their_response_after_a_long_wait_do_not_shorten_the_queu
     shop.world.go_on();
     queue.join_all().await;
     assert_eq!(metric(&shop, "buyers_refused_total").await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_purchase_reports_its_time_in_the_admission_queue_apart_from_its_lock_wait() {
+    const QUEUED_MS: u64 = 100;
+    let shop = patient_shop(testkit::sqlite(), 100).await;
+    let _stuck = stuck_at(&shop, Call::PlaceHold, EVENT_PERMITS).await;
+    let waiter = tokio::spawn(send_retrying(shop.buying("k", &order("waiter", 1))));
+    until_waiting(&shop, 1).await;
+    tokio::time::sleep(Duration::from_millis(QUEUED_MS)).await;
+    shop.world.go_on();
+    let timings = &waiter.await.unwrap().is(201).body["timings"];
+    assert!(timings["admission_wait_ms"].as_f64() >= Some(QUEUED_MS as f64), "{timings}");
+    assert_eq!(timings["lock_wait_ms"], 2.0, "as inventory says");
 }
 
 async fn until_all_permits_are_delayed(shop: &Shop) {

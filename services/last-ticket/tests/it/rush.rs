@@ -6,7 +6,8 @@ use reqwest::Method;
 use testkit::{DEADLINE, StallWatch, eventually, send, send_retrying};
 use tokio::task::JoinSet;
 
-use crate::support::door::{assert_kept, cart};
+use crate::support::door::{LASTING_SESSIONS, LOCK_WAIT, assert_kept, cart, on};
+use crate::support::programs::{Programs, Wiring};
 use crate::support::started::Started;
 use crate::support::{Door, Reply, free_ports, program};
 
@@ -98,6 +99,31 @@ async fn far_members_and_a_paused_holder_keep_out_no_buyer_of_another_event() {
     assert!(has_queue().await);
     open.shutdown().await;
     shop.kill().await;
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_queue_of_an_instance_that_shuts_down_moves_to_the_other_one() {
+    let mut shop = Programs::start_with(Wiring::Any, None, &[("LOCK_WAIT_MS", "60000")]).await;
+    let door = &shop.door.clone();
+    let checkouts = door.ports().checkout;
+    let gala = door.event("gala", SEATS).await;
+    let mut config = lock_client::ClientConfig::new(door.ports().lock_clients.map(on));
+    config.ttl = LASTING_SESSIONS;
+    let holder = lock_client::LockClient::connect(config).await.unwrap();
+    let grant = holder.acquire(&["event/gala".to_owned()], LOCK_WAIT).await.unwrap();
+    let buying = |fan| send(door.purchase("k", &cart(&format!("fan-{fan}"), "card_ok", &["gala"])));
+    let open: JoinSet<_> = (0..CONNECTING_MAX).map(buying).collect();
+    let has_queue = async || (sum_of(door, &checkouts[1..], "buyers_waiting").await > 0).then_some(());
+    eventually(DEADLINE, "a queue in the second instance", has_queue).await;
+
+    assert!(shop.terminate(("checkout", 2)).await.success());
+    grant.release().await.unwrap();
+    for reply in open.join_all().await {
+        assert_ne!(reply.slug(), "overloaded", "{}", reply.text);
+    }
+    assert_kept(&door.at_rest(&gala).await);
+    holder.close().await;
 }
 
 /// Sends all buyers. Returns the answers so far, and the requests that are still open.

@@ -7,13 +7,12 @@ use std::sync::Arc;
 
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use prometheus_client::metrics::gauge::Gauge;
+use ticketing_types::checkout::EVENT_PERMITS;
 use ticketing_types::{ChargeStrategy, EventId, Strategy};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::domain::purchase::Purchase;
 
-/// The permits of each queue. With fewer, the buyers of a burst would hardly race.
-pub(super) const EVENT_PERMITS: usize = 32;
 /// The length of a queue under sustained overload.
 pub(super) const QUEUE_MAX: usize = 512;
 /// A queue accepts this many more waiters once, so that a burst of 1,000 is served however slowly it arrives.

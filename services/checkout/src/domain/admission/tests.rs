@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use futures::future::BoxFuture;
 use serde_json::json;
+use ticketing_types::checkout::EVENT_PERMITS;
 use ticketing_types::{CallContext, IdempotencyKey, Strategy};
 use tokio::time::advance;
 
@@ -170,9 +171,9 @@ async fn a_buyer_is_told_to_wait_as_long_as_the_overload_has_lasted() {
         assert_eq!(control.reject(NotAdmitted::QueueFull).as_secs(), second.clamp(1, 60));
         advance(Duration::from_secs(1)).await;
     }
-    assert_eq!(control.reject(NotAdmitted::Stopping), RETRY_AFTER_MIN, "another instance may be free");
-    advance(OVERLOAD_ENDS_AFTER).await;
-    assert_eq!(control.reject(NotAdmitted::QueueFull), RETRY_AFTER_MIN);
+    assert_eq!(control.reject(NotAdmitted::Stopping).as_secs(), 1, "another instance may be free");
+    advance(Duration::from_secs(5)).await;
+    assert_eq!(control.reject(NotAdmitted::QueueFull).as_secs(), 1);
 }
 
 #[tokio::test(start_paused = true)]
