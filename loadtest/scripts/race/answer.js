@@ -14,6 +14,7 @@ import { leavesOf, oneLine, parseJson } from './text.js';
  * @property {boolean} isNamed whether the user says so
  * @property {'sold out' | 'login' | 'rate limit'} [reason] why the shop refuses, if that is known
  * @property {number} [retry] 0 for the purchase, 1 for its first retry
+ * @property {string} [batch] the same for purchases that may have been in flight together
  * @property {string} form the status, the names of the JSON fields, and which of them are true, false or null
  * @property {Record<string, string[]>} words by their place, which is the JSON field and the word before
  * @property {import('./seats.js').Seats} seats the seat that the shop has given

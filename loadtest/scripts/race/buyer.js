@@ -131,11 +131,18 @@ export function prepare(shop, buyer) {
   };
 }
 
+let batchesSent = 0;
+
 /** Sends these purchases at once. @param {Prepared[]} purchases @param {Step} step */
 export function send(purchases, step, meetingPoint = '') {
   const responses = http.batch(purchases.flatMap(({ request }) => request?.(meetingPoint) ?? []));
   let next = 0;
-  const answers = purchases.map(({ request, read }) => read(responses[request ? next++ : -1], step));
+  // In the rush, all virtual users send at once. The other steps have only one.
+  const batch = step === 'rush' ? step : `${step} ${batchesSent++}`;
+  const answers = purchases.map(({ request, read }) => ({
+    ...read(responses[request ? next++ : -1], step),
+    batch,
+  }));
   for (const answer of answers) note({ answer });
   return answers;
 }

@@ -42,7 +42,9 @@ export function report(data, shop) {
   ];
   const sentences = [
     aboutSeats(verdict),
+    aboutRateLimit(verdict),
     aboutRepeats(verdict),
+    aboutEarlyRefusals(verdict),
     result === 'pass' && !shop.hasNamedSeats && aboutComparedSeats(ofKind(verdict.readings, 'sale')),
     !shop.hasCount &&
       verdict.hasSucceeded &&
@@ -60,8 +62,13 @@ export function report(data, shop) {
     .filter((lines) => lines.length)
     .map((lines) => `${lines.join('\n')}\n`)
     .join('\n');
-  const findings = verdict.remembersBuyers ? `${result} remembers-buyers` : result;
-  return VERDICT_FILE ? { stdout, [VERDICT_FILE]: findings } : { stdout };
+  const findings = [
+    result,
+    verdict.remembersBuyers && 'remembers-buyers',
+    verdict.throttled.length > 0 && 'throttled',
+    verdict.refusedTooEarly > 0 && 'refused-too-early',
+  ];
+  return VERDICT_FILE ? { stdout, [VERDICT_FILE]: findings.filter(Boolean).join(' ') } : { stdout };
 }
 
 /** Lists the answers in groups of one kind and one shape. @param {Verdict} verdict */
@@ -158,6 +165,25 @@ function aboutSeats({ least, most, isOversold, isExact, sharedSeat, freeSeats, s
   const result = `${amount(isOversold ? least : most, 'ticket')} for ${amount(SEATS, 'seat')}.`;
   if (!isOversold) return `No oversell: your shop sold ${isExact ? '' : 'at most '}${result}`;
   return `Oversold: your shop sold ${isExact ? '' : 'at least '}${result}${aboutSharedSeat(sharedSeat)}`;
+}
+
+/** @param {Verdict} verdict */
+function aboutRateLimit({ throttled }) {
+  const statuses = [...new Set(throttled.map(({ status }) => status))].sort().join(' or ');
+  return (
+    throttled.length > 0 &&
+    `Warning: ${amount(throttled.length, 'request')} got ${statuses}. A rate limit can hide the race, ` +
+      'because it spaces out buyers who share an address. If you have one, turn it off.'
+  );
+}
+
+/** @param {Verdict} verdict */
+function aboutEarlyRefusals({ refusedTooEarly }) {
+  return (
+    refusedTooEarly > 0 &&
+    `${amount(refusedTooEarly, 'buyer')} got "sold out" although a later purchase got a seat, which happens ` +
+      'with optimistic locking that does not retry, or when a hold is released.'
+  );
 }
 
 /** The check of a reset gives no verdict on the shop. @param {Verdict} verdict */

@@ -1,5 +1,5 @@
 // The steps of a run: start reading here. They send the purchases and note the answers, from which verdict.js
-// decides. You need not change the files of this folder. docs/your-service.md explains their rules.
+// decides. You need not change the files of this folder. docs/reference/reports.md has their rules.
 import exec from 'k6/execution';
 import { isLost, isSuccess } from './answer.js';
 import { buy, doubt, newBuyer, prepare, send, withRetries } from './buyer.js';

@@ -157,12 +157,31 @@ function withCodes(answers) {
 }
 
 /**
+ * Returns a function that recognises "sold out". The buyers after the rush show what it looks like.
+ * @param {Reading[]} readings
+ * @returns {(answer: Reading) => boolean}
+ */
+export function soldOutTest(readings) {
+  // Some shops say it with a 500.
+  const examples = readings.filter(
+    ({ step, kind, status }) => step === 'rest' && (kind === 'refusal' || status === 500),
+  );
+  return (answer) => {
+    if (answer.reason) return answer.reason === 'sold out';
+    return examples.some(
+      (example) =>
+        hasSameCodes(answer, example, readings) || (answer.isNamed && example.status === answer.status),
+    );
+  };
+}
+
+/**
  * Whether two answers have the same shape, and agree in each value that is a code.
  * @param {Shaped} one
  * @param {Shaped} other
  * @param {Shaped[]} all
  */
-export function hasSameCodes(one, other, all) {
+function hasSameCodes(one, other, all) {
   const alike = all.filter(({ shape }) => shape === one.shape);
   const isCode = (/** @type {string} */ place) =>
     new Set(alike.map((it) => valueAt(it, place))).size <= Math.min(CODES_MAX, alike.length / 2);

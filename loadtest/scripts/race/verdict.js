@@ -3,6 +3,7 @@
 // lowest, and "No oversell" of the highest.
 import { isLost, isSuccess } from './answer.js';
 import { notesIn } from './notes.js';
+import { refusedBeforeSale, throttledIn } from './observations.js';
 import { doubtAboutSeats, provenSharedSeat } from './seats.js';
 import {
   BUYERS,
@@ -15,7 +16,7 @@ import {
   TWICE,
   setting,
 } from './settings.js';
-import { hasSameCodes, lastOf } from './shapes.js';
+import { lastOf, soldOutTest } from './shapes.js';
 import { amount, oneLine } from './text.js';
 import { buyersOf, ofKind, readTickets } from './tickets.js';
 
@@ -132,6 +133,9 @@ export function judge(data, shop) {
     countsOnce,
     competitors: haveMet ? competitors : 0,
     doubt: isOversold ? undefined : doubt,
+    throttled: isOversold ? [] : throttledIn(readings),
+    // In an oversold shop, a lost update explains why a seat came back.
+    refusedTooEarly: isOversold || tickets.doubt ? 0 : refusedBeforeSale(readings, shop.hasNamedSeats),
     remembersBuyers: notes.some((note) => note.remembersBuyers),
   };
 }
@@ -150,18 +154,11 @@ function doubtAboutSeatsIn(readings) {
  * @param {Reading[]} readings @param {number} free
  */
 function competitorsIn(readings, free) {
-  // The buyers after the rush show what "sold out" looks like. Some shops say it with a 500.
-  const examples = readings.filter(
-    ({ step, kind, status }) => step === 'rest' && (kind === 'refusal' || status === 500),
-  );
+  const isSoldOut = soldOutTest(readings);
   /** @param {Reading} answer */
   function hasCompeted(answer) {
-    const { kind, reason, status, isNamed } = answer;
-    if (reason) return reason === 'sold out';
-    if (kind === 'sale' || kind === 'order') return true;
-    return examples.some(
-      (example) => hasSameCodes(answer, example, readings) || (isNamed && example.status === status),
-    );
+    const isTaken = !answer.reason && (answer.kind === 'sale' || answer.kind === 'order');
+    return isTaken || isSoldOut(answer);
   }
   const rush = readings.filter(({ step }) => step === 'rush');
   const competitors = [];

@@ -16,6 +16,7 @@ const MODULES: &[(&str, &str)] = &[
     ("buyer.js", include_str!("../../../scripts/race/buyer.js")),
     ("count.js", include_str!("../../../scripts/race/count.js")),
     ("notes.js", include_str!("../../../scripts/race/notes.js")),
+    ("observations.js", include_str!("../../../scripts/race/observations.js")),
     ("report.js", include_str!("../../../scripts/race/report.js")),
     ("run.js", include_str!("../../../scripts/race/run.js")),
     ("seats.js", include_str!("../../../scripts/race/seats.js")),

@@ -23,8 +23,8 @@ use tokio::process::{ChildStderr, Command};
 
 use crate::cli::RaceArgs;
 
-/// Names the file to which the script writes `pass`, `fail` or `unknown`. In round 0, a second word can
-/// follow: `remembers-buyers`.
+/// Names the file to which the script writes `pass`, `fail` or `unknown`. Further words can follow: one for
+/// each observation, and `remembers-buyers` in round 0.
 const VERDICT_FILE: &str = "VERDICT_FILE";
 /// The number of the round. In round 0, the script only checks the reset.
 const ROUND: &str = "ROUND";
@@ -44,6 +44,10 @@ struct Outcome {
     report: String,
     /// Whether the sold-out shop shows an earlier buyer a ticket. Only round 0 tries that.
     remembers_buyers: bool,
+    /// Whether the report warns that a rate limit can hide the race.
+    was_throttled: bool,
+    /// Whether the report says that buyers got "sold out" before a later purchase got a seat.
+    has_refused_too_early: bool,
 }
 
 /// Runs the script, or writes it for `--init`. Returns the exit status.
@@ -103,8 +107,8 @@ async fn run_once(args: &RaceArgs, command: &mut Command) -> anyhow::Result<Outc
 
     let is_complete = ended.status.success() || ended.status.code() == Some(Exit::Thresholds as i32);
     let findings = fs::read_to_string(file.path()).unwrap_or_default();
-    let mut words = findings.split(' ');
-    let verdict = match words.next() {
+    let words: Vec<_> = findings.split(' ').collect();
+    let verdict = match words.first().copied() {
         Some("pass") if ended.status.success() => Verdict::Pass,
         Some("fail") => Verdict::Fail,
         Some("unknown") if is_complete => Verdict::Unknown,
@@ -114,7 +118,13 @@ async fn run_once(args: &RaceArgs, command: &mut Command) -> anyhow::Result<Outc
         _ => bail!("{}", failure[0].trim_start_matches("Error: ")),
     };
     let report = String::from_utf8_lossy(&ended.stdout).into_owned();
-    Ok(Outcome { verdict, report, remembers_buyers: words.next() == Some("remembers-buyers") })
+    Ok(Outcome {
+        verdict,
+        report,
+        remembers_buyers: words.contains(&"remembers-buyers"),
+        was_throttled: words.contains(&"throttled"),
+        has_refused_too_early: words.contains(&"refused-too-early"),
+    })
 }
 
 fn init(path: &Path) -> anyhow::Result<()> {

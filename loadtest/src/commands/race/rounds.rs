@@ -34,6 +34,16 @@ const RESET_IS_UNCONFIRMED: &str = "\
 The check of the reset gave no clear result. So make sure that the reset leaves
 exactly as many free seats as --seats says.";
 
+const THROTTLED_EARLIER: &str = "\
+Warning: requests of an earlier round got 429 or 503. A rate limit can hide the
+race, because it spaces out buyers who share an address. If you have one, turn
+it off.";
+
+const REFUSED_TOO_EARLY_EARLIER: &str = "\
+In an earlier round, buyers got \"sold out\" although a later purchase got a seat,
+which happens with optimistic locking that does not retry, or when a hold is
+released.";
+
 /// Returns the outcome of the first round that does not pass, or of the last one.
 pub(super) async fn run(args: &RaceArgs, command: &mut Command) -> anyhow::Result<Outcome> {
     let reset = Reset::of(args)?;
@@ -63,14 +73,26 @@ pub(super) async fn run(args: &RaceArgs, command: &mut Command) -> anyhow::Resul
     // 2. Run the rounds.
     let mut round = 1;
     let mut last = run_round(round).await?;
+    let mut was_throttled = false;
+    let mut has_refused_too_early = false;
     while last.verdict == Verdict::Pass && round < args.rounds {
         outln!("Round {round} of {}: no oversell.", args.rounds);
+        was_throttled |= last.was_throttled;
+        has_refused_too_early |= last.has_refused_too_early;
         round += 1;
         last = run_round(round).await?;
     }
     last.report = format!("Round {round} of {}:\n\n{}", args.rounds, last.report);
 
-    // 3. Add what the check has shown. A round that passes has itself sold the right number of seats.
+    // 3. Only the last round prints its report, so add what only earlier rounds have observed.
+    if was_throttled && !last.was_throttled && last.verdict != Verdict::Fail {
+        last = with_remark(last, THROTTLED_EARLIER);
+    }
+    if has_refused_too_early && !last.has_refused_too_early {
+        last = with_remark(last, REFUSED_TOO_EARLY_EARLIER);
+    }
+
+    // 4. Add what the check has shown. A round that passes has itself sold the right number of seats.
     Ok(match (check.verdict, last.verdict) {
         (Verdict::Fail, Verdict::Pass) => unknown(check, OVERSOLD_ONLY_IN_CHECK),
         (Verdict::Fail, _) => with_remark(last, OVERSOLD_WITHOUT_RACE),

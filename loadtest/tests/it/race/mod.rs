@@ -5,6 +5,7 @@ mod answers;
 mod count;
 mod flags;
 mod last_seat;
+mod observations;
 mod passes;
 mod rounds;
 mod seats;

@@ -184,6 +184,7 @@ pub(crate) struct Shop {
     /// The size of the crowd, and the barrier for the other buyers.
     groups: Mutex<Option<Arc<(usize, Barrier)>>>,
     resets: AtomicUsize,
+    last_troubled_round: AtomicUsize,
 }
 
 enum Outcome {
@@ -211,6 +212,7 @@ impl Shop {
             pair: Barrier::new(2),
             groups,
             resets: AtomicUsize::new(0),
+            last_troubled_round: AtomicUsize::new(usize::MAX),
         });
         let login = async |Path(user): Path<String>| [("set-cookie", format!("user{user}=1; Path=/"))];
         let routes = axum::Router::new()
@@ -236,6 +238,15 @@ impl Shop {
     /// Whether any buyer has received the answer of a sale.
     pub(crate) fn has_confirmed(&self) -> bool {
         self.has_confirmed.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn end_trouble_after(&self, round: usize) {
+        self.last_troubled_round.store(round, Ordering::Relaxed);
+    }
+
+    fn trouble(&self) -> Trouble {
+        let has_ended = self.round() > self.last_troubled_round.load(Ordering::Relaxed);
+        if has_ended { Trouble::None } else { self.traits.trouble }
     }
 
     fn reset(&self) {
@@ -325,7 +336,8 @@ impl Shop {
     }
 
     async fn buy(&self, request: &Request, attempt: usize) -> Outcome {
-        let (Traits { stock, keys, trouble, .. }, place) = (self.traits, self.place(request.buyer));
+        let (Traits { stock, keys, .. }, place) = (self.traits, self.place(request.buyer));
+        let trouble = self.trouble();
         let find = || self.tickets.lock().unwrap().iter().position(|ticket| ticket.key == request.key);
         let (found_before, had_seat) = (find(), self.has_seat(request.seat));
         let is_in_rush = self.is_in_rush(request.buyer, attempt);
@@ -421,7 +433,8 @@ async fn answer(
     shop.requests.lock().unwrap().push(request.clone());
     let place = shop.place(buyer);
     let attempt = shop.requests.lock().unwrap().iter().filter(|other| other.key == request.key).count();
-    let Traits { trouble, keys, sale_status, .. } = shop.traits;
+    let Traits { keys, sale_status, .. } = shop.traits;
+    let trouble = shop.trouble();
     if trouble == Trouble::LimitsRate && attempt == 1 {
         return code(429).into_response();
     }

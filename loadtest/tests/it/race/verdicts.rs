@@ -5,8 +5,9 @@ use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::process::Command;
 
+use super::observations::{RATE_LIMIT, REFUSED_TOO_EARLY};
 use super::shop::{CORRECT, Ids, Keys, Refusal, Rows, Shop, Stock, Traits, Trouble};
-use crate::{command, for_each_at_once, run};
+use crate::{command, for_each_at_once, run, says};
 
 fn generate(seed: u64) -> Traits {
     use Ids::*;
@@ -95,6 +96,8 @@ pub(super) async fn race(traits: Traits, has_count: bool) -> (i32, String) {
         assert!(!is_oversold || !text.contains("No oversell"), "{traits:?}\n{text}");
         return (status.unwrap(), text);
     }
+    let may_look_throttled = matches!(traits.trouble, Trouble::LimitsRate | Trouble::LosesAnswers)
+        || traits.refusal == Refusal::Status(429);
     let claims = [
         (text.contains("\nOversold: "), is_oversold),
         (text.contains("\nNo oversell: "), !is_oversold),
@@ -107,6 +110,8 @@ pub(super) async fn race(traits: Traits, has_count: bool) -> (i32, String) {
         (text.contains("No purchase succeeded"), !shop.has_confirmed()),
         (status == Some(0), !is_oversold && !has_second_ticket && shop.has_confirmed()),
         (status == Some(1), is_oversold || has_second_ticket),
+        (says(&text, REFUSED_TOO_EARLY), traits.trouble == Trouble::Optimistic),
+        (says(&text, RATE_LIMIT), may_look_throttled),
     ];
     let is_true = claims.iter().all(|&(is_claimed, is_true)| is_true || !is_claimed);
     assert!(is_true && matches!(status, Some(0..=2)), "{traits:?} sold {}: {claims:?}\n{text}", shop.sold());

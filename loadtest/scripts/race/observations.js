@@ -1,0 +1,36 @@
+// Finds what a user should know beside the verdict. Nothing here changes the verdict.
+import { soldOutTest } from './shapes.js';
+import { buyersOf, ofKind } from './tickets.js';
+
+/** @import { Reading } from './shapes.js' */
+
+/**
+ * Returns the responses that may come from a rate limiter. nginx's responds with 503 by default.
+ * @param {Reading[]} readings
+ */
+export function throttledIn(readings) {
+  return readings.filter(({ status, isNamed }) => !isNamed && (status === 429 || status === 503));
+}
+
+/**
+ * Counts the buyers who got "sold out", although a purchase that was sent afterwards got the seat.
+ * @param {Reading[]} readings in the order of the run
+ * @param {boolean} hasNamedSeats
+ */
+export function refusedBeforeSale(readings, hasNamedSeats) {
+  const isSoldOut = soldOutTest(readings);
+  // The other copy of a double click may have got the ticket.
+  const holders = new Set(ofKind(readings, 'sale').map(({ buyer }) => buyer.number));
+  /** @type {Map<number, Reading>} */
+  const lastSales = new Map();
+  const refused = [];
+  for (const answer of ofKind(readings, 'sale', 'refusal').reverse()) {
+    // With named seats, only a later sale of the same seat shows that it was free.
+    const seat = hasNamedSeats ? answer.buyer.seat : 0;
+    const lastSale = lastSales.get(seat);
+    if (answer.kind === 'sale' && !lastSale) lastSales.set(seat, answer);
+    const isBeforeSale = lastSale && lastSale.batch !== answer.batch;
+    if (isBeforeSale && !holders.has(answer.buyer.number) && isSoldOut(answer)) refused.push(answer);
+  }
+  return buyersOf(refused);
+}
