@@ -32,6 +32,8 @@ export const options = {
     // An audit that could not read all records also counts 0.
     audits_passed: ['count==1'],
     http_req_failed: ['rate==0'],
+    // No rule, but the summary then shows the purchases apart from the other requests.
+    'http_req_duration{name:purchase}': [],
   },
 };
 
@@ -67,6 +69,7 @@ export default function (event) {
   const order = { buyer: `buyer-${__VU}`, items: [{ event_id: event, quantity: 1 }], card: 'card_ok' };
   const res = http.post(`${BASE_URL}/v1/purchases`, JSON.stringify(order), {
     headers: { ...headers, 'Idempotency-Key': crypto.randomUUID() },
+    tags: { name: 'purchase' },
   });
   check(res, { 'a ticket, or sold out': (r) => r.status === 201 || String(r.body).includes('sold-out') });
   sold.add(res.status === 201);

@@ -35,6 +35,8 @@ export const options = {
     given_up: ['count==0'],
     audits_passed: ['count==1'],
     iterations: [`count==${BUYERS}`],
+    // No rule, but the summary then has the purchases apart from the other requests.
+    'http_req_duration{name:purchase}': [],
   },
   teardownTimeout: `${2 * REPEAT_SECONDS}s`,
 };
@@ -74,10 +76,12 @@ export function teardown(event) {
 export function handleSummary({ metrics }) {
   const count = (/** @type {Counter} */ counter) => metrics[counter.name]?.values.count ?? 0;
   const verdict = count(auditsPassed) ? 'pass' : 'fail';
+  const medianMs = metrics['http_req_duration{name:purchase}']?.values.med ?? 0;
   return {
     stdout: `purchases completed  ${count(completed)}
 purchases repeated   ${count(repeated)}
 purchases given up   ${count(givenUp)}
+median response      ${Math.round(medianMs)} ms
 longest purchase     ${Math.round(metrics.waited?.values.max ?? 0)} ms
 audit                ${metrics.audited ? `${verdict}, ${count(audited)} tickets` : 'unknown'}
 `,
@@ -93,8 +97,10 @@ function buy(event) {
     repeated.add(1);
     console.warn(`repeating a purchase after: ${res.status} ${res.body || res.error}`);
   }
-  while (res.status !== 201 && Date.now() < began + REPEAT_SECONDS * 1000) {
-    sleep(1);
+  const deadline = began + REPEAT_SECONDS * 1000;
+  while (res.status !== 201 && Date.now() < deadline) {
+    const retryAfterS = Number(res.headers['Retry-After']) || 1;
+    sleep(Math.min(retryAfterS, (deadline - Date.now()) / 1000));
     res = http.request(...request);
   }
   (res.status === 201 ? completed : givenUp).add(1);

@@ -23,6 +23,8 @@ export const correct = {
   // An audit that could not read all records also counts 0.
   audits_passed: ['count==1'],
   http_req_failed: ['rate==0'],
+  // No rule, but the summary then shows the purchases apart from the other requests.
+  'http_req_duration{name:purchase}': [],
 };
 
 /**

@@ -59,6 +59,27 @@ async fn the_scripts_of_this_repository_give_the_same_results_as_under_k6() {
 }
 
 #[tokio::test]
+async fn the_scripts_of_this_repository_show_their_purchases_as_a_submetric() {
+    let cases = [
+        ("last-ticket.js", "-e BUYERS=3"),
+        ("double-click.js", "-e BUYERS=1"),
+        ("arrival-rate.js", "-e RATE=1 -e DURATION=1s"),
+        ("ramp.js", "--vus 1 --iterations 1"),
+        ("steady-buyers.js", "-e BUYERS=1 -e SALE_SECONDS=0.1"),
+    ];
+    let count = if thorough::enabled!() { cases.len() } else { 2 };
+    for_each_at_once(cases.into_iter().take(count), async |(name, flags)| {
+        let toy = ToyShop::start(None).await;
+        let out = tempfile::tempdir().unwrap();
+        let words = format!("run {flags} --summary-export report.json -e BASE_URL={}", toy.base());
+        run(command(&words, out.path()).arg(Path::new(SCRIPTS).join(name))).await;
+        let purchases = &crate::report(out.path())["metrics"]["http_req_duration{name:purchase}"];
+        assert!(purchases["med"].as_f64() > Some(0.0), "{name}: {purchases}");
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_comparison_gives_each_strategy_a_new_shop_and_audits_the_events_of_the_script() {
     let code = "
         export const options = { scenarios: { two: { executor: 'per-vu-iterations', vus: 2 } } };
