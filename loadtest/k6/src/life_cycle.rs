@@ -36,6 +36,8 @@ pub struct Outcome {
     pub iterations: u64,
     /// Iterations that threw an exception.
     pub thrown_iterations: u64,
+    /// Requests that had no response yet when their iteration ended. As in k6, no metric counts them.
+    pub abandoned_requests: u64,
     /// The requests of the summary over time. `None` unless [`RunArgs`](crate::RunArgs) asks for a report.
     pub recording: Option<Recording>,
     /// Why files of `handleSummary` were not written. As in k6, that does not fail the test.
@@ -267,6 +269,7 @@ fn judge(test: &Arc<Test>) -> Outcome {
         broken_iterations: thrown_iterations + test.counts.interrupted.load(Relaxed),
         iterations: test.counts.completed.load(Relaxed),
         thrown_iterations,
+        abandoned_requests: test.counts.abandoned_requests.load(Relaxed),
         recording,
         missing_files,
         thresholds,

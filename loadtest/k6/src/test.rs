@@ -62,6 +62,8 @@ pub(crate) struct Counts {
     /// The completed iterations that ended with an exception.
     pub(crate) thrown: AtomicU64,
     pub(crate) interrupted: AtomicU64,
+    /// The requests that had no response yet when their iteration ended.
+    pub(crate) abandoned_requests: AtomicU64,
 }
 
 impl Test {

@@ -111,6 +111,11 @@ fn conclude(outcome: &Outcome, status: u8) -> Conclusion {
     if thrown > 0 {
         doubts.push(Check::doubt("iterations", format!("{thrown} of {all} ended with an exception")));
     }
+    if outcome.abandoned_requests > 0 {
+        let requests = plural(outcome.abandoned_requests, "request");
+        let why = format!("The metrics omit {requests} whose iteration ended before the response came");
+        doubts.push(Check::doubt("requests", why));
+    }
     if let Some(why) = &outcome.missing_files {
         doubts.push(Check::doubt("handleSummary", why.clone()));
     }

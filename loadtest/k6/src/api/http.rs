@@ -47,7 +47,10 @@ fn request<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -> Result
     let params = params::read(call, method, args)?;
     let is_blocking = call.vu.events.borrow().requests.is_empty();
     let mut transfer = Transfer::start(&call.vu.test, &call.vu.outbox, Params { is_blocking, ..params });
-    call.vu.wait(None, || transfer.advance(&call.vu.test))?;
+    if let Err(interrupted) = call.vu.wait(None, || transfer.advance(&call.vu.test)) {
+        transfer.cancel(&call.vu.test);
+        return Err(interrupted.into());
+    }
     response(call, transfer)
 }
 
@@ -95,13 +98,21 @@ fn batch<'js>(call: &Call<'js>) -> Result<Value<'js>> {
                 open.iter().filter(|(_, other)| other.first_url.split('/').nth(2) == url.split('/').nth(2));
             open.len() < options.batch && to_host.count() < options.batch_per_host
         };
-        match queue.iter().position(|(_, params)| has_room(params)).and_then(|at| queue.remove(at)) {
-            Some((key, params)) => open.push((key, Transfer::start(&vu.test, &vu.outbox, params))),
-            None => vu.wait(None, || {
-                let before = ended.len();
-                ended.extend(open.extract_if(.., |(_, transfer)| transfer.advance(&vu.test)));
-                ended.len() > before
-            })?,
+        let next = queue.iter().position(|(_, params)| has_room(params)).and_then(|at| queue.remove(at));
+        if let Some((key, params)) = next {
+            open.push((key, Transfer::start(&vu.test, &vu.outbox, params)));
+            continue;
+        }
+        let waited = vu.wait(None, || {
+            let before = ended.len();
+            ended.extend(open.extract_if(.., |(_, transfer)| transfer.advance(&vu.test)));
+            ended.len() > before
+        });
+        if let Err(interrupted) = waited {
+            for (_, transfer) in open {
+                transfer.cancel(&vu.test);
+            }
+            return Err(interrupted.into());
         }
     }
     for (key, transfer) in ended {

@@ -66,9 +66,12 @@ impl Transfer {
         }
     }
 
-    /// Counts a reply that has come, and sends nothing more.
+    /// Counts a reply that has come, or else the request as abandoned. Sends nothing more.
     pub(crate) fn cancel(mut self, test: &Test) {
         self.receive(test);
+        if self.pending.is_some() {
+            test.counts.abandoned_requests.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        }
     }
 
     fn receive(&mut self, test: &Test) -> Next {

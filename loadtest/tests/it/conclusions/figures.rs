@@ -229,6 +229,37 @@ async fn exceptions_in_iterations_prevent_a_pass_but_not_the_status_0() {
 
 #[thorough::only]
 #[tokio::test]
+async fn a_script_does_not_pass_if_the_metrics_omit_a_request_that_was_never_answered() {
+    // It accepts connections, and never responds.
+    let frozen = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("'http://{}'", frozen.local_addr().unwrap());
+    let cases = [
+        (format!("http.get({url})"), "unknown", "omit 1 request whose"),
+        (format!("http.batch([{url}, {url}])"), "unknown", "omit 2 requests whose"),
+        (format!("http.asyncRequest('GET', {url})"), "unknown", "omit 1 request whose"),
+        ("sleep(60)".to_owned(), "pass", "1 passed"),
+    ];
+    for_each_at_once(cases, async |(call, verdict, reason)| {
+        let out = tempfile::tempdir().unwrap();
+        let script = format!(
+            "import http from 'k6/http';
+             import {{ check, sleep }} from 'k6';
+             const one = {{ executor: 'per-vu-iterations', maxDuration: '5s', gracefulStop: '0s' }};
+             export const options = {{ scenarios: {{ one }}, thresholds: {{ checks: ['rate==1'] }} }};
+             export default () => {{ check(1, {{ began: () => true }}); {call}; }};"
+        );
+        std::fs::write(out.path().join("s.js"), script).unwrap();
+        let (status, _) = loadtest("run s.js --report-file r.json", out.path()).await;
+        let result = &json(out.path(), "r.json")["result"];
+        assert_eq!(status, Some(0), "as under k6");
+        assert_eq!(result["verdict"], verdict, "{call}");
+        assert!(result["reason"].as_str().unwrap().contains(reason), "{result}");
+    })
+    .await;
+}
+
+#[thorough::only]
+#[tokio::test]
 async fn a_report_of_an_earlier_release_is_still_a_baseline_and_can_be_rendered() {
     let (toy, out) = (ToyShop::start(None).await, folder_with(""));
     loadtest(&format!("{SALE} --report-file r.json --notes <b>before --host {}", toy.base()), out.path())
