@@ -146,12 +146,13 @@ const GOOSE_TEXTS: [(&str, &str); 12] = [
     ("report_file", "Write a report: .html, .md or .json; repeatable"),
     (
         "threshold",
-        "A rule that the sale must meet, such as 'oversold==0', 'p99<500' (milliseconds) or 'error-rate<1' \
-         (percent); repeatable",
+        "A rule that the sale must meet, such as 'oversold==0', 'ticket_p99<500' (milliseconds to a \
+         ticket) or 'error-rate<1' (percent); repeatable",
     ),
     (
         "co_mitigation",
-        "Also count the requests that a stalled shop has prevented: average, maximum, minimum or disabled",
+        "Also count the requests that a stalled shop has prevented: average, maximum, minimum or disabled. \
+         This does not correct the latency thresholds",
     ),
     ("timeout", "Timeout of a purchase, in seconds"),
     ("quiet", "Show no progress during the sale"),

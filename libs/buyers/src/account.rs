@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use ticketing_types::ProblemKind;
 use utoipa::ToSchema;
 
-use crate::{Answer, Burst};
+use crate::{Answer, Burst, Request};
 
 /// The buyers by their outcome. Each one counts once, however many requests it has sent.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -23,6 +23,9 @@ pub struct Account {
     pub refused: BTreeMap<String, u64>,
     /// Buyers who got neither a ticket nor a refusal, by the status and slug of their last answer.
     pub unserved: BTreeMap<String, u64>,
+    /// Those of the served buyers who had to retry, by the status and slug of their first failed request.
+    #[serde(default)]
+    pub retried: BTreeMap<String, u64>,
 }
 
 /// How much an answer says about its buyer, the least first.
@@ -43,7 +46,13 @@ impl Account {
         burst.for_each_buyer(|requests| {
             // Of equal answers, this takes the last one.
             let answer = requests.iter().map(|it| it.answer).max_by_key(|it| Outcome::of(it));
-            account.count(answer.expect("a buyer has a request"));
+            let answer = answer.expect("a buyer has a request");
+            account.count(answer);
+            if answer.is_final()
+                && let Some(failed) = first_retried(requests)
+            {
+                *account.retried.entry(failed.label()).or_default() += 1;
+            }
         });
         account
     }
@@ -62,7 +71,11 @@ impl Account {
     pub fn add(&mut self, other: &Self) {
         self.with_ticket += other.with_ticket;
         self.sold_out += other.sold_out;
-        for (sums, counts) in [(&mut self.refused, &other.refused), (&mut self.unserved, &other.unserved)] {
+        for (sums, counts) in [
+            (&mut self.refused, &other.refused),
+            (&mut self.unserved, &other.unserved),
+            (&mut self.retried, &other.retried),
+        ] {
             for (label, count) in counts {
                 *sums.entry(label.clone()).or_default() += count;
             }
@@ -83,6 +96,19 @@ impl Account {
     pub fn not_served(&self) -> u64 {
         self.unserved.values().sum()
     }
+
+    /// Returns the number of the served buyers who had to retry.
+    pub fn served_after_retry(&self) -> u64 {
+        self.retried.values().sum()
+    }
+}
+
+/// Returns the first failure after which a buyer sent another request. "In progress" is no failure, but the
+/// correct response to a double click.
+fn first_retried<'a>(requests: &[Request<'a>]) -> Option<&'a Answer> {
+    let last_sent_ms = requests.last()?.sent_ms;
+    let mut failed = requests.iter().filter(|request| Outcome::of(request.answer) == Outcome::NotServed);
+    failed.find(|request| request.answered_ms() <= last_sent_ms).map(|request| request.answer)
 }
 
 impl Outcome {
@@ -109,18 +135,31 @@ mod tests {
     use super::*;
     use crate::{Plan, Record, RunId};
 
-    /// The answers of a buyer in their order, and the one that counts.
-    const BUYERS: [(&[&str], &str); 9] = [
-        (&["201"], "201"),
-        (&["201", "201"], "201"),
-        (&["503 overloaded", "201", "409 sold-out"], "201"),
-        (&["409 sold-out", "409 sold-out"], "409 sold-out"),
-        (&["409 sold-out", "503 busy"], "409 sold-out"),
-        (&["202", "409 hold-expired"], "409 hold-expired"),
-        (&["503 overloaded", "503 lock-unavailable"], "503 lock-unavailable"),
-        (&["202", "409 purchase-in-progress"], "202"),
-        (&["409 purchase-in-progress"], "409 purchase-in-progress"),
+    /// The answers of a buyer in their order, the one that counts, and why a served buyer had to retry.
+    const BUYERS: [(&[&str], &str, Option<&str>); 11] = [
+        (&["201"], "201", None),
+        (&["201", "201"], "201", None),
+        (&["409 purchase-in-progress", "201"], "201", None),
+        (&["503 overloaded", "201", "409 sold-out"], "201", Some("503 overloaded")),
+        (&["503 busy", "503 overloaded", "409 sold-out"], "409 sold-out", Some("503 busy")),
+        (&["409 sold-out", "409 sold-out"], "409 sold-out", None),
+        (&["409 sold-out", "503 busy"], "409 sold-out", None),
+        (&["202", "409 hold-expired"], "409 hold-expired", Some("202")),
+        (&["503 overloaded", "503 lock-unavailable"], "503 lock-unavailable", None),
+        (&["202", "409 purchase-in-progress"], "202", None),
+        (&["409 purchase-in-progress"], "409 purchase-in-progress", None),
     ];
+
+    #[test]
+    fn the_second_click_of_a_double_click_is_not_a_retry() {
+        let order = Plan::new(RunId::named("a"), Strategy::Raft).burst_order(0);
+        let click = |sent_ms, status| {
+            let answer = Answer { status: Some(status), ..Answer::default() };
+            Record::new(&order, 0, Duration::from_millis(sent_ms), Duration::from_millis(5), answer)
+        };
+        let account = Account::of(&Burst::of(vec![click(0, 503), click(1, 201)]));
+        assert_eq!(account, Account { with_ticket: 1, ..Account::default() });
+    }
 
     #[test]
     fn each_buyer_counts_once_whether_or_not_the_details_of_sold_out_are_kept() {
@@ -129,9 +168,13 @@ mod tests {
             let mut random = StdRng::seed_from_u64(seed);
             let buyers = random.random_range(0..40);
             let mut expected = BTreeMap::new();
+            let mut retried = BTreeMap::new();
             let mut records = Vec::new();
             for buyer in 0..buyers {
-                let (answers, counted) = BUYERS.choose(&mut random).unwrap();
+                let (answers, counted, failed) = BUYERS.choose(&mut random).unwrap();
+                if let Some(label) = failed {
+                    *retried.entry(label.to_string()).or_insert(0) += 1;
+                }
                 *expected.entry(counted.to_string()).or_insert(0) += 1;
                 for (attempt, label) in (0..).zip(*answers) {
                     let slug = label.get(4..).map(str::to_owned);
@@ -146,6 +189,7 @@ mod tests {
                 sold_out: expected.remove("409 sold-out").unwrap_or(0),
                 refused: expected.remove_entry("409 hold-expired").into_iter().collect(),
                 unserved: expected,
+                retried,
             };
             let whole = Burst::of(records.clone());
             let mut brief = Burst::default();

@@ -12,9 +12,10 @@ use ticketing_types::{ChargeStrategy, ProblemKind, PurchaseId, header};
 
 use crate::Order;
 
-/// Shortest and longest pause before a retry, whatever `Retry-After` says.
+/// The shortest pause before a retry, whatever `Retry-After` says.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The longest pause of a buyer who races on purpose.
+const RACING_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The answer to one request.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -123,14 +124,21 @@ impl Answer {
     }
 
     /// Returns the pause before the same request is sent again, or `None` if a retry would get the same
-    /// answer.
-    pub fn retry_pause(&self) -> Option<Duration> {
+    /// answer, or the retry budget is used up.
+    ///
+    /// The pause honours `Retry-After`, but ends with the budget, so the buyer then makes one last attempt.
+    pub fn retry_pause_within(&self, budget_left: Duration) -> Option<Duration> {
         let is_open = !self.is_final() && matches!(self.status, None | Some(202 | 409 | 429 | 500..));
-        if !is_open {
+        if !is_open || budget_left.is_zero() {
             return None;
         }
-        let wanted = self.retry_after_s.map_or(PAUSE_MIN, Duration::from_secs);
-        Some(wanted.clamp(PAUSE_MIN, PAUSE_MAX))
+        let wanted = Duration::from_secs(self.retry_after_s.unwrap_or(0)).max(PAUSE_MIN);
+        Some(wanted.min(budget_left))
+    }
+
+    /// Returns a pause of at most a second, for an experiment whose retries must overlap with other work.
+    pub fn retry_pause(&self) -> Option<Duration> {
+        self.retry_pause_within(RACING_PAUSE_MAX)
     }
 
     /// Returns the kind of the shop's error. A request without an answer has none.
@@ -236,6 +244,18 @@ mod tests {
         assert!(!problem(503, "lock-wait-timeout", None).is_allowed());
         assert!(!problem(500, "internal", Some(1)).is_allowed());
         assert!(problem(402, "payment-declined", None).is_allowed());
+    }
+
+    #[test]
+    fn a_buyer_honours_retry_after_within_the_budget_unless_she_races_on_purpose() {
+        let seconds = Duration::from_secs;
+        let overloaded = problem(503, "overloaded", Some(25));
+        assert_eq!(overloaded.retry_pause_within(seconds(60)), Some(seconds(25)));
+        assert_eq!(overloaded.retry_pause_within(seconds(10)), Some(seconds(10)));
+        assert_eq!(overloaded.retry_pause_within(Duration::ZERO), None);
+        assert_eq!(overloaded.retry_pause(), Some(seconds(1)));
+        assert_eq!(Answer::default().retry_pause_within(seconds(60)), Some(PAUSE_MIN));
+        assert_eq!(problem(409, "sold-out", Some(25)).retry_pause_within(seconds(60)), None);
     }
 
     #[test]

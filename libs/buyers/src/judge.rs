@@ -20,10 +20,10 @@ pub use self::promises::{Promises, Subject};
 pub use self::race::Race;
 use self::words::{reason_of_round, reason_of_strategy};
 use crate::failover::course::Failover;
-use crate::stats::{Percentiles, ServedWithin, median};
+use crate::stats::{Percentiles, ServedWithin, mean, median};
 use crate::{
-    Account, Answer, Evidence, LockPrice, Medians, RoundReport, StormReport, StrategyReport, StrategyVerdict,
-    storm,
+    Account, Answer, Evidence, LockPrice, Medians, Record, RoundReport, StormReport, StrategyReport,
+    StrategyVerdict, storm,
 };
 
 /// The check that every completed purchase still exists.
@@ -117,6 +117,7 @@ fn report(evidence: &Evidence, promises: Promises, mut checks: BTreeMap<String, 
         purchases_per_s: if seconds > 0.0 { served as f64 / seconds } else { 0.0 },
         served_within_ms: ServedWithin::of(buyers.values().copied()),
         latency_ms: Percentiles::of(buyers.into_values().flatten()),
+        admission_wait_ms: mean_admission_wait_ms(&burst.records),
         lock_wait_ms: Percentiles::of(
             burst.records.iter().filter_map(|r| r.answer.timings).map(|t| t.lock_wait_ms),
         ),
@@ -165,6 +166,14 @@ pub fn exit_status(strategies: &[StrategyReport], threshold_missed: bool) -> u8 
     }
 }
 
+/// Each purchase counts once. A replay repeats its timings, and is the only source if the original was lost.
+fn mean_admission_wait_ms(records: &[Record]) -> Option<f64> {
+    let sales = records.iter().map(|record| &record.answer).filter(|answer| answer.is_completed());
+    let by_purchase: BTreeMap<_, _> =
+        sales.filter_map(|sale| sale.purchase_id.as_ref().zip(sale.timings?.admission_wait_ms)).collect();
+    mean(&Vec::from_iter(by_purchase.into_values()))
+}
+
 fn outcomes<'a>(answers: impl Iterator<Item = &'a Answer>) -> BTreeMap<String, u64> {
     let mut outcomes = BTreeMap::new();
     for answer in answers {
@@ -191,6 +200,7 @@ fn medians(rounds: &[RoundReport]) -> Medians {
     let prices: Vec<LockPrice> = rounds.iter().filter_map(|round| round.lock_price).collect();
     let price = |phase: fn(&LockPrice) -> f64| median(prices.iter().map(phase));
     let within = |ms: fn(&RoundReport) -> Option<f64>| ServedWithin::of(rounds.iter().map(ms)).p50;
+    let admission_waits: Vec<f64> = rounds.iter().filter_map(|round| round.admission_wait_ms).collect();
     Medians {
         purchases_per_s: of(|r| r.purchases_per_s),
         latency_ms: Percentiles {
@@ -204,6 +214,7 @@ fn medians(rounds: &[RoundReport]) -> Medians {
             p95: within(|r| r.served_within_ms.p95),
             p99: within(|r| r.served_within_ms.p99),
         },
+        admission_wait_ms: (!admission_waits.is_empty()).then(|| median(admission_waits)),
         lock_price: (!prices.is_empty()).then(|| LockPrice {
             waiting: price(|p| p.waiting),
             holding: price(|p| p.holding),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use ticketing_types::audit::{Invariant, Verdict};
+use ticketing_types::milliseconds::rounded_or_null;
 use ticketing_types::{ChargeStrategy, EventId, PaymentKey, Strategy};
 use utoipa::ToSchema;
 
@@ -115,6 +116,10 @@ pub struct RoundReport {
     /// The same time of all buyers.
     #[serde(default)]
     pub served_within_ms: ServedWithin,
+    /// Mean time in checkout's admission queue, of the purchases that got a ticket. An older shop does not
+    /// report it.
+    #[serde(default, skip_serializing_if = "Option::is_none", serialize_with = "rounded_or_null")]
+    pub admission_wait_ms: Option<f64>,
     /// Time in the queues of locks.
     pub lock_wait_ms: Percentiles,
     /// The price of inventory's lock, if the strategy has one and the counters could be read.
@@ -148,6 +153,13 @@ impl RoundReport {
             .iter()
             .all(|name| self.checks.get(*name).is_some_and(|check| check.verdict != Verdict::Unknown))
     }
+
+    /// Returns the unserved buyers who have a ticket that they do not know of. There can be more.
+    pub fn completed_later(&self) -> i64 {
+        // A buyer with a second ticket also has an extra charge.
+        let known_tickets = self.account.with_ticket.cast_signed() + self.double_charged;
+        (self.sold - known_tickets).clamp(0, self.unserved)
+    }
 }
 
 /// The result of the retry storm.
@@ -178,6 +190,9 @@ pub struct Medians {
     /// The same time of all buyers.
     #[serde(default)]
     pub served_within_ms: ServedWithin,
+    /// Mean time in checkout's admission queue, of the purchases that got a ticket.
+    #[serde(default, skip_serializing_if = "Option::is_none", serialize_with = "rounded_or_null")]
+    pub admission_wait_ms: Option<f64>,
     /// The price of the lock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock_price: Option<LockPrice>,

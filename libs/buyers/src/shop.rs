@@ -159,17 +159,18 @@ impl Shop {
                     return Err(ShopError::StrategyUnavailable { detail });
                 }
                 _ if answer.is_final() => return Ok(()),
-                _ if answer.status.is_some_and(|s| s < 500 && s != 202 && s != 409)
-                    || Instant::now() > until =>
-                {
-                    return Err(ShopError::Refused {
-                        what: "the purchase that tests the strategy",
-                        status: answer.status.unwrap_or(0),
-                        detail,
-                    });
-                }
-                _ => tokio::time::sleep(RETRY_AFTER).await,
+                _ => {}
             }
+            let budget_left = until.saturating_duration_since(Instant::now());
+            let Some(pause) = answer.retry_pause_within(budget_left) else {
+                let status = answer.status.unwrap_or(0);
+                return Err(ShopError::Refused {
+                    what: "the purchase that tests the strategy",
+                    status,
+                    detail,
+                });
+            };
+            tokio::time::sleep(pause).await;
         }
     }
 

@@ -24,12 +24,17 @@ impl Percentiles {
     pub fn of(values: impl IntoIterator<Item = f64>) -> Self {
         let mut sorted: Vec<f64> = values.into_iter().collect();
         sorted.sort_by(f64::total_cmp);
-        let at = |share: f64| {
-            let rank = (share * sorted.len() as f64).ceil().max(1.0) as usize;
-            sorted.get(rank - 1).copied().unwrap_or(0.0)
-        };
-        Self { p50: at(0.50), p95: at(0.95), p99: at(0.99), max: at(1.0) }
+        let at = |percent| nearest_rank(&sorted, percent).unwrap_or(0.0);
+        Self { p50: at(50.0), p95: at(95.0), p99: at(99.0), max: at(100.0) }
     }
+}
+
+/// Returns the smallest value that at least `percent` of the sorted values do not exceed.
+pub fn nearest_rank(sorted: &[f64], percent: f64) -> Option<f64> {
+    // Otherwise a rounding error could lift a whole rank to the next one.
+    const TOLERANCE: f64 = 1e-9;
+    let rank = (percent * sorted.len() as f64 / 100.0 - TOLERANCE).ceil().max(1.0) as usize;
+    sorted.get(rank - 1).copied()
 }
 
 /// The milliseconds within which half, 95 of 100 and 99 of 100 of all buyers were served. A time is missing
@@ -54,6 +59,11 @@ impl ServedWithin {
     }
 }
 
+/// Returns the mean; `None` without values.
+pub fn mean(values: &[f64]) -> Option<f64> {
+    (!values.is_empty()).then(|| values.iter().sum::<f64>() / values.len() as f64)
+}
+
 /// Returns the middle value; 0 if there are none.
 pub fn median(values: impl IntoIterator<Item = f64>) -> f64 {
     Percentiles::of(values).p50
@@ -70,6 +80,14 @@ mod tests {
         assert_eq!(Percentiles::of([7.0]).p99, 7.0);
         assert_eq!(Percentiles::of([]), Percentiles::default());
         assert_eq!(median([3.0, 1.0, 2.0]), 2.0);
+    }
+
+    #[test]
+    fn a_percentile_with_decimals_has_its_exact_rank() {
+        let sorted: Vec<f64> = (1..=1000).map(f64::from).collect();
+        for rank in 1..=1000 {
+            assert_eq!(nearest_rank(&sorted, f64::from(rank) / 10.0), Some(f64::from(rank)));
+        }
     }
 
     #[test]

@@ -124,6 +124,13 @@ impl CommandLine {
         line
     }
 
+    /// Adds a repeatable flag once for each value, in place of its earlier values.
+    pub(crate) fn with_each(self, name: &str, values: &[impl fmt::Display]) -> Self {
+        let mut line = self.without(&[name]);
+        line.flags.extend(values.iter().map(|value| (name.to_owned(), Some(value.to_string()))));
+        line
+    }
+
     /// Adds a flag that takes no value.
     pub(crate) fn with_switch(self, name: &str) -> Self {
         let mut line = self.without(&[name]);

@@ -396,8 +396,8 @@ pub struct CompareArgs {
     #[arg(long, env = "LOADTEST_CHARGE_STRATEGY")]
     pub charge_strategy: Option<ChargeStrategy>,
 
-    /// How long a buyer retries with the same key after a 503 or a lost answer, in milliseconds. 0: no
-    /// retries
+    /// How long a buyer retries with the same key after a 503 or a lost answer, in milliseconds. The
+    /// buyer honours Retry-After, and makes a last attempt at the end of this time. 0: no retries
     #[arg(
         long = "retry-ms",
         env = "LOADTEST_RETRY_MS",
@@ -462,6 +462,10 @@ Examples:
   loadtest sale --events 1 --capacity 500 --double-clicks 20 --charge-strategy none
   loadtest sale --script loadtest/scripts/steady.toml
   loadtest sale --users 200 --increase-rate 20 --run-time 1m
+
+A sale is a closed-loop test: each user waits for its response before it buys again. So a stalled shop gets few requests, \
+and the percentiles understate the stall (coordinated omission). Limit it with --threshold 'ticket_max<2s'. For a fixed \
+arrival rate (open loop), use `loadtest run loadtest/scripts/arrival-rate.js` or `loadtest compare --experiments traffic`.
 
 The flags from \"Load test\" on belong to goose: https://book.goose.rs explains them. Thresholds of --threshold and of the \
 script both apply. The controllers are closed, unless you ask for one with --telnet-port, --telnet-host, --websocket or \

@@ -145,9 +145,9 @@ impl Crowd {
         let mut attempt = 0;
         let last_answer = loop {
             let answer = self.purchases.send(user, order, attempt).await?;
-            match answer.retry_pause() {
-                Some(pause) if begun.elapsed() < self.retry_for => tokio::time::sleep(pause).await,
-                _ => break answer,
+            match answer.retry_pause_within(self.retry_for.saturating_sub(begun.elapsed())) {
+                Some(pause) => tokio::time::sleep(pause).await,
+                None => break answer,
             }
             attempt += 1;
         };

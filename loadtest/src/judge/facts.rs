@@ -45,7 +45,7 @@ pub(crate) enum Trouble {
     Overload,
 }
 
-/// Why a buyer was not served. It says only what the buyer's last answer proves.
+/// Why a request failed. It says only what the response proves.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Cause {
     Busy,
@@ -60,9 +60,7 @@ enum Cause {
 impl Facts {
     pub(crate) fn add_buyers_of(&mut self, round: &RoundReport) {
         self.buyers.add(&round.account);
-        // A buyer with a second ticket also has an extra charge.
-        let known_tickets = round.account.with_ticket.cast_signed() + round.double_charged;
-        self.completed_later += (round.sold - known_tickets).clamp(0, round.unserved);
+        self.completed_later += round.completed_later();
     }
 
     pub(crate) fn trouble(&self) -> Option<Trouble> {
@@ -72,7 +70,7 @@ impl Facts {
         if !self.surroundings.is_calm() {
             return Some(Trouble::Outage);
         }
-        let causes = self.causes();
+        let causes = causes(&self.buyers.unserved);
         let is_slow = |(cause, _): &(Cause, u64)| matches!(cause, Cause::Busy | Cause::Unfinished);
         let is_mostly_slow = is_slow(causes.first()?);
         // An outage also fills the queues. So for a shop that others can disturb, one other error is enough
@@ -86,6 +84,9 @@ impl Facts {
         let mut warnings = self.surroundings.in_words();
         if self.buyers.not_served() > 0 {
             warnings.push(self.unserved_in_words());
+        }
+        if self.buyers.served_after_retry() > 0 {
+            warnings.push(self.retries_in_words());
         }
         for (scenario, count) in &self.charged_by_retries {
             warnings.push(format!(
@@ -115,11 +116,8 @@ impl Facts {
     }
 
     fn unserved_in_words(&self) -> String {
-        let causes = match &self.causes()[..] {
-            [(only, _)] => vec![only.in_words()],
-            several => several.iter().map(|(cause, n)| format!("{} ({n})", cause.in_words())).collect(),
-        };
-        let mut text = format!("{}, because {}.", self.buyers_in_words(), causes.join(", or "));
+        let causes = causes_in_words(&self.buyers.unserved);
+        let mut text = format!("{}, because {causes}.", self.buyers_in_words());
         if self.completed_later > 0 {
             text +=
                 &format!(" The shop completed at least {} of their purchases later.", self.completed_later);
@@ -132,6 +130,12 @@ impl Facts {
             _ => {}
         }
         text
+    }
+
+    fn retries_in_words(&self) -> String {
+        let retried = self.buyers.served_after_retry();
+        let served = plural(self.buyers.served(), "served buyer");
+        format!("Of {served}, {retried} had to retry, because {}.", causes_in_words(&self.buyers.retried))
     }
 
     /// Says that the machine was too slow, and what to change.
@@ -148,17 +152,6 @@ impl Facts {
         .to_owned()
     }
 
-    /// Returns the causes with their numbers of buyers, the most frequent first.
-    fn causes(&self) -> Vec<(Cause, u64)> {
-        let mut counts = BTreeMap::new();
-        for (label, count) in &self.buyers.unserved {
-            *counts.entry(Cause::of(label)).or_default() += count;
-        }
-        let mut causes: Vec<(Cause, u64)> = counts.into_iter().collect();
-        causes.sort_by_key(|(_, count)| Reverse(*count));
-        causes
-    }
-
     /// Returns the next command. After trouble, only one that removes the trouble can keep its promise.
     pub(crate) fn next(&self, with_less_load: Option<Next>, usual: Option<Next>) -> Option<Next> {
         match self.trouble() {
@@ -168,6 +161,25 @@ impl Facts {
             Some(Trouble::Outage) => None,
         }
     }
+}
+
+/// Groups the numbers of buyers by cause, the most frequent first.
+fn causes(by_label: &BTreeMap<String, u64>) -> Vec<(Cause, u64)> {
+    let mut counts = BTreeMap::new();
+    for (label, count) in by_label {
+        *counts.entry(Cause::of(label)).or_default() += count;
+    }
+    let mut causes: Vec<(Cause, u64)> = counts.into_iter().collect();
+    causes.sort_by_key(|(_, count)| Reverse(*count));
+    causes
+}
+
+fn causes_in_words(by_label: &BTreeMap<String, u64>) -> String {
+    let causes = match &causes(by_label)[..] {
+        [(only, _)] => vec![only.in_words()],
+        several => several.iter().map(|(cause, n)| format!("{} ({n})", cause.in_words())).collect(),
+    };
+    causes.join(", or ")
 }
 
 impl Cause {

@@ -1,7 +1,12 @@
 //! Conditions on the result of `loadtest sale`, from its script and from `--threshold`.
 //!
-//! Each is a name, an operator and a number, with or without spaces. goose judges latencies and errors; the
-//! counts of the audit and the rate are judged here. Each threshold becomes one check of the conclusion.
+//! Each is a name, an operator and a number, with or without spaces. goose judges the errors and the
+//! latency of all responses. The audit's counts, the rate and the time to a ticket are judged here. Each
+//! threshold becomes one check of the conclusion.
+
+mod ticket_time;
+
+use std::fmt;
 
 use buyers::RoundReport;
 use goose::threshold::ThresholdResult;
@@ -9,6 +14,7 @@ use goose_k6::condition::{self, Operator};
 use serde::Deserialize;
 use ticketing_types::audit::Verdict;
 
+use self::ticket_time::TicketTime;
 use super::conclusion::{Check, State};
 use crate::cli::parse;
 use crate::measurements::figures::{Figures, rate};
@@ -33,6 +39,8 @@ pub(crate) enum Threshold {
     /// A rule on the requests per second, of one kind or of all. goose would count only the time in which the
     /// number of users is steady, and so judge another rate than the one that the reports show.
     Rate { shown: String, operator: Operator, limit: f64, request: Option<String> },
+    /// A rule on the latency of the responses with a ticket.
+    TicketTime(TicketTime),
     /// A rule on latencies or errors: in the words of goose, and as the reports show it.
     Goose { rule: String, shown: String },
 }
@@ -44,9 +52,21 @@ impl TryFrom<String> for Threshold {
             let counts = COUNTS.map(|count| count.0).join(", ");
             format!(
                 "`{text:.60}` is not a threshold: write `oversold == 0` (the counts are {counts}), \
-                 `p99 < 500` (milliseconds), `error-rate < 1` (percent) or `error-rate == 0`"
+                 `ticket_p99 < 500` (milliseconds to a ticket), `p99 < 500` (to any response), \
+                 `error-rate < 1` (percent) or `error-rate == 0`"
             )
         })
+    }
+}
+
+/// Writes the rule as `--threshold` accepts it.
+impl fmt::Display for Threshold {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Count((name, _), operator, limit) => write!(f, "{name} {} {limit}", operator.symbol),
+            Self::TicketTime(threshold) => f.write_str(&threshold.shown),
+            Self::Rate { shown, .. } | Self::Goose { shown, .. } => f.write_str(shown),
+        }
     }
 }
 
@@ -58,6 +78,9 @@ impl Threshold {
         if let Some(count) = COUNTS.into_iter().find(|count| count.0 == name) {
             return Some(Self::Count(count, operator, value.parse().ok()?));
         }
+        if let Some(statistic) = name.strip_prefix("ticket_") {
+            return TicketTime::parse(statistic_name(statistic), operator, value).map(Self::TicketTime);
+        }
         // goose can limit a rule to one request: `p95 < 500 for POST /v1/purchases`.
         let (value, request) = value.split_at(value.find(" for ").unwrap_or(value.len()));
         let value = value.replace(' ', "");
@@ -66,9 +89,7 @@ impl Threshold {
             "error_rate" | "errorrate" => "error-rate",
             // With any other limit, a reader could not tell a number of errors from a rate.
             "errors" if is_zero => "error-rate",
-            "med" | "median" => "p50",
-            "mean" | "average" => "avg",
-            name => name,
+            name => statistic_name(name),
         };
         // goose has no `==`. No measurement is negative, so at 0 another operator means the same.
         let symbol = match operator.symbol {
@@ -93,7 +114,7 @@ impl Threshold {
     pub(crate) fn rule_of_goose(&self) -> Option<String> {
         match self {
             Self::Goose { rule, .. } => Some(rule.clone()),
-            Self::Count(..) | Self::Rate { .. } => None,
+            Self::Count(..) | Self::Rate { .. } | Self::TicketTime(_) => None,
         }
     }
 
@@ -108,7 +129,7 @@ impl Threshold {
         let unknown = |rule, why: &str| Check::threshold(rule, State::Unknown, why.to_owned(), None);
         match self {
             Self::Count((name, of), operator, limit) => {
-                let rule = format!("{name} {} {limit}", operator.symbol);
+                let rule = self.to_string();
                 let count = of(report) as f64;
                 if !is_counted(name, report) {
                     return unknown(rule, "the audit could not count");
@@ -134,6 +155,9 @@ impl Threshold {
                 let observed = format!("{} per second", rate(per_s));
                 Check::threshold(shown.clone(), verdict(operator.holds(per_s, *limit)), observed, Some(per_s))
             }
+            Self::TicketTime(threshold) => {
+                threshold.check(&figures.ticket_latencies_ms, report.completed_later() as usize)
+            }
             Self::Goose { rule, shown } => {
                 let Some(result) = of_goose.iter().find(|result| result.rule == *rule) else {
                     return unknown(shown.clone(), "goose has not judged it");
@@ -148,8 +172,11 @@ impl Threshold {
                 let is_rounded = result.observed == "0%" && result.value > Some(0.0);
                 let observed = if is_rounded { "above 0%" } else { &result.observed };
                 // The ending has other times beside this one: those of the tickets, and those of "sold out".
-                let of_what =
-                    if rule.starts_with("error") { "of the requests" } else { "for all answers together" };
+                let of_what = match figures.total.statuses.get(&0) {
+                    _ if rule.starts_with("error") => "of the requests".to_owned(),
+                    Some(failed) => format!("for all requests, including {} without an answer", failed.count),
+                    None => "for all answers together".to_owned(),
+                };
                 let observed = format!("{observed} {of_what}");
                 Check::threshold(shown.clone(), verdict(result.passed), observed, result.value)
             }
@@ -168,6 +195,7 @@ impl Threshold {
                 let forbids_errors = rule.trim_end_matches(['0', '.', '%']) == "error-rate<=";
                 check.verdict == State::Fail && (rule.starts_with("max<") || forbids_errors)
             }
+            Self::TicketTime(threshold) => check.verdict == State::Fail && threshold.limits_max(),
             Self::Rate { .. } => false,
         };
         if is_settled || !matches!(check.verdict, State::Pass | State::Fail) {
@@ -175,6 +203,15 @@ impl Threshold {
         }
         let observed = format!("it was {} when the sale was stopped", check.observed);
         Check { verdict: State::Incomplete, observed, ..check }
+    }
+}
+
+/// Replaces a synonym by goose's name for the statistic.
+fn statistic_name(name: &str) -> &str {
+    match name {
+        "med" | "median" => "p50",
+        "mean" | "average" => "avg",
+        name => name,
     }
 }
 

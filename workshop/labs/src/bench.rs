@@ -258,9 +258,9 @@ pub(crate) async fn buy_to_the_end(shop: &Shop, order: &Order, headers: HeaderMa
     loop {
         let request = shop.purchase(order, TIMEOUT).headers(headers.clone());
         let answer = Answer::read(request.send().await).await;
-        match answer.retry_pause() {
-            Some(pause) if Instant::now() < until => tokio::time::sleep(pause).await,
-            _ => return answer,
+        match answer.retry_pause_within(until.saturating_duration_since(Instant::now())) {
+            Some(pause) => tokio::time::sleep(pause).await,
+            None => return answer,
         }
     }
 }

@@ -6,11 +6,12 @@ mod words;
 use std::time::Duration;
 
 use ticketing_types::audit::{PurchaseCounts, Verdict};
+use ticketing_types::checkout::PurchaseTimings;
 use ticketing_types::{ChargeStrategy, PaymentKey};
 
 use super::checks::{AUDITED, fail};
 use super::*;
-use crate::{Answer, Burst, Kept, LockUse, Plan, Record, RunId, StormPlan};
+use crate::{Answer, Burst, Kept, LockUse, Plan, RunId, StormPlan};
 
 fn answer(status: u16, slug: Option<&str>) -> Answer {
     Answer {
@@ -225,6 +226,25 @@ fn a_strategy_is_as_good_as_its_worst_round() {
     assert_eq!(report.medians.lock_price.map(|price| price.waiting), Some(3.0));
     assert_eq!(strategy(Strategy::Raft, vec![good(), good()]).verdict, StrategyVerdict::Pass);
     assert_eq!(strategy(Strategy::Raft, vec![]).verdict, StrategyVerdict::Skipped);
+}
+
+#[test]
+fn the_admission_wait_is_the_mean_of_the_tickets_and_unknown_for_an_older_shop() {
+    let mut queued = evidence(Strategy::Raft);
+    assert_eq!(strategy(Strategy::Raft, vec![round(&queued)]).medians.admission_wait_ms, None);
+
+    for (record, ms) in queued.burst.records.iter_mut().zip([100.0, 300.0]) {
+        record.answer.timings = Some(PurchaseTimings { admission_wait_ms: Some(ms), ..Default::default() });
+        record.answer.purchase_id = ticketing_types::PurchaseId::parse(format!("p-{ms}")).ok();
+    }
+    // One buyer sees only a replay, and the other sees both responses.
+    queued.burst.records[1].answer.replayed = true;
+    let mut replay = queued.burst.records[0].clone();
+    replay.answer.replayed = true;
+    queued.burst.add(replay);
+    let report = strategy(Strategy::Raft, vec![round(&queued)]);
+    assert_eq!(report.medians.admission_wait_ms, Some(200.0));
+    assert_eq!(report.rounds[0].lock_wait_ms.max, 0.0);
 }
 
 #[test]

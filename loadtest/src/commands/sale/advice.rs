@@ -4,6 +4,7 @@ use buyers::{Plan, RoundReport};
 use ticketing_types::plural;
 
 use crate::cli::CommandLine;
+use crate::judge::threshold::Threshold;
 
 /// The users of a suggested load. It has as many events, because each last seat is one more chance for a
 /// short race.
@@ -73,10 +74,11 @@ impl Advice {
     }
 
     /// Returns the command of a sale that follows this advice. `line` is that of the sale with this plan.
-    pub(super) fn apply(&self, plan: &Plan, mut line: CommandLine) -> CommandLine {
+    pub(super) fn apply(&self, plan: &Plan, thresholds: &[Threshold], mut line: CommandLine) -> CommandLine {
         if let Some(load) = self.replaces {
             // These may have come from the script, which is left out.
-            line = line.for_same_shop().with("strategy", plan.strategy);
+            line = line.for_same_shop_with(&["timeout"]).with_each("threshold", thresholds);
+            line = line.with("strategy", plan.strategy);
             if let Some(strategy) = plan.charge_strategy {
                 line = line.with("charge-strategy", strategy);
             }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use buyers::{Answer, Evidence, RoundReport};
+use buyers::{Answer, Burst, Evidence, RoundReport};
 use goose::config::GooseConfiguration;
 use ticketing_types::audit::AuditReport;
 use ticketing_types::plural;
@@ -11,13 +11,12 @@ use super::advice::Load;
 use super::contest;
 use super::schedule::Schedule;
 use crate::drive_goose::purchases;
-use crate::measurements::figures::{Figures, Tickets, Times};
+use crate::measurements::figures::{Figures, PercentileMethod, Tickets, Times};
 use crate::report::{Profiles, Surroundings};
 
 pub(super) fn tickets(Evidence { plan, burst, audits, .. }: &Evidence, report: &RoundReport) -> Tickets {
     let times_of = |is_wanted: fn(&Answer) -> bool| {
-        let wanted = burst.requests().filter(|request| is_wanted(request.answer));
-        Times::of(wanted.map(|request| request.latency_ms).collect())
+        Times::of(latencies_ms(burst, is_wanted), PercentileMethod::NearestRank)
     };
     Tickets {
         events: plan.events,
@@ -32,6 +31,12 @@ pub(super) fn tickets(Evidence { plan, burst, audits, .. }: &Evidence, report: &
         ticket_ms: times_of(purchases::is_sale),
         sold_out_ms: times_of(Answer::is_sold_out),
     }
+}
+
+/// Returns the latencies of the wanted responses.
+pub(super) fn latencies_ms(burst: &Burst, is_wanted: fn(&Answer) -> bool) -> Vec<f64> {
+    let wanted = burst.requests().filter(|request| is_wanted(request.answer));
+    wanted.map(|request| request.latency_ms).collect()
 }
 
 /// Counts the seats that the stock calls free, beyond those that really are.

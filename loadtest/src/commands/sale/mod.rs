@@ -52,7 +52,7 @@ use self::story::Audited;
 use self::toml_script::{Count, Script};
 use crate::cli::{SaleArgs, parse};
 use crate::drive_goose::output_filter::OutputFilter;
-use crate::drive_goose::runner;
+use crate::drive_goose::{purchases, runner};
 use crate::judge::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
 use crate::judge::threshold::Threshold;
 use crate::measurements::figures::{Figures, Tickets};
@@ -205,6 +205,7 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
     description::add_settings(&mut figures, &evidence, &target.name, &profiles, &surroundings);
     figures.hosts = vec![host];
     figures.tickets = Some(tickets);
+    figures.ticket_latencies_ms = description::latencies_ms(&evidence.burst, purchases::is_sale);
 
     // 3. Judge it.
     let is_cut_short = is_cut_short(&metrics, schedule.buyers, report.buyers as usize);
@@ -224,7 +225,15 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
     let conclusion = Conclusion::of_shop(std::slice::from_ref(&audit), checks);
 
     // 4. Say what has happened.
-    let audited = Audited { plan: &plan, load, report: &report, tickets: &tickets, verdict, is_cut_short };
+    let audited = Audited {
+        plan: &plan,
+        load,
+        thresholds: &thresholds,
+        report: &report,
+        tickets: &tickets,
+        verdict,
+        is_cut_short,
+    };
     let facts = audited.facts(surroundings, profiles.is_slow_shop());
     let conclusion = conclusion.with_story(audited.story(&facts, args.typed.line_of("sale")), &facts);
     Ok(Ended { metrics, figures, audit, profiles, conclusion })

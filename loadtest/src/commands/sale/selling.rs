@@ -12,7 +12,7 @@ use super::buyers::Buyers;
 use super::tally::Tally;
 use crate::drive_goose::purchases::{Purchases, is_error, is_sale};
 use crate::drive_goose::transaction_time;
-use crate::measurements::figures::{Course, Sample};
+use crate::measurements::figures::{Course, PercentileMethod, Sample};
 
 /// Between the purchases of a user.
 const PAUSE_MIN: Duration = Duration::from_millis(500);
@@ -142,7 +142,7 @@ impl Selling {
             ms: it.latency_ms,
             is_error: is_error(it.answer),
         });
-        let mut course = Course::of(all.wall.as_secs_f64(), samples, &changes);
+        let mut course = Course::of(all.wall.as_secs_f64(), samples, &changes, PercentileMethod::NearestRank);
         let mut tally = Tally::new(&self.plan);
         let mut records = all.records.iter().peekable();
         for at in 0..course.intervals.len() {

@@ -9,6 +9,7 @@ use crate::cli::CommandLine;
 use crate::judge::conclusion::State;
 use crate::judge::facts::{DOUBLE_CHARGES, Facts, LAST_SEAT};
 use crate::judge::story::{Next, Story, briefly, why_unknown};
+use crate::judge::threshold::Threshold;
 use crate::measurements::figures::Tickets;
 use crate::measurements::surroundings::Surroundings;
 
@@ -45,6 +46,7 @@ const WHY_CHARGED_TWICE: &str = "Both clicks of a buyer found no earlier purchas
 pub(super) struct Audited<'a> {
     pub(super) plan: &'a Plan,
     pub(super) load: Load,
+    pub(super) thresholds: &'a [Threshold],
     pub(super) report: &'a RoundReport,
     pub(super) tickets: &'a Tickets,
     /// The verdict on the shop, without the thresholds.
@@ -98,7 +100,7 @@ impl Audited<'_> {
         let usual = usual.filter(|(_, next)| !next.is_same_as(&line));
         let usual = usual.map(|(purpose, next)| Next::new(purpose, &next));
         let lighter = Advice::fewer_users(self.load, self.report)
-            .map(|it| Next::new("To repeat the sale with fewer buyers", &it.apply(self.plan, line)));
+            .map(|it| Next::new("To try a smaller sale, with fewer buyers", &self.follow(&it, line)));
         Story::new(self.happened(), facts, why, facts.next(lighter, usual))
     }
 
@@ -196,7 +198,7 @@ impl Audited<'_> {
         if self.tickets.contested == 0 {
             let advice = Advice::for_contest(self.load, self.report);
             let why = format!("No seat was oversold, but that proves nothing: {}.", advice.why);
-            return (vec![why], ("To let buyers compete for the last seats", advice.apply(self.plan, line)));
+            return (vec![why], ("To let buyers compete for the last seats", self.follow(&advice, line)));
         }
         if !self.plan.strategy.never_oversells() {
             let why = format!(
@@ -204,7 +206,7 @@ impl Audited<'_> {
                  this sale.",
                 self.plan.strategy
             );
-            return (vec![why], (MORE_CHANCES, Advice::more_rivals(self.load).apply(self.plan, line)));
+            return (vec![why], (MORE_CHANCES, self.follow(&Advice::more_rivals(self.load), line)));
         }
         let mut why =
             vec!["Several buyers wanted a last seat at the same moment, and only one got it.".to_owned()];
@@ -239,7 +241,7 @@ impl Audited<'_> {
         if !self.plan.strategy.never_oversells() {
             // With seats for all, the lock could show nothing.
             if self.tickets.contested == 0 {
-                line = Advice::for_contest(self.load, self.report).apply(self.plan, line);
+                line = self.follow(&Advice::for_contest(self.load, self.report), line);
             }
             line = line.with("strategy", Strategy::Raft);
         }
@@ -248,6 +250,10 @@ impl Audited<'_> {
             line = line.with("charge-strategy", ChargeStrategy::Raft);
         }
         Some(("To see the lock prevent this", line))
+    }
+
+    fn follow(&self, advice: &Advice, line: CommandLine) -> CommandLine {
+        advice.apply(self.plan, self.thresholds, line)
     }
 
     fn charge_strategy(&self) -> ChargeStrategy {

@@ -76,7 +76,8 @@ fn served_in_words(facts: &Facts) -> Option<String> {
     match &facts.buyers {
         buyers if buyers.buyers() == 0 || buyers.not_served() > 0 => None,
         buyers if buyers.buyers() > 1 && buyers.refused.is_empty() => {
-            Some(format!("All {} buyers were served.", buyers.buyers()))
+            let when = if buyers.retried.is_empty() { "" } else { " in the end" };
+            Some(format!("All {} buyers were served{when}.", buyers.buyers()))
         }
         _ => Some(facts.buyers_in_words() + "."),
     }

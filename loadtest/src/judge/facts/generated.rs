@@ -11,7 +11,7 @@ use crate::judge::story::Story;
 use crate::measurements::surroundings::{Fault, Rule};
 use crate::report::{Comparison, ExperimentReport, Profiles, Surroundings};
 
-/// The last answers of unserved buyers, and the words that must explain each.
+/// The responses to failed requests, and the words that must explain each.
 const CAUSES: [(&str, &str); 5] = [
     ("503 overloaded", "too busy"),
     ("202", "still in progress"),
@@ -63,6 +63,16 @@ pub(crate) fn round(random: &mut StdRng, buyers: u64, seats: u64, labels: &[&str
         "lost_201": 0, "checks": { "I2": kept, "I4": kept }, "verdict": "pass", "reason": "a reason",
     });
     serde_json::from_value(round).expect("a round")
+}
+
+/// Lets some served buyers of a round retry first, after responses with these labels.
+pub(crate) fn add_retries(random: &mut StdRng, round: &mut RoundReport, labels: &[&str]) {
+    for label in labels {
+        let others = round.account.served() - round.account.served_after_retry();
+        if others > 0 {
+            round.account.retried.insert(label.to_string(), random.random_range(1..=others));
+        }
+    }
 }
 
 pub(crate) fn comparison(experiments: &[ExperimentReport]) -> Comparison {
@@ -120,10 +130,18 @@ pub(crate) fn check_ending(conclusion: &Conclusion, rounds: &[&RoundReport], see
 
     // Each cause is named if, and only if, it has happened.
     let has = |label| rounds.iter().any(|round| round.account.unserved.contains_key(label));
-    let because = text.split_once(", because ").map_or("", |(_, causes)| causes);
+    let has_retried = |label| rounds.iter().any(|round| round.account.retried.contains_key(label));
+    let causes_after = |words| {
+        let warning = story.warnings.iter().find_map(|warning| warning.split_once(words));
+        warning.map_or("", |(_, causes)| causes)
+    };
     for (label, words) in CAUSES {
-        assert_eq!(because.contains(words), has(label), "{label}: {text}");
+        assert_eq!(causes_after(" not served, because ").contains(words), has(label), "{label}: {text}");
+        assert_eq!(causes_after(" retry, because ").contains(words), has_retried(label), "{label}: {text}");
     }
+    let retried = rounds.iter().flat_map(|round| round.account.retried.values()).sum::<u64>();
+    assert_eq!(count_before(&text, " had to retry"), retried, "{text}");
+    assert!(retried == 0 || count_before(&text, " served buyer") == buyers - unserved, "{text}");
     assert_eq!(text.contains("gateway.after-charge=drop-reply for 30 %"), !seen.faults.is_empty(), "{text}");
     assert_eq!(text.contains("billing-2"), !seen.unreachable.is_empty(), "{text}");
     let has_fault = seen.faults.iter().any(|fault| fault.rule.scope.is_none());
@@ -137,6 +155,16 @@ pub(crate) fn check_ending(conclusion: &Conclusion, rounds: &[&RoundReport], see
     if let Some(start) = command.rfind(" sale ").or(command.rfind(" compare ")) {
         assert!(!has_fault && !has_outage, "{command}");
         assert_eq!(story.next().is_some_and(|it| it.purpose.contains("fewer buyers")), was_too_slow);
-        testkit::parse_flags::<Args>(command[start..].split(' '));
+        testkit::parse_flags::<Args>(shell_words(&command[start..]));
     }
+}
+
+/// Splits a command at its spaces, except within single quotes.
+fn shell_words(command: &str) -> impl Iterator<Item = &str> {
+    let mut is_quoted = false;
+    let words = command.split(move |sign| {
+        is_quoted ^= sign == '\'';
+        sign == ' ' && !is_quoted
+    });
+    words.map(|word| word.trim_matches('\''))
 }

@@ -5,6 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::PercentileMethod;
+
 const INTERVALS_MAX: f64 = 120.0;
 /// A run has one interval for each second, unless it is shorter than this.
 const SHORT_RUN_S: f64 = 5.0;
@@ -43,7 +45,12 @@ pub(crate) struct Sample {
 
 impl Course {
     /// `users` has the seconds at which their number has changed, and the new number.
-    pub(crate) fn of(seconds: f64, requests: impl Iterator<Item = Sample>, users: &[(f64, usize)]) -> Self {
+    pub(crate) fn of(
+        seconds: f64,
+        requests: impl Iterator<Item = Sample>,
+        users: &[(f64, usize)],
+        method: PercentileMethod,
+    ) -> Self {
         let count = if seconds < SHORT_RUN_S { INTERVALS_OF_SHORT_RUN } else { seconds.round() };
         let count = count.min(INTERVALS_MAX);
         let mut course =
@@ -58,8 +65,8 @@ impl Course {
             times[at].push(request.ms);
         }
         for (interval, mut times) in course.intervals.iter_mut().zip(times) {
-            interval.p50_ms = goose_k6::percentile(&mut times, 50.0);
-            interval.p95_ms = goose_k6::percentile(&mut times, 95.0);
+            interval.p50_ms = method.of(&mut times, 50.0);
+            interval.p95_ms = method.of(&mut times, 95.0);
         }
         for (at, &(from_s, count)) in users.iter().enumerate() {
             let until_s = users.get(at + 1).map_or(seconds, |next| next.0).max(from_s);
@@ -93,7 +100,7 @@ impl Course {
         for (at_s, ms) in answers {
             times[self.position(at_s)].push(ms);
         }
-        times.iter_mut().map(|times| goose_k6::percentile(times, 50.0)).collect()
+        times.iter_mut().map(|times| PercentileMethod::NearestRank.of(times, 50.0)).collect()
     }
 
     /// Returns the interval that has this moment. The end of the run belongs to the last one.
@@ -110,7 +117,7 @@ mod tests {
     fn each_request_is_in_one_interval_however_long_the_run_is() {
         for (seconds, intervals) in [(0.0, 10), (0.003, 10), (35.4, 35), (354.0, 120), (2_592_000.0, 120)] {
             let sample = |n| Sample { at_s: seconds * f64::from(n) / 1000.0, ms: 1.0, is_error: n % 10 == 0 };
-            let course = Course::of(seconds, (0..=1000).map(sample), &[]);
+            let course = Course::of(seconds, (0..=1000).map(sample), &[], PercentileMethod::NearestRank);
             let sum = |of: fn(&Interval) -> u64| course.intervals.iter().map(of).sum::<u64>();
             assert_eq!(
                 (course.intervals.len(), sum(|it| it.requests), sum(|it| it.errors)),
@@ -121,7 +128,8 @@ mod tests {
 
     #[test]
     fn an_interval_has_the_mean_number_of_its_users() {
-        let course = Course::of(6.0, std::iter::empty(), &[(0.5, 2), (2.25, 9), (2.5, 1), (4.5, 0)]);
+        let users = [(0.5, 2), (2.25, 9), (2.5, 1), (4.5, 0)];
+        let course = Course::of(6.0, std::iter::empty(), &users, PercentileMethod::NearestRank);
         assert_eq!(
             course.intervals.iter().map(|it| it.users).collect::<Vec<_>>(),
             [1.0, 2.0, 3.25, 1.0, 0.5, 0.0]

@@ -1,21 +1,24 @@
 //! [`Figures`]: what a run of `sale` or `run` has measured.
 //!
 //! The terminal and each report show this one value, and the JSON report has it as the field `figures`. A
-//! sale takes its counts and times from goose, which also judges its thresholds. A k6 script takes them from
-//! the requests of its summary.
+//! sale takes the counts and times of all requests from goose, and those of its tickets from its own records.
+//! A k6 script takes them from the requests of its summary.
 
 mod baseline;
 mod course;
+mod percentile;
 mod text;
 
 use std::collections::BTreeMap;
 
+use buyers::stats::mean;
 use goose::metrics::{GooseMetrics, GooseRequestMetricAggregate};
 use goose_k6::Recording;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub(crate) use self::course::{Course, Interval, Sample};
+pub(crate) use self::percentile::PercentileMethod;
 pub(crate) use self::text::{Column, LABEL_WIDTH, TIME_TO_SOLD_OUT, TIME_TO_TICKET, count, rate, time};
 
 /// The figures of a run.
@@ -33,6 +36,9 @@ pub(crate) struct Figures {
     pub(crate) seconds: f64,
     /// Only a sale has these.
     pub(crate) tickets: Option<Tickets>,
+    /// The latency of each response with a new ticket, for the thresholds of a sale.
+    #[serde(skip)]
+    pub(crate) ticket_latencies_ms: Vec<f64>,
     /// Requests that `--co-mitigation` has added to the counts of goose, because a stalled shop has prevented
     /// them.
     pub(crate) prevented: u64,
@@ -123,6 +129,7 @@ impl Figures {
 
     /// Returns the figures of a k6 script.
     pub(crate) fn of_script(recording: &Recording) -> Self {
+        let method = PercentileMethod::Interpolated;
         let groups: Vec<_> = recording.groups().collect();
         let mut times = vec![Vec::new(); groups.len()];
         for request in &recording.requests {
@@ -141,10 +148,10 @@ impl Figures {
             });
             times_of_kind.extend(times);
         }
-        let kinds = kinds.into_iter().map(|((method, name), (kind, times))| Requests {
-            method: method.clone(),
+        let kinds = kinds.into_iter().map(|((http_method, name), (kind, times))| Requests {
+            method: http_method.clone(),
             name: name.clone(),
-            ms: Times::of(times),
+            ms: Times::of(times, method),
             ..kind
         });
         let samples = recording.requests.iter().map(|request| Sample {
@@ -153,8 +160,8 @@ impl Figures {
             is_error: groups[request.group as usize].error.is_some(),
         });
         let seconds = recording.took.as_secs_f64();
-        let all = Times::of(recording.requests.iter().map(|request| request.ms).collect());
-        let course = Course::of(seconds, samples, &recording.vus);
+        let all = Times::of(recording.requests.iter().map(|request| request.ms).collect(), method);
+        let course = Course::of(seconds, samples, &recording.vus, method);
         Self { course, hosts: recording.hosts(), ..Self::of_kinds(kinds.collect(), all, seconds) }
     }
 
@@ -271,12 +278,9 @@ impl Status {
 }
 
 impl Times {
-    pub(crate) fn of(mut times: Vec<f64>) -> Option<Self> {
-        if times.is_empty() {
-            return None;
-        }
-        let avg = times.iter().sum::<f64>() / times.len() as f64;
-        Some(Self::new(avg, |percent| goose_k6::percentile(&mut times, percent).unwrap_or_default()))
+    pub(crate) fn of(mut times: Vec<f64>, method: PercentileMethod) -> Option<Self> {
+        let avg = mean(&times)?;
+        Some(Self::new(avg, |percent| method.of(&mut times, percent).unwrap_or_default()))
     }
 
     fn new(avg: f64, mut percentile: impl FnMut(f64) -> f64) -> Self {

@@ -1,7 +1,8 @@
 //! The bar charts of the last tickets, with one bar per strategy.
 
 use buyers::stats::ServedWithin;
-use buyers::{StrategyReport, StrategyVerdict};
+use buyers::{LockPrice, StrategyReport, StrategyVerdict};
+use ticketing_types::checkout::EVENT_PERMITS;
 use ticketing_types::{Strategy, plural};
 
 use super::axis::Axis;
@@ -39,10 +40,11 @@ impl Chart {
         let bars: Vec<_> = strategies.iter().filter_map(sold).collect();
         Self {
             title: "The last tickets: how many were sold",
-            note:
+            note: format!(
                 "The worst round of each strategy. raft-unfenced is the lock alone, and raft the lock with \
-                 its check."
-                    .to_owned(),
+                 its check. Each checkout instance admits at most {EVENT_PERMITS} purchases of an event at \
+                 once. Only these can race, so more buyers do not always oversell more."
+            ),
             legend: &["tickets with a seat", "oversold: tickets without a seat"],
             axis: axis("tickets sold", &bars),
             bars,
@@ -50,21 +52,16 @@ impl Chart {
     }
 
     pub(crate) fn lock_price(strategies: &[&StrategyReport]) -> Self {
-        let price = |strategy: &&StrategyReport| {
-            if !strategy.name.takes_lock() {
-                return Some(bar(strategy, Vec::new(), "takes no lock".to_owned()));
-            }
-            let price = strategy.medians.lock_price?;
-            let words = format!("{:.1} + {:.1} + {:.1} ms", price.waiting, price.holding, price.releasing);
-            Some(bar(strategy, vec![price.waiting, price.holding, price.releasing], words))
-        };
-        let has_lock = strategies.iter().any(|strategy| strategy.medians.lock_price.is_some());
-        let bars = if has_lock { strategies.iter().filter_map(price).collect() } else { Vec::new() };
+        let has_lock = strategies.iter().any(|strategy| strategy.name.takes_lock());
+        let bars = if has_lock { strategies.iter().copied().map(price).collect() } else { Vec::new() };
         Self {
             title: "The price of inventory's lock",
-            note: "A request waits while others hold the lock, so the longer the queue, the longer the wait."
+            note: "A purchase first waits in checkout's admission queue, with or without a lock. That wait \
+                   grows with the tickets that are sold before it, including oversold ones. It is measured \
+                   for purchases that got a ticket, and excludes the time before a retry. Only admitted \
+                   purchases then wait for the lock."
                 .to_owned(),
-            legend: &["waiting", "holding", "releasing"],
+            legend: &["in the admission queue", "waiting for the lock", "holding it", "releasing it"],
             axis: axis("milliseconds per request, on average", &bars),
             bars,
         }
@@ -77,7 +74,8 @@ impl Chart {
             strategy.name.never_oversells() && strategy.rounds.iter().all(|round| round.oversold == 0)
         });
         let mut note =
-            "All buyers send at the same moment, so this includes their time in queues.".to_owned();
+            "All buyers send at the same moment, so this includes their time in queues, and their retries."
+                .to_owned();
         if !others.is_empty() {
             let names: Vec<_> = others.iter().map(|strategy| strategy.name.name()).collect();
             note += &format!(
@@ -124,6 +122,22 @@ fn bar(strategy: &StrategyReport, parts: Vec<f64>, words: String) -> Bar {
     Bar { name: strategy.name.name(), parts, words, is_endless: false }
 }
 
+/// Returns the time in the admission queue, followed by the phases of the lock.
+fn price(strategy: &StrategyReport) -> Bar {
+    let queued_ms = strategy.medians.admission_wait_ms;
+    let queued = queued_ms.map_or("unknown".to_owned(), |ms| format!("{ms:.1}"));
+    let mut parts = vec![queued_ms.unwrap_or(0.0)];
+    let words = match strategy.medians.lock_price {
+        Some(LockPrice { waiting, holding, releasing }) => {
+            parts.extend([waiting, holding, releasing]);
+            format!("{queued} + {waiting:.1} + {holding:.1} + {releasing:.1} ms")
+        }
+        None if strategy.name.takes_lock() => format!("{queued} ms; the lock's part is unknown"),
+        None => format!("{queued} ms; takes no lock"),
+    };
+    bar(strategy, parts, words)
+}
+
 /// Returns the times of all buyers. Those of the served buyers alone would make a shop look fast that turns
 /// most away.
 fn latency(strategy: &StrategyReport) -> Bar {
@@ -139,4 +153,27 @@ fn latency(strategy: &StrategyReport) -> Bar {
     let ends: Vec<f64> = [0.0].into_iter().chain(times.into_iter().flatten()).collect();
     let parts = ends.windows(2).map(|pair| pair[1] - pair[0]).collect();
     Bar { is_endless: p99.is_none(), ..bar(strategy, parts, words) }
+}
+
+#[cfg(test)]
+mod tests {
+    use buyers::Medians;
+
+    use super::*;
+
+    #[test]
+    fn the_price_of_a_lock_begins_with_the_admission_queue() {
+        let lock_price = Some(LockPrice { waiting: 2400.0, holding: 22.0, releasing: 1.5 });
+        for (name, admission_wait_ms, lock_price, total_ms, words) in [
+            (Strategy::Raft, Some(9000.0), lock_price, 11_423.5, "9000.0 + 2400.0 + 22.0 + 1.5 ms"),
+            (Strategy::Raft, None, lock_price, 2423.5, "unknown + 2400.0 + 22.0 + 1.5 ms"),
+            (Strategy::Raft, Some(300.0), None, 300.0, "300.0 ms; the lock's part is unknown"),
+            (Strategy::None, Some(300.0), None, 300.0, "300.0 ms; takes no lock"),
+        ] {
+            let medians = Medians { admission_wait_ms, lock_price, ..Medians::default() };
+            let bar = price(&StrategyReport { medians, ..StrategyReport::skipped(name, "") });
+            assert_eq!(bar.words, words);
+            assert_eq!(bar.parts.iter().sum::<f64>(), total_ms, "{words}");
+        }
+    }
 }

@@ -87,16 +87,16 @@ fn speeds(strategies: &[StrategyReport]) -> String {
         "buyers\nserved/s",
         "writes\nrefused",
         "grants\nper sale",
-        "wait,\nms",
+        "admission\nwait, ms",
+        "lock\nwait, ms",
         "hold,\nms",
         "release,\nms",
     ];
     let mut table = table_of_numbers(heads, 1);
     for report in strategies.iter().filter(|report| report.verdict != StrategyVerdict::Skipped) {
-        let price = |of: fn(&LockPrice) -> f64| match report.medians.lock_price.as_ref().map(of) {
-            Some(ms) if ms >= 100.0 => format!("{ms:.0}"),
-            Some(ms) => format!("{ms:.1}"),
-            None => "–".to_owned(),
+        let price = |of: fn(&LockPrice) -> f64| match &report.medians.lock_price {
+            None if report.name.takes_lock() => "?".to_owned(),
+            price => milliseconds(price.as_ref().map(of)),
         };
         let grants = report.rounds.iter().filter_map(|round| round.grants_per_sale.get("inventory"));
         let grants: Vec<f64> = grants.copied().collect();
@@ -106,12 +106,21 @@ fn speeds(strategies: &[StrategyReport]) -> String {
             &format!("{:.0}", report.medians.purchases_per_s),
             &refused(report, "inventory"),
             &grants,
+            &milliseconds(report.medians.admission_wait_ms),
             &price(|price| price.waiting),
             &price(|price| price.holding),
             &price(|price| price.releasing),
         ]);
     }
     table.trim_fmt() + "\n"
+}
+
+fn milliseconds(time: Option<f64>) -> String {
+    match time {
+        Some(ms) if ms >= 100.0 => format!("{ms:.0}"),
+        Some(ms) => format!("{ms:.1}"),
+        None => "–".to_owned(),
+    }
 }
 
 /// Compares the buyers per second of `raft` with those of the other strategies that keep their promises.
@@ -139,6 +148,7 @@ mod tests {
             "oversold in 10 of 10 rounds (median 900), and some more words that do not fit one line of text";
         let medians = buyers::Medians {
             purchases_per_s,
+            admission_wait_ms: Some(5678.0),
             lock_price: Some(buyers::LockPrice { waiting: 1234.4, holding: 12.34, releasing: 0.81 }),
             ..buyers::Medians::default()
         };
@@ -155,7 +165,7 @@ mod tests {
         let table = table(&strategies);
         assert!(table.lines().all(|line| line.chars().count() <= WIDTH), "{table}");
         assert!(table.contains("\nuntested  raft-unfenced     0 "), "{table}");
-        assert!(table.contains(" 1234   12.3       0.8\n"), "{table}");
+        assert!(table.contains(" 5678      1234   12.3       0.8\n"), "{table}");
         assert!(table.contains("\nskipped   raft\n"), "{table}");
         assert!(table.contains("\nraft: this shop has no Redis"), "{table}");
     }

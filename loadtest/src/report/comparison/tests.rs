@@ -18,6 +18,8 @@ use crate::report::{ExperimentReport, SideReport, scoreboard};
 struct Mishaps {
     /// The answers of unserved buyers.
     labels: Vec<&'static str>,
+    /// The answers after which served buyers have retried.
+    retried: Vec<&'static str>,
     /// The chance of each odd verdict for each side.
     chance: f64,
 }
@@ -31,6 +33,9 @@ fn rounds(
 ) -> Vec<RoundReport> {
     let labels = if random.random_bool(0.25) { odd.labels.as_slice() } else { &[] };
     let mut round = generated::round(random, plan.buyers.into(), plan.capacity.into(), labels);
+    if random.random_bool(0.25) {
+        generated::add_retries(random, &mut round, &odd.retried);
+    }
     let check = |verdict| Invariant { verdict, detail: "3 purchases pending".to_owned() };
     round.checks.insert(judge::ELECTION.to_owned(), check(Verdict::Pass));
     let [is_skipped, is_unknown, has_retries, is_broken] = [(); 4].map(|()| random.random_bool(odd.chance));
@@ -53,7 +58,11 @@ fn rounds(
 }
 
 fn comparison(random: &mut StdRng, args: &CompareArgs) -> Comparison {
-    let odd = Mishaps { labels: generated::labels(random), chance: [0.0, 0.04][random.random_range(0..2)] };
+    let odd = Mishaps {
+        labels: generated::labels(random),
+        retried: generated::labels(random),
+        chance: [0.0, 0.04][random.random_range(0..2)],
+    };
     let mut experiments = Vec::new();
     for &name in &args.experiments {
         let sides = round_plans::sides(name, args).into_iter().map(|(setting, plan)| {

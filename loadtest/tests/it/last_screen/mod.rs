@@ -2,6 +2,7 @@
 
 mod baseline;
 mod disturbed;
+mod overload;
 mod suggestions;
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

@@ -37,12 +37,7 @@ async fn each_sale_that_is_suggested_shows_what_it_promises() {
             "5 too many",
         ),
         ("--capacity 3 --strategy process", None, "To give the race more chances", "40 tickets for 40 seats"),
-        (
-            "--capacity 3 --throttle-requests 4",
-            Some("overloaded"),
-            "To repeat the sale with fewer",
-            "Result: PASS",
-        ),
+        ("--capacity 3 --throttle-requests 4", Some("overloaded"), "To try a smaller sale", "Result: PASS"),
     ];
     for_each_at_once(cases, async |(flags, refusal, purpose, shown)| {
         let (front, out) = (Front::start(refusal).await, tempfile::tempdir().unwrap());

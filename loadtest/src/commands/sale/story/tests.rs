@@ -57,8 +57,12 @@ fn sale(random: &mut StdRng, strategy: Strategy) -> (RoundReport, Tickets) {
 
 #[test]
 fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
-    let words = "sale --users 50 --report-file r.html --request-log r.csv --request-format csv";
+    let words = "sale --users 50 --threshold ticket_p95<9 --report-file r.html \
+                 --request-log r.csv --request-format csv";
     let line = testkit::parse_flags::<SaleArgs>(words.split(' ')).typed.line_of("sale");
+    // The second one comes from a script.
+    let thresholds =
+        &["ticket_p95<9", "oversold==0"].map(|rule| Threshold::try_from(rule.to_owned()).unwrap());
     let mut purposes = std::collections::BTreeSet::new();
     for seed in 0..1000 {
         let random = &mut StdRng::seed_from_u64(seed);
@@ -69,7 +73,7 @@ fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
         let load = Load { users_max: 50, double_clicks: 0, is_throttled: false };
         let audit = super::super::judge_audit(report.clone(), tickets, &Advice::for_contest(load, report));
         let verdict = State::from(audit.verdict);
-        let audited = Audited { plan, load, report, tickets, verdict, is_cut_short: false };
+        let audited = Audited { plan, load, thresholds, report, tickets, verdict, is_cut_short: false };
         let facts = audited.facts(generated::surroundings(random), true);
         let story = audited.story(&facts, line.clone().with("strategy", strategy));
         let checks = vec![Check::audit(String::new(), verdict, String::new())];
@@ -104,6 +108,14 @@ fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
         }
         if let Some(Next { purpose, command }) = story.next() {
             assert!(!command.contains(" --re"), "it would replace a file: {command}");
+            if command.contains(" sale ") {
+                let is_same_load = command.contains(" --users 50 ");
+                let kept = match is_same_load {
+                    true => "--threshold 'ticket_p95<9'",
+                    false => "--threshold 'ticket_p95 < 9' --threshold 'oversold == 0'",
+                };
+                assert!(command.contains(kept), "{command}");
+            }
             assert!(strategy != Strategy::Atomic || !purpose.contains("lock"), "{purpose}");
             if purpose.contains("the lock prevent") {
                 assert!(command.contains(" --strategy raft"), "{command}");

@@ -246,6 +246,19 @@ fn a_threshold_is_not_missed_by_a_count_that_is_unknown() {
 }
 
 #[test]
+fn a_latency_threshold_says_that_it_includes_requests_without_an_answer() {
+    let result =
+        json!({ "rule": "max<9", "observed": "6ms", "value": 6.0, "passed": true, "aborted": false });
+    let mut figures = crate::measurements::figures::Figures::default();
+    let timeouts = json!({ "0": { "count": 35, "avg_ms": 6.0, "min_ms": 6.0, "max_ms": 6.0 } });
+    figures.total.statuses = serde_json::from_value(timeouts).unwrap();
+    let threshold = crate::judge::threshold::Threshold::try_from("max<9".to_owned()).unwrap();
+    let report = round(Experiment::LastTickets, Clean, 0, None);
+    let check = threshold.check(&[serde_json::from_value(result).unwrap()], &report, &figures);
+    assert_eq!(check.observed, "6ms for all requests, including 35 without an answer");
+}
+
+#[test]
 fn an_error_rate_is_unknown_if_goose_has_counted_requests_that_were_not_sent() {
     let report = round(Experiment::LastTickets, Clean, 0, None);
     for (rule, prevented, verdict) in

@@ -1,0 +1,155 @@
+//! [`TicketTime`]: a threshold on the time to a ticket, such as `ticket_p95 < 500`.
+//!
+//! goose's latency thresholds cover all responses. Under overload most of those are fast rejections, so
+//! `p50 < 500` can hold while every ticket takes half a minute.
+
+use buyers::stats::mean;
+use goose_k6::condition::Operator;
+use ticketing_types::plural;
+
+use crate::cli::parse;
+use crate::judge::conclusion::{Check, State};
+use crate::measurements::figures::{PercentileMethod, time};
+
+#[derive(Debug)]
+pub(crate) struct TicketTime {
+    pub(super) shown: String,
+    statistic: Statistic,
+    operator: Operator,
+    limit_ms: f64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Statistic {
+    Mean,
+    Percentile(f64),
+}
+
+const MAX: Statistic = Statistic::Percentile(100.0);
+
+impl TicketTime {
+    /// `name` is the part after `ticket_`.
+    pub(super) fn parse(name: &str, operator: Operator, limit: &str) -> Option<Self> {
+        let statistic = match name {
+            "avg" => Statistic::Mean,
+            "max" => MAX,
+            _ => {
+                let percent: f64 = name.strip_prefix('p')?.parse().ok()?;
+                (percent > 0.0 && percent <= 100.0).then_some(Statistic::Percentile(percent))?
+            }
+        };
+        // A measured time never equals a limit.
+        if !operator.symbol.starts_with(['<', '>']) {
+            return None;
+        }
+        let limit = limit.replace(' ', "");
+        let limit_ms = parse::milliseconds(&limit).ok()?;
+        let shown = format!("ticket_{name} {} {limit}", operator.symbol);
+        Some(Self { shown, statistic, operator, limit_ms })
+    }
+
+    /// `unseen` counts the tickets that the shop sold after their buyers had stopped waiting.
+    pub(super) fn check(&self, latencies_ms: &[f64], unseen: usize) -> Check {
+        let unknown = |why, value| Check::threshold(self.shown.clone(), State::Unknown, why, value);
+        let mut latencies_ms = latencies_ms.to_vec();
+        let Some(ms) = self.statistic.of(&mut latencies_ms) else {
+            return unknown("no buyer received a ticket".to_owned(), None);
+        };
+        let holds = self.operator.holds(ms, self.limit_ms);
+        let observed = format!("{} ms for {}", time(ms), plural(latencies_ms.len(), "ticket"));
+
+        // The unseen tickets are the slowest ones. Without them, a short `--timeout` would pass any limit.
+        latencies_ms.extend(std::iter::repeat_n(f64::INFINITY, unseen));
+        let worst_ms = self.statistic.of(&mut latencies_ms).unwrap_or(ms);
+        if self.operator.holds(worst_ms, self.limit_ms) != holds {
+            return unknown(
+                format!("it was {observed}, but {unseen} more never reached their buyer"),
+                Some(ms),
+            );
+        }
+        let verdict = if holds { State::Pass } else { State::Fail };
+        Check::threshold(self.shown.clone(), verdict, observed, Some(ms))
+    }
+
+    /// Whether this limits the longest time, which can only grow.
+    pub(super) fn limits_max(&self) -> bool {
+        self.statistic == MAX && self.operator.symbol.starts_with('<')
+    }
+}
+
+impl Statistic {
+    fn of(self, times: &mut [f64]) -> Option<f64> {
+        match self {
+            Self::Mean => mean(times),
+            Self::Percentile(percent) => PercentileMethod::NearestRank.of(times, percent),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::StdRng;
+    use rand::{RngExt as _, SeedableRng as _};
+
+    use super::super::Threshold;
+    use super::*;
+
+    fn parsed(rule: &str) -> TicketTime {
+        match Threshold::parse(rule) {
+            Some(Threshold::TicketTime(threshold)) => threshold,
+            other => panic!("{rule}: {other:?}"),
+        }
+    }
+
+    #[test]
+    fn a_ticket_threshold_is_read_as_people_type_it() {
+        for (typed, shown, value) in [
+            ("ticket_p50<500", "ticket_p50 < 500", 1237.0),
+            ("Ticket median <= 1.5 s", "ticket_p50 <= 1.5s", 1237.0),
+            ("ticket-p(99.9)>1m", "ticket_p99.9 > 1m", 2000.0),
+            ("ticket_mean < 2s", "ticket_avg < 2s", 1500.0),
+            ("ticket_max < 2s", "ticket_max < 2s", 2000.0),
+        ] {
+            let check = parsed(typed).check(&[2000.0, 890.0, 1873.0, 1237.0], 0);
+            assert_eq!(check.rule, shown);
+            assert_eq!(check.value, Some(value), "{typed}");
+            assert_eq!(parsed(shown).shown, shown, "a suggested command repeats it");
+        }
+        for wrong in ["ticket_p0<5", "ticket_p101<5", "ticket_p95<fast", "ticket_p95==5", "ticket_rps<5"] {
+            assert!(Threshold::parse(wrong).is_none(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_percentile_passes_only_if_that_share_of_all_sold_tickets_was_fast_enough() {
+        let mut verdicts = Vec::new();
+        for seed in 0..500 {
+            let mut random = StdRng::seed_from_u64(seed);
+            let percent = random.random_range(1..=100);
+            let [fast, slow, unseen] = [9, 4, 3].map(|count_max| random.random_range(0..count_max));
+            let latencies_ms = [vec![499.0; fast], vec![500.0; slow]].concat();
+            let expected = match fast + slow {
+                0 => State::Unknown,
+                seen if fast * 100 >= percent * (seen + unseen) => State::Pass,
+                seen if fast * 100 >= percent * seen => State::Unknown,
+                _ => State::Fail,
+            };
+            let check = parsed(&format!("ticket_p{percent} < 500")).check(&latencies_ms, unseen);
+            assert_eq!(check.verdict, expected, "seed {seed}: {check:?}");
+            verdicts.push(expected);
+        }
+        assert!([State::Pass, State::Fail, State::Unknown].iter().all(|state| verdicts.contains(state)));
+    }
+
+    #[test]
+    fn after_ctrl_c_only_a_missed_maximum_keeps_its_verdict() {
+        for (rule, verdict) in [
+            ("ticket_max < 5", State::Fail),
+            ("ticket_max < 50", State::Incomplete),
+            ("ticket_p95 < 5", State::Incomplete),
+        ] {
+            let check = parsed(rule).check(&[9.0], 0);
+            assert_eq!(Threshold::TicketTime(parsed(rule)).when_cut_short(check).verdict, verdict, "{rule}");
+        }
+    }
+}
