@@ -103,8 +103,8 @@ impl Account {
     }
 }
 
-/// Returns the first failure after which a buyer sent another request. "In progress" is no failure, but the
-/// correct response to a double click.
+/// Returns the first failure after which a buyer sent another request. "In progress" is not a failure: it
+/// is the correct response to a double click.
 fn first_retried<'a>(requests: &[Request<'a>]) -> Option<&'a Answer> {
     let last_sent_ms = requests.last()?.sent_ms;
     let mut failed = requests.iter().filter(|request| Outcome::of(request.answer) == Outcome::NotServed);

@@ -57,9 +57,8 @@ impl Chart {
         Self {
             title: "The price of inventory's lock",
             note: "A purchase first waits in checkout's admission queue, with or without a lock. That wait \
-                   grows with the tickets that are sold before it, including oversold ones. It is measured \
-                   for purchases that got a ticket, and excludes the time before a retry. Only admitted \
-                   purchases then wait for the lock."
+                   is measured for purchases that got a ticket, and excludes the time before a retry. Extra \
+                   tickets lengthen it, so an unprotected strategy has no bar."
                 .to_owned(),
             legend: &["in the admission queue", "waiting for the lock", "holding it", "releasing it"],
             axis: axis("milliseconds per request, on average", &bars),
@@ -133,7 +132,12 @@ fn price(strategy: &StrategyReport) -> Bar {
             format!("{queued} + {waiting:.1} + {holding:.1} + {releasing:.1} ms")
         }
         None if strategy.name.takes_lock() => format!("{queued} ms; the lock's part is unknown"),
-        None => format!("{queued} ms; takes no lock"),
+        None if strategy.name.never_oversells() => format!("{queued} ms; takes no lock"),
+        // It also queues for its extra tickets. Beside such a bar, a lock would look free.
+        None => {
+            parts.clear();
+            format!("takes no lock; queues {queued} ms")
+        }
     };
     bar(strategy, parts, words)
 }
@@ -168,7 +172,8 @@ mod tests {
             (Strategy::Raft, Some(9000.0), lock_price, 11_423.5, "9000.0 + 2400.0 + 22.0 + 1.5 ms"),
             (Strategy::Raft, None, lock_price, 2423.5, "unknown + 2400.0 + 22.0 + 1.5 ms"),
             (Strategy::Raft, Some(300.0), None, 300.0, "300.0 ms; the lock's part is unknown"),
-            (Strategy::None, Some(300.0), None, 300.0, "300.0 ms; takes no lock"),
+            (Strategy::Atomic, Some(300.0), None, 300.0, "300.0 ms; takes no lock"),
+            (Strategy::None, Some(300.0), None, 0.0, "takes no lock; queues 300.0 ms"),
         ] {
             let medians = Medians { admission_wait_ms, lock_price, ..Medians::default() };
             let bar = price(&StrategyReport { medians, ..StrategyReport::skipped(name, "") });
