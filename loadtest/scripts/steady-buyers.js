@@ -76,12 +76,12 @@ export function teardown(event) {
 export function handleSummary({ metrics }) {
   const count = (/** @type {Counter} */ counter) => metrics[counter.name]?.values.count ?? 0;
   const verdict = count(auditsPassed) ? 'pass' : 'fail';
-  const medianMs = metrics['http_req_duration{name:purchase}']?.values.med ?? 0;
+  const medianMs = metrics['http_req_duration{name:purchase}']?.values.med;
   return {
     stdout: `purchases completed  ${count(completed)}
 purchases repeated   ${count(repeated)}
 purchases given up   ${count(givenUp)}
-median response      ${Math.round(medianMs)} ms
+median response      ${medianMs ? `${Math.round(medianMs)} ms` : 'unknown'}
 longest purchase     ${Math.round(metrics.waited?.values.max ?? 0)} ms
 audit                ${metrics.audited ? `${verdict}, ${count(audited)} tickets` : 'unknown'}
 `,
@@ -100,7 +100,8 @@ function buy(event) {
   const deadline = began + REPEAT_SECONDS * 1000;
   while (res.status !== 201 && Date.now() < deadline) {
     const retryAfterS = Number(res.headers['Retry-After']) || 1;
-    sleep(Math.min(retryAfterS, (deadline - Date.now()) / 1000));
+    const budgetLeftS = Math.max(0, deadline - Date.now()) / 1000;
+    sleep(Math.min(retryAfterS, budgetLeftS));
     res = http.request(...request);
   }
   (res.status === 201 ? completed : givenUp).add(1);

@@ -380,7 +380,8 @@ async fn requests_for_a_sold_out_event_wait_at_the_front_door() {
     // After a stall, the front door may have forgotten the event, or may forward without a permit.
     testkit::repeat_until("buyers that wait for a permit", async || {
         let checkout = Stub::with(Router::new().route("/v1/purchases", post(respond)));
-        let door = Door::open(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
+        let config = Config { checkout_urls: vec![checkout.url()], answer_within: DEADLINE, ..config() };
+        let door = Door::open(config).await;
         let buying = |key: &str, event: &str| {
             let items = json!([{ "event_id": event, "quantity": 1 }]);
             let order = json!({ "buyer": "ana", "card": "card_ok", "items": items });
