@@ -1,8 +1,12 @@
 //! The first part of the worksheet: `sql-shop.py`, a shop that the learner repairs with a conditional update.
 //!
-//! The file starts its shop on a free port with a new database, and then runs the `loadtest race` that its
+//! The file starts its shop as two processes with a new database, and then runs the `loadtest race` that its
 //! arguments name. So one command is the whole test, and it also works inside one container. The learner
-//! cannot forget to restart the shop or to reset its seats.
+//! cannot forget to restart the shop or to reset its seats, and a mutex fails as it does in lab 2.
+//!
+//! The file prints one verdict in place of the load test's report. It derives the cause from counts and
+//! exceptions, and never analyses the learner's code. Its messages have lines for both languages, like its
+//! comments, and [`starter`] keeps those of one.
 
 use exercises::{HINTS, Lang, plan, tr, translate};
 

@@ -81,8 +81,8 @@ fn task(step: &Step<'_>, command: &str, sheet: &str) -> String {
          oversell\".\n\n\
          Then fill in {sheet}. Its questions lead you to the same race in a service that you know.",
         "Repara su función `buy` sin un bloqueo. Escribe un update condicional: una sola sentencia que toma \
-         un asiento solo si hay uno libre. Casi siempre basta. Terminas cuando la prueba dice «No oversell» \
-         (sin sobreventa).\n\n\
+         un asiento solo si hay uno libre. Casi siempre basta. Terminas cuando la prueba dice «Sin \
+         sobreventa» (No oversell).\n\n\
          Después completa {sheet}. Sus preguntas te llevan a la misma carrera en un servicio que conozcas."
     );
     // The command stays in one line, so that the learner can copy it.

@@ -2,12 +2,28 @@
 
 use std::path::Path;
 
+use futures::future::join_all;
+
 use super::learner::{Learner, folder};
 use super::workshop::{STEPS, read, save};
 
 const FILE: &str = "sql-shop.py";
 const UPDATE: &str = r#"    db.execute("update stock set seats = ? where id = 1", (seats - 1,))"#;
 const EARLY_REFUSAL: &str = "    if seats < 1:\n        return None\n";
+const READ: &str = r#"    seats = db.execute("select"#;
+const INSERT: &str = r#"db.execute("insert into ticket (buyer) values (?)", (buyer,)).lastrowid"#;
+
+/// The first words of a verdict, and its exit status.
+type Verdict = (&'static str, i32);
+const NO_OVERSELL: Verdict = ("No oversell:", 0);
+const OVERSOLD: Verdict = ("Oversold:", 1);
+const NOT_REPAIRED: Verdict = ("Not repaired:", 1);
+const UNKNOWN: Verdict = ("Unknown:", 2);
+const SIN_SOBREVENTA: Verdict = ("Sin sobreventa:", 0);
+const SOBREVENTA: Verdict = ("Sobreventa:", 1);
+const SIN_REPARAR: Verdict = ("Sin reparar:", 1);
+const VERDICTS: [Verdict; 7] =
+    [NO_OVERSELL, OVERSOLD, NOT_REPAIRED, UNKNOWN, SIN_SOBREVENTA, SOBREVENTA, SIN_REPARAR];
 
 /// Goes to the last step. Returns the learner, and the command that she sees.
 async fn at_the_last_step(folder: &Path, variables: &[(&str, &str)]) -> (Learner, String) {
@@ -24,30 +40,62 @@ fn edit(code: &str, old: &str, new: &str) -> String {
     code.replace(old, new)
 }
 
-/// Replaces the shop's pause by barriers. Then the buyers 9 to 30, who want the last seat, all read before
-/// one of them writes, however busy the machine is. So do the two buyers of the shop's own check.
+/// Replaces the shop's pause by barriers, so that buyers have all read before one of them writes, however
+/// busy the machine is. The barriers are folders, which both processes see. They hold the buyers 1 to 8, who
+/// come together, the buyers 9 to 30, who want the last seat, and the guests of the check in one process.
 fn without_luck(code: &str) -> String {
-    let code = edit(code, "time.sleep(0.1)", "if buyer in map(str, range(9, 31)): RUSH.wait()");
-    let code = edit(&code, "RUSH.wait()", "RUSH.wait()\n    if buyer in ('ben', 'cleo'): PAIR.wait()");
-    edit(&code, "SEATS = 10", "SEATS = 10\nRUSH = threading.Barrier(22)\nPAIR = threading.Barrier(2)")
+    const MEET: &str = r#"
+import os
+MUTEXES = None
+def meet(buyer):
+    guests = [f"guest {number}" for number in range(8)]
+    for group in guests, [*map(str, range(1, 9))], [*map(str, range(9, 31))]:
+        if buyer in group:
+            os.makedirs(f"{group[0]}/{buyer}", exist_ok=True)
+            size = len(group) if not MUTEXES else 1 if group is guests else MUTEXES
+            while len(os.listdir(group[0])) < size:
+                time.sleep(0.02)
+SEATS = 10"#;
+    let code = edit(code, "time.sleep(0.1)", "meet(buyer)");
+    edit(&edit(&code, "DEADLINE_S = 20", "DEADLINE_S = 180"), "\nSEATS = 10", MEET)
 }
 
-/// Runs the command with this code, and checks its exit status and a part of its output.
+/// Holds a mutex from the read to the commit. Only one buyer of each process can then reach a barrier.
+fn with_a_mutex(code: &str) -> String {
+    const LOCKED: &str = "MUTEX = threading.Lock()
+def buy(db, buyer):
+    with MUTEX, db:
+        return sell(db, buyer)
+def sell(";
+    edit(&edit(code, "def buy(", LOCKED), "MUTEXES = None", "MUTEXES = 2")
+}
+
+/// Runs the command with this code, and checks its exit status and a part of its output. Returns the output,
+/// with one space between the words.
 async fn assert_result(command: &str, code: &str, status: i32, text: &str) -> String {
     let folder = folder().unwrap();
     save(folder.path(), FILE, code);
     let mut shell = testkit::command("/bin/sh");
     shell.args(["-c", &format!("{command} 2>&1")]).current_dir(&folder);
     let run = shell.env("PATH", folder.path().join(".bin")).output().await.unwrap();
-    let said = String::from_utf8(run.stdout).unwrap();
+    let said = String::from_utf8(run.stdout).unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(said.contains(text), "expected {text:?}:\n{said}");
     assert_eq!(run.status.code(), Some(status), "{said}");
+    assert!(!said.contains("Traceback"), "{said}");
+    said
+}
+
+/// Also checks that the output has this verdict, and no other.
+async fn assert_verdict(command: &str, code: &str, (verdict, status): Verdict, text: &str) -> String {
+    let said = assert_result(command, code, status, text).await;
+    let found: Vec<_> = VERDICTS.iter().flat_map(|(words, _)| said.matches(words)).collect();
+    assert_eq!(found, [verdict], "{said}");
     said
 }
 
 /// Returns the learner's command, her file, and that file with the solution from her screen.
-async fn before_and_after(folder: &Path) -> [String; 3] {
-    let (mut learner, command) = at_the_last_step(folder, &[]).await;
+async fn before_and_after(folder: &Path, locale: &str) -> [String; 3] {
+    let (mut learner, command) = at_the_last_step(folder, &[("LANG", locale)]).await;
     let screen = learner.enters_for_code("!", "rowcount").await;
     let solution: Vec<_> = screen.lines().filter(|line| line.starts_with("    ")).collect();
 
@@ -59,35 +107,104 @@ async fn before_and_after(folder: &Path) -> [String; 3] {
 #[tokio::test]
 async fn the_shop_oversells_until_its_update_has_a_condition_and_the_changed_rows_are_counted() {
     let Some(folder) = folder() else { return };
-    let [command, starter, repaired] = before_and_after(folder.path()).await;
+    let [command, starter, repaired] = before_and_after(folder.path(), "C").await;
     let ignores_the_count = edit(&repaired, ".rowcount == 0", " is None");
-    let never_refuses = edit(&ignores_the_count, EARLY_REFUSAL, "");
+    let (_, _, passed) = tokio::join!(
+        assert_verdict(&command, &starter, OVERSOLD, "lost updates"),
+        assert_verdict(&command, &ignores_the_count, OVERSOLD, "check the update's `rowcount`"),
+        assert_verdict(&command, &repaired, NO_OVERSELL, "your shop sold 10 tickets for 10 seats"),
+    );
+    let (_, confirmation) = passed.split_once("/sold").unwrap();
+    assert!(confirmation.split(' ').count() <= 30, "{passed}");
+    assert!(!confirmation.contains("--"), "the learner needs no flags: {passed}");
+}
+
+#[tokio::test]
+async fn a_mutex_fails_because_the_shop_runs_as_two_processes() {
+    let Some(folder) = folder() else { return };
+    let [command, starter, _] = before_and_after(folder.path(), "C").await;
+    assert_verdict(&command, &with_a_mutex(&starter), OVERSOLD, "each process has its own").await;
+}
+
+#[tokio::test]
+async fn a_ticket_that_is_inserted_before_the_update_gets_one_verdict_with_its_cause() {
+    let Some(folder) = folder() else { return };
+    let [command, _, repaired] = before_and_after(folder.path(), "C").await;
+    let code = edit(&repaired, INSERT, "ticket");
+    let code = edit(&code, "    take = ", &format!("    ticket = {INSERT}\n    take = "));
+    let said = assert_verdict(&command, &code, OVERSOLD, "Insert the ticket only after the update").await;
+    assert!(said.contains("31 tickets for 10 seats"), "{said}");
+}
+
+#[tokio::test]
+async fn a_plain_begin_gets_the_learners_line_and_the_advice_to_begin_immediate() {
+    let Some(folder) = folder() else { return };
+    let [command, _, repaired] = before_and_after(folder.path(), "C").await;
+    let code = edit(&repaired, READ, &format!("    db.execute('begin')\n{READ}"));
+    let line = 1 + code.lines().position(|line| line.contains("db.execute(take)")).unwrap();
+    let error = format!("{line}: if db.execute(take).rowcount == 0: OperationalError: database is locked");
+    let said = assert_verdict(&command, &code, NOT_REPAIRED, &error).await;
+    assert!(said.contains("Write `begin immediate`"), "{said}");
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn the_verdicts_are_in_the_learners_language() {
+    let Some(folder) = folder() else { return };
+    let [command, starter, repaired] = before_and_after(folder.path(), "es_MX").await;
+    let mutex = with_a_mutex(&starter);
+    let (failed, passed) = tokio::join!(
+        assert_verdict(&command, &mutex, SOBREVENTA, "cada proceso tiene el suyo"),
+        assert_verdict(&command, &repaired, SIN_SOBREVENTA, "10 boletos para 10 asientos"),
+    );
+    for said in [failed, passed] {
+        assert!([" the ", " en: ", " es: "].iter().all(|text| !said.contains(text)), "{said}");
+    }
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn other_correct_repairs_pass() {
+    let Some(folder) = folder() else { return };
+    let [command, starter, repaired] = before_and_after(folder.path(), "C").await;
+    // Its buyers read one at a time, so they would never meet at a barrier.
+    let immediate = edit(&starter, "    meet(buyer)\n", "");
+    let immediate = edit(&immediate, READ, &format!("    db.execute('begin immediate')\n{READ}"));
+    let needless_mutex = with_a_mutex(&repaired);
     tokio::join!(
-        assert_result(&command, &starter, 1, "Oversold: "),
-        assert_result(&command, &repaired, 0, "No oversell: your shop sold 10 tickets for 10 seats"),
-        assert_result(&command, &ignores_the_count, 1, "Oversold: your shop sold 31 tickets for 10 seats"),
-        assert_result(&command, &never_refuses, 1, "Oversold: "),
+        assert_verdict(&command, &immediate, NO_OVERSELL, "Your repair works"),
+        assert_verdict(&command, &needless_mutex, NO_OVERSELL, "Your repair works"),
     );
 }
 
 #[thorough::only]
 #[tokio::test]
-async fn a_repair_that_does_other_damage_is_refused() {
+async fn a_repair_that_does_other_damage_is_refused_with_its_cause() {
     let Some(folder) = folder() else { return };
-    let [command, starter, repaired] = before_and_after(folder.path()).await;
-    let keeps_a_seat = edit(&repaired, "seats >= 1", "seats > 1");
-    assert_result(&command, &keeps_a_seat, 1, "With 1 free seat, `buy` must").await;
-    let gives_up = edit(&repaired, "seats >= 1\"", "seats = %d\" % seats");
-    assert_result(&command, &gives_up, 1, "2 buyers wanted 2 free seats").await;
-    let subtracts_first = edit(
-        &starter,
-        UPDATE,
-        "    db.execute('update stock set seats = seats - 1')\n    if count(db)[1] < 0: return None",
-    );
-    assert_result(&command, &subtracts_first, 1, "Sin reparar: tickets = 10, seats = -21").await;
-    let crashes = edit(&repaired, "== 0:\n        return None", "== 0:\n        return none");
-    let said = assert_result(&command, &crashes, 1, "Repair this first").await;
-    assert_eq!(said.matches("NameError").count(), 1, "{said}");
+    let [command, _, repaired] = before_and_after(folder.path(), "C").await;
+    let refusal = "== 0:\n        return None";
+    let ignores_the_count = edit(&repaired, ".rowcount == 0", " is None");
+    let repairs = [
+        (edit(&repaired, "seats >= 1", "seats > 1"), NOT_REPAIRED, "seats = 1, tickets = 0, id = None"),
+        (edit(&repaired, "seats >= 1", "seats >= 0"), OVERSOLD, "must require a free seat"),
+        (edit(&repaired, "seats >= 1\"", "seats = %d\" % seats"), NOT_REPAIRED, "seats were still free"),
+        (edit(&repaired, refusal, "== 0:\n        return 'no'"), NOT_REPAIRED, "It must return None"),
+        (edit(&repaired, refusal, "== 0:\n        return none"), NOT_REPAIRED, "return none NameError"),
+        (edit(&ignores_the_count, EARLY_REFUSAL, ""), OVERSOLD, "check the update's `rowcount`"),
+    ];
+    join_all(repairs.iter().map(|(code, verdict, text)| assert_verdict(&command, code, *verdict, text)))
+        .await;
+}
+
+#[tokio::test]
+async fn without_evidence_the_verdict_is_unknown() {
+    let Some(folder) = folder() else { return };
+    let [command, _, repaired] = before_and_after(folder.path(), "C").await;
+    let hangs = edit(&repaired, "    meet(buyer)", "    threading.Event().wait()");
+    let hangs = edit(&hangs, "DEADLINE_S = 180", "DEADLINE_S = 0");
+    assert_verdict(&command, &hangs, UNKNOWN, "did not end in time").await;
+    let succeeds_without_buyers = "python3 sql-shop.py python3 -c pass race";
+    assert_verdict(succeeds_without_buyers, &repaired, UNKNOWN, "did not confirm").await;
 }
 
 #[tokio::test]
@@ -100,7 +217,7 @@ async fn a_typing_error_is_reported_once_and_the_learners_file_is_kept() {
     assert_result("python3 sql-shop.py lodtest race", &starter, 1, "No se encontró: lodtest").await;
 
     let mistyped = edit(&starter, "update stock", "update stok");
-    let said = assert_result(&command, &mistyped, 1, "db.execute(\"update stok").await;
+    let said = assert_verdict(&command, &mistyped, SIN_REPARAR, "db.execute(\"update stok").await;
     assert_eq!(said.matches("no such table").count(), 1, "{said}");
 
     save(folder.path(), FILE, &mistyped);
