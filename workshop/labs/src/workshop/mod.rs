@@ -44,15 +44,16 @@ const SAVED: Word = [
     "Your progress is saved. To continue, run this in the same folder:",
     "Tu avance está guardado. Para continuar, ejecuta esto en la misma carpeta:",
 ];
-const SHORT_PLAN_DONE: Word = [
-    "You have done each lab and exercise of the short plan. The whole plan has more, and keeps your ticks. \
-     To take it, run this in the same folder:",
-    "Hiciste todos los laboratorios y ejercicios del plan corto. El plan completo tiene más, y conserva tus \
-     marcas. Para seguirlo, ejecuta esto en la misma carpeta:",
+/// The workshop does not know whether the learner has repaired the shop, so this text fits both cases.
+const LAST_STEP: Word = [
+    "The labs and exercises are done. The last step, the shop with SQL, is done when its test says \"No \
+     oversell\". To return to any step, run this in the same folder:",
+    "Los laboratorios y ejercicios están hechos. El último paso, la tienda con SQL, termina cuando su prueba \
+     dice «Sin sobreventa». Para volver a cualquier paso, ejecuta esto en la misma carpeta:",
 ];
-const WHOLE_PLAN_DONE: Word = [
-    "You have done each lab and exercise. To see a step again, run this in the same folder:",
-    "Hiciste todos los laboratorios y ejercicios. Para repetir un paso, ejecuta esto en la misma carpeta:",
+const AFTER_SHORT_PLAN: Word = [
+    "After the short plan, you can take the whole plan, which keeps your ticks:",
+    "Después del plan corto puedes seguir el plan completo, que conserva tus marcas:",
 ];
 
 /// Flags of `last-ticket workshop`.
@@ -125,14 +126,13 @@ async fn open(args: &WorkshopArgs, start_shop: StartShop) -> anyhow::Result<()> 
 
 /// Returns the last words, with the command that starts the workshop again.
 fn goodbye(progress: &Progress, command: &str) -> String {
-    let lang = progress.lang();
+    let offer = |text: Word| format!("{}\n  {command}", paragraph(text[progress.lang() as usize]));
     let has_open_steps = progress.open().next().is_some();
-    let (text, flags) = match (has_open_steps, progress.plan) {
-        (true, _) => (SAVED, ""),
-        (false, Plan::Short) => (SHORT_PLAN_DONE, " --plan whole"),
-        (false, Plan::Whole) => (WHOLE_PLAN_DONE, ""),
-    };
-    format!("{}\n  {command}{flags}", paragraph(text[lang as usize]))
+    match (has_open_steps, progress.plan) {
+        (true, _) => offer(SAVED),
+        (false, Plan::Short) => format!("{}\n\n{} --plan whole", offer(LAST_STEP), offer(AFTER_SHORT_PLAN)),
+        (false, Plan::Whole) => offer(LAST_STEP),
+    }
 }
 
 /// Shows one screen after the other, until the learner quits.

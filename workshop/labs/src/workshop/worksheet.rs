@@ -106,8 +106,8 @@ fn ending(step: &Step<'_>) -> (String, String, Move) {
         None => (
             tr!(
                 lang,
-                "✓ You have done each lab and exercise of the plan.",
-                "✓ Hiciste todos los laboratorios y ejercicios del plan."
+                "Labs and exercises done. This is the last step.",
+                "Laboratorios y ejercicios hechos. Este es el último paso."
             ),
             tr!(lang, "Enter finish", "Enter terminar"),
             Move::Quit,

@@ -165,7 +165,7 @@ async fn the_list_and_the_headings_have_only_the_numbers_of_the_steps() {
 }
 
 #[tokio::test]
-async fn the_end_of_the_short_plan_leads_to_the_whole_one() {
+async fn the_end_of_the_short_plan_leads_to_the_sql_repair_and_to_the_whole_plan() {
     let Some(folder) = folder() else { return };
     let ticks = SHORT.iter().map(|part| match part {
         Lab(number) => format!("done: lab {number}\n"),
@@ -174,14 +174,15 @@ async fn the_end_of_the_short_plan_leads_to_the_whole_one() {
     });
     save(folder.path(), PROGRESS, &ticks.collect::<String>());
     for (plan, words, command) in [
-        ("--plan=short", "of the short plan", "workshop --plan whole"),
+        ("--plan=short", "is done when its test says", "workshop --plan whole"),
         ("--plan=whole", "Your progress is saved", "workshop"),
     ] {
         let mut learner = Learner::starts(folder.path(), "C", &["--language=py", plan]);
         learner.sees("").await;
         learner.types("q\n").await;
-        let said = learner.ends_with(0).await;
-        assert!(said.contains(words) && said.trim_end().ends_with(command), "{said}");
+        let said = learner.ends_with(0).await.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(said.contains(words), "{said}");
+        assert!(said.ends_with(command), "{said}");
     }
 }
 
