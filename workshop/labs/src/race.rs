@@ -23,8 +23,10 @@ use crate::words::*;
 const SINGLE_BUYERS: u32 = 9;
 
 /// Lab 1: without a lock, several buyers get the same seat.
+///
+/// It has no round with a lock, because that result would answer the question of lab 3.
 pub(crate) async fn no_lock(bench: &Bench, quiz: &Quiz<'_>) -> anyhow::Result<Effect> {
-    let sold = compare(bench, &[(NO_LOCK, Strategy::None), (LOCK, Strategy::Raft)]).await?;
+    let sold = compare(bench, &[(NO_LOCK, Strategy::None)]).await?;
     let effect = quiz.answer(sold.map(guess_for_sold)).await?;
 
     bench.pager.pause(MORE).await?;

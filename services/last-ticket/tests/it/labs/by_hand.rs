@@ -11,7 +11,7 @@ use crate::support::AllInOne;
 /// What the blocks print. The last two disturb the lock cluster. The block of any other lab only has to
 /// succeed.
 const BLOCKS: &[(usize, &[&str])] = &[
-    (1, &["none: sold ", "raft: sold 10 of 10"]),
+    (1, &["none: sold "]),
     (2, &["instances 1: held 10\n", "instances 2: held "]),
     (3, &["process: sold ", "raft: sold 10 of 10", "raft-80ms: 201", "atomic-80ms: 201", " per second"]),
     (8, &["raft-early: sold ", "raft: sold 10 of 10"]),

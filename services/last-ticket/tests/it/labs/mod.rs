@@ -130,6 +130,7 @@ fn lab_1_sells_seats_twice_without_a_lock() {
     assert!(said.contains(&format!("Your guess was wrong. The right answer is {right}.")));
     assert!(said.contains("If all 100 read"), "the lab explains how each buyer can get a ticket");
     assert!(said.contains("4 of 6 orders sell the seat twice"));
+    assert!(!said.contains("distributed lock"), "lab 3 asks what that lock does: {said}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
