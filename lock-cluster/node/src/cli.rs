@@ -12,7 +12,7 @@ use clap::Args;
 use service_kit::Hosts;
 
 use crate::config::{Member, NodeConfig, NodeSetup, Secret};
-use crate::reach::{self, Port};
+use crate::reachability::{self, Port};
 use crate::timing::{SETTING, Timing};
 
 // Environment variables for secrets that are not in a file.
@@ -181,7 +181,8 @@ impl MemberArgs {
         if let Some(own) = own {
             let ports =
                 [(Port::Peer, self.peer_addr.as_deref()), (Port::Client, self.client_addr.as_deref())];
-            if let Some(warning) = reach::check(own, &self.members, ports, |addr| resolve(addr).ok())? {
+            if let Some(warning) = reachability::check(own, &self.members, ports, |addr| resolve(addr).ok())?
+            {
                 tracing::warn!("{warning}");
             }
         }

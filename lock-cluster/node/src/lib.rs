@@ -45,21 +45,17 @@
 pub mod cli;
 pub mod config;
 pub mod faults;
-mod folder;
 mod hosted;
 mod http;
 pub mod node;
-mod opened;
 pub mod raft;
-mod reach;
-mod rejoin;
+mod reachability;
 pub mod replica;
 pub mod runtime;
 pub mod service;
 mod slowness;
 mod stored;
 mod timing;
-mod upgrade;
 
 #[cfg(test)]
 mod cluster_tests;

@@ -25,13 +25,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::{Addresses, NodeConfig, NodeSetup};
 use crate::faults::NodeFaults;
-use crate::folder::Folder;
 use crate::http;
-use crate::opened::Opened;
-use crate::raft::log::LogStore;
-use crate::raft::peer::{Founding, Key, Mark, Own, PeerNetwork, PeerPort, Peers, stand_by};
+use crate::raft::integrity::recovery::{Rejoin, Unusable};
+use crate::raft::integrity::{Folder, Mark};
+use crate::raft::membership::Founding;
+use crate::raft::storage::Opened;
+use crate::raft::storage::log::LogStore;
+use crate::raft::transport::{Key, Own, PeerNetwork, PeerPort, Peers, stand_by};
 use crate::raft::{AddressBook, Consensus, Identity, SNAPSHOT_EVERY, StateMachine, nodes};
-use crate::rejoin::{Rejoin, Unusable};
 use crate::replica::{ClusterClock, Replica};
 use crate::runtime::Tokio;
 use crate::service::LockService;
@@ -163,6 +164,7 @@ impl Node {
         let founding = Founding {
             network,
             consensus: consensus.clone(),
+            identity,
             peers: peers.clone(),
             bootstrap: config.bootstrap,
             is_on_loopback: config.peer_addr.ip().is_loopback(),

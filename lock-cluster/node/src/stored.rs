@@ -3,8 +3,9 @@
 
 use anyhow::Context as _;
 
+use crate::NodeConfig;
+use crate::raft::storage::upgrade;
 use crate::raft::{ClusterId, Identity};
-use crate::{NodeConfig, upgrade};
 
 /// What a member's data directory contains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

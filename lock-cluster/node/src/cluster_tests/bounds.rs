@@ -10,8 +10,8 @@ use tower::ServiceExt as _;
 use super::*;
 use crate::NodeFaults;
 use crate::http::{Api, Tokens, router};
-use crate::raft::log::device::LogDevice as _;
-use crate::raft::log::disk::DiskLog;
+use crate::raft::storage::log::device::LogDevice as _;
+use crate::raft::storage::log::disk::DiskLog;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_log_ends_a_snapshot_or_two_behind_the_present() {

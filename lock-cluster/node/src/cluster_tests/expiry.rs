@@ -5,7 +5,7 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use super::*;
-use crate::raft::flush_tests::{Held, lone_node};
+use crate::raft::tests::{Held, lone_node};
 
 const TTL_MS: u64 = 2_000;
 

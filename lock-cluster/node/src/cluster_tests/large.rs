@@ -7,7 +7,7 @@ use openraft::storage::{RaftSnapshotBuilder, RaftStateMachine};
 use rustix::time::{ClockId, clock_gettime};
 
 use super::*;
-use crate::raft::snapshot::SnapshotDir;
+use crate::raft::storage::snapshot::SnapshotDir;
 use crate::raft::types::{Membership, Meta};
 use crate::raft::{Cfg, StateMachine};
 use crate::replica::{ClusterClock, Replica};

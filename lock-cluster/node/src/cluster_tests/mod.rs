@@ -6,17 +6,17 @@
 //! cannot reach.
 
 mod agreement;
+mod bootstrap;
 mod bounds;
 mod cancelled;
-mod changes;
 mod disks;
+mod divergence;
 mod expiry;
-mod founding;
-mod hand_over;
-mod histories;
 mod large;
 mod leader;
+mod leadership_transfer;
 mod operations;
+mod reconfiguration;
 mod site;
 mod trouble;
 mod waiting;

@@ -18,10 +18,10 @@ use openraft::raft::ClientWriteResult;
 use openraft::{Raft, ReadPolicy};
 use tokio_util::sync::CancellationToken;
 
-use super::addresses::AddressBook;
+use super::address_book::AddressBook;
 use super::ids::{ClusterId, DiskId};
-use super::log::LogStore;
-use super::state_machine::StateMachine;
+use super::storage::StateMachine;
+use super::storage::log::LogStore;
 use super::types::{Batch, Cfg, PeerNode, Position};
 use crate::config::Member;
 use crate::runtime::ServiceRt;

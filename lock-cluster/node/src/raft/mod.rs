@@ -1,56 +1,42 @@
-//! Replicates the log: everything that uses the consensus library (openraft).
+//! Log replication with Raft: the adapters and policies around [openraft](https://docs.rs/openraft).
 //!
-//! The library does elections, replication, the commit rule, changes of members and linearizable reads. It
-//! decides when a follower needs a snapshot. It needs from us:
+//! openraft implements the protocol: elections, replication, the commit rule, joint consensus and ReadIndex.
+//! This module supplies the rest:
 //!
-//! | what | where |
+//! | folder | responsibility |
 //! |---|---|
-//! | a durable log and a durable vote | [`log`] |
-//! | a state machine | `state_machine`, which applies entries to the [replica](crate::replica) |
-//! | snapshots | [`snapshot`] |
-//! | a network | `peer`: encrypted connections to the other members |
-//! | settings | `settings` |
-//! | the times of heartbeats and elections | `timers`, and `health` for a leader that must give way |
+//! | `storage` | the [write-ahead log](log), [snapshots](snapshot), the state machine and the data directory |
+//! | `transport` | encrypted connections to the other members: handshake, replication stream and RPCs |
+//! | `membership` | bootstrap, learner promotion and reconfiguration |
+//! | `leadership` | heartbeat and election timers, leadership transfer, and the leader's health |
+//! | `integrity` | checks that stop a member whose data is lost, stale or diverged |
 //!
-//! `consensus` is the handle that the service uses, and `start` makes it. `membership` and `promotion` change
-//! the members. `members` and `identity` make sure that a member keeps its disk and its cluster. `addresses`
-//! knows where the members are. `status` and `tail` report. `hand_over` finds a successor for a leader that
-//! stops.
+//! [`Consensus`] is the handle that the lock service uses, and `start` creates it. The folders add their own
+//! methods to it. `status` and `log_tail` report its state, and `address_book` tracks address changes.
 
-mod addresses;
-mod commit_hold;
+mod address_book;
 mod consensus;
-mod durable;
-#[cfg(test)]
-pub(crate) mod flush_tests;
-mod hand_over;
-mod health;
-pub(crate) mod identity;
 mod ids;
-#[cfg(test)]
-mod joining_tests;
-pub mod log;
-mod members;
-mod membership;
-pub(crate) mod peer;
-mod promotion;
+pub(crate) mod integrity;
+mod leadership;
+mod log_tail;
+pub(crate) mod membership;
 mod settings;
-pub mod snapshot;
 mod start;
-mod state_machine;
 mod status;
-mod tail;
-mod timers;
+pub(crate) mod storage;
+#[cfg(test)]
+pub(crate) mod tests;
+pub(crate) mod transport;
 pub mod types;
 
-pub(crate) use addresses::AddressBook;
-pub use commit_hold::{COMMIT_HELD, CommitHold};
+pub(crate) use address_book::AddressBook;
 pub(crate) use consensus::nodes;
 pub use consensus::{Consensus, Pending};
-pub(crate) use identity::{Identity, LOST_DATA_HELP};
 pub use ids::{ClusterId, DiskId};
-pub use peer::pace;
+pub use leadership::without_lease;
 pub(crate) use settings::SNAPSHOT_EVERY;
-pub use state_machine::StateMachine;
-pub use timers::without_lease;
+pub(crate) use storage::identity::{Identity, LOST_DATA_HELP};
+pub use storage::{StateMachine, log, snapshot};
+pub use transport::{COMMIT_HELD, CommitHold, limits as pace};
 pub use types::{Batch, Cfg, PeerNode};

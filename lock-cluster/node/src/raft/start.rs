@@ -8,12 +8,12 @@ use openraft::Raft;
 use openraft::network::RaftNetworkFactory;
 use tokio_util::sync::CancellationToken;
 
-use super::addresses::AddressBook;
+use super::address_book::AddressBook;
 use super::consensus::{Consensus, nodes};
-use super::log::LogStore;
+use super::leadership::Timers;
 use super::settings::settings;
-use super::state_machine::StateMachine;
-use super::timers::Timers;
+use super::storage::StateMachine;
+use super::storage::log::LogStore;
 use super::types::Cfg;
 use crate::config::{Addresses, Member};
 use crate::runtime::ServiceRt;

@@ -10,7 +10,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::{RaftMetrics, ServerState};
 
 use super::consensus::Consensus;
-use super::members::{cluster_of, members_of};
+use super::membership::members::{cluster_of, members_of};
 use super::types::{Cfg, PeerNode};
 use crate::replica::Replica;
 use crate::runtime::ServiceRt;

@@ -22,7 +22,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::ids::{ClusterId, DiskId};
 use crate::replica::BatchContent;
-use crate::runtime::ServiceRt;
+use crate::runtime::{ServiceRt, Tokio};
 
 /// A member's id.
 pub type NodeId = u64;
@@ -58,6 +58,9 @@ pub fn content_bytes(payload: &Payload) -> usize {
 
 /// The library's type configuration for one runtime. The library's macro cannot make a generic one.
 pub struct Cfg<R>(PhantomData<fn() -> R>);
+
+/// The type configuration of a real member.
+pub(super) type C = Cfg<Tokio>;
 
 impl<R: ServiceRt> RaftTypeConfig for Cfg<R> {
     type D = Batch;

@@ -22,5 +22,5 @@ mod pipe;
 mod piped_client;
 mod process;
 mod proxy;
-mod rails;
+mod safeguards;
 mod sessions;

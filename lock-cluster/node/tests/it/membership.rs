@@ -157,7 +157,7 @@ fn refused(answer: Result<ClusterStatus, LockError>, expected: &str) -> String {
     }
 }
 
-/// `cluster_tests::changes` tests the same for a member that has only just died.
+/// `cluster_tests::reconfiguration` tests the same for a member that has only just died.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_that_would_stop_the_cluster_is_refused() {

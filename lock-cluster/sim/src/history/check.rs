@@ -169,3 +169,6 @@ impl Check {
         self.attempts.get_mut(&attempt).expect("the client recorded the beginning of the attempt")
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -119,3 +119,6 @@ fn is_explained(window: &[Operation]) -> bool {
     let actions = steps.into_iter().map(|(_, process, action)| (process, action));
     WGLChecker::<Lock>::is_linearizable(History::from_actions(actions.collect()))
 }
+
+#[cfg(test)]
+mod tests;

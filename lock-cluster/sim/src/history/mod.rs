@@ -18,11 +18,6 @@ pub(crate) mod linear;
 mod lock;
 mod operation;
 
-#[cfg(test)]
-mod check_tests;
-#[cfg(test)]
-mod linear_tests;
-
 use std::fmt;
 
 use lock_core::{AcquireId, LockName, LockNames, SessionId};

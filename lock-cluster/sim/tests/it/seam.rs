@@ -17,19 +17,25 @@ const FORBIDDEN: [&str; 8] = [
 
 /// Sockets and real files, which the simulation replaces with models, and tests, which run on tokio.
 const NOT_SIMULATED: [&str; 8] = [
-    "peer",
+    "transport",
+    "bootstrap.rs",
+    "file_watchdog.rs",
     "disk.rs",
     "snapshot.rs",
-    "suite.rs",
-    "flush_tests.rs",
-    "joining_tests.rs",
+    "tests",
     "queue/tests.rs",
     "runtime.rs",
 ];
 
 #[test]
 fn the_simulated_code_uses_only_its_runtime() {
-    let parts = ["node/src/service", "node/src/replica", "node/src/raft", "client/src/rules"];
+    let parts = [
+        "node/src/service",
+        "node/src/replica",
+        "node/src/raft",
+        "node/src/raft/transport/commit_hold.rs",
+        "client/src/rules",
+    ];
     assert_without(&FORBIDDEN, &parts, &NOT_SIMULATED);
 }
 
@@ -40,11 +46,11 @@ fn no_wall_clock_is_read() {
     assert_without(&clocks, &["core/src", "api/src", "node/src", "client/src"], &[]);
 }
 
-/// Asserts that no source file of these folders contains one of the words, except in comments.
-fn assert_without(words: &[&str], folders: &[&str], except: &[&str]) {
+/// Asserts that no source file at these paths contains one of the words, except in comments.
+fn assert_without(words: &[&str], paths: &[&str], except: &[&str]) {
     let cluster = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut files = Vec::new();
-    folders.iter().for_each(|folder| collect(&cluster.join(folder), except, &mut files));
+    paths.iter().for_each(|path| collect(&cluster.join(path), except, &mut files));
     assert!(files.len() > 15, "the sources were moved: {files:?}");
     for file in files {
         let source = fs::read_to_string(&file).unwrap();
@@ -54,12 +60,14 @@ fn assert_without(words: &[&str], folders: &[&str], except: &[&str]) {
     }
 }
 
-fn collect(folder: &Path, except: &[&str], files: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
-        if except.iter().any(|name| path.ends_with(name)) {
-            continue;
-        }
-        if path.is_dir() { collect(&path, except, files) } else { files.push(path) }
+fn collect(path: &Path, except: &[&str], files: &mut Vec<PathBuf>) {
+    if except.iter().any(|name| path.ends_with(name)) {
+        return;
+    }
+    if path.is_file() {
+        return files.push(path.to_owned());
+    }
+    for entry in fs::read_dir(path).unwrap() {
+        collect(&entry.unwrap().path(), except, files);
     }
 }

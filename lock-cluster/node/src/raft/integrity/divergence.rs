@@ -1,0 +1,95 @@
+//! Notices that this member has committed other entries than its cluster (decision 0016).
+//!
+//! That happens if the members are restored from copies of different moments: the older ones elect a leader,
+//! which writes new entries where the newest copy has committed its own. The consensus library takes each
+//! entry at a committed index for one that it has. So this member would keep its state, and could later grant
+//! a lock that is held.
+
+use std::io;
+
+use openraft::async_runtime::WatchReceiver;
+use openraft::raft::AppendEntriesRequest;
+use serde::{Deserialize, Serialize};
+
+use crate::raft::consensus::Consensus;
+use crate::raft::types::{C, Position, Vote};
+use crate::runtime::Tokio;
+
+/// A leader says that this entry is in its log.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(in crate::raft) struct Claim {
+    pub(in crate::raft) leader: Vote,
+    pub(in crate::raft) entry: Position,
+}
+
+impl Claim {
+    pub(in crate::raft) fn all_in(request: &AppendEntriesRequest<C>) -> impl Iterator<Item = Self> {
+        let entries = request.entries.iter().map(|entry| entry.log_id);
+        let named = entries.chain(request.prev_log_id).chain(request.leader_commit);
+        named.map(|entry| Self { leader: request.vote, entry })
+    }
+
+    /// Whether this cannot be true in the cluster of a member with this term and this committed entry.
+    fn contradicts(self, term: u64, committed: Position) -> bool {
+        // A leader that was replaced may have entries that were never committed.
+        let has_all_committed = self.leader.leader_id.term >= term;
+        // Positions are ordered by their terms first. Within one log, that is the order of their indexes.
+        let fit_into_one_log = self.entry.cmp(&committed) == self.entry.index.cmp(&committed.index);
+        has_all_committed && !fit_into_one_log
+    }
+
+    /// Whether this member has that vote and that entry.
+    pub(in crate::raft) fn is_true_of(self, consensus: &Consensus<Tokio>) -> io::Result<bool> {
+        let state = consensus.log.state()?;
+        let index = self.entry.index;
+        let entries = consensus.log.entries(index..index.saturating_add(1), usize::MAX)?;
+        let found = entries.first().map(|entry| entry.log_id).or(state.purged);
+        Ok(state.vote == Some(self.leader) && found == Some(self.entry))
+    }
+}
+
+/// Returns a claim that contradicts what this member has committed.
+pub(in crate::raft) fn find_proof(
+    consensus: &Consensus<Tokio>,
+    claims: impl IntoIterator<Item = Claim>,
+) -> Option<Claim> {
+    let metrics = consensus.raft().metrics();
+    let metrics = metrics.borrow_watched();
+    let committed = metrics.local_committed?;
+    claims.into_iter().find(|claim| claim.contradicts(metrics.current_term, committed))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::types::CommittedLeaderId;
+
+    fn at(term: u64, index: u64) -> Position {
+        Position { leader_id: CommittedLeaderId::new(term), index }
+    }
+
+    fn claim(leader_term: u64, entry: Position) -> Claim {
+        Claim { leader: Vote::new_committed(leader_term, 1), entry }
+    }
+
+    #[test]
+    fn two_entries_are_a_proof_exactly_if_no_log_has_both() {
+        let all_terms = (0..81).map(|number: u64| [1, 3, 9, 27].map(|digit| number / digit % 3));
+        let logs = Vec::from_iter(all_terms.filter(|terms| terms.is_sorted()));
+        let entries = || (0..3).flat_map(|term| (0..4).map(move |index| at(term, index)));
+        let has = |log: &[u64; 4], entry: Position| log[entry.index as usize] == entry.leader_id.term;
+        for committed in entries() {
+            for sent in entries() {
+                let is_possible = logs.iter().any(|log| has(log, committed) && has(log, sent));
+                assert_eq!(claim(3, sent).contradicts(3, committed), !is_possible, "{sent}, {committed}");
+            }
+        }
+    }
+
+    /// Figure 8 of the Raft paper: the leader of term 4 has committed an entry of term 2.
+    #[test]
+    fn a_late_request_of_a_replaced_leader_is_no_proof() {
+        assert!(!claim(3, at(3, 2)).contradicts(4, at(2, 2)));
+        assert!(claim(5, at(3, 2)).contradicts(4, at(2, 2)));
+    }
+}

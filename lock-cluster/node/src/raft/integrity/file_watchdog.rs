@@ -1,0 +1,112 @@
+//! Notices that the next start would not find what this member has acknowledged.
+//!
+//! Writes to an open file succeed even after it was deleted or replaced. So the member checks the
+//! files that hold its data: its identity, the files of its log, and its snapshot. Nothing else in
+//! the directory matters, and a file that is no longer written may be replaced by an equal copy.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File, Metadata};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::raft::storage::identity::{self, Identity};
+use crate::raft::storage::log::disk::{LogFile, LogFiles};
+use crate::raft::storage::snapshot::{self, SnapshotDir};
+
+const CHECK_EVERY: Duration = Duration::from_millis(500);
+
+/// The data directory of a running member.
+#[derive(Clone)]
+pub(crate) struct Folder {
+    dir: PathBuf,
+    identity: Arc<Identity>,
+    log: LogFiles,
+    snapshots: Arc<SnapshotDir>,
+    /// The files of the log, as the last check has found them.
+    seen: BTreeMap<PathBuf, Metadata>,
+}
+
+impl Folder {
+    /// Remembers a directory whose log is open, and makes all that it contains durable.
+    ///
+    /// A process that was killed between a write and its `fsync` has left that write in the
+    /// system's cache. The consensus library takes all that it finds for durable, and acknowledges it.
+    pub(crate) fn of(
+        dir: &Path,
+        identity: Arc<Identity>,
+        log: LogFiles,
+        snapshots: Arc<SnapshotDir>,
+    ) -> io::Result<Self> {
+        let dir = std::path::absolute(dir)?;
+        let mut seen = BTreeMap::new();
+        for LogFile { path, .. } in log.list() {
+            let file = File::open(dir.join(&path))?;
+            file.sync_all()?;
+            seen.insert(path, file.metadata()?);
+        }
+        // The other files were synced before they got their names.
+        for folder in [dir.join(identity::LOG), dir.join(snapshot::FOLDER), dir.clone()] {
+            File::open(folder)?.sync_all()?;
+        }
+        Ok(Self { dir, identity, log, snapshots, seen })
+    }
+
+    /// Waits until the directory no longer has what the member writes, and returns the reason.
+    pub(crate) async fn lost(mut self) -> String {
+        loop {
+            tokio::time::sleep(CHECK_EVERY).await;
+            let mut folder = self.clone();
+            let files = self.log.list();
+            let checked = tokio::task::spawn_blocking(move || (folder.lost_file(&files), folder)).await;
+            let Ok((lost, folder)) = checked else { continue };
+            self = folder;
+            let is_purged = |path: &PathBuf| {
+                path.starts_with(identity::LOG) && self.log.list().iter().all(|file| file.path != *path)
+            };
+            // The log may have deleted one of its files during the check.
+            if let Some(path) = lost.filter(|path| !is_purged(path)) {
+                return format!(
+                    "its data directory {} was deleted, emptied or replaced while it ran: a restart would \
+                     not find what it has written to the file {}",
+                    self.dir.display(),
+                    path.display()
+                );
+            }
+        }
+    }
+
+    /// Returns a file that lacks acknowledged data. Blocks on the disk.
+    fn lost_file(&mut self, log: &[LogFile]) -> Option<PathBuf> {
+        if is_lost(self.identity.is_stored()) {
+            return Some(identity::FILE.into());
+        }
+        if is_lost(self.snapshots.is_stored()) {
+            return Some(Path::new(snapshot::FOLDER).join(snapshot::FILE));
+        }
+        self.seen.retain(|path, _| log.iter().any(|file| file.path == *path));
+        log.iter().find(|file| is_lost(self.has_records(file))).map(|file| file.path.clone())
+    }
+
+    /// Whether the path still leads to all that the log has written to this file.
+    fn has_records(&mut self, file: &LogFile) -> io::Result<bool> {
+        let found = fs::metadata(self.dir.join(&file.path))?;
+        // The log keeps its files open, so no other file can get their inode. It only appends.
+        let is_same = self.seen.get(&file.path).is_none_or(|seen| {
+            (seen.dev(), seen.ino()) == (found.dev(), found.ino()) && seen.len() <= found.len()
+        });
+        let is_whole_copy = file.final_bytes == Some(found.len());
+        self.seen.insert(file.path.clone(), found);
+        Ok(is_same || is_whole_copy)
+    }
+}
+
+/// Other errors, such as too many open files, say nothing about the data.
+fn is_lost(is_there: io::Result<bool>) -> bool {
+    match is_there {
+        Ok(is_there) => !is_there,
+        Err(error) => matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
+    }
+}

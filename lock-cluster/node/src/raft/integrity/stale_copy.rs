@@ -1,0 +1,143 @@
+//! Notices that this member runs on an older copy of its data directory, as after the restore of a
+//! virtual machine.
+//!
+//! Such a copy has the right disk id, but lacks votes and entries on which the others rely (decision
+//! 0016). So the members remember how far each other's disks have come, and repeat that in each
+//! greeting. A member whose disk is behind what another one has seen must stop. `mark.rs` keeps it
+//! from starting again.
+//!
+//! A member judges only itself, and only by something that was durable. Its own progress is read
+//! after the greeting has arrived, so a slow message cannot make it look outdated.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use openraft::RaftMetrics;
+use serde::{Deserialize, Serialize};
+
+use crate::raft::consensus::Consensus;
+use crate::raft::ids::DiskId;
+use crate::raft::storage::log::device::DeviceState;
+use crate::raft::types::{C, Position};
+use crate::runtime::Tokio;
+
+/// A term, and the last entry that a member has from the leader of that term.
+///
+/// Only a later leader can remove such an entry. So an intact disk never falls below a progress
+/// that it has reached, if the term is compared first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(in crate::raft) struct Progress {
+    pub(in crate::raft) term: u64,
+    pub(in crate::raft) last: Option<Position>,
+}
+
+impl Progress {
+    /// Returns what this member has written durably.
+    pub(in crate::raft) fn durable(consensus: &Consensus<Tokio>) -> Option<Self> {
+        let flushed = consensus.raft().watch_log_progress().get()?;
+        Some(Self { term: flushed.vote.leader_id.term, last: flushed.last_log_id })
+    }
+}
+
+/// The progress that one member has seen on the disk of another one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::raft) struct Seen {
+    pub(in crate::raft) disk: DiskId,
+    pub(in crate::raft) progress: Progress,
+}
+
+/// What this process remembers about the progress of the disks.
+#[derive(Default)]
+pub(in crate::raft) struct Memory {
+    /// The highest progress that each other member has reported.
+    reported: Mutex<BTreeMap<u64, Seen>>,
+    /// The end of the newest snapshot that this member has received. The library may acknowledge
+    /// a snapshot before it tells the log.
+    snapshot: Mutex<Option<Position>>,
+}
+
+impl Memory {
+    pub(in crate::raft) fn note_report(&self, member: u64, report: Seen) {
+        let mut reported = lock(&self.reported);
+        let known = reported.entry(member).or_insert(report);
+        if known.disk != report.disk || known.progress < report.progress {
+            *known = report;
+        }
+    }
+
+    pub(in crate::raft) fn note_snapshot(&self, last: Option<Position>) {
+        let mut snapshot = lock(&self.snapshot);
+        *snapshot = last.max(*snapshot);
+    }
+
+    /// Returns the highest progress that is known of a member. Its last report is up to a second
+    /// old, but a leader also knows each entry that the member has acknowledged since.
+    pub(in crate::raft) fn seen(&self, member: u64, metrics: Option<&RaftMetrics<C>>) -> Option<Seen> {
+        if let Some(acknowledged) = metrics.and_then(|metrics| acknowledged(metrics, member)) {
+            self.note_report(member, acknowledged);
+        }
+        lock(&self.reported).get(&member).copied()
+    }
+
+    /// Whether this member, with this disk and this log, has lost something that was seen on it.
+    pub(in crate::raft) fn is_behind(&self, seen: Seen, disk: DiskId, log: DeviceState) -> bool {
+        let term = log.vote.map_or(0, |vote| vote.leader_id.term);
+        seen.disk == disk && Progress { term, last: log.last.max(*lock(&self.snapshot)) } < seen.progress
+    }
+}
+
+fn acknowledged(metrics: &RaftMetrics<C>, member: u64) -> Option<Seen> {
+    let last = (*metrics.replication.as_ref()?.get(&member)?)?;
+    let disk = metrics.membership_config.membership().get_node(&member)?.disk?;
+    Some(Seen { disk, progress: Progress { term: metrics.current_term, last: Some(last) } })
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::types::{CommittedLeaderId, Vote};
+
+    fn at(term: u64, index: u64) -> Option<Position> {
+        Some(Position { leader_id: CommittedLeaderId::new(term), index })
+    }
+
+    fn log(term: u64, last: Option<Position>) -> DeviceState {
+        DeviceState { vote: Some(Vote::new(term, 1)), last, ..DeviceState::default() }
+    }
+
+    #[test]
+    fn a_disk_is_behind_if_it_lacks_a_vote_or_an_entry_that_no_later_leader_has_removed() {
+        let (memory, disk) = (Memory::default(), DiskId::new());
+        let seen = Seen { disk, progress: Progress { term: 3, last: at(3, 10) } };
+        for (own, is_behind) in [
+            (log(3, at(3, 10)), false),
+            (log(3, at(3, 11)), false),
+            (log(4, at(2, 5)), false),
+            (log(3, at(3, 9)), true),
+            (log(3, at(2, 20)), true),
+            (log(2, at(2, 20)), true),
+            (DeviceState::default(), true),
+        ] {
+            assert_eq!(memory.is_behind(seen, disk, own), is_behind, "{own:?}");
+            assert!(!memory.is_behind(seen, DiskId::new(), own), "that was seen on its earlier disk");
+        }
+        memory.note_snapshot(at(3, 10));
+        assert!(!memory.is_behind(seen, disk, log(3, at(3, 2))));
+    }
+
+    #[test]
+    fn a_lower_report_counts_only_for_a_new_disk() {
+        let (memory, disk) = (Memory::default(), DiskId::new());
+        let seen = |disk, index| Seen { disk, progress: Progress { term: 3, last: at(3, index) } };
+        memory.note_report(2, seen(disk, 10));
+        memory.note_report(2, seen(disk, 4));
+        assert_eq!((memory.seen(2, None), memory.seen(3, None)), (Some(seen(disk, 10)), None));
+        let replaced = seen(DiskId::new(), 1);
+        memory.note_report(2, replaced);
+        assert_eq!(memory.seen(2, None), Some(replaced));
+    }
+}

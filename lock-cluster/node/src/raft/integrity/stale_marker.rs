@@ -1,0 +1,152 @@
+//! [`Mark`]: a file that keeps an older copy of a data directory from starting again.
+//!
+//! The member that has seen the newer data forgets it when it restarts (`older_copy.rs`). Then the older copy
+//! could help to elect a leader that grants old fencing tokens again. So the copy writes down what it lacks.
+//!
+//! The mark ends when the directory has that data again, or when an operator deletes the file. Its name says
+//! what that risks.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::stale_copy::Seen;
+use crate::raft::ids::DiskId;
+use crate::raft::storage::durable;
+use crate::raft::storage::log::device::DeviceState;
+use crate::raft::types::Position;
+
+const FILE: &str = "older-copy-may-repeat-fencing-tokens";
+
+/// The place of the mark in one data directory.
+#[derive(Clone)]
+pub(crate) struct Mark {
+    dir: PathBuf,
+}
+
+impl Mark {
+    pub(crate) fn in_directory(dir: &Path) -> Self {
+        Self { dir: dir.to_owned() }
+    }
+
+    /// Writes what the member `witness` has seen on this disk. Returns why this member must stop.
+    pub(in crate::raft) fn write(&self, witness: u64, seen: Seen) -> String {
+        let why = older_copy(&format!("member {witness}"));
+        let content = postcard::to_extend(&seen, Vec::new()).expect("plain data");
+        match durable::replace(&self.dir, FILE, &[&content]) {
+            Ok(()) => why,
+            Err(error) => {
+                format!(
+                    "{why}. It could not write that down ({error}), so do not start it on this directory \
+                     again"
+                )
+            }
+        }
+    }
+
+    /// Returns why the member must not start with this disk, log and snapshot, if it must not. Removes a mark
+    /// that no longer holds.
+    pub(crate) fn refusal(
+        &self,
+        disk: DiskId,
+        log: DeviceState,
+        snapshot: Option<Position>,
+    ) -> io::Result<Option<String>> {
+        let content = match fs::read(self.path()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            content => content?,
+        };
+        let term = log.vote.map_or(0, |vote| vote.leader_id.term);
+        let last = log.last.max(snapshot);
+        let has_ended = match postcard::from_bytes::<Seen>(&content) {
+            Ok(seen) if seen.disk != disk => true,
+            // A higher term alone is not enough: the copy may have voted just before it stopped.
+            Ok(Seen { progress, .. }) => term >= progress.term && last >= progress.last,
+            Err(_damaged) => false,
+        };
+        if !has_ended {
+            return Ok(Some(older_copy("another member")));
+        }
+        fs::remove_file(self.path())?;
+        Ok(None)
+    }
+
+    /// Says how an operator overrules the mark. Returns `None` if there is no mark.
+    pub(crate) fn last_resort(&self) -> Option<String> {
+        let path = self.path();
+        if !path.exists() {
+            return None;
+        }
+        Some(format!(
+            "If neither is possible, you can force this copy to start. Then fencing tokens can repeat, and a \
+             lock can have two holders. To take that risk, stop all members, and delete the file {}",
+            path.display()
+        ))
+    }
+
+    fn path(&self) -> PathBuf {
+        self.dir.join(FILE)
+    }
+}
+
+fn older_copy(witness: &str) -> String {
+    format!(
+        "its data directory is an older copy: {witness} has seen votes or log entries on this disk that it \
+         lacks, as after the restore of a disk or a virtual machine"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::integrity::stale_copy::Progress;
+    use crate::raft::types::{CommittedLeaderId, Vote};
+
+    const DISK: DiskId = DiskId(uuid::Uuid::nil());
+
+    fn entry(index: u64) -> Option<Position> {
+        Some(Position { leader_id: CommittedLeaderId::new(3), index })
+    }
+
+    fn log(term: u64, index: u64) -> DeviceState {
+        DeviceState { vote: Some(Vote::new(term, 1)), last: entry(index), ..DeviceState::default() }
+    }
+
+    fn seen() -> Seen {
+        Seen { disk: DISK, progress: Progress { term: 4, last: entry(10) } }
+    }
+
+    #[test]
+    fn the_mark_holds_until_the_disk_has_both_the_vote_and_the_entry() {
+        let dir = tempfile::tempdir().unwrap();
+        let mark = Mark::in_directory(dir.path());
+        for (disk, log, snapshot, is_refused) in [
+            (DISK, log(4, 9), None, true),
+            (DISK, log(3, 10), None, true),
+            (DISK, log(5, 9), None, true),
+            (DISK, log(4, 10), None, false),
+            (DISK, log(4, 2), entry(10), false),
+            (DiskId::new(), DeviceState::default(), None, false),
+        ] {
+            mark.write(2, seen());
+            assert_eq!(mark.refusal(disk, log, snapshot).unwrap().is_some(), is_refused, "{log:?}");
+            assert_eq!(mark.path().exists(), is_refused);
+        }
+    }
+
+    #[test]
+    fn a_damaged_mark_holds() {
+        let dir = tempfile::tempdir().unwrap();
+        let mark = Mark::in_directory(dir.path());
+        fs::write(mark.path(), "").unwrap();
+        assert!(mark.refusal(DISK, log(9, 99), None).unwrap().is_some());
+    }
+
+    #[test]
+    fn the_operator_learns_of_a_mark_that_could_not_be_written() {
+        let dir = tempfile::tempdir().unwrap();
+        durable::break_next_sync(dir.path(), FILE);
+        let why = Mark::in_directory(dir.path()).write(2, seen());
+        assert!(why.ends_with("do not start it on this directory again"), "{why}");
+    }
+}

@@ -1,0 +1,196 @@
+//! Decides when a leader sends a heartbeat, and when a follower asks for votes.
+//!
+//! The library has timers for both, but they are off. With a timeout that suits distant members,
+//! its followers would wait for that timeout and then for a second, random one. And its leader
+//! would either never pause its heartbeats, or do so after one late answer.
+//!
+//! The library still decides each vote. Raft is safe whenever these timers fire; they only determine
+//! how soon there is a leader (decision 0020).
+
+use std::convert::Infallible;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use openraft::async_runtime::{Instant as _, WatchReceiver as _};
+use openraft::errors::Fatal;
+use openraft::raft::{AppendError, AppendResult};
+use rand::RngExt as _;
+use tokio::sync::oneshot;
+
+use super::health::{Health, Log};
+use crate::raft::consensus::Consensus;
+use crate::raft::types::{Cfg, Vote};
+use crate::runtime::ServiceRt;
+
+/// Between two heartbeats. A distant follower gets the next one when it has answered the last.
+pub(in crate::raft) const HEARTBEAT: Duration = Duration::from_millis(100);
+/// Followers take turns to ask for votes. A turn lasts this time and one round trip, so the request
+/// of the first reaches the second before that one begins, and they do not split the votes.
+const TURN: Duration = Duration::from_millis(150);
+
+/// The task that runs the timers of one member.
+pub(in crate::raft) struct Timers<R: ServiceRt> {
+    consensus: Consensus<R>,
+    /// This member's vote, and when a leader or candidate has last renewed it.
+    seen: Option<(Vote, Option<R::Instant>)>,
+    /// When to ask for votes, unless `seen` changes.
+    election_at: R::Instant,
+    /// Whether this member, while it leads, can grant locks.
+    health: Health,
+}
+
+impl<R: ServiceRt> Timers<R> {
+    pub(in crate::raft) fn new(consensus: Consensus<R>) -> Self {
+        let health = Health::new(consensus.timing, HEARTBEAT);
+        Self { health, consensus, seen: None, election_at: R::now() }
+    }
+
+    /// Runs until the library has stopped.
+    pub(in crate::raft) async fn run(mut self) -> Result<Infallible, Fatal<Cfg<R>>> {
+        loop {
+            let pause = match self.consensus.raft.as_leader().map(|leader| leader.last_quorum_acked()) {
+                Ok(answered) if self.consensus.is_leader() => self.lead(answered).await?,
+                _ => self.follow().await?,
+            };
+            R::sleep(pause).await;
+        }
+    }
+
+    /// Sends a heartbeat, unless this leader has to give way. `answered` is the time at which the last
+    /// one that a majority has answered was sent. Returns the pause until the next step.
+    async fn lead(&mut self, answered: Option<R::Instant>) -> Result<Duration, Fatal<Cfg<R>>> {
+        let log = {
+            let metrics = self.consensus.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            Log { last: metrics.last_log_index, committed: metrics.local_committed.map(|it| it.index) }
+        };
+        // A lone voter needs no answers.
+        let has_others = self.consensus.has_other_voters();
+        let answered = if has_others { answered.map(R::since) } else { Some(Duration::ZERO) };
+        let before = self.health.trouble();
+        self.health.step(answered, log);
+        let trouble = self.health.trouble();
+        self.consensus.is_in_trouble.store(trouble.is_some(), Ordering::Relaxed);
+        match (before, trouble) {
+            (None, Some(trouble)) => {
+                tracing::warn!("this leader cannot grant locks, and lets another member take over: {trouble}")
+            }
+            (Some(_), None) => tracing::info!("this leader can grant locks again"),
+            _ => {}
+        }
+        if !self.health.gives_way() || !has_others {
+            self.consensus.raft.trigger().heartbeat().await?;
+        }
+        Ok(HEARTBEAT)
+    }
+
+    /// Asks for votes if it is time. Returns the pause until the next step.
+    async fn follow(&mut self) -> Result<Duration, Fatal<Cfg<R>>> {
+        let Consensus { raft, timing, is_in_trouble, .. } = &self.consensus;
+        self.health = Health::new(*timing, HEARTBEAT);
+        is_in_trouble.store(false, Ordering::Relaxed);
+        // `with_raft_state` would log an error if the timers end while it waits.
+        let (sender, receiver) = oneshot::channel();
+        raft.external_request(|state| {
+            let seen = (*state.vote_ref(), state.vote_last_modified());
+            let _ = sender.send(seen);
+        })
+        .await?;
+        let seen = receiver.await.map_err(|_| Fatal::Stopped)?;
+        if self.seen != Some(seen) {
+            self.election_at = self.next_election(seen);
+            self.seen = Some(seen);
+        }
+        if R::now() >= self.election_at {
+            // `true` begins with a pre-vote, so a member that was cut off cannot replace a healthy
+            // leader. It changes nothing, so it is repeated soon; a late answer still counts.
+            if self.consensus.may_campaign() {
+                raft.trigger().elect(true).await?;
+            }
+            self.election_at = R::now() + timing.max_round_trip() + random::<R>(TURN);
+        }
+        Ok(self.election_at.saturating_duration_since(R::now()).min(HEARTBEAT))
+    }
+
+    /// Returns when to ask for votes if no further message comes.
+    fn next_election(&self, (vote, renewed): (Vote, Option<R::Instant>)) -> R::Instant {
+        let Consensus { id, raft, timing, .. } = &self.consensus;
+        let voters = raft.metrics().borrow_watched().membership_config.voter_ids().collect::<Vec<_>>();
+        let turn = TURN + self.consensus.farthest().unwrap_or(timing.max_round_trip());
+        let until_own_turn = match vote.committed {
+            true => turn * place(*id, vote.leader_id.voted_for, &voters),
+            // After an election without a winner, the members do not agree on an order.
+            false => random::<R>(2 * turn),
+        };
+        // The others refuse until their own timeout is over, and may have got one heartbeat more.
+        let timeout = timing.election_timeout() + HEARTBEAT;
+        match (self.seen, renewed) {
+            // This member has just started. If there is a leader, the others refuse its pre-vote.
+            (None, _) if voters == [*id] => R::now(),
+            (None, _) => R::now() + timing.max_round_trip() + until_own_turn,
+            (Some((before, _)), Some(renewed)) if before == vote => renewed + timeout + until_own_turn,
+            // A new vote was written to the disk, and that time does not count.
+            (Some(_), _) => R::now() + timeout + until_own_turn,
+        }
+    }
+}
+
+impl<R: ServiceRt> Consensus<R> {
+    /// Sets whether this member begins elections by itself.
+    #[doc(hidden)] // Public only for the simulation.
+    pub fn set_campaigning(&self, is_campaigning: bool) {
+        self.is_campaigning.store(is_campaigning, Ordering::Relaxed);
+    }
+
+    fn may_campaign(&self) -> bool {
+        self.is_campaigning.load(Ordering::Relaxed)
+            && !self.is_reported_removed(&self.raft.metrics().borrow_watched())
+    }
+
+    fn is_leader(&self) -> bool {
+        self.raft.metrics().borrow_watched().state.is_leader()
+    }
+}
+
+impl<R: ServiceRt> Drop for Timers<R> {
+    fn drop(&mut self) {
+        self.consensus.is_in_trouble.store(false, Ordering::Relaxed);
+    }
+}
+
+/// Keeps a follower's report of a newer leader from counting as a heartbeat of that leader.
+///
+/// The old leader steps down all the same. But if the newer one has failed meanwhile, it can vote at
+/// once, instead of waiting for another election timeout.
+#[doc(hidden)] // Public only for the simulation.
+pub fn without_lease<R: ServiceRt>(mut answer: AppendResult<Cfg<R>>) -> AppendResult<Cfg<R>> {
+    if let Err(AppendError::HigherVote(vote)) = &mut answer {
+        vote.committed = false;
+    }
+    answer
+}
+
+/// Returns how many voters have their turn before `me`. The order begins after the leader's id.
+fn place(me: u64, leader: u64, voters: &[u64]) -> u32 {
+    // `false` sorts before `true`, so the ids above the leader's come first.
+    let order = |id: u64| (id <= leader, id);
+    voters.iter().filter(|&&id| order(id) < order(me)).count() as u32
+}
+
+fn random<R: ServiceRt>(most: Duration) -> Duration {
+    R::thread_rng().random_range(Duration::ZERO..most)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_voter_has_its_own_turn_and_the_old_leader_the_last() {
+        let voters = [1, 2, 5, 9];
+        let places = |leader| voters.map(|me| place(me, leader, &voters));
+        assert_eq!(places(2), [2, 3, 0, 1]);
+        assert_eq!(places(9), [0, 1, 2, 3]);
+        assert_eq!(places(7), [1, 2, 3, 0], "a leader that was removed");
+    }
+}

@@ -1,0 +1,103 @@
+//! Passes the leadership to another member before the leader stops.
+//!
+//! Otherwise the followers would notice only after about a second of silence, and no lock would be
+//! granted in that time. The leader stops accepting commands, and asks one follower to begin an
+//! election at once (Ongaro's dissertation, section 3.10). That follower may have failed a moment ago,
+//! so the leader soon asks the next one. If none takes over, the usual election follows.
+//!
+//! The limits grow with the [`Timing`](crate::Timing), and the measured round trips are added to them.
+
+use std::time::Duration;
+
+use lock_api::ClusterStatus;
+use openraft::RaftMetrics;
+
+use crate::raft::consensus::Consensus;
+use crate::raft::types::Cfg;
+use crate::runtime::ServiceRt;
+
+/// The unit tests run on a real clock, and a busy machine must not end their hand-over. The simulation tests
+/// the real limits.
+const TIME_FACTOR: u64 = if cfg!(test) { 60 } else { 1 };
+/// How long a leader delays its stop. The usual election would not take much longer.
+const HAND_OVER_MAX: Duration = Duration::from_secs(TIME_FACTOR);
+/// A follower that has not answered for so long has probably stopped, too.
+const SILENT_MS_MAX: u64 = 500 * TIME_FACTOR;
+/// How long the leader waits before it asks the next follower. If it asked all at once, they would split the
+/// votes. The first one must have time to write its vote to a slow disk.
+const TRY_MAX: Duration = Duration::from_millis(400);
+
+impl<R: ServiceRt> Consensus<R> {
+    /// Waits until another member leads, if this one does. The member must stop afterwards.
+    #[doc(hidden)] // Public only for the simulation.
+    pub async fn hand_over(&self, status: &ClusterStatus) {
+        let round_trip = self.farthest().unwrap_or_default();
+        // Two round trips carry the request, the election and the successor's first message.
+        let try_max = self.timing.scale(TRY_MAX) + 2 * round_trip;
+        let total_max = self.timing.scale(HAND_OVER_MAX) + 2 * round_trip;
+        // A silence counts from the sending of the last heartbeat that was answered.
+        let silent_max = self.timing.scale(Duration::from_millis(SILENT_MS_MAX)) + 2 * round_trip;
+        let successors = successors(status, silent_max);
+        if successors.is_empty() {
+            return;
+        }
+        let another_leads =
+            |metrics: &RaftMetrics<Cfg<R>>| metrics.current_leader.is_some_and(|id| id != self.id);
+        let handing_over = async {
+            for &successor in successors.iter().cycle() {
+                // The library ignores this if an earlier successor has already got this member's vote.
+                self.raft.trigger().transfer_leader(successor).await.ok()?;
+                if self.raft.wait(Some(try_max)).metrics(another_leads, "a new leader").await.is_ok() {
+                    break;
+                }
+            }
+            Some(())
+        };
+        match R::timeout(total_max, handing_over).await {
+            Ok(Some(())) => tracing::info!("another member has taken over as the leader"),
+            _ => tracing::info!(?successors, "the leader stops before another member has taken over"),
+        }
+    }
+}
+
+/// Returns the running voters, first those that lack the fewest entries. Only a leader's status lists any.
+fn successors(status: &ClusterStatus, silent_max: Duration) -> Vec<u64> {
+    let is_voter = |id| status.members.iter().any(|member| member.id == id && member.voter);
+    let voters = status.replication.iter().filter(|follower| is_voter(follower.id));
+    let running = voters
+        .filter(|follower| follower.silent_ms.is_some_and(|ms| Duration::from_millis(ms) <= silent_max));
+    let mut running = Vec::from_iter(running);
+    running.sort_by_key(|follower| (follower.lag, follower.silent_ms));
+    running.iter().map(|follower| follower.id).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use lock_api::{MemberStatus, Replication};
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn successors_are_the_voters_that_answer_in_the_order_of_their_logs() {
+        let mut status: ClusterStatus = from_value(json!({
+            "id": 1, "role": "leader", "term": 1, "members": [], "replication": [], "changing_members": false,
+            "sessions": 0, "locks": 0, "holders": 0, "waiters": 0,
+            "cluster_time_ms": 0, "requests_waiting": 0, "commands_queued": 0,
+        }))
+        .unwrap();
+        for (id, voter, lag, silent_ms) in [
+            (2, true, 9, Some(1)),
+            (3, true, 0, Some(SILENT_MS_MAX)),
+            (4, true, 0, Some(2)),
+            (5, false, 0, Some(1)),
+            (6, true, 0, Some(SILENT_MS_MAX + 1)),
+            (7, true, 0, None),
+        ] {
+            let (peer_addr, client_url) = Default::default();
+            status.members.push(MemberStatus { id, peer_addr, client_url, voter, disk_recorded: true });
+            status.replication.push(Replication { id, matched_index: None, lag, silent_ms });
+        }
+        assert_eq!(successors(&status, Duration::from_millis(SILENT_MS_MAX)), [4, 3, 2]);
+    }
+}

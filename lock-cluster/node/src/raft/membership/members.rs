@@ -1,0 +1,134 @@
+//! What the log says about the members, their disks and the cluster.
+//!
+//! A removed node learns of its removal from its own log, or from another member that has the entry
+//! (`peer/founding.rs`). It believes the other member until its own log has a newer membership. Meanwhile it
+//! does not ask for votes, because it could not be elected.
+
+use std::collections::BTreeMap;
+use std::sync::PoisonError;
+
+use openraft::async_runtime::WatchReceiver;
+use openraft::{ChangeMembers, RaftMetrics};
+
+use crate::raft::address_book::Members;
+use crate::raft::consensus::Consensus;
+use crate::raft::ids::{ClusterId, DiskId};
+use crate::raft::types::{Cfg, PeerNode, Position};
+use crate::runtime::ServiceRt;
+
+impl<R: ServiceRt> Consensus<R> {
+    /// Notes that this node is not part of the membership at this position.
+    pub(crate) fn learn_removal(&self, position: Position) {
+        let mut removed = self.removed.lock().unwrap_or_else(PoisonError::into_inner);
+        *removed = (*removed).max(Some(position));
+    }
+
+    /// Whether this process was a member and has been removed.
+    pub(in crate::raft) fn is_removed(&self, metrics: &RaftMetrics<Cfg<R>>) -> bool {
+        let committed = &metrics.committed_membership_config;
+        let is_gone = committed.log_id().is_some() && committed.membership().get_node(&self.id).is_none();
+        (is_gone && metrics.membership_config.membership().get_node(&self.id).is_none())
+            || self.is_reported_removed(metrics)
+    }
+
+    pub(in crate::raft) fn is_reported_removed(&self, metrics: &RaftMetrics<Cfg<R>>) -> bool {
+        let removed = self.removed.lock().unwrap_or_else(PoisonError::into_inner);
+        removed.is_some() && *removed > *metrics.membership_config.log_id()
+    }
+
+    /// The position of the newest membership in this node's log.
+    pub(crate) fn membership_position(&self) -> Option<Position> {
+        *self.raft.metrics().borrow_watched().membership_config.log_id()
+    }
+
+    /// All other members, from this node's log and its configuration.
+    pub(crate) fn peers(&self) -> BTreeMap<u64, PeerNode> {
+        let mut peers = (*self.configured).clone();
+        peers.extend(self.logged_members());
+        peers.remove(&self.id);
+        peers
+    }
+
+    /// All members in this node's log.
+    pub(crate) fn logged_members(&self) -> BTreeMap<u64, PeerNode> {
+        members_of(&self.raft.metrics().borrow_watched())
+    }
+
+    /// The other members in this node's log; none if this node was removed.
+    pub(crate) fn other_members(&self) -> BTreeMap<u64, PeerNode> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        if self.is_removed(&metrics) {
+            return BTreeMap::new();
+        }
+        let others = metrics.membership_config.nodes().filter(|(id, _)| **id != self.id);
+        others.map(|(id, node)| (*id, node.clone())).collect()
+    }
+
+    /// Asks for votes now, instead of after an election timeout: a new cluster has no leader.
+    pub(crate) async fn campaign(&self) {
+        // An error means that the node has stopped, which is reported elsewhere.
+        let _ = self.raft.trigger().elect(true).await;
+    }
+
+    /// The cluster that this node's log belongs to; `None` while the log is empty.
+    pub(crate) fn cluster(&self) -> Option<ClusterId> {
+        cluster_of(&self.raft.metrics().borrow_watched())
+    }
+
+    /// The disk that a member must show. `None` if this node has no record of it, or an outdated one: because
+    /// the member knows a newer membership, or because this node was removed and receives no changes.
+    pub(crate) fn recorded_disk(&self, member: u64, its_membership: Option<Position>) -> Option<DiskId> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let newest = &metrics.membership_config;
+        let is_outdated = its_membership > *newest.log_id() || self.is_removed(&metrics);
+        if is_outdated {
+            return None;
+        }
+        newest.membership().get_node(&member)?.disk
+    }
+
+    /// On a leader: records the disks of members that have none in the log and have shown one.
+    pub(crate) async fn record_disks(&self, shown: &BTreeMap<u64, DiskId>) {
+        let with_disk = |(id, node): (&u64, &PeerNode)| {
+            if node.disk.is_some() {
+                return None;
+            }
+            let disk = *shown.get(id)?;
+            Some((*id, PeerNode { disk: Some(disk), ..node.clone() }))
+        };
+        self.record(|log| log.iter().filter_map(with_disk).collect()).await;
+    }
+
+    /// On a leader: records the addresses that have changed.
+    pub(crate) async fn record_addresses(&self) {
+        self.record(|log| self.addresses.to_record(log)).await;
+    }
+
+    /// On a leader: writes the records that `renew` returns, given those in the log.
+    async fn record(&self, renew: impl Fn(&Members) -> Members + Sync) {
+        let renewed = |metrics: &RaftMetrics<Cfg<R>>| {
+            let records = renew(&members_of(metrics));
+            (!records.is_empty()).then_some(records)
+        };
+        if renewed(&self.raft.metrics().borrow_watched()).is_none() {
+            return;
+        }
+        // Computed again: naming a member that was removed meanwhile would add it again.
+        if let Err(error) = self.change(|view| Ok(renewed(&view.metrics).map(ChangeMembers::SetNodes))).await
+        {
+            tracing::debug!(%error, "the disks or addresses of members are not recorded yet");
+        }
+    }
+}
+
+/// The newest members in a log.
+pub(in crate::raft) fn members_of<R: ServiceRt>(metrics: &RaftMetrics<Cfg<R>>) -> Members {
+    metrics.membership_config.nodes().map(|(id, node)| (*id, node.clone())).collect()
+}
+
+/// The cluster that a log belongs to.
+pub(in crate::raft) fn cluster_of<R: ServiceRt>(metrics: &RaftMetrics<Cfg<R>>) -> Option<ClusterId> {
+    metrics.membership_config.membership().nodes().find_map(|(_, node)| node.cluster)
+}

@@ -1,0 +1,260 @@
+//! Changes the members of a cluster while it works.
+//!
+//! Adding or removing one voter takes one log entry. A larger change takes two (Raft's joint consensus):
+//! after the first, the old and the new majority both have to agree; the second leaves only the new one. The
+//! library does that. This module adds:
+//!
+//! * **One change at a time.** What to change is decided while a lock is held, and given to the library as a
+//!   difference. So two administrators who each add a member do not undo each other's work.
+//! * **No change that would stop the cluster.** A voter is removed only when a majority of the others has
+//!   answered since the request. `promotion.rs` decides when a member may become a voter.
+//! * **A change that has to wait says for which members.** A voter can still fail right after that check.
+//! * **A change that was begun is completed.** When a leader dies between the two entries, the next one
+//!   writes the second ([`Consensus::finish_change`]).
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use lock_api::{Problem, Reason};
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
+use openraft::{ChangeMembers, RaftMetrics};
+
+use crate::config::Member;
+use crate::raft::consensus::Consensus;
+use crate::raft::types::{Cfg, PeerNode, Position};
+use crate::runtime::ServiceRt;
+
+/// How long a change may take.
+const CHANGE_DEADLINE: Duration = Duration::from_secs(30);
+pub(super) const CHECK_EVERY: Duration = Duration::from_millis(50);
+/// How long the library may take to report a change that it has made.
+const REPORT_DEADLINE: Duration = Duration::from_secs(1);
+/// A member that has not answered the leader for so long does not count.
+const ANSWERS_WITHIN: Duration = Duration::from_millis(1_200);
+/// How long the other voters may take to answer before one is removed. Heartbeats ask ten times a second.
+const OTHERS_DEADLINE: Duration = Duration::from_secs(3);
+
+pub(super) type Change = ChangeMembers<u64, PeerNode>;
+
+impl<R: ServiceRt> Consensus<R> {
+    /// Adds a member that receives the log without voting. An existing member stays what it is.
+    pub(crate) async fn add_learner(&self, member: &Member) -> Result<(), Problem> {
+        // First, because a cluster that has just moved calls no member that is missing from its list.
+        self.record_addresses().await;
+        let peer_addr = member.peer_addr.clone();
+        let client_url = member.client_url();
+        // The disk is recorded when the leader has seen it.
+        let node = PeerNode { peer_addr, client_url, disk: None, cluster: self.cluster() };
+        // The command may be repeated after the member has announced another address for clients.
+        let is_repeated = |known: &PeerNode| {
+            known.peer_addr == member.peer_addr
+                && (known.client_url == member.client_url()
+                    || self.addresses.has_announced(member.id, &known.client_url))
+        };
+        self.change(|view| match view.metrics.membership_config.membership().get_node(&member.id) {
+            None => Ok(Some(Change::AddNodes([(member.id, node)].into()))),
+            Some(known) if is_repeated(known) => Ok(None),
+            Some(known) => Err(refused(format!(
+                "{} is a member already, at {} and {}",
+                member.id, known.peer_addr, known.client_url
+            ))),
+        })
+        .await
+    }
+
+    /// Removes a member, which may be this one. Without effect if it is none.
+    pub(crate) async fn remove(&self, id: u64) -> Result<(), Problem> {
+        self.wait_for_others(id).await?;
+        self.change(|view| {
+            if !view.is_member(id) {
+                return Ok(None);
+            }
+            let mut others = view.voters();
+            if !others.remove(&id) {
+                return Ok(Some(Change::RemoveNodes([id].into())));
+            }
+            if others.is_empty() {
+                return Err(Reason::LastMember.into());
+            }
+            view.check_majority_answers(&others, view.answers_within)?;
+            Ok(Some(Change::RemoveVoters([id].into())))
+        })
+        .await
+    }
+
+    /// Makes exactly these members the voters. Each must be a member already; a voter that is left out is
+    /// removed.
+    pub(crate) async fn change_members(&self, voters: BTreeSet<u64>) -> Result<(), Problem> {
+        self.change(|_| Ok(Some(Change::ReplaceAllVoters(voters)))).await
+    }
+
+    /// Completes a change whose leader has died between the two entries.
+    pub(crate) async fn finish_change(&self) {
+        let Ok(_lock) = self.changing.try_lock() else {
+            return;
+        };
+        if self.leading().is_err() || !self.view().is_half_way() {
+            return;
+        }
+        tracing::info!("completing a change of members that an earlier leader began");
+        // Adding no voter writes only the second entry.
+        let second_entry = self.raft.change_membership(Change::AddVoterIds(BTreeSet::new()), false);
+        match R::timeout(CHANGE_DEADLINE, second_entry).await {
+            Ok(Ok(_)) => {}
+            Ok(Err(error)) => tracing::warn!(%error, "the change of members is not complete yet"),
+            Err(_) => tracing::warn!("the change of members is not complete yet"),
+        }
+    }
+
+    /// Makes the change that `decide` returns, if any. One change at a time.
+    pub(super) async fn change(
+        &self,
+        decide: impl FnOnce(&View<R>) -> Result<Option<Change>, Problem> + Send,
+    ) -> Result<(), Problem> {
+        let changing = async {
+            let _lock = self.changing.lock().await;
+            self.leading()?;
+            let view = self.view();
+            if !view.is_member(self.id) {
+                // The library cannot change members while the leader itself is being removed.
+                return Err(Reason::NoLeader.into());
+            }
+            let Some(change) = decide(&view)? else {
+                // The log already has the wanted members. But a new leader can undo an entry
+                // that is not committed.
+                return if view.is_committed() { Ok(()) } else { Err(view.pending()) };
+            };
+            match self.raft.change_membership(change, false).await {
+                Ok(changed) => {
+                    self.wait_for_report(changed.log_id).await;
+                    Ok(())
+                }
+                Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
+                    Err(self.elsewhere(&forward))
+                }
+                Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => {
+                    Err(Reason::OutcomeUnknown.into())
+                }
+                // An earlier change, whose caller does not wait any more.
+                Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
+                    ChangeMembershipError::InProgress(_),
+                ))) => Err(self.view().pending()),
+                Err(RaftError::APIError(error)) => Err(refused(error.to_string())),
+                Err(RaftError::Fatal(_)) => Err(Reason::ShuttingDown.into()),
+            }
+        };
+        match R::timeout(CHANGE_DEADLINE, changing).await {
+            Ok(changed) => changed,
+            Err(_) if self.leading().is_ok() => Err(self.view().pending()),
+            Err(_) => Err(Reason::OutcomeUnknown.into()),
+        }
+    }
+
+    /// Waits until this member's report contains the change at `position`. The caller and the next change
+    /// read that report.
+    async fn wait_for_report(&self, position: Position) {
+        let has_it = |metrics: &RaftMetrics<Cfg<R>>| {
+            *metrics.membership_config.log_id() >= Some(position)
+                && *metrics.committed_membership_config.log_id() >= Some(position)
+        };
+        // An error means that the member is stopping or slow. The change is made all the same.
+        let _ = self.raft.wait(Some(REPORT_DEADLINE)).metrics(has_it, "a change of members").await;
+    }
+
+    /// Waits until a majority of the voters without this one has answered since the call.
+    async fn wait_for_others(&self, id: u64) -> Result<(), Problem> {
+        let began = R::now();
+        loop {
+            self.leading()?;
+            let view = self.view();
+            let mut others = view.voters();
+            if !others.remove(&id) || others.is_empty() {
+                // It does not vote, or it is the last voter.
+                return Ok(());
+            }
+            match view.check_majority_answers(&others, R::since(began)) {
+                Err(_) if R::since(began) <= self.timing.scale(OTHERS_DEADLINE) => {
+                    R::sleep(CHECK_EVERY).await
+                }
+                // Such a leader pauses its heartbeats, so it does not know which members run.
+                Err(_) if self.is_out_of_touch() => {
+                    let why = "no majority of the voters answers in time, and a change of members needs one";
+                    return Err(refused(format!("{why}. Start the voters that are down")));
+                }
+                Err(refused) => return Err(refused),
+                Ok(()) => return Ok(()),
+            }
+        }
+    }
+
+    pub(super) fn view(&self) -> View<R> {
+        View {
+            id: self.id,
+            answers_within: self.timing.scale(ANSWERS_WITHIN),
+            metrics: self.raft.metrics().borrow_watched().clone(),
+        }
+    }
+}
+
+/// What this member knows about the members, from the library's last report.
+pub(super) struct View<R: ServiceRt> {
+    id: u64,
+    answers_within: Duration,
+    pub(super) metrics: RaftMetrics<Cfg<R>>,
+}
+
+impl<R: ServiceRt> View<R> {
+    pub(super) fn is_member(&self, id: u64) -> bool {
+        self.metrics.membership_config.membership().get_node(&id).is_some()
+    }
+
+    /// The voters; during a change, those after it.
+    pub(super) fn voters(&self) -> BTreeSet<u64> {
+        let membership = self.metrics.membership_config.membership();
+        membership.get_joint_config().last().cloned().unwrap_or_default()
+    }
+
+    /// Whether the newest entry about the members is committed.
+    fn is_committed(&self) -> bool {
+        self.metrics.membership_config.log_id() == self.metrics.committed_membership_config.log_id()
+    }
+
+    /// Whether only the first of the two entries of a change is written, and it is committed.
+    fn is_half_way(&self) -> bool {
+        self.metrics.membership_config.membership().get_joint_config().len() > 1 && self.is_committed()
+    }
+
+    /// Whether a member has answered the leader within this time.
+    pub(super) fn answers(&self, id: u64, within: Duration) -> bool {
+        let answered = self.metrics.heartbeat.as_ref().and_then(|all| all.get(&id)?.as_ref());
+        id == self.id || answered.is_some_and(|answered| R::since(**answered) < within)
+    }
+
+    fn check_majority_answers(&self, voters: &BTreeSet<u64>, within: Duration) -> Result<(), Problem> {
+        let answering = voters.iter().filter(|id| self.answers(**id, within)).count();
+        match answering > voters.len() / 2 {
+            true => Ok(()),
+            false => Err(refused(format!(
+                "only {answering} of the remaining voters {voters:?} answer, and the cluster would stop"
+            ))),
+        }
+    }
+
+    /// The problem with a change that is in progress.
+    fn pending(&self) -> Problem {
+        let needs = "the change of members needs a majority of the voters";
+        let voters: BTreeSet<u64> = self.metrics.membership_config.membership().voter_ids().collect();
+        let silent: Vec<u64> =
+            voters.into_iter().filter(|id| !self.answers(*id, self.answers_within)).collect();
+        let detail = match silent.as_slice() {
+            [] => format!("{needs}. The leader completes it as soon as it can"),
+            silent => format!("{needs}. The members {silent:?} do not answer: start them again"),
+        };
+        Problem::new(Reason::MembershipPending, detail)
+    }
+}
+
+pub(super) fn refused(why: String) -> Problem {
+    Problem::new(Reason::MembershipRefused, why)
+}

@@ -1,0 +1,96 @@
+//! Writes files and directories so that they survive a power failure.
+//!
+//! A write is at first only in the system's cache, from where its parts reach the disk in any order.
+//! `sync_all` waits for the disk. The name of a file belongs to its directory, so a new name needs a
+//! sync of the directory.
+//!
+//! A missing sync shows only after a power failure. So each function has a private form that takes
+//! the sync as an argument, and the tests watch when it is called.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+/// Replaces the file `name` in `dir`. After a crash it has its old content, or all of `parts`.
+pub(in crate::raft) fn replace(dir: &Path, name: &str, parts: &[&[u8]]) -> io::Result<()> {
+    replace_with(dir, name, parts, File::sync_all)
+}
+
+/// Creates a directory whose parent exists.
+pub(in crate::raft) fn create_dir(dir: &Path) -> io::Result<()> {
+    create_dir_with(dir, File::sync_all)
+}
+
+/// Returns where [`replace`] writes the next content of a file. A crash may leave it there.
+pub(in crate::raft) fn new_file(dir: &Path, name: &str) -> PathBuf {
+    dir.join(format!("{name}.new"))
+}
+
+fn replace_with(
+    dir: &Path,
+    name: &str,
+    parts: &[&[u8]],
+    mut sync: impl FnMut(&File) -> io::Result<()>,
+) -> io::Result<()> {
+    let new = new_file(dir, name);
+    let mut file = File::create(&new)?;
+    for part in parts {
+        file.write_all(part)?;
+    }
+    // Otherwise the name could reach the disk before the content.
+    sync(&file)?;
+    fs::rename(new, dir.join(name))?;
+    // Otherwise the old file could return.
+    sync(&File::open(dir)?)
+}
+
+fn create_dir_with(dir: &Path, sync: impl FnOnce(&File) -> io::Result<()>) -> io::Result<()> {
+    fs::create_dir(dir)?;
+    sync(&File::open(dir.join(".."))?)
+}
+
+/// Makes the sync of the next content of a file fail: `/dev/null` accepts writes, but no sync.
+#[cfg(test)]
+pub(in crate::raft) fn break_next_sync(dir: &Path, name: &str) {
+    std::os::unix::fs::symlink("/dev/null", new_file(dir, name)).unwrap();
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::MetadataExt as _;
+
+    use super::*;
+
+    fn inode(path: &Path) -> u64 {
+        fs::metadata(path).unwrap().ino()
+    }
+
+    #[test]
+    fn a_file_is_synced_before_it_gets_its_name_and_its_directory_afterwards() {
+        let dir = tempfile::tempdir().unwrap();
+        let (dir, path) = (dir.path(), dir.path().join("file"));
+        fs::write(&path, "old").unwrap();
+        let mut syncs = Vec::new();
+        replace_with(dir, "file", &[b"ne", b"w"], |synced| {
+            let contents = [&path, &new_file(dir, "file")].map(|path| fs::read_to_string(path).ok());
+            syncs.push((synced.metadata()?.ino(), contents));
+            Ok(())
+        })
+        .unwrap();
+        let of_file = (inode(&path), [Some("old".into()), Some("new".into())]);
+        let of_directory = (inode(dir), [Some("new".into()), None]);
+        assert_eq!(syncs, [of_file, of_directory]);
+    }
+
+    #[test]
+    fn the_parent_of_a_new_directory_is_synced() {
+        let parent = tempfile::tempdir().unwrap();
+        let (dir, mut sync) = (parent.path().join("dir"), None);
+        create_dir_with(&dir, |synced| {
+            sync = Some((synced.metadata()?.ino(), dir.exists()));
+            Ok(())
+        })
+        .unwrap();
+        assert_eq!(sync, Some((inode(parent.path()), true)));
+    }
+}

@@ -1,0 +1,388 @@
+//! The file `identity` in a member's data directory: which disk this is, and to which cluster it belongs.
+//!
+//! **The disk.** Raft relies on what a member has voted and written down. A member that comes back under its
+//! old id with an empty disk has forgotten that, and could help to elect a leader that lacks committed
+//! entries. So each data directory gets an id when it is first used, the log records the id for each member,
+//! and a member that shows another one is refused (`peer/hello.rs`, decision 0016).
+//!
+//! **The cluster.** The founder of a cluster creates a random id for it, which is in the log from the first
+//! entry on. A member joins the cluster that first sends it entries or a snapshot or asks for its vote, and
+//! stays in it: members of different clusters refuse each other.
+//!
+//! ```text
+//! lock-node 4
+//! member 3
+//! disk 5d0b9c1e-7b1c-4c3e-9d63-6c1b4f1b2f4a
+//! log begun
+//! cluster 0c9b3a44-58d1-4d57-9a6a-8f0e2b6f3d10
+//! ```
+//!
+//! `log begun` is added when there is a log. From then on a directory without a log is refused.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::durable;
+use super::log::disk::has_records;
+use crate::raft::ids::{ClusterId, DiskId};
+
+/// What the data directory says about the member.
+#[derive(Debug)]
+pub(crate) struct Identity {
+    dir: PathBuf,
+    member: u64,
+    disk: DiskId,
+    cluster: Mutex<Option<Joined>>,
+}
+
+/// What a member shows to the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PeerId {
+    pub(crate) member: u64,
+    pub(crate) disk: DiskId,
+    /// `None` until the node has founded or joined a cluster.
+    pub(crate) cluster: Option<ClusterId>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Joined {
+    cluster: ClusterId,
+    /// Whether the file says so, too.
+    is_written: bool,
+}
+
+/// This node belongs to another cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this member belongs to cluster {own}, not to {other}")]
+pub(crate) struct OtherCluster {
+    own: ClusterId,
+    other: ClusterId,
+}
+
+/// Where the manual says how a member returns after it has lost its disk.
+pub(crate) const LOST_DATA_HELP: &str = "docs/operations.md#a-member-has-lost-its-data";
+
+pub(crate) const FILE: &str = "identity";
+/// Change it with the format of the directory, so that other versions refuse the directory.
+const FORMAT: &str = "lock-node 4";
+/// The format of version 0.1, which `upgrade.rs` converts.
+const FORMAT_2: &str = "lock-node 2";
+pub(crate) const LOG: &str = "log";
+const LOG_BEGUN: &str = "log begun";
+/// Version 0.6 has added this line on the word of another member, also to intact directories. It is ignored.
+const OLDER_COPY_MARK: &str = "older copy";
+
+impl Identity {
+    /// Reads the identity in `dir`, or writes a new one if the directory is empty.
+    ///
+    /// # Errors
+    /// The directory belongs to another member, was written by another version, or lacks its log or its
+    /// identity.
+    pub(crate) fn of_directory(dir: &Path, member: u64) -> io::Result<Self> {
+        fs::create_dir_all(dir)?;
+        let identity = |disk, cluster: Option<ClusterId>| Self {
+            dir: dir.to_owned(),
+            member,
+            disk,
+            cluster: Mutex::new(cluster.map(|cluster| Joined { cluster, is_written: true })),
+        };
+        match fs::read_to_string(dir.join(FILE)) {
+            Ok(text) => {
+                let (disk, log_begun, cluster) = parse(&text, member)?;
+                if log_begun && !Self::has_log(dir) {
+                    return Err(wrong(&format!(
+                        "its log is gone, and with it what this member voted and acknowledged. If the log \
+                         still exists, put it back. Otherwise remove the member, and add it again with an \
+                         empty directory. Start it without --bootstrap, or with all members in --member: see \
+                         {LOST_DATA_HELP}",
+                    )));
+                }
+                Ok(identity(disk, cluster))
+            }
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                if dir.join(LOG).exists() || dir.join("snapshots").exists() {
+                    return Err(wrong(&format!(
+                        "it has a log and no identity: an earlier version wrote it, or a part of it is lost. \
+                         If the file identity still exists, put it back. Otherwise start with an empty \
+                         directory. In a cluster that continues, remove the member first, and start it \
+                         without --bootstrap, or with all members in --member: see {LOST_DATA_HELP}",
+                    )));
+                }
+                let new = identity(DiskId::new(), None);
+                new.write(false, None)?;
+                Ok(new)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Whether the directory has an earlier format. Changes nothing.
+    ///
+    /// # Errors
+    /// The directory belongs to another member, or has an unknown format.
+    pub(crate) fn needs_upgrade(dir: &Path, member: u64) -> io::Result<bool> {
+        match fs::read_to_string(dir.join(FILE)) {
+            Ok(text) => parse(&text, member).map(|_| text.lines().next() == Some(FORMAT_2)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns whether the log has begun, and the cluster; `None` if there is no identity. Changes nothing.
+    pub(crate) fn peek(dir: &Path, member: u64) -> io::Result<Option<(bool, Option<ClusterId>)>> {
+        match fs::read_to_string(dir.join(FILE)) {
+            Ok(text) => parse(&text, member).map(|(_, log_begun, cluster)| Some((log_begun, cluster))),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(crate) fn has_log(dir: &Path) -> bool {
+        let Ok(files) = fs::read_dir(dir.join(LOG)) else { return false };
+        files.filter_map(Result::ok).any(|file| has_records(&file.path()))
+    }
+
+    /// Notes that the directory has today's format.
+    pub(crate) fn mark_upgraded(&self) -> io::Result<()> {
+        self.write(true, self.cluster())
+    }
+
+    /// Notes that the log exists.
+    pub(crate) fn log_begun(&self) -> io::Result<()> {
+        let cluster = self.cluster();
+        match fs::read_to_string(self.dir.join(FILE))? == self.text(true, cluster) {
+            true => Ok(()),
+            false => self.write(true, cluster),
+        }
+    }
+
+    /// Whether the directory still has this identity. Blocks on the disk.
+    pub(crate) fn is_stored(&self) -> io::Result<bool> {
+        let text = fs::read(self.dir.join(FILE))?;
+        Ok(parse(&String::from_utf8_lossy(&text), self.member).is_ok_and(|(disk, ..)| disk == self.disk))
+    }
+
+    /// What this member shows to the others.
+    pub(crate) fn peer_id(&self) -> PeerId {
+        PeerId { member: self.member, disk: self.disk, cluster: self.cluster() }
+    }
+
+    /// The cluster that this member belongs to.
+    pub(crate) fn cluster(&self) -> Option<ClusterId> {
+        self.joined().map(|joined| joined.cluster)
+    }
+
+    /// Whether the file says that this member belongs to `cluster`.
+    pub(crate) fn is_of(&self, cluster: ClusterId) -> bool {
+        self.joined().is_some_and(|joined| joined.cluster == cluster && joined.is_written)
+    }
+
+    /// Notes that this member founds a cluster. The file says so only when the log does ([`Identity::join`]):
+    /// after a crash in between, the member belongs to no cluster, and can found one.
+    pub(crate) fn found(&self, new: ClusterId) -> Result<(), OtherCluster> {
+        let mut joined = self.joined();
+        match *joined {
+            Some(Joined { cluster: own, .. }) => Err(OtherCluster { own, other: new }),
+            None => {
+                *joined = Some(Joined { cluster: new, is_written: false });
+                Ok(())
+            }
+        }
+    }
+
+    /// Makes this member belong to `new`, durably. Blocks on the disk the first time.
+    ///
+    /// # Errors
+    /// It belongs to another cluster, or the disk fails.
+    pub(crate) fn join(&self, new: ClusterId) -> io::Result<()> {
+        let mut joined = self.joined();
+        match *joined {
+            Some(Joined { cluster: own, .. }) if own != new => {
+                Err(io::Error::new(io::ErrorKind::PermissionDenied, OtherCluster { own, other: new }))
+            }
+            Some(Joined { is_written: true, .. }) => Ok(()),
+            Some(_) | None => {
+                self.write(true, Some(new))?;
+                *joined = Some(Joined { cluster: new, is_written: true });
+                Ok(())
+            }
+        }
+    }
+
+    fn joined(&self) -> MutexGuard<'_, Option<Joined>> {
+        self.cluster.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn text(&self, log_begun: bool, cluster: Option<ClusterId>) -> String {
+        let log_begun = if log_begun { format!("{LOG_BEGUN}\n") } else { String::new() };
+        let cluster = cluster.map(|cluster| format!("cluster {cluster}\n")).unwrap_or_default();
+        format!("{FORMAT}\nmember {}\ndisk {}\n{log_begun}{cluster}", self.member, self.disk)
+    }
+
+    /// Replaces the file durably.
+    fn write(&self, log_begun: bool, cluster: Option<ClusterId>) -> io::Result<()> {
+        durable::replace(&self.dir, FILE, &[self.text(log_begun, cluster).as_bytes()])
+    }
+}
+
+/// The disk, whether the log has begun, and the cluster.
+fn parse(text: &str, member: u64) -> io::Result<(DiskId, bool, Option<ClusterId>)> {
+    let mut lines = text.lines();
+    let damaged = || {
+        wrong(&format!(
+            "its identity is damaged. Put the file back, or replace the member: see {LOST_DATA_HELP}"
+        ))
+    };
+    match lines.next() {
+        Some(FORMAT | FORMAT_2) => {}
+        Some(other) if other.starts_with("lock-node ") => {
+            let why = format!(
+                "another version of this program wrote it ({other}; this one writes {FORMAT}), and its log \
+                 cannot be read. It was not changed: start that version",
+            );
+            return Err(io::Error::new(io::ErrorKind::Unsupported, why));
+        }
+        _ => return Err(damaged()),
+    }
+    let mut value = |key: &str| Some(lines.next()?.strip_prefix(key)?.to_owned());
+    let owner: u64 = value("member ").and_then(|id| id.parse().ok()).ok_or_else(damaged)?;
+    let disk: Uuid = value("disk ").and_then(|disk| disk.parse().ok()).ok_or_else(damaged)?;
+    if owner != member {
+        return Err(wrong(&format!("it is member {owner}'s, and this is member {member}")));
+    }
+    let rest: Vec<&str> = lines.filter(|line| *line != OLDER_COPY_MARK).collect();
+    let cluster = match rest.as_slice() {
+        [] | [LOG_BEGUN] => None,
+        [LOG_BEGUN, cluster] => {
+            let cluster = cluster.strip_prefix("cluster ").and_then(|cluster| cluster.parse().ok());
+            Some(ClusterId(cluster.ok_or_else(damaged)?))
+        }
+        _ => return Err(damaged()),
+    };
+    Ok((DiskId(disk), !rest.is_empty(), cluster))
+}
+
+fn wrong(what: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, what.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn begun(dir: &Path, member: u64) -> Identity {
+        let identity = Identity::of_directory(dir, member).unwrap();
+        fs::create_dir_all(dir.join(LOG)).unwrap();
+        fs::write(dir.join(LOG).join("chunk.wal"), "a first record, and entries").unwrap();
+        identity.log_begun().unwrap();
+        identity
+    }
+
+    #[test]
+    fn a_directory_keeps_its_id_and_two_never_share_one() {
+        let (one, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let disk = |dir: &Path| Identity::of_directory(dir, 3).unwrap().peer_id().disk;
+        let named = disk(one.path());
+        assert_eq!(disk(one.path()), named);
+        assert_ne!(disk(other.path()), named);
+    }
+
+    #[test]
+    fn a_directory_of_another_member_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        Identity::of_directory(dir.path(), 3).unwrap();
+        let error = Identity::of_directory(dir.path(), 4).unwrap_err();
+        assert_eq!(error.to_string(), "it is member 3's, and this is member 4");
+    }
+
+    #[test]
+    fn a_log_without_an_identity_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("log")).unwrap();
+        let error = Identity::of_directory(dir.path(), 1).unwrap_err();
+        assert!(error.to_string().contains("no identity"), "{error}");
+    }
+
+    #[test]
+    fn a_directory_whose_log_was_removed_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let identity = begun(dir.path(), 1);
+        identity.log_begun().unwrap();
+        let again = Identity::of_directory(dir.path(), 1).unwrap();
+        assert_eq!(again.peer_id().disk, identity.peer_id().disk);
+
+        let log = dir.path().join(LOG);
+        fs::remove_file(log.join("chunk.wal")).unwrap();
+        let error = Identity::of_directory(dir.path(), 1).unwrap_err();
+        assert!(error.to_string().contains("its log is gone"), "{error}");
+        fs::remove_dir(&log).unwrap();
+        assert!(Identity::of_directory(dir.path(), 1).is_err());
+    }
+
+    #[test]
+    fn a_member_stays_in_the_cluster_that_it_joined_first() {
+        let dir = tempfile::tempdir().unwrap();
+        let (ours, other) = (ClusterId::new(), ClusterId::new());
+        let identity = begun(dir.path(), 1);
+        assert_eq!(identity.cluster(), None);
+        identity.join(ours).unwrap();
+        identity.join(ours).unwrap();
+        let error = identity.join(other).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::PermissionDenied);
+        assert!(error.to_string().contains(&other.to_string()), "{error}");
+
+        let again = Identity::of_directory(dir.path(), 1).unwrap();
+        assert_eq!(again.cluster(), Some(ours));
+        assert!(again.join(other).is_err());
+        assert!(again.found(other).is_err());
+        again.log_begun().unwrap();
+        assert_eq!(Identity::of_directory(dir.path(), 1).unwrap().cluster(), Some(ours));
+    }
+
+    #[test]
+    fn a_founder_that_crashed_before_its_cluster_was_written_belongs_to_none() {
+        let dir = tempfile::tempdir().unwrap();
+        let (first, second) = (ClusterId::new(), ClusterId::new());
+        let identity = begun(dir.path(), 1);
+        identity.found(first).unwrap();
+        assert!(identity.join(second).is_err(), "it founds its own");
+        let again = Identity::of_directory(dir.path(), 1).unwrap();
+        assert_eq!(again.cluster(), None);
+        again.found(second).unwrap();
+        again.join(second).unwrap();
+        let founded = Identity::of_directory(dir.path(), 1).unwrap();
+        assert_eq!(founded.cluster(), Some(second));
+    }
+
+    #[test]
+    fn a_directory_of_another_version_is_refused_with_what_to_do() {
+        let dir = tempfile::tempdir().unwrap();
+        let disk = DiskId::new();
+        fs::write(dir.path().join(FILE), format!("lock-node 1\nmember 1\ndisk {disk}\n")).unwrap();
+        let error = Identity::of_directory(dir.path(), 1).unwrap_err().to_string();
+        assert!(error.contains("(lock-node 1; this one writes lock-node 4)"), "{error}");
+        assert!(error.contains("start that version"), "{error}");
+    }
+
+    #[test]
+    fn a_damaged_identity_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let disk = DiskId::new();
+        for text in [
+            String::new(),
+            "lock-node 4\nmember 1\ndisk 7\n".to_owned(),
+            "lock-node 4\ndisk 7\n".to_owned(),
+            format!("lock-node 4\nmember 1\ndisk {disk}\nlog begun\ncluster 7\n"),
+            // There is no cluster before there is a log.
+            format!("lock-node 4\nmember 1\ndisk {disk}\ncluster {disk}\n"),
+        ] {
+            fs::write(dir.path().join(FILE), &text).unwrap();
+            assert!(Identity::of_directory(dir.path(), 1).is_err(), "{text:?} was accepted");
+        }
+    }
+}

@@ -1,0 +1,304 @@
+//! The log of real members: the `raft-log` crate, a write-ahead log in several files with one writer thread.
+//!
+//! Its settings, and why:
+//!
+//! * `flush_batch_wait` is zero. The default waits a millisecond for more entries before each fsync, and the
+//!   batcher has waited already. Flushes still share an fsync if the disk is busy (`group_flush.rs`).
+//! * The files (4 MiB) and the cache are small. The crate removes purged entries by whole files, and keeps
+//!   the entries of the open file in memory: with the default of 1 GiB, that much memory would hold purged
+//!   entries.
+//! * The replay buffer is small. The default allocates 64 MiB to open a log of three entries.
+//! * A record that ends with the file is cut off when the log is opened. A crash leaves such a record, and it
+//!   was never acknowledged. Any other damage stops the member at its start.
+//!
+//! A damaged *length* would look like a record that ends with the file, and everything behind it would be cut
+//! off. So each value has its length twice, the second time inverted.
+//!
+//! The directory is locked, so that a second process cannot use it. The crate's own lock is an empty
+//! file, which a tool that cleans up may delete.
+
+use std::fs::{File, TryLockError};
+use std::io;
+use std::ops::Range;
+use std::os::fd::IntoRawFd as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use lock_api::frame::decode;
+use raft_log::api::raft_log_writer::RaftLogWriter;
+use raft_log::codeq::{Decode, Encode};
+use raft_log::{Callback, Config, RaftLog, Types};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::device::{DeviceState, Flushed, LogDevice};
+use super::group_commit::GroupFlush;
+use crate::faults::NodeFaults;
+use crate::raft::storage::identity::LOG;
+use crate::raft::types::{LogEntry, Payload, Position, Vote, content_bytes};
+use crate::slowness::DiskWatch;
+
+const CHUNK_BYTES_MAX: usize = 4 << 20;
+const CHUNK_RECORDS_MAX: usize = 64 << 10;
+const CACHE_BYTES_MAX: usize = 4 << 20;
+const REPLAY_BUFFER_BYTES: usize = 1 << 20;
+/// The largest entry; no larger one could be sent to a peer.
+const ENTRY_BYTES_MAX: u32 = 4 << 20;
+
+/// The record with which a new log begins. Those of its later files are longer.
+const FIRST_RECORD_BYTES: u64 = 18;
+
+/// Whether this file has a record. The crate deletes one without, and begins a new log if none is left.
+pub(crate) fn has_records(file: &Path) -> bool {
+    let is_long_enough = file.metadata().is_ok_and(|found| found.len() >= FIRST_RECORD_BYTES);
+    is_long_enough && file.extension().is_some_and(|extension| extension == "wal")
+}
+
+/// A log in a directory.
+pub struct DiskLog {
+    flushes: GroupFlush,
+    log: Arc<Mutex<RaftLog<DiskTypes>>>,
+    pub(crate) watch: DiskWatch,
+    /// Last, so that it is dropped after the log.
+    _lock: DirLock,
+}
+
+struct DirLock(File);
+
+impl DirLock {
+    fn take(dir: &Path) -> io::Result<Self> {
+        std::fs::create_dir_all(dir)?;
+        let open = File::open(dir)?;
+        if let Err(TryLockError::WouldBlock) = open.try_lock() {
+            let why = format!(
+                "the log in {} is already locked by another process; stop that one first",
+                dir.display()
+            );
+            return Err(io::Error::new(io::ErrorKind::WouldBlock, why));
+        }
+        // After another error, only the crate's lock holds. NFS cannot lock a directory.
+        Ok(Self(open))
+    }
+}
+
+impl Drop for DirLock {
+    fn drop(&mut self) {
+        // A child process that is just starting shares the file, and would keep the lock.
+        let _ = self.0.unlock();
+    }
+}
+
+impl DiskLog {
+    /// Opens the log in `dir`, or creates it.
+    pub fn open(dir: &Path, faults: NodeFaults) -> io::Result<Self> {
+        let _lock = DirLock::take(dir)?;
+        let log = Arc::new(Mutex::new(open::<DiskTypes>(dir)?));
+        let watch = DiskWatch::default();
+        let shared = log.clone();
+        let watching = watch.clone();
+        let flushes = GroupFlush::start(Arc::new(move |done| {
+            watching.begin_write();
+            let on_flush = OnFlush { done, delay: faults.append_delay(), watch: watching.clone() };
+            let mut log = shared.lock().unwrap_or_else(PoisonError::into_inner);
+            // After an error, `done` is dropped. That fails its flushes, which stops the member.
+            if let Err(error) = log.flush(true, Some(on_flush)) {
+                tracing::error!(%error, "the log cannot be written");
+            }
+        }))?;
+        Ok(Self { flushes, log, watch, _lock })
+    }
+
+    pub(crate) fn files(&self) -> LogFiles {
+        LogFiles(Arc::downgrade(&self.log))
+    }
+
+    fn log(&self) -> MutexGuard<'_, RaftLog<DiskTypes>> {
+        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Lists the files that a log needs. It does not keep the log open.
+#[derive(Clone)]
+pub(crate) struct LogFiles(Weak<Mutex<RaftLog<DiskTypes>>>);
+
+pub(crate) struct LogFile {
+    /// Within the data directory.
+    pub(crate) path: PathBuf,
+    /// `None` while records are added.
+    pub(crate) final_bytes: Option<u64>,
+}
+
+impl LogFiles {
+    pub(crate) fn list(&self) -> Vec<LogFile> {
+        let Some(log) = self.0.upgrade() else { return Vec::new() };
+        let stat = log.lock().unwrap_or_else(PoisonError::into_inner).stat();
+        let closed = stat.closed_chunks.iter().map(|chunk| (chunk.chunk_id, Some(chunk.size)));
+        let file = |(id, final_bytes)| LogFile {
+            path: Path::new(LOG).join(raft_log::chunked_wal::Config::chunk_file_name(id)),
+            final_bytes,
+        };
+        closed.chain([(stat.open_chunk.chunk_id, None)]).map(file).collect()
+    }
+}
+
+/// Opens the files in `dir`, whose records have the types `T`.
+pub(super) fn open<T: Types>(dir: &Path) -> io::Result<RaftLog<T>> {
+    std::fs::create_dir_all(dir)?;
+    let shown = dir.display();
+    let mut config = Config::new(as_text(dir)?);
+    config.wal.flush_batch_wait = Some(Duration::ZERO);
+    config.wal.chunk_max_size = Some(CHUNK_BYTES_MAX);
+    config.wal.chunk_max_records = Some(CHUNK_RECORDS_MAX);
+    config.wal.read_buffer_size = Some(REPLAY_BUFFER_BYTES);
+    config.wal.truncate_incomplete_record = Some(true);
+    config.log_cache_capacity = Some(CACHE_BYTES_MAX);
+    RaftLog::open(Arc::new(config))
+        .map_err(|error| io::Error::new(error.kind(), format!("the log in {shown}: {error}")))
+}
+
+/// Returns a name of `dir` in UTF-8, because the crate accepts no other. Linux has one for each directory
+/// that is open.
+fn as_text(dir: &Path) -> io::Result<String> {
+    if let Some(text) = dir.to_str() {
+        return Ok(text.to_owned());
+    }
+    if !Path::new("/proc/self/fd").exists() {
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, "the data directory's name is not UTF-8"));
+    }
+    // Never closed: the crate's thread can outlive the log, and the number must not name another directory
+    // then.
+    Ok(format!("/proc/self/fd/{}", std::fs::File::open(dir)?.into_raw_fd()))
+}
+
+impl LogDevice for DiskLog {
+    fn state(&self) -> DeviceState {
+        let log = self.log();
+        let state = log.log_state();
+        DeviceState {
+            vote: state.vote().map(|vote| vote.0),
+            last: state.last().map(|at| at.0),
+            committed: state.committed().map(|at| at.0),
+            purged: state.purged().map(|at| at.0),
+        }
+    }
+
+    fn read(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
+        let mut entries = Vec::new();
+        let mut bytes = 0;
+        for record in self.log().read(range.start, range.end) {
+            let (Record(log_id), Record(payload)) = record?;
+            bytes += content_bytes(&payload);
+            if bytes > bytes_max && !entries.is_empty() {
+                break;
+            }
+            entries.push(LogEntry { log_id, payload });
+        }
+        Ok(entries)
+    }
+
+    fn save_vote(&mut self, vote: Vote) -> io::Result<()> {
+        self.log().save_vote(Record(vote)).map(drop)
+    }
+
+    fn append(&mut self, entries: Vec<LogEntry>) -> io::Result<()> {
+        let records = entries.into_iter().map(|entry| (Record(entry.log_id), Record(entry.payload)));
+        self.log().append(records).map(drop)
+    }
+
+    fn truncate(&mut self, index: u64) -> io::Result<()> {
+        // Without this check, the crate would report the entry before `index` as missing.
+        if self.log().log_state().last().is_none_or(|last| last.0.index < index) {
+            return Ok(());
+        }
+        self.log().truncate(index).map(drop)
+    }
+
+    fn purge(&mut self, upto: Position) -> io::Result<()> {
+        self.log().purge(Record(upto)).map(drop)
+    }
+
+    fn save_committed(&mut self, committed: Position) -> io::Result<()> {
+        // Not flushed: the next append does that. If it is lost, a restarted member learns it from the
+        // leader. A flush of its own would double the number of fsyncs.
+        self.log().commit(Record(committed)).map(drop)
+    }
+
+    fn syncs(&self) -> u64 {
+        self.log().stat().flush_metrics.sync_batch_count
+    }
+
+    fn flush(&mut self, done: Flushed) -> io::Result<()> {
+        self.flushes.flush(done);
+        Ok(())
+    }
+}
+
+/// The types with which the crate is used.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct DiskTypes;
+
+impl Types for DiskTypes {
+    type LogId = Record<Position>;
+    type LogPayload = Record<Payload>;
+    type Vote = Record<Vote>;
+    type Callback = OnFlush;
+    type UserData = u8;
+
+    fn log_index(log_id: &Self::LogId) -> u64 {
+        log_id.0.index
+    }
+
+    fn payload_size(payload: &Self::LogPayload) -> u64 {
+        content_bytes(&payload.0) as u64
+    }
+}
+
+/// Called on the writer thread after the fsync.
+pub(super) struct OnFlush {
+    done: Flushed,
+    /// The fault point `raft.append`: sleeping here delays this flush and all later ones, as a slow disk
+    /// does.
+    delay: Option<Duration>,
+    watch: DiskWatch,
+}
+
+impl Callback for OnFlush {
+    fn send(self, result: io::Result<()>) {
+        if let Some(delay) = self.delay {
+            std::thread::sleep(delay);
+        }
+        self.watch.end_write();
+        (self.done)(result);
+    }
+}
+
+/// A value as it is in the file: its length, the inverted length, and the encoded value. The crate adds a
+/// checksum to each record.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Record<T>(pub(super) T);
+
+impl<T: Serialize> Encode for Record<T> {
+    fn encode<W: io::Write>(&self, mut w: W) -> io::Result<usize> {
+        let bytes = postcard::to_stdvec(&self.0).map_err(io::Error::other)?;
+        let len = u32::try_from(bytes.len()).ok().filter(|len| *len <= ENTRY_BYTES_MAX);
+        let len =
+            len.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "a log entry above 4 MiB"))?;
+        let head = len.encode(&mut w)? + (!len).encode(&mut w)?;
+        w.write_all(&bytes)?;
+        Ok(head + bytes.len())
+    }
+}
+
+impl<T: DeserializeOwned> Decode for Record<T> {
+    fn decode<R: io::Read>(mut r: R) -> io::Result<Self> {
+        let len = u32::decode(&mut r)?;
+        let inverted = u32::decode(&mut r)?;
+        if len != !inverted || len > ENTRY_BYTES_MAX {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the length of a record is damaged"));
+        }
+        let mut bytes = vec![0; len as usize];
+        r.read_exact(&mut bytes)?;
+        decode(&bytes).map(Self)
+    }
+}

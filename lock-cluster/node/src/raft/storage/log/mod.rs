@@ -1,0 +1,212 @@
+//! The durable log and the durable vote, in the form that the consensus library needs.
+//!
+//! 1. An append can be read when `append` returns, and is reported as flushed after its fsync, in order. The
+//!    leader does not count itself into the majority before that.
+//! 2. A vote is on disk before `save_vote` returns. A member that forgot its vote could vote twice, and one
+//!    term could have two leaders.
+//! 3. The log has no gaps.
+
+pub mod device;
+pub mod disk;
+pub(super) mod format_2;
+mod group_commit;
+#[cfg(test)]
+mod tests;
+
+use std::fmt::Debug;
+use std::io;
+use std::marker::PhantomData;
+use std::ops::{Bound, Range, RangeBounds};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use futures::Stream;
+use openraft::OptionalSend;
+use openraft::async_runtime::{Oneshot, OneshotSender};
+use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
+
+use self::device::{DeviceState, LogDevice};
+use crate::raft::types::{Cfg, LogEntry, Position, Vote};
+use crate::runtime::ServiceRt;
+
+/// The size of the entries in one request to a follower. With the largest entry added, it still fits into a
+/// frame.
+const READ_BYTES_MAX: usize = 1 << 20;
+/// Entries that are read at once to be applied, so that a member that catches up does not read its whole log
+/// into memory.
+const APPLY_ENTRIES_MAX: u64 = 64;
+
+/// The log of one member. Clones share it.
+pub struct LogStore<R> {
+    /// `None` after [`LogStore::close`].
+    device: Arc<Mutex<Option<Box<dyn LogDevice>>>>,
+    runtime: PhantomData<fn() -> R>,
+}
+
+impl<R> Clone for LogStore<R> {
+    fn clone(&self) -> Self {
+        Self { device: self.device.clone(), runtime: PhantomData }
+    }
+}
+
+impl<R: ServiceRt> LogStore<R> {
+    /// A log on `device`.
+    pub fn new(device: Box<dyn LogDevice>) -> Self {
+        Self { device: Arc::new(Mutex::new(Some(device))), runtime: PhantomData }
+    }
+
+    /// Closes the device, also for all clones, so that the directory can be opened again.
+    pub fn close(&self) {
+        drop(self.device.lock().unwrap_or_else(PoisonError::into_inner).take());
+    }
+
+    /// Returns the state, including writes that are not durable yet. Fails once the log is closed.
+    pub(crate) fn state(&self) -> io::Result<DeviceState> {
+        self.with(|device| Ok(device.state()))
+    }
+
+    /// How often this log has called fdatasync; 0 once it is closed.
+    pub(crate) fn syncs(&self) -> u64 {
+        self.with(|device| Ok(device.syncs())).unwrap_or_default()
+    }
+
+    fn with<T>(&self, f: impl FnOnce(&mut dyn LogDevice) -> io::Result<T>) -> io::Result<T> {
+        let mut device = self.device.lock().unwrap_or_else(PoisonError::into_inner);
+        match device.as_mut() {
+            Some(device) => f(device.as_mut()),
+            None => Err(io::Error::new(io::ErrorKind::BrokenPipe, "the log is closed")),
+        }
+    }
+
+    /// Queues a write and waits until it is durable.
+    async fn durably(&self, write: impl FnOnce(&mut dyn LogDevice) -> io::Result<()>) -> io::Result<()> {
+        let (told, flushed) = R::Oneshot::channel();
+        self.with(|device| {
+            write(device)?;
+            device.flush(Box::new(move |result| {
+                // The caller may have stopped waiting.
+                let _ = told.send(result);
+            }))
+        })?;
+        flushed.await.unwrap_or_else(|_| {
+            Err(io::Error::new(io::ErrorKind::BrokenPipe, "the log was closed before the write was durable"))
+        })
+    }
+
+    pub(in crate::raft) fn entries(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
+        self.with(|device| device.read(range, bytes_max))
+    }
+}
+
+impl<R: ServiceRt> RaftLogReader<Cfg<R>> for LogStore<R> {
+    async fn try_get_log_entries<RB>(&mut self, range: RB) -> io::Result<Vec<LogEntry>>
+    where
+        RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
+    {
+        self.entries(half_open(&range), usize::MAX)
+    }
+
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<LogEntry>> {
+        self.entries(start..end, READ_BYTES_MAX)
+    }
+
+    async fn entries_stream<RB>(
+        &mut self,
+        range: RB,
+    ) -> impl Stream<Item = io::Result<LogEntry>> + OptionalSend
+    where
+        RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
+    {
+        let Range { start, end } = half_open(&range);
+        let log = self.clone();
+        let chunks = futures::stream::try_unfold(start, move |next| {
+            let chunk_end = end.min(next.saturating_add(APPLY_ENTRIES_MAX));
+            let chunk = log.entries(next..chunk_end, READ_BYTES_MAX);
+            async move {
+                let chunk = chunk?;
+                let Some(last) = chunk.last() else { return Ok(None) };
+                let next = last.log_id.index + 1;
+                let entries = futures::stream::iter(chunk.into_iter().map(Ok));
+                Ok::<_, io::Error>(Some((entries, next)))
+            }
+        });
+        Box::pin(futures::TryStreamExt::try_flatten(chunks))
+    }
+
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
+        Ok(self.state()?.vote)
+    }
+}
+
+impl<R: ServiceRt> RaftLogStorage<Cfg<R>> for LogStore<R> {
+    type LogReader = Self;
+
+    async fn get_log_state(&mut self) -> io::Result<LogState<Cfg<R>>> {
+        let DeviceState { last, purged, .. } = self.state()?;
+        Ok(LogState { last_purged_log_id: purged, last_log_id: last })
+    }
+
+    async fn get_log_reader(&mut self) -> Self {
+        self.clone()
+    }
+
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        self.durably(|device| device.save_vote(*vote)).await
+    }
+
+    async fn save_committed(&mut self, committed: Option<Position>) -> io::Result<()> {
+        self.with(|device| {
+            // Not before the entry is there, and never lower than before.
+            let state = device.state();
+            let is_in_log = state.last >= committed;
+            let is_higher = state.committed < committed;
+            match committed {
+                Some(committed) if is_in_log && is_higher => device.save_committed(committed),
+                _ => Ok(()),
+            }
+        })
+    }
+
+    async fn read_committed(&mut self) -> io::Result<Option<Position>> {
+        Ok(self.state()?.committed)
+    }
+
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Cfg<R>>) -> io::Result<()>
+    where
+        I: IntoIterator<Item = LogEntry> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        let entries = entries.into_iter().collect();
+        self.with(|device| {
+            device.append(entries)?;
+            device.flush(Box::new(move |result| callback.io_completed(result)))
+        })
+    }
+
+    async fn truncate_after(&mut self, last: Option<Position>) -> io::Result<()> {
+        let from = last.map_or(0, |last| last.index + 1);
+        self.durably(|device| device.truncate(from)).await
+    }
+
+    async fn purge(&mut self, upto: Position) -> io::Result<()> {
+        // The flush removes whole files. Nothing waits for it: a lost purge is repeated after the next
+        // snapshot.
+        self.with(|device| {
+            device.purge(upto)?;
+            device.flush(Box::new(|_| {}))
+        })
+    }
+}
+
+fn half_open(range: &impl RangeBounds<u64>) -> Range<u64> {
+    let start = match range.start_bound() {
+        Bound::Included(index) => *index,
+        Bound::Excluded(index) => index.saturating_add(1),
+        Bound::Unbounded => 0,
+    };
+    let end = match range.end_bound() {
+        Bound::Included(index) => index.saturating_add(1),
+        Bound::Excluded(index) => *index,
+        Bound::Unbounded => u64::MAX,
+    };
+    start..end.max(start)
+}

@@ -1,0 +1,274 @@
+//! Snapshots on disk: the whole state as of one log index, after which the log before it can be removed.
+//!
+//! The file `snapshot` has the newest one. A new one is written to another file, flushed, and renamed, so
+//! that there is a whole snapshot after a crash at any moment:
+//!
+//! ```text
+//! magic (8 bytes) · length of the header · checksum of the header · header · state
+//! ```
+//!
+//! **It is only replaced by a newer one.** A snapshot can be finished after a newer one was received from the
+//! leader. If the older one replaced it, the log between the two would be missing, and the member could not
+//! start again.
+//!
+//! A damaged snapshot stops the member at its start. Continuing without it would forget acknowledged locks.
+
+use std::fs::{self, File};
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use bytes::{Buf, Bytes};
+use futures::future::BoxFuture;
+use openraft::AsyncRuntime;
+use serde::{Deserialize, Serialize};
+
+use super::durable;
+use crate::raft::types::{Membership, Meta, Position, Snapshot};
+use crate::runtime::Tokio;
+
+/// Where a state machine keeps its snapshot. The simulation has one on its model of a disk.
+pub trait SnapshotStore: Send + Sync + 'static {
+    /// Stores `snapshot` durably, unless the stored one is as new.
+    fn save(&self, snapshot: Snapshot) -> BoxFuture<'static, io::Result<()>>;
+    /// Reads the stored one.
+    fn load(&self) -> BoxFuture<'static, io::Result<Option<Snapshot>>>;
+}
+
+/// Snapshots in a directory.
+pub struct SnapshotDir {
+    dir: PathBuf,
+    /// Locked while the snapshot is replaced.
+    stored: Arc<Mutex<Option<StoredFile>>>,
+}
+
+struct StoredFile {
+    last: Option<Position>,
+    fingerprint: Fingerprint,
+}
+
+/// The length of a snapshot's file, and its first bytes. They end with the checksum of the header.
+type Fingerprint = (u64, Vec<u8>);
+
+impl SnapshotDir {
+    /// Opens the directory, and checks the snapshot in it.
+    pub fn open(dir: &Path) -> io::Result<Self> {
+        fs::create_dir_all(dir)?;
+        match fs::remove_file(durable::new_file(dir, FILE)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
+        let stored = match read(dir)? {
+            Some(Snapshot { meta, .. }) => {
+                Some(StoredFile { last: meta.last_log_id, fingerprint: fingerprint(dir)? })
+            }
+            None => None,
+        };
+        Ok(Self { dir: dir.to_owned(), stored: Arc::new(Mutex::new(stored)) })
+    }
+
+    /// Returns the last entry in the snapshot, if there is one.
+    pub(crate) fn last(&self) -> Option<Position> {
+        self.stored.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.last
+    }
+
+    /// Whether the directory still has the newest snapshot, if there was one. Blocks on the disk.
+    pub(crate) fn is_stored(&self) -> io::Result<bool> {
+        match &*self.stored.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some(stored) => Ok(fingerprint(&self.dir)? == stored.fingerprint),
+            None => Ok(true),
+        }
+    }
+}
+
+impl SnapshotStore for SnapshotDir {
+    fn save(&self, snapshot: Snapshot) -> BoxFuture<'static, io::Result<()>> {
+        let dir = self.dir.clone();
+        let stored = self.stored.clone();
+        let save = move || -> io::Result<()> {
+            let mut stored = stored.lock().unwrap_or_else(PoisonError::into_inner);
+            let last = snapshot.meta.last_log_id;
+            if stored.as_ref().and_then(|stored| stored.last) < last {
+                write(&dir, &snapshot)?;
+                *stored = Some(StoredFile { last, fingerprint: fingerprint(&dir)? });
+            }
+            Ok(())
+        };
+        Box::pin(async { Tokio::spawn_blocking(save).await? })
+    }
+
+    fn load(&self) -> BoxFuture<'static, io::Result<Option<Snapshot>>> {
+        let dir = self.dir.clone();
+        Box::pin(async { Tokio::spawn_blocking(move || read(&dir)).await? })
+    }
+}
+
+/// Copies the snapshot of version 0.1, if there is one. Its state began with a term, which is not needed any
+/// more.
+pub(crate) fn convert_format_2(from: &Path, to: &Path) -> io::Result<()> {
+    let Some(Snapshot { meta, snapshot }) = read(from)? else { return Ok(()) };
+    let (_term, state) = postcard::take_from_bytes::<u64>(&snapshot).map_err(io::Error::other)?;
+    fs::create_dir_all(to)?;
+    write(to, &Snapshot { meta, snapshot: snapshot.slice_ref(state) })
+}
+
+/// The name of the directory, within the data directory.
+pub(crate) const FOLDER: &str = "snapshots";
+pub(crate) const FILE: &str = "snapshot";
+/// Changes with the format.
+const MAGIC: &[u8; 8] = b"LTSNAP01";
+
+#[derive(Serialize, Deserialize)]
+struct Header {
+    last: Option<Position>,
+    membership: Membership,
+    state_bytes: u64,
+    state_crc: u32,
+}
+
+fn write(dir: &Path, Snapshot { meta, snapshot: state }: &Snapshot) -> io::Result<()> {
+    let header = postcard::to_stdvec(&Header {
+        last: meta.last_log_id,
+        membership: meta.last_membership.clone(),
+        state_bytes: state.len() as u64,
+        state_crc: crc32fast::hash(state),
+    });
+    let header = header.map_err(io::Error::other)?;
+    // Until the first snapshot, the directory is empty, and a tool that cleans up may remove it.
+    if !dir.try_exists()? {
+        durable::create_dir(dir)?;
+    }
+    let header_bytes = u32::try_from(header.len()).map_err(io::Error::other)?.to_le_bytes();
+    let header_crc = crc32fast::hash(&header).to_le_bytes();
+    durable::replace(dir, FILE, &[MAGIC, &header_bytes, &header_crc, &header, state])
+}
+
+fn fingerprint(dir: &Path) -> io::Result<Fingerprint> {
+    let file = File::open(dir.join(FILE))?;
+    let mut beginning = Vec::new();
+    (&file).take(MAGIC.len() as u64 + 8).read_to_end(&mut beginning)?;
+    Ok((file.metadata()?.len(), beginning))
+}
+
+fn read(dir: &Path) -> io::Result<Option<Snapshot>> {
+    let path = dir.join(FILE);
+    let file = match fs::read(&path) {
+        Ok(file) => Bytes::from(file),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(error),
+    };
+    parse(file).map(Some).map_err(|what| {
+        let what = format!("the snapshot {} is damaged: {what}", path.display());
+        io::Error::new(io::ErrorKind::InvalidData, what)
+    })
+}
+
+fn parse(mut file: Bytes) -> Result<Snapshot, &'static str> {
+    if file.len() < MAGIC.len() + 8 || file.split_to(MAGIC.len()) != MAGIC[..] {
+        return Err("it does not begin like a snapshot");
+    }
+    let header_bytes = file.get_u32_le() as usize;
+    let header_crc = file.get_u32_le();
+    if file.len() < header_bytes {
+        return Err("it ends inside its header");
+    }
+    let header = file.split_to(header_bytes);
+    if crc32fast::hash(&header) != header_crc {
+        return Err("the checksum of its header is wrong");
+    }
+    let header: Header = postcard::from_bytes(&header).map_err(|_| "its header is unreadable")?;
+    if file.len() as u64 != header.state_bytes || crc32fast::hash(&file) != header.state_crc {
+        return Err("the checksum of its state is wrong");
+    }
+    let meta = Meta { last_log_id: header.last, last_membership: header.membership };
+    Ok(Snapshot { meta, snapshot: file })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::types::CommittedLeaderId;
+
+    fn snapshot(term: u64, index: u64, state: &'static str) -> Snapshot {
+        let last_log_id = Some(Position { leader_id: CommittedLeaderId::new(term), index });
+        Snapshot {
+            meta: Meta { last_log_id, last_membership: Membership::default() },
+            snapshot: Bytes::from_static(state.as_bytes()),
+        }
+    }
+
+    async fn stored(store: &SnapshotDir) -> Option<Bytes> {
+        store.load().await.unwrap().map(|snapshot| snapshot.snapshot)
+    }
+
+    #[tokio::test]
+    async fn a_stored_snapshot_is_only_replaced_by_a_newer_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = SnapshotDir::open(dir.path()).unwrap();
+        assert_eq!(stored(&store).await, None);
+        store.save(snapshot(1, 10, "ten")).await.unwrap();
+        store.save(snapshot(1, 5, "five, built later")).await.unwrap();
+        assert_eq!(stored(&store).await.as_deref(), Some(&b"ten"[..]));
+        store.save(snapshot(2, 20, "twenty")).await.unwrap();
+
+        let reopened = SnapshotDir::open(dir.path()).unwrap();
+        reopened.save(snapshot(1, 19, "nineteen, after a restart")).await.unwrap();
+        assert_eq!(stored(&reopened).await.as_deref(), Some(&b"twenty"[..]));
+    }
+
+    #[tokio::test]
+    async fn the_directory_may_be_missing_until_there_is_a_snapshot_and_then_only_that_one_counts() {
+        let data = tempfile::tempdir().unwrap();
+        let (dir, file) = (data.path().join(FOLDER), data.path().join(FOLDER).join(FILE));
+        let store = SnapshotDir::open(&dir).unwrap();
+        fs::remove_dir(&dir).unwrap();
+        assert!(store.is_stored().unwrap());
+        store.save(snapshot(1, 10, "ten")).await.unwrap();
+        let older = fs::read(&file).unwrap();
+        store.save(snapshot(1, 11, "ten")).await.unwrap();
+        let newest = fs::read(&file).unwrap();
+        fs::remove_file(&file).unwrap();
+        assert_eq!(store.is_stored().unwrap_err().kind(), io::ErrorKind::NotFound);
+        for (content, is_stored) in
+            [(&older[..], false), (&newest[..newest.len() - 1], false), (&newest, true)]
+        {
+            fs::write(&file, content).unwrap();
+            assert_eq!(store.is_stored().unwrap(), is_stored);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_snapshot_that_is_not_synced_does_not_replace_the_stored_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = SnapshotDir::open(dir.path()).unwrap();
+        store.save(snapshot(1, 10, "ten")).await.unwrap();
+        durable::break_next_sync(dir.path(), FILE);
+        store.save(snapshot(1, 11, "eleven")).await.expect_err("its sync fails");
+        assert_eq!(stored(&store).await.as_deref(), Some(&b"ten"[..]));
+    }
+
+    #[tokio::test]
+    async fn a_half_written_snapshot_is_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        SnapshotDir::open(dir.path()).unwrap().save(snapshot(1, 10, "ten")).await.unwrap();
+        fs::write(dir.path().join("snapshot.new"), b"LTSN").unwrap();
+        let store = SnapshotDir::open(dir.path()).unwrap();
+        assert!(!dir.path().join("snapshot.new").exists());
+        assert_eq!(stored(&store).await.as_deref(), Some(&b"ten"[..]));
+    }
+
+    #[tokio::test]
+    async fn a_flipped_bit_anywhere_is_noticed() {
+        let dir = tempfile::tempdir().unwrap();
+        SnapshotDir::open(dir.path()).unwrap().save(snapshot(1, 10, "ten")).await.unwrap();
+        let whole = fs::read(dir.path().join(FILE)).unwrap();
+        for at in 0..whole.len() {
+            let mut damaged = whole.clone();
+            damaged[at] ^= 0x10;
+            fs::write(dir.path().join(FILE), damaged).unwrap();
+            assert!(SnapshotDir::open(dir.path()).is_err(), "byte {at} was flipped unnoticed");
+        }
+        fs::write(dir.path().join(FILE), &whole[..whole.len() - 1]).unwrap();
+        assert!(SnapshotDir::open(dir.path()).is_err(), "a missing byte went unnoticed");
+    }
+}

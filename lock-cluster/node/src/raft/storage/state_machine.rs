@@ -1,0 +1,156 @@
+//! Applies committed entries to the replica, and makes snapshots of it.
+//!
+//! Nothing here is on disk. After a restart the library installs the stored snapshot and applies the log
+//! behind it again, which leads to the same state.
+
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{Stream, TryStreamExt};
+use lock_api::ActionKind;
+use lock_core::{LockState, Reply};
+use openraft::OptionalSend;
+use openraft::impls::EntryPayload;
+use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
+
+use super::snapshot::SnapshotStore;
+use crate::raft::types::{Cfg, Membership, Meta, Position, Snapshot};
+use crate::replica::{BatchContent, ClusterClock, Replica};
+use crate::runtime::ServiceRt;
+
+/// After so long, applying entries lets other tasks run. A member that catches up applies thousands of
+/// entries, and has to answer heartbeats meanwhile.
+const APPLY_TIME_MAX: Duration = Duration::from_millis(10);
+
+/// Connects one member's replica to the consensus library.
+pub struct StateMachine<R: ServiceRt> {
+    replica: Arc<Replica>,
+    clock: Arc<ClusterClock<R>>,
+    snapshots: Arc<dyn SnapshotStore>,
+    last: Option<Position>,
+    membership: Membership,
+}
+
+impl<R: ServiceRt> StateMachine<R> {
+    /// An empty one. The library installs the snapshot in `snapshots` when it starts.
+    pub fn new(
+        replica: Arc<Replica>,
+        clock: Arc<ClusterClock<R>>,
+        snapshots: Arc<dyn SnapshotStore>,
+    ) -> Self {
+        Self { replica, clock, snapshots, last: None, membership: Membership::default() }
+    }
+}
+
+impl<R: ServiceRt> StateMachine<R> {
+    /// A state that breaks its own rules panics. That would end one task of the library, and leave a member
+    /// that looks alive and applies nothing. An error stops the member.
+    fn apply_batch(&self, index: u64, term: u64, content: BatchContent) -> io::Result<Vec<Reply>> {
+        let apply = AssertUnwindSafe(|| self.replica.apply(index, term, content));
+        catch_unwind(apply).map_err(|panic| {
+            let what = panic.downcast_ref::<String>().map(String::as_str);
+            let what = what.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic");
+            io::Error::other(format!("applying log entry {index} broke the state: {what}"))
+        })
+    }
+}
+
+impl<R: ServiceRt> RaftStateMachine<Cfg<R>> for StateMachine<R> {
+    type SnapshotData = Bytes;
+    type SnapshotBuilder = SnapshotBuilder;
+
+    async fn applied_state(&mut self) -> io::Result<(Option<Position>, Membership)> {
+        Ok((self.last, self.membership.clone()))
+    }
+
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
+    where
+        S: Stream<Item = io::Result<EntryResponder<Cfg<R>>>> + Unpin + OptionalSend,
+    {
+        let mut began = R::now();
+        while let Some((entry, responder)) = entries.try_next().await? {
+            let Position { leader_id, index } = entry.log_id;
+            if self.last.is_none_or(|last| last.leader_id.term < leader_id.term) {
+                self.replica.end_waits_before(leader_id.term);
+            }
+            let replies = match entry.payload {
+                EntryPayload::Normal(batch) => self.apply_batch(index, leader_id.term, batch.decode()?)?,
+                EntryPayload::Membership(membership) => {
+                    self.membership = Membership::new(Some(entry.log_id), membership);
+                    self.replica.note(index, leader_id.term, ActionKind::Members);
+                    Vec::new()
+                }
+                EntryPayload::Blank => {
+                    self.replica.note(index, leader_id.term, ActionKind::NewLeader);
+                    Vec::new()
+                }
+            };
+            self.last = Some(entry.log_id);
+            // The first entry of a term, of any kind, starts the clock of its leader.
+            self.clock.applied(leader_id.term, || self.replica.look(LockState::now));
+            if let Some(responder) = responder {
+                responder.send(replies);
+            }
+            if R::since(began) > APPLY_TIME_MAX {
+                R::let_others_run().await;
+                began = R::now();
+            }
+        }
+        Ok(())
+    }
+
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+        // Only the copy delays the next entries. It is encoded and written later.
+        SnapshotBuilder {
+            meta: Meta { last_log_id: self.last, last_membership: self.membership.clone() },
+            state: Some(self.replica.look(LockState::snapshot)),
+            snapshots: self.snapshots.clone(),
+        }
+    }
+
+    async fn install_snapshot(&mut self, meta: &Meta, state: Bytes) -> io::Result<()> {
+        let encoded = state.clone();
+        let restored = R::compute(move || restore(&encoded)).await??;
+        // On disk first: the library removes the log before it right after this.
+        self.snapshots.save(Snapshot { meta: meta.clone(), snapshot: state }).await?;
+        let replaced = self.replica.replace(restored, meta.last_log_id.map(|last| last.index));
+        self.last = meta.last_log_id;
+        self.membership = meta.last_membership.clone();
+        // Freeing a large state takes long, too.
+        R::compute(move || drop(replaced)).await
+    }
+
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
+        self.snapshots.load().await
+    }
+}
+
+/// Decodes and checks the state in a snapshot.
+fn restore(encoded: &[u8]) -> io::Result<LockState> {
+    let invalid = |what| io::Error::new(io::ErrorKind::InvalidData, what);
+    let state = postcard::from_bytes(encoded)
+        .map_err(|error| invalid(format!("the state in the snapshot is unreadable: {error}")))?;
+    LockState::restore(state).map_err(|error| invalid(error.to_string()))
+}
+
+/// Encodes and stores a copy of the state.
+pub struct SnapshotBuilder {
+    meta: Meta,
+    state: Option<lock_core::Snapshot>,
+    snapshots: Arc<dyn SnapshotStore>,
+}
+
+impl<R: ServiceRt> RaftSnapshotBuilder<Cfg<R>> for SnapshotBuilder {
+    type SnapshotData = Bytes;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        let state = self.state.take().ok_or_else(|| io::Error::other("a snapshot builder builds once"))?;
+        let encode = move || postcard::to_stdvec(&state).expect("plain values always encode into memory");
+        let snapshot = Snapshot { meta: self.meta.clone(), snapshot: R::compute(encode).await?.into() };
+        self.snapshots.save(snapshot.clone()).await?;
+        Ok(snapshot)
+    }
+}

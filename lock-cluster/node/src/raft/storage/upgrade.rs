@@ -1,0 +1,51 @@
+//! Converts a data directory of version 0.1 (`lock-node 2`), with its members, sessions, locks and tokens.
+//!
+//! 1. The log and the snapshot are written in today's format, to the folder `converted`.
+//! 2. The file `identity` is replaced. This is the commit: until then, the old release can still use the
+//!    directory.
+//! 3. The converted folders take the places of the old ones.
+//!
+//! After a crash, the next start repeats step 1 or finishes step 3.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+
+use super::log::format_2;
+use crate::raft::{Identity, snapshot};
+
+const CONVERTED: &str = "converted";
+
+/// Converts the directory of `member` if it needs that. Blocks on the disk.
+pub(crate) fn run(dir: &Path, member: u64) -> io::Result<()> {
+    let converted = dir.join(CONVERTED);
+    if Identity::needs_upgrade(dir, member)? {
+        let identity = Identity::of_directory(dir, member)?;
+        // First, because it locks the directory against a member that still runs.
+        let log = format_2::Log::open(&dir.join("log"))?;
+        remove_if_present(&converted)?;
+        log.copy_to(&converted.join("log"))?;
+        snapshot::convert_format_2(&dir.join("snapshots"), &converted.join("snapshots"))?;
+        File::open(&converted)?.sync_all()?;
+        File::open(dir)?.sync_all()?;
+        identity.mark_upgraded()?;
+        tracing::info!(dir = %dir.display(), "converted the lock data of an earlier release");
+    }
+    for folder in ["log", "snapshots"] {
+        if converted.join(folder).try_exists()? {
+            remove_if_present(&dir.join(folder))?;
+            fs::rename(converted.join(folder), dir.join(folder))?;
+            File::open(dir)?.sync_all()?;
+        }
+    }
+    remove_if_present(&converted)
+}
+
+/// Whether a conversion was interrupted. The log may then be in the folder `converted` only.
+pub(crate) fn is_unfinished(dir: &Path) -> bool {
+    dir.join(CONVERTED).exists()
+}
+
+fn remove_if_present(folder: &Path) -> io::Result<()> {
+    if folder.try_exists()? { fs::remove_dir_all(folder) } else { Ok(()) }
+}

@@ -1,0 +1,144 @@
+//! Nothing is committed before it is durable: a lone node (its own disk is the majority), and a new leader
+//! whose vote completes the majority, on a device that holds the flushes of entries back for as long as the
+//! test likes.
+
+use std::io;
+use std::time::Duration;
+
+use lock_api::{Reason, Role};
+use lock_core::Command;
+use testkit::{DEADLINE, eventually};
+
+use super::{Held, a_cluster, identity, listen, lone_node, member};
+use crate::Member;
+use crate::cluster_tests::retry_on;
+
+/// Long enough for a thousand commits, if they did not wait for the disk.
+const MEANWHILE: Duration = Duration::from_millis(300);
+
+/// Waits until the device holds a flush back, and asserts that the proposal is not answered then.
+async fn assert_waits_for_flush(proposed: impl Future, held: &Held) {
+    let waited = async {
+        eventually(DEADLINE, "a flush", async || held.lock().unwrap().as_ref()?.first().map(|_| ())).await;
+        tokio::time::sleep(MEANWHILE).await;
+    };
+    tokio::select! {
+        biased;
+        _ = proposed => panic!("answered before it was durable"),
+        () = waited => {}
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nothing_is_answered_before_its_flush() {
+    let dir = tempfile::tempdir().unwrap();
+    let held = Held::default();
+    let (consensus, service) = lone_node(dir.path(), held.clone()).await;
+    eventually(DEADLINE, "it leads", async || service.propose(Command::Expire).await.ok()).await;
+
+    let before = service.status();
+    *held.lock().unwrap() = Some(Vec::new());
+    let mut proposed = Box::pin(service.propose(Command::Expire));
+    assert_waits_for_flush(&mut proposed, &held).await;
+    let meanwhile = service.status();
+    assert!(meanwhile.last_log_index > before.last_log_index, "it was appended");
+    assert_eq!(meanwhile.committed_index, before.last_log_index, "and not counted");
+
+    let flushes = held.lock().unwrap().take().unwrap();
+    flushes.into_iter().for_each(|done| done(Ok(())));
+    proposed.await.unwrap();
+    service.stop();
+    consensus.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_disk_that_fails_stops_the_node_and_says_why() {
+    let dir = tempfile::tempdir().unwrap();
+    let held = Held::default();
+    let (consensus, service) = lone_node(dir.path(), held.clone()).await;
+    eventually(DEADLINE, "it leads", async || service.propose(Command::Expire).await.ok()).await;
+
+    *held.lock().unwrap() = Some(Vec::new());
+    let mut proposed = Box::pin(service.propose(Command::Expire));
+    assert_waits_for_flush(&mut proposed, &held).await;
+    let full = || io::Error::new(io::ErrorKind::StorageFull, "no space left on device");
+    let flushes = held.lock().unwrap().take().unwrap();
+    flushes.into_iter().for_each(|done| done(Err(full())));
+
+    let reason = tokio::time::timeout(DEADLINE, consensus.stopped()).await.expect("it stops");
+    assert!(reason.contains("no space left"), "{reason}");
+    assert!(proposed.await.unwrap_err().reason.outcome_unknown(), "it may yet be on the disk");
+    assert!(service.propose(Command::Expire).await.is_err());
+}
+
+/// A new leader may have entries that it took over as a follower and that are not on its disk yet. They do
+/// not count as its own voice for them (openraft issue 2118 was a way in which they did).
+///
+/// Of two members, the one that cannot be reached is elected, because the other one gets no vote.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_a_new_leader_has_not_flushed_it_does_not_count() {
+    let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let ports = testkit::free_ports(4);
+    let members: Vec<Member> = [(1, 0), (2, 2)]
+        .map(|(id, at)| Member {
+            id,
+            peer_addr: format!("127.0.0.1:{}", ports[at]),
+            client_addr: format!("127.0.0.1:{}", ports[at + 1]),
+        })
+        .into();
+    let identities = [identity(dirs[0].path(), 1), identity(dirs[1].path(), 2)];
+    let (first, first_service) = member(&members, &identities[0], dirs[0].path(), Held::default()).await;
+    let held = Held::default();
+    let (second, second_service) = member(&members, &identities[1], dirs[1].path(), held.clone()).await;
+    let second_port = listen(&members[1], &identities[1], &second);
+    identities[0].found(a_cluster()).unwrap();
+    first.found(a_cluster(), &Default::default()).await.unwrap();
+    eventually(DEADLINE, "the first leads", async || first_service.propose(Command::Expire).await.ok()).await;
+
+    // An entry that the second has in its log, and not on its disk. Both are needed for a majority.
+    *held.lock().unwrap() = Some(Vec::new());
+    let mut proposed = Box::pin(retry_on(&[Reason::NoLeader], || first_service.propose(Command::Expire)));
+    assert_waits_for_flush(&mut proposed, &held).await;
+    let index = first_service.status().last_log_index;
+    eventually(DEADLINE, "the second has it", async || {
+        (second_service.status().last_log_index >= index).then_some(())
+    })
+    .await;
+
+    // The first comes back without it being known what became of the entry, and votes for the second.
+    first_service.stop();
+    drop((proposed, second_port));
+    first.shutdown().await;
+    eventually(DEADLINE, "the second is out of reach", async || {
+        let reached = tokio::net::TcpStream::connect(&members[1].peer_addr).await;
+        reached.is_err().then_some(())
+    })
+    .await;
+    let (first, first_service) = member(&members, &identities[0], dirs[0].path(), Held::default()).await;
+    let _first_port = listen(&members[0], &identities[0], &first);
+    eventually(DEADLINE, "the second leads, and the first has all its entries", async || {
+        let (leader, follower) = (second_service.status(), first_service.status());
+        (leader.role == Role::Leader
+            && leader.last_log_index > index
+            && follower.last_log_index == leader.last_log_index)
+            .then_some(())
+    })
+    .await;
+    tokio::time::sleep(MEANWHILE).await;
+    assert!(
+        second_service.status().committed_index < index,
+        "committed with one disk of two: {:?}",
+        second_service.status()
+    );
+
+    let flushes = held.lock().unwrap().take().unwrap();
+    flushes.into_iter().for_each(|done| done(Ok(())));
+    eventually(DEADLINE, "it is committed", async || {
+        (second_service.status().committed_index > index).then_some(())
+    })
+    .await;
+    for (service, consensus) in [(first_service, first), (second_service, second)] {
+        service.stop();
+        consensus.shutdown().await;
+    }
+}

@@ -1,0 +1,123 @@
+//! Tests of members that are assembled from parts, on a log device whose flushes a test can hold back.
+
+mod durability;
+mod joining;
+
+use std::io;
+use std::ops::Range;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use super::ids::ClusterId;
+use super::log::LogStore;
+use super::log::device::{DeviceState, Flushed, LogDevice};
+use super::log::disk::DiskLog;
+use super::snapshot::SnapshotDir;
+use super::transport::{Key, PeerNetwork, PeerPort, Peers};
+use super::types::{LogEntry, Position, Vote};
+use super::{Consensus, Identity, StateMachine, nodes};
+use crate::replica::{ClusterClock, Replica};
+use crate::service::LockService;
+use crate::{Member, NodeFaults};
+
+/// `Some` while flushes are held back.
+pub(crate) type Held = Arc<Mutex<Option<Vec<Flushed>>>>;
+
+struct SlowDevice {
+    disk: DiskLog,
+    held: Held,
+    /// What was written last was a vote: its flush is never held back.
+    voted: bool,
+}
+
+impl LogDevice for SlowDevice {
+    fn state(&self) -> DeviceState {
+        self.disk.state()
+    }
+    fn read(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
+        self.disk.read(range, bytes_max)
+    }
+    fn save_vote(&mut self, vote: Vote) -> io::Result<()> {
+        self.voted = true;
+        self.disk.save_vote(vote)
+    }
+    fn append(&mut self, entries: Vec<LogEntry>) -> io::Result<()> {
+        self.disk.append(entries)
+    }
+    fn truncate(&mut self, index: u64) -> io::Result<()> {
+        self.disk.truncate(index)
+    }
+    fn purge(&mut self, upto: Position) -> io::Result<()> {
+        self.disk.purge(upto)
+    }
+    fn save_committed(&mut self, committed: Position) -> io::Result<()> {
+        self.disk.save_committed(committed)
+    }
+    fn syncs(&self) -> u64 {
+        self.disk.syncs()
+    }
+    fn flush(&mut self, done: Flushed) -> io::Result<()> {
+        let voted = std::mem::take(&mut self.voted);
+        match self.held.lock().unwrap().as_mut() {
+            Some(held) if !voted => {
+                held.push(done);
+                Ok(())
+            }
+            _ => self.disk.flush(done),
+        }
+    }
+}
+
+pub(crate) async fn lone_node(dir: &Path, held: Held) -> (Consensus<crate::Tokio>, LockService) {
+    let members: Vec<Member> = vec!["1=127.0.0.1:1,127.0.0.1:2".parse().unwrap()];
+    let (consensus, service) = member(&members, &identity(dir, 1), dir, held).await;
+    if consensus.may_found().await.unwrap() {
+        consensus.found(a_cluster(), &Default::default()).await.unwrap();
+    }
+    (consensus, service)
+}
+
+fn identity(dir: &Path, id: u64) -> Arc<Identity> {
+    Arc::new(Identity::of_directory(dir, id).unwrap())
+}
+
+fn a_cluster() -> ClusterId {
+    ClusterId::from_u128(1)
+}
+
+async fn member(
+    members: &[Member],
+    identity: &Arc<Identity>,
+    dir: &Path,
+    held: Held,
+) -> (Consensus<crate::Tokio>, LockService) {
+    let faults = NodeFaults::new(false, &[]);
+    let disk = DiskLog::open(&dir.join("log"), faults.clone()).unwrap();
+    let log = LogStore::new(Box::new(SlowDevice { disk, held, voted: false }));
+    let (replica, clock) = (Arc::new(Replica::default()), Arc::new(ClusterClock::default()));
+    let snapshots = Arc::new(SnapshotDir::open(&dir.join("snapshots")).unwrap());
+    let machine = StateMachine::new(replica.clone(), clock.clone(), snapshots);
+    let network = PeerNetwork::new(
+        Key::new(None),
+        identity.clone(),
+        Arc::new(Peers::new(None)),
+        faults.clone(),
+        nodes(members),
+    );
+    let consensus =
+        Consensus::start(identity.peer_id().member, members, log, machine, network, 1_000).await.unwrap();
+    let service = LockService::start(consensus.clone(), replica, clock, faults);
+    (consensus, service)
+}
+
+/// The peer port of a member. Closes when the guard is dropped.
+fn listen(member: &Member, identity: &Arc<Identity>, consensus: &Consensus<crate::Tokio>) -> DropGuard {
+    let port = service_kit::bind(member.peer_addr.parse().unwrap()).unwrap();
+    let closing = CancellationToken::new();
+    let (peers, faults) = (Arc::new(Peers::new(None)), NodeFaults::new(false, &[]));
+    let network = PeerNetwork::new(Key::new(None), identity.clone(), peers, faults, [].into());
+    tokio::spawn(PeerPort { network, consensus: consensus.clone() }.serve(port, closing.clone()));
+    closing.drop_guard()
+}

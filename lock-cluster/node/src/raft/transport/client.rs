@@ -1,0 +1,308 @@
+//! The sending end: what the consensus library calls to reach another member.
+
+use std::io;
+use std::pin::pin;
+use std::time::Duration;
+
+use futures::{Stream, StreamExt};
+use lock_api::frame::decode;
+use openraft::OptionalSend;
+use openraft::base::{BoxFuture, BoxStream};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::raft::{
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
+};
+use tokio::time::{Instant, sleep};
+
+use super::channel::Channel;
+use super::connection_pool::{Connection, Peer, PeerNetwork};
+use super::errors::{broken, late, unreachable};
+use super::handshake::Purpose;
+use super::limits::{CALL_OVERDUE, RECONNECT_PAUSE, SNAPSHOT_STALL_DEADLINE};
+use super::messages::{
+    Answer, CHUNK_BYTES, Call, Candidacy, PeerStatus, SnapshotAnswer, SnapshotHeader, decode_with_addition,
+};
+use super::replication_stream::{Pump, Reply};
+use crate::raft::ids::DiskId;
+use crate::raft::integrity::divergence::Claim;
+use crate::raft::integrity::stale_copy::Seen;
+use crate::raft::types::{C, PeerNode, Position, Snapshot, Vote};
+
+impl RaftNetworkFactory<C> for PeerNetwork {
+    type Network = PeerLink;
+
+    async fn new_client(&mut self, target: u64, node: &PeerNode) -> PeerLink {
+        if node.disk.is_none() {
+            // It was added just now. The disk that it has shown before may not be recorded: the member may
+            // have been removed since, and come back under its id with another disk.
+            self.peers.forget_disk(target);
+            self.close_spares(|hello| hello.to == target && hello.purpose == Purpose::Append);
+        }
+        PeerLink { peer: self.peer(target, node), idle: None }
+    }
+}
+
+impl PeerNetwork {
+    /// Returns a member's disk id and its view of this member. Logs a failure.
+    pub(in crate::raft) async fn query_status(
+        &self,
+        id: u64,
+        node: &PeerNode,
+        membership: Option<Position>,
+    ) -> Option<(DiskId, PeerStatus)> {
+        let peer = self.peer(id, node);
+        let answered = peer.ask_status(membership).await.inspect_err(|error| peer.report(error)).ok()?;
+        Some((answered.disk, answered.answer))
+    }
+}
+
+/// One link to one member. The library makes several: for entries, heartbeats, votes and snapshots.
+pub(crate) struct PeerLink {
+    peer: Peer,
+    /// An append connection without a request in progress. For the library each heartbeat is a new stream.
+    idle: Option<Channel>,
+}
+
+/// The answer to a call, and what the call has shown about the member.
+pub(super) struct Answered<T> {
+    pub(super) answer: T,
+    pub(super) disk: DiskId,
+    /// Without the time for a new connection.
+    pub(super) round_trip: Duration,
+}
+
+impl Peer {
+    /// Asks the member whether this node belongs to the cluster.
+    pub(super) async fn ask_status(&self, membership: Option<Position>) -> io::Result<Answered<PeerStatus>> {
+        match self.call(Call::Status(membership)).await? {
+            Answered { answer: Answer::Status(answer), disk, round_trip } => {
+                Ok(Answered { answer, disk, round_trip })
+            }
+            other => Err(unexpected(other.answer)),
+        }
+    }
+
+    pub(super) async fn ask_to_confirm(&self, claim: Claim) -> io::Result<Answered<bool>> {
+        match self.call(Call::Confirm(claim)).await? {
+            Answered { answer: Answer::Confirmed(answer), disk, round_trip } => {
+                Ok(Answered { answer, disk, round_trip })
+            }
+            other => Err(unexpected(other.answer)),
+        }
+    }
+
+    /// The answer counts for as long as the election lasts.
+    async fn ask_vote(&self, call: Call) -> Result<VoteResponse<C>, RPCError<C>> {
+        let answered = match self.call(call).await {
+            Ok(answered) => answered,
+            Err(error) => {
+                self.report(&error);
+                return Err(unreachable(error));
+            }
+        };
+        match answered.answer {
+            Answer::Vote(response) => Ok(response),
+            other => Err(unreachable(unexpected(other))),
+        }
+    }
+
+    async fn call(&self, call: Call) -> io::Result<Answered<Answer>> {
+        self.pass_faults().await?;
+        let connection = self.connection(Purpose::Call).await?;
+        let mut first = pin!(self.call_over(connection, &call));
+        // A spare can be dead without a sign: a firewall has forgotten it. If a new connection
+        // opens while this one is still silent, the other spares are probably dead, too.
+        let replacement = async {
+            sleep(self.network.timing.scale(CALL_OVERDUE)).await;
+            self.open(Purpose::Call).await
+        };
+        let replacement = tokio::select! {
+            biased;
+            answered = &mut first => match answered {
+                // The member's machine was restarted, or it runs a version before 0.6, which closes
+                // the connection after one call.
+                Err(error) if error.kind() != io::ErrorKind::TimedOut => None,
+                answered => return answered,
+            },
+            Ok(connection) = replacement => Some(connection),
+        };
+        self.close_spares();
+        // Each call is safe to repeat.
+        match replacement {
+            Some(connection) => tokio::select! {
+                Ok(answered) = first => Ok(answered),
+                answered = self.call_over(connection, &call) => answered,
+            },
+            None => self.call_over(self.connection(Purpose::Call).await?, &call).await,
+        }
+    }
+
+    async fn call_over(&self, mut connection: Connection, call: &Call) -> io::Result<Answered<Answer>> {
+        let sent_at = Instant::now();
+        connection.channel.sender.send(call).await?;
+        let frame = self.unless_silent(connection.channel.receiver.expect()).await??;
+        let (answer, progress) = decode_with_addition(&frame)?;
+        if let Some(progress) = progress {
+            self.network.peers.memory.note_report(self.id, Seen { disk: connection.disk, progress });
+        }
+        let answered = Answered { answer, disk: connection.disk, round_trip: sent_at.elapsed() };
+        self.keep(connection);
+        Ok(answered)
+    }
+
+    /// Waits while the fault point `raft.peer/<id>` is armed.
+    async fn pass_faults(&self) -> io::Result<()> {
+        self.unless_silent(async {
+            while !self.network.faults.reaches(self.id) || !self.network.faults.hears(self.id) {
+                sleep(RECONNECT_PAUSE).await;
+            }
+        })
+        .await
+    }
+
+    async fn append_channel(&self) -> Result<Channel, RPCError<C>> {
+        match self.connection(Purpose::Append).await {
+            Ok(Connection { channel, disk, .. }) => {
+                self.network.peers.note_disk(self.id, disk);
+                Ok(channel)
+            }
+            Err(error) => {
+                self.report(&error);
+                // The library pauses only when it has taken a request from its input, which it has not yet.
+                // Without this pause it would try thousands of times a second to reach a member that is down.
+                sleep(RECONNECT_PAUSE).await;
+                Err(unreachable(error))
+            }
+        }
+    }
+
+    async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot) -> io::Result<SnapshotAnswer> {
+        let stall = self.network.timing.scale(SNAPSHOT_STALL_DEADLINE);
+        self.pass_faults().await?;
+        let connection = self.open(Purpose::Snapshot).await.inspect_err(|error| self.report(error))?;
+        self.network.peers.note_disk(self.id, connection.disk);
+        let mut channel = connection.channel;
+        let Snapshot { meta, snapshot: state } = snapshot;
+        tracing::info!(peer.id = self.id, bytes = state.len(), "sending a snapshot to a member");
+        channel.sender.put(&SnapshotHeader {
+            vote,
+            last: meta.last_log_id,
+            membership: meta.last_membership,
+            state_bytes: state.len() as u64,
+        })?;
+        send_state(channel, &state, stall).await
+    }
+}
+
+/// Sends the state of a snapshot, and waits for the answer. Fails after `stall` without progress.
+pub(super) async fn send_state(
+    Channel { mut sender, mut receiver }: Channel,
+    state: &[u8],
+    stall: Duration,
+) -> io::Result<SnapshotAnswer> {
+    // The member sends signs of life for as long as parts arrive. A write says less: it can
+    // wait for a long time while the network carries what the system has already accepted.
+    let mut chunks = state.chunks(CHUNK_BYTES);
+    loop {
+        if sender.waiting() == 0
+            && let Some(chunk) = chunks.next()
+        {
+            sender.put_raw(chunk)?;
+        }
+        tokio::select! {
+            frame = receiver.expect() => match frame? {
+                sign_of_life if sign_of_life.is_empty() => {}
+                answer => return decode(&answer),
+            },
+            wrote = sender.write_some(), if sender.waiting() > 0 => wrote?,
+            () = sleep(stall) => return Err(late("sending a snapshot")),
+        }
+    }
+}
+
+impl RaftNetworkV2<C> for PeerLink {
+    type SnapshotData = bytes::Bytes;
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        _option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Reply>, RPCError<C>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<C>> + OptionalSend + Unpin + 'static,
+    {
+        Box::pin(async move {
+            let channel = match self.idle.take() {
+                Some(channel) => channel,
+                None => self.peer.append_channel().await?,
+            };
+            let PeerNetwork { faults, timing, .. } = &self.peer.network;
+            let pump = Pump::new(input, channel, &mut self.idle, self.peer.id, faults.clone(), *timing);
+            let answers = futures::stream::unfold(pump, |mut pump| async move {
+                let answer = pump.next().await?;
+                Some((answer, pump))
+            });
+            Ok(Box::pin(answers) as BoxStream<'s, _>)
+        })
+    }
+
+    async fn append_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<C>,
+        option: RPCOption,
+    ) -> Result<AppendResult<C>, RPCError<C>> {
+        let mut answers = self.stream_append(futures::stream::iter([rpc]), option).await?;
+        answers.next().await.unwrap_or_else(|| Err(broken(io::ErrorKind::UnexpectedEof.into())))
+    }
+
+    async fn vote(&mut self, rpc: VoteRequest<C>, _: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
+        self.peer.ask_vote(Call::Vote(Candidacy::new(rpc))).await
+    }
+
+    async fn pre_vote(&mut self, rpc: VoteRequest<C>, _: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
+        self.peer.ask_vote(Call::PreVote(Candidacy::new(rpc))).await
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        req: TransferLeaderRequest<C>,
+        _: RPCOption,
+    ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
+        let answered = self.peer.call(Call::TransferLeader(req)).await.map_err(unreachable)?;
+        match answered.answer {
+            Answer::LeaderTransferred => Ok(Ok(())),
+            other => Err(unreachable(unexpected(other))),
+        }
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: Snapshot,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        // There is no deadline for the whole: a large state may take as long as it makes progress.
+        _option: RPCOption,
+    ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
+        let failed = |error: io::Error| StreamingError::Unreachable(Unreachable::new(&error));
+        tokio::select! {
+            closed = cancel => Err(StreamingError::Closed(closed)),
+            sent = self.peer.send_snapshot(vote, snapshot) => match sent {
+                Ok(SnapshotAnswer::Done(vote)) => Ok(SnapshotResponse::new(vote)),
+                Ok(SnapshotAnswer::Failed(why)) => Err(failed(io::Error::other(why))),
+                Err(error) => Err(failed(error)),
+            },
+        }
+    }
+}
+
+fn unexpected(answer: Answer) -> io::Error {
+    let why = match answer {
+        Answer::Failed(why) => why,
+        Answer::Vote(_) | Answer::LeaderTransferred | Answer::Status(_) | Answer::Confirmed(_) => {
+            "the peer sent the answer to another call".to_owned()
+        }
+    };
+    io::Error::other(why)
+}

@@ -1,0 +1,155 @@
+//! Delays a commit that is not sent with entries.
+//!
+//! When an entry is committed, the library tells each follower in a separate request. On a busy cluster the
+//! next entries follow within milliseconds and say the same, so these requests double the messages of an
+//! entry (a fifth of the processor time on a contended lock). So such a request is held back for a moment. It
+//! is dropped if entries follow that make it unnecessary, and sent otherwise.
+//!
+//! Nothing waits for it: the leader answers clients, and a read uses the stream of heartbeats, which ends
+//! after one request and is therefore not delayed. Only the state that a follower shows may be older by
+//! [`COMMIT_HELD`].
+
+use std::ops::Add;
+use std::time::Duration;
+
+use openraft::raft::AppendEntriesRequest;
+
+use crate::raft::types::Cfg;
+use crate::runtime::ServiceRt;
+
+/// How long a commit is held back.
+pub const COMMIT_HELD: Duration = Duration::from_millis(20);
+
+/// Holds back the last commit of one stream. `I` is the kind of time that the stream uses.
+pub struct CommitHold<R: ServiceRt, I> {
+    held: Option<Held<R, I>>,
+}
+
+struct Held<R: ServiceRt, I> {
+    request: AppendEntriesRequest<Cfg<R>>,
+    until: I,
+}
+
+impl<R: ServiceRt, I> Default for CommitHold<R, I> {
+    fn default() -> Self {
+        Self { held: None }
+    }
+}
+
+impl<R: ServiceRt, I: Copy + Add<Duration, Output = I>> CommitHold<R, I> {
+    /// Takes the next request of the stream, and returns the requests to send now, in order.
+    pub fn pass(
+        &mut self,
+        now: I,
+        request: AppendEntriesRequest<Cfg<R>>,
+    ) -> impl Iterator<Item = AppendEntriesRequest<Cfg<R>>> + use<R, I> {
+        let before = self.held.take();
+        // A second commit does not extend the delay.
+        let until = before.as_ref().map_or(now + COMMIT_HELD, |held| held.until);
+        let first = before.map(|held| held.request).filter(|held| !makes_unnecessary(&request, held));
+        let second = if request.entries.is_empty() {
+            self.held = Some(Held { request, until });
+            None
+        } else {
+            Some(request)
+        };
+        first.into_iter().chain(second)
+    }
+
+    /// When the held request must be sent; `None` if there is none.
+    pub fn due(&self) -> Option<I> {
+        self.held.as_ref().map(|held| held.until)
+    }
+
+    /// Returns the held request, because its time is over or the stream has ended.
+    pub fn release(&mut self) -> Option<AppendEntriesRequest<Cfg<R>>> {
+        self.held.take().map(|held| held.request)
+    }
+}
+
+/// Whether a follower that receives `later` does not need `earlier`, the request right before it.
+fn makes_unnecessary<R: ServiceRt>(
+    later: &AppendEntriesRequest<Cfg<R>>,
+    earlier: &AppendEntriesRequest<Cfg<R>>,
+) -> bool {
+    later.vote == earlier.vote
+        && later.prev_log_id == earlier.prev_log_id
+        && later.leader_commit >= earlier.leader_commit
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::impls::{Entry, EntryPayload};
+
+    use super::*;
+    use crate::raft::types::{CommittedLeaderId, Position, Vote};
+    use crate::runtime::Tokio;
+
+    type Request = AppendEntriesRequest<Cfg<Tokio>>;
+
+    fn at(index: u64) -> Position {
+        Position { leader_id: CommittedLeaderId::new(1), index }
+    }
+
+    /// After the entry `last`: all entries up to `committed` are committed.
+    fn bare(last: u64, committed: u64) -> Request {
+        AppendEntriesRequest {
+            vote: Vote::new_committed(1, 1),
+            prev_log_id: Some(at(last)),
+            entries: Vec::new(),
+            leader_commit: Some(at(committed)),
+        }
+    }
+
+    /// The same with the next entry.
+    fn with_entry(last: u64, committed: u64) -> Request {
+        let entry = Entry { log_id: at(last + 1), payload: EntryPayload::Blank };
+        Request { entries: vec![entry], ..bare(last, committed) }
+    }
+
+    fn hold() -> CommitHold<Tokio, Duration> {
+        CommitHold::default()
+    }
+
+    /// Requests cannot be compared, but their text can.
+    fn said(requests: impl IntoIterator<Item = Request>) -> Vec<String> {
+        requests.into_iter().map(|request| request.to_string()).collect()
+    }
+
+    fn passed(hold: &mut CommitHold<Tokio, Duration>, request: Request) -> Vec<String> {
+        said(hold.pass(Duration::ZERO, request))
+    }
+
+    #[test]
+    fn a_commit_is_sent_with_the_entries_that_follow() {
+        let mut hold = hold();
+        assert!(passed(&mut hold, bare(7, 6)).is_empty());
+        assert!(passed(&mut hold, bare(7, 7)).is_empty());
+        assert_eq!(passed(&mut hold, with_entry(7, 7)), said([with_entry(7, 7)]));
+        assert!(hold.due().is_none() && hold.release().is_none());
+    }
+
+    #[test]
+    fn a_commit_is_sent_before_entries_that_do_not_contain_it() {
+        let next_term = Request { vote: Vote::new_committed(2, 2), ..with_entry(7, 7) };
+        let behind_another_entry = with_entry(8, 7);
+        let with_an_older_commit = with_entry(7, 6);
+        for other in [next_term, behind_another_entry, with_an_older_commit] {
+            let mut hold = hold();
+            assert!(passed(&mut hold, bare(7, 7)).is_empty());
+            assert_eq!(passed(&mut hold, other.clone()), said([bare(7, 7), other]));
+            assert!(hold.due().is_none() && hold.release().is_none());
+        }
+    }
+
+    #[test]
+    fn a_commit_is_held_once_however_many_follow() {
+        let mut hold = hold();
+        assert!(passed(&mut hold, bare(7, 6)).is_empty());
+        assert_eq!(hold.due(), Some(COMMIT_HELD));
+        assert_eq!(hold.pass(COMMIT_HELD / 2, bare(7, 7)).count(), 0);
+        assert_eq!(hold.due(), Some(COMMIT_HELD));
+        assert_eq!(said(hold.release()), said([bare(7, 7)]));
+        assert!(hold.due().is_none() && hold.release().is_none());
+    }
+}

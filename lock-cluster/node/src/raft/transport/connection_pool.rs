@@ -1,0 +1,263 @@
+//! Opens connections to the other members, and keeps those that are not in use.
+//!
+//! A new connection takes three round trips: TCP, the encryption and the greeting. An election must
+//! not wait for that, so `standby.rs` opens *spare* connections beforehand. A connection whose
+//! caller has stopped waiting is completed all the same, and becomes a spare for the next try.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use futures::FutureExt as _;
+use futures::future::select_ok;
+use tokio::net::TcpStream;
+use tokio::sync::{Notify, oneshot};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::channel::{Channel, Key};
+use super::errors::silent_for;
+use super::handshake::{Hello, Purpose, has_lost_its_disk, introduce};
+use super::limits::{CONNECT_DEADLINE, RECONNECT_PAUSE, SIGN_OF_LIFE};
+use super::peers::Peers;
+use crate::config::Addresses;
+use crate::faults::NodeFaults;
+use crate::raft::address_book::AddressBook;
+use crate::raft::ids::DiskId;
+use crate::raft::integrity::recovery::Unusable;
+use crate::raft::storage::identity::Identity;
+use crate::raft::types::PeerNode;
+use crate::timing::Timing;
+
+/// Spares for one member and one purpose. Further ones are closed.
+const SPARES_MAX: usize = 4;
+
+const NOT_LISTED: &str = "it is missing from --member, and all addresses in that list are new. So this may \
+    be a copy of a cluster, which must not call the address in its log. Add the member to --member; in a \
+    copy, do not give it the address of its original";
+
+/// What a node needs to reach the other members. Clones share the spares.
+#[derive(Clone)]
+pub(crate) struct PeerNetwork {
+    pub(super) key: Key,
+    pub(super) identity: Arc<Identity>,
+    pub(super) peers: Arc<Peers>,
+    pub(super) faults: NodeFaults,
+    pub(super) timing: Timing,
+    addresses: Arc<AddressBook>,
+    spares: Arc<Mutex<Vec<Connection>>>,
+    spare_added: Arc<Notify>,
+}
+
+impl PeerNetwork {
+    pub(crate) fn new(
+        key: Key,
+        identity: Arc<Identity>,
+        peers: Arc<Peers>,
+        faults: NodeFaults,
+        configured: BTreeMap<u64, PeerNode>,
+    ) -> Self {
+        let addresses = AddressBook::new(identity.peer_id().member, Addresses::Logged, configured);
+        Self {
+            key,
+            identity,
+            peers,
+            faults,
+            timing: Timing::default(),
+            addresses: Arc::new(addresses),
+            spares: Arc::default(),
+            spare_added: Arc::default(),
+        }
+    }
+
+    /// Sets at which addresses the members are called, and how long they may take.
+    pub(crate) fn with(self, addresses: Arc<AddressBook>, timing: Timing) -> Self {
+        Self { addresses, timing, ..self }
+    }
+
+    pub(super) fn peer(&self, id: u64, node: &PeerNode) -> Peer {
+        Peer { network: self.clone(), id, node: node.clone() }
+    }
+
+    /// Closes the spares whose greeting meets the condition.
+    pub(super) fn close_spares(&self, condition: impl Fn(&Hello) -> bool) {
+        self.spares().retain(|spare| !condition(&spare.hello));
+    }
+
+    fn spares(&self) -> MutexGuard<'_, Vec<Connection>> {
+        self.spares.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A connection after the greeting, without a request in progress.
+pub(super) struct Connection {
+    pub(super) channel: Channel,
+    /// The disk that the member has shown.
+    pub(super) disk: DiskId,
+    hello: Hello,
+    peer_addr: String,
+    used_at: Instant,
+}
+
+/// Another member, as the target of connections.
+#[derive(Clone)]
+pub(super) struct Peer {
+    pub(super) network: PeerNetwork,
+    pub(super) id: u64,
+    /// What the log said of the member when this was made.
+    pub(super) node: PeerNode,
+}
+
+impl Peer {
+    /// Returns a spare or a new connection, whichever is there first.
+    pub(super) async fn connection(&self, purpose: Purpose) -> io::Result<Connection> {
+        let mut opening = None;
+        loop {
+            let spare_added = self.network.spare_added.notified();
+            if let Some(spare) = self.take_spare(purpose) {
+                return Ok(spare);
+            }
+            tokio::select! {
+                biased;
+                opened = opening.get_or_insert_with(|| self.open_in_background(purpose)) => {
+                    return opened.map_err(io::Error::other)?;
+                }
+                () = spare_added => {}
+            }
+        }
+    }
+
+    /// Keeps a connection as a spare.
+    pub(super) fn keep(&self, connection: Connection) {
+        if self.count_spares(connection.hello.purpose) < SPARES_MAX {
+            self.network.spares().push(Connection { used_at: Instant::now(), ..connection });
+            self.network.spare_added.notify_waiters();
+        }
+    }
+
+    pub(super) fn count_spares(&self, purpose: Purpose) -> usize {
+        self.checked_spares().iter().filter(|spare| self.is_for(spare, purpose)).count()
+    }
+
+    pub(super) fn close_spares(&self) {
+        self.network.close_spares(|hello| hello.to == self.id);
+    }
+
+    /// Sends an empty frame over each spare that the member would soon close as idle.
+    pub(super) fn send_signs_of_life(&self) {
+        self.network.spares().retain_mut(|Connection { channel, hello, used_at, .. }| {
+            if hello.to != self.id || used_at.elapsed() < SIGN_OF_LIFE {
+                return true;
+            }
+            *used_at = Instant::now();
+            // A healthy idle connection has room for it at once.
+            channel.sender.put_raw(&[]).is_ok()
+                && matches!(channel.sender.write_all().now_or_never(), Some(Ok(())))
+        });
+    }
+
+    fn take_spare(&self, purpose: Purpose) -> Option<Connection> {
+        let mut spares = self.checked_spares();
+        let newest = spares.iter().rposition(|spare| self.is_for(spare, purpose))?;
+        Some(spares.remove(newest))
+    }
+
+    fn is_for(&self, spare: &Connection, purpose: Purpose) -> bool {
+        (spare.hello.to, spare.hello.purpose) == (self.id, purpose)
+    }
+
+    /// Returns all spares, after closing those to this member that have ended or are outdated: this
+    /// node may have joined a cluster since the greeting, or the member may have been replaced.
+    fn checked_spares(&self) -> MutexGuard<'_, Vec<Connection>> {
+        let me = self.network.identity.peer_id();
+        let disk = self.recorded_disk();
+        let mut spares = self.network.spares();
+        spares.retain_mut(|spare| {
+            let is_same_member =
+                spare.peer_addr == self.node.peer_addr && disk.is_none_or(|disk| disk == spare.disk);
+            spare.hello.to != self.id || (spare.hello.from == me && is_same_member && spare.channel.is_idle())
+        });
+        spares
+    }
+
+    fn recorded_disk(&self) -> Option<DiskId> {
+        self.network.peers.recorded(self.id).0.or(self.node.disk)
+    }
+
+    /// The task ends by itself, within the deadline of [`Peer::open`].
+    fn open_in_background(&self, purpose: Purpose) -> oneshot::Receiver<io::Result<Connection>> {
+        let peer = self.clone();
+        let (caller, opened) = oneshot::channel();
+        tokio::spawn(async move {
+            if let Err(Ok(late)) = caller.send(peer.open(purpose).await) {
+                peer.keep(late);
+            }
+        });
+        opened
+    }
+
+    /// Opens a new connection.
+    pub(super) async fn open(&self, purpose: Purpose) -> io::Result<Connection> {
+        let opened = self.unless_silent(self.open_at_any_address(purpose)).await.flatten();
+        match &opened {
+            Ok(_) => self.network.peers.problems.end(self.id),
+            Err(error) if has_lost_its_disk(error) => {
+                self.network.peers.expel(Unusable::LostData(error.to_string()))
+            }
+            Err(_) => self.network.addresses.forget(self.id),
+        }
+        opened
+    }
+
+    /// Waits much longer than the setting allows, so that the time of a slow member can be reported.
+    pub(super) async fn unless_silent<T>(&self, answer: impl Future<Output = T>) -> io::Result<T> {
+        let deadline = self.network.timing.scale(CONNECT_DEADLINE);
+        timeout(deadline, answer).await.map_err(|_| silent_for(deadline))
+    }
+
+    /// Logs why a connection that was needed has failed, unless that is known.
+    pub(super) fn report(&self, error: &io::Error) {
+        if !has_lost_its_disk(error) && self.network.peers.problems.is_news(self.id, error) {
+            let addr = self.addresses().join(" or ");
+            tracing::warn!(peer.id = self.id, peer.addr = %addr, %error, "cannot connect to a member");
+        }
+    }
+
+    /// Returns where the member may be called now. The log may have changed since `self` was made.
+    fn addresses(&self) -> Vec<String> {
+        let log = self.network.peers.logged_members();
+        let record = log.get(&self.id).unwrap_or(&self.node);
+        self.network.addresses.to_call(self.id, record, &log)
+    }
+
+    async fn open_at_any_address(&self, purpose: Purpose) -> io::Result<Connection> {
+        match self.addresses().as_slice() {
+            [] => Err(io::Error::other(NOT_LISTED)),
+            [only] => self.open_at(only, purpose).await,
+            [first, second, ..] => {
+                let at_first = self.open_at(first, purpose);
+                let at_second = async {
+                    sleep(RECONNECT_PAUSE).await;
+                    self.open_at(second, purpose).await
+                };
+                Ok(select_ok([at_first.boxed(), at_second.boxed()]).await?.0)
+            }
+        }
+    }
+
+    async fn open_at(&self, addr: &str, purpose: Purpose) -> io::Result<Connection> {
+        let PeerNetwork { key, identity, peers, faults, .. } = &self.network;
+        let stream = TcpStream::connect(addr).await?;
+        stream.set_nodelay(true)?;
+        let mut channel = Channel::open(stream, key, faults).await?;
+        let (_, membership) = peers.recorded(self.id);
+        let hello = Hello { from: identity.peer_id(), to: self.id, purpose, membership };
+        let disk = introduce(&mut channel, &hello, addr, self.recorded_disk(), peers).await?;
+        Ok(Connection {
+            channel,
+            disk,
+            hello,
+            peer_addr: self.node.peer_addr.clone(),
+            used_at: Instant::now(),
+        })
+    }
+}

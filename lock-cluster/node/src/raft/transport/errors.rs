@@ -1,0 +1,33 @@
+//! Reports a failed connection to the consensus library. The kind of error decides when the library tries
+//! again.
+
+use std::io;
+use std::time::Duration;
+
+use openraft::errors::{NetworkError, RPCError, Unreachable};
+
+use crate::raft::types::C;
+use crate::timing::SETTING;
+
+pub(super) fn late(what: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, format!("{what} took too long"))
+}
+
+pub(super) fn silent_for(time: Duration) -> io::Error {
+    let why = format!(
+        "it has not answered for {} ms, so it is frozen, cut off or very far away. If it is far away, raise \
+         {SETTING} on all members",
+        time.as_millis()
+    );
+    io::Error::new(io::ErrorKind::TimedOut, why)
+}
+
+/// The library waits a while before it tries again.
+pub(super) fn unreachable(error: io::Error) -> RPCError<C> {
+    RPCError::Unreachable(Unreachable::new(&error))
+}
+
+/// The library tries again soon.
+pub(super) fn broken(error: io::Error) -> RPCError<C> {
+    RPCError::Network(NetworkError::new(&error))
+}

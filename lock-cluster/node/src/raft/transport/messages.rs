@@ -1,0 +1,142 @@
+//! What members send to each other, one message per frame. An empty frame is a sign of life.
+//!
+//! Members of different releases work together, so the bytes must not change (`wire_tests.rs`).
+
+use std::io;
+
+use lock_api::frame::decode;
+use openraft::raft::{
+    AppendEntriesRequest, AppendError, AppendResult, ConflictHint, StreamAppendResult, TransferLeaderRequest,
+    VoteRequest, VoteResponse,
+};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::raft::integrity::divergence::Claim;
+use crate::raft::types::{C, Membership, Position, Vote};
+
+/// Bytes of a snapshot in one frame.
+pub(super) const CHUNK_BYTES: usize = 64 << 10;
+/// The largest state that is accepted from a peer.
+pub(super) const STATE_BYTES_MAX: u64 = 2 << 30;
+
+/// Refuses a request that has the vote of one term and the commit position of a later one.
+///
+/// A leader of a release before 0.6 can make such a request if it is elected again while its old
+/// stream still runs (openraft issue 2245). A follower of the old term would then commit entries
+/// that were replaced.
+pub(super) fn check_terms(request: &AppendEntriesRequest<C>) -> io::Result<()> {
+    match request.leader_commit {
+        Some(commit) if commit.leader_id.term > request.vote.leader_id.term => {
+            Err(io::Error::new(io::ErrorKind::InvalidData, "a request has the commit of a later term"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Reads a message and the optional addition behind it. Releases before 0.6 send no additions, and
+/// ignore them.
+pub(super) fn decode_with_addition<T: DeserializeOwned, A: DeserializeOwned>(
+    frame: &[u8],
+) -> io::Result<(T, Option<A>)> {
+    let (message, rest) = postcard::take_from_bytes(frame)
+        .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+    Ok((message, if rest.is_empty() { None } else { decode(rest)? }))
+}
+
+/// The answer on an append connection, and a hint where the follower's log ends if it lacks entries.
+/// The hint saves the leader a search of many round trips.
+#[derive(Serialize)]
+pub(super) struct Appended(StreamAppendResult<C>, Option<Vec<Position>>);
+
+impl Appended {
+    pub(super) fn new(mut result: AppendResult<C>) -> Self {
+        let hint = match &mut result {
+            Err(AppendError::Conflict { hint, .. }) => hint.take().map(|hint| hint.log_ids),
+            _ => None,
+        };
+        Self(result.map_err(Into::into), hint)
+    }
+
+    pub(super) fn decode(frame: &[u8]) -> io::Result<AppendResult<C>> {
+        let (result, log_ids) = decode_with_addition::<StreamAppendResult<C>, _>(frame)?;
+        let mut result = result.map_err(Into::into);
+        if let Err(AppendError::Conflict { hint, .. }) = &mut result {
+            *hint = log_ids.map(ConflictHint::new);
+        }
+        Ok(result)
+    }
+}
+
+/// A request for a vote or a pre-vote.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Candidacy {
+    pub(super) vote: Vote,
+    last_log_id: Option<Position>,
+    /// Whether the leader of the term before has asked the candidate to take over.
+    is_hand_over: bool,
+}
+
+impl Candidacy {
+    pub(super) fn new(VoteRequest { vote, last_log_id, leadership_transfer_from }: VoteRequest<C>) -> Self {
+        Self { vote, last_log_id, is_hand_over: leadership_transfer_from.is_some() }
+    }
+
+    /// Returns the request for a voter whose own vote is `own`. The library needs the leader that
+    /// hands over. A term has one leader, so a voter that is in the term before knows it.
+    pub(super) fn into_request(self, own: Vote) -> VoteRequest<C> {
+        let Self { vote, last_log_id, is_hand_over } = self;
+        let is_from_own_leader = is_hand_over && own.leader_id.term + 1 == vote.leader_id.term;
+        VoteRequest { vote, last_log_id, leadership_transfer_from: is_from_own_leader.then_some(own) }
+    }
+}
+
+/// A request on a call connection.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Call {
+    Vote(Candidacy),
+    PreVote(Candidacy),
+    TransferLeader(TransferLeaderRequest<C>),
+    /// Asks whether the asking node belongs to the cluster. It sends the newest membership that it knows.
+    Status(Option<Position>),
+    /// Asks whether this claim has come from the member, and not from a copy of it. Releases before 0.9
+    /// close the connection.
+    Confirm(Claim),
+}
+
+/// Its answer. The durable progress of the member follows as an addition.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Answer {
+    Vote(VoteResponse<C>),
+    LeaderTransferred,
+    Status(PeerStatus),
+    Failed(String),
+    Confirmed(bool),
+}
+
+/// What a peer knows about the node that asks.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(in crate::raft) struct PeerStatus {
+    /// Whether the peer belongs to a cluster.
+    pub(in crate::raft) has_cluster: bool,
+    /// The committed membership without the asking node, if that is newer than what the asking node knows.
+    pub(in crate::raft) removed: Option<Position>,
+}
+
+/// The first frame on a snapshot connection. The state follows in frames of up to [`CHUNK_BYTES`].
+#[derive(Serialize, Deserialize)]
+pub(super) struct SnapshotHeader {
+    /// The leader's.
+    pub(super) vote: Vote,
+    pub(super) last: Option<Position>,
+    pub(super) membership: Membership,
+    pub(super) state_bytes: u64,
+}
+
+/// The answer, when the snapshot was installed or refused. Until then empty frames say that the member is
+/// working.
+#[derive(Serialize, Deserialize)]
+pub(super) enum SnapshotAnswer {
+    Done(Vote),
+    Failed(String),
+}

@@ -1,0 +1,103 @@
+//! Keeps each member ready to take over, and measures its round trip to each other member.
+//!
+//! Followers have nothing to say to each other until the leader fails. Then one of them needs
+//! connections for its votes, its heartbeats and its entries at once. So each member keeps spares
+//! for these. Once a second it makes a call, which shows whether the network still carries them.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::time::Duration;
+
+use futures::future::{join, join_all};
+use tokio::time::sleep;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::connection_pool::{Peer, PeerNetwork};
+use super::handshake::Purpose;
+use super::limits::{MEASURE_EVERY, SPARES};
+use crate::raft::consensus::Consensus;
+use crate::raft::types::PeerNode;
+use crate::runtime::Tokio;
+use crate::slowness::{Change, Slowness};
+use crate::timing::advice;
+
+/// How often the list of members is read.
+const CHECK_EVERY: Duration = Duration::from_millis(250);
+/// One slow answer is usual on a busy machine, and so is not reported.
+const SLOW_IN_A_ROW: u32 = 3;
+
+/// Runs one task for each other member in the log, until it is dropped.
+pub(crate) async fn stand_by(network: PeerNetwork, consensus: Consensus<Tokio>) {
+    let mut tasks: BTreeMap<u64, (PeerNode, AbortOnDropHandle<()>)> = BTreeMap::new();
+    loop {
+        let members = consensus.other_members();
+        tasks.retain(|id, (node, _)| {
+            let stays = members.get(id) == Some(node);
+            if !stays {
+                network.peer(*id, node).close_spares();
+                consensus.set_round_trip(*id, None);
+            }
+            stays
+        });
+        for (id, node) in members {
+            tasks.entry(id).or_insert_with(|| {
+                let task = tokio::spawn(stay_connected(network.peer(id, &node), consensus.clone()));
+                (node, AbortOnDropHandle::new(task))
+            });
+        }
+        sleep(CHECK_EVERY).await;
+    }
+}
+
+async fn stay_connected(peer: Peer, consensus: Consensus<Tokio>) {
+    let mut slowness = Slowness::new(peer.network.timing.slow_round_trip(), SLOW_IN_A_ROW);
+    let mut is_silent = false;
+    loop {
+        let ((), answered) = join(open_spares(&peer), peer.ask_status(None)).await;
+        let round_trip = answered.map(|answered| answered.round_trip);
+        consensus.set_round_trip(peer.id, round_trip.as_ref().ok().copied());
+        match round_trip {
+            Ok(round_trip) => {
+                is_silent = false;
+                report(&peer, round_trip, &mut slowness);
+                peer.send_signs_of_life();
+            }
+            Err(error) => {
+                peer.close_spares();
+                // The leader reports a member that is down, so only silence is reported here.
+                if error.kind() == io::ErrorKind::TimedOut && !is_silent {
+                    is_silent = true;
+                    peer.report(&error);
+                }
+            }
+        }
+        sleep(MEASURE_EVERY).await;
+    }
+}
+
+async fn open_spares(peer: &Peer) {
+    let missing = |purpose| (peer.count_spares(purpose)..SPARES).map(move |_| purpose);
+    let purposes: Vec<Purpose> = missing(Purpose::Call).chain(missing(Purpose::Append)).collect();
+    let opened = join_all(purposes.into_iter().map(|purpose| peer.open(purpose))).await;
+    for connection in opened.into_iter().flatten() {
+        peer.keep(connection);
+    }
+}
+
+fn report(peer: &Peer, round_trip: Duration, slowness: &mut Slowness) {
+    let id = peer.id;
+    let timing = peer.network.timing;
+    let ms = round_trip.as_millis();
+    match slowness.note(round_trip) {
+        Some(Change::Slower) => tracing::warn!(
+            "member {id} answers slowly: a round trip took {ms} ms, and at most {} ms are expected. The \
+             cluster may fail to grant locks. {}",
+            timing.max_round_trip().as_millis(),
+            advice(round_trip)
+        ),
+        Some(Change::InTime) => {
+            tracing::info!("member {id} answers in time again: a round trip took {ms} ms")
+        }
+        None => {}
+    }
+}

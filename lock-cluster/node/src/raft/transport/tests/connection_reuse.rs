@@ -1,0 +1,177 @@
+//! Connections that are used again: for the next vote, and after a refused request.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::network::{RPCOption, RaftNetworkFactory as _, RaftNetworkV2 as _};
+use openraft::raft::{AppendEntriesRequest, StreamAppendResult, VoteRequest, VoteResponse};
+use tempfile::TempDir;
+use testkit::{DEADLINE, eventually};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{accept, identity, network, with_commit_of_term};
+use crate::raft::integrity::stale_copy::{Progress, Seen};
+use crate::raft::transport::channel::Channel;
+use crate::raft::transport::connection_pool::Peer;
+use crate::raft::transport::handshake::{Hello, Purpose};
+use crate::raft::transport::messages::{Answer, Call};
+use crate::raft::transport::peers::Notes;
+use crate::raft::transport::{Key, PeerNetwork, Peers, stand_by};
+use crate::raft::types::{C, PeerNode, Vote};
+use crate::raft::{ClusterId, DiskId, Identity, nodes};
+use crate::{Member, Node, NodeConfig};
+
+fn members() -> Vec<Member> {
+    let ports = testkit::free_ports(4);
+    let member = |at: usize| format!("{}=127.0.0.1:{},127.0.0.1:{}", at + 1, ports[at], ports[at + 2]);
+    [0, 1].map(|at| member(at).parse().unwrap()).into()
+}
+
+/// Starts member 2 with an empty log. The test plays member 1.
+async fn second_member(dirs: &[TempDir; 2]) -> (Node, Peer) {
+    let members = members();
+    let node = Node::start(NodeConfig::member(2, &members, dirs[1].path()).unwrap()).await.unwrap();
+    let network = network(dirs[0].path());
+    network.identity.join(ClusterId::new()).unwrap();
+    (node, network.peer(2, &nodes(&members)[&2]))
+}
+
+fn dirs() -> [TempDir; 2] {
+    [1, 2].map(|_| tempfile::tempdir().unwrap())
+}
+
+/// Asks for three votes at a member that accepts so many connections, with so many calls on each.
+async fn three_votes(connections: usize, calls_each: usize) {
+    let (listener, dirs) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), dirs());
+    let node = PeerNode { peer_addr: listener.local_addr().unwrap().to_string(), ..PeerNode::default() };
+    let (mut network, second) = (network(dirs[0].path()), identity(dirs[1].path(), 2));
+    let answering = async {
+        for _ in 0..connections {
+            let mut channel = accept(&listener, &second, Duration::ZERO).await.unwrap();
+            for _ in 0..calls_each {
+                let Ok(Call::Vote(request)) = channel.receiver.receive().await else {
+                    panic!("no vote came")
+                };
+                channel
+                    .sender
+                    .send(&Answer::Vote(VoteResponse::new(request.vote, None, true)))
+                    .await
+                    .unwrap();
+            }
+            // Closes only at the next call, so the caller cannot know it before.
+            let _ = channel.receiver.next().await;
+        }
+    };
+    let asking = async {
+        for term in 1..=3 {
+            let request = VoteRequest::new(Vote::new(term, 1), None);
+            let answer = network.new_client(2, &node).await.vote(request, RPCOption::new(DEADLINE)).await;
+            assert_eq!(answer.unwrap().vote, Vote::new(term, 1));
+        }
+        network.close_spares(|_| true);
+    };
+    timeout(DEADLINE, async { tokio::join!(answering, asking) }).await.unwrap();
+}
+
+#[tokio::test]
+async fn votes_share_one_connection() {
+    three_votes(1, 3).await;
+}
+
+#[tokio::test]
+async fn a_member_of_an_earlier_release_may_close_the_connection_after_each_vote() {
+    three_votes(3, 1).await;
+}
+
+#[tokio::test]
+async fn a_call_whose_connection_is_silent_is_repeated_over_a_new_one() {
+    let (listener, dirs) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), dirs());
+    let node = PeerNode { peer_addr: listener.local_addr().unwrap().to_string(), ..PeerNode::default() };
+    let (mut network, second) = (network(dirs[0].path()), identity(dirs[1].path(), 2));
+    let vote = Vote::new(1, 1);
+    let answering = async {
+        let _silent = accept(&listener, &second, Duration::ZERO).await.unwrap();
+        let mut new = accept(&listener, &second, Duration::ZERO).await.unwrap();
+        assert!(matches!(new.receiver.receive().await, Ok(Call::Vote(_))));
+        new.sender.send(&Answer::Vote(VoteResponse::new(vote, None, true))).await.unwrap();
+        std::future::pending().await
+    };
+    let mut link = network.new_client(2, &node).await;
+    tokio::select! {
+        answer = link.vote(
+            VoteRequest::new(vote, None),
+            RPCOption::new(DEADLINE)
+        ) => assert_eq!(answer.unwrap().vote, vote),
+        () = answering => {}
+    }
+}
+
+#[tokio::test]
+async fn a_caller_that_has_seen_newer_data_ends_its_own_connection_and_nothing_else() {
+    let dirs = dirs();
+    let (node, peer) = second_member(&dirs).await;
+    let disk = peer.ask_status(None).await.unwrap().disk;
+    let stream = TcpStream::connect(&peer.node.peer_addr).await.unwrap();
+    let mut channel = Channel::open(stream, &Key::new(None), &peer.network.faults).await.unwrap();
+    let hello =
+        Hello { from: peer.network.identity.peer_id(), to: 2, purpose: Purpose::Call, membership: None };
+    let seen = Some(Seen { disk, progress: Progress { term: 9, last: None } });
+    let notes = Notes { peer_addr: "p:1".into(), client_url: "c:1".into(), seen };
+    channel.sender.send(&(hello, Some(notes))).await.unwrap();
+    assert!(channel.receiver.expect().await.is_err(), "there is no welcome");
+    peer.open(Purpose::Call).await.expect("the member has not stopped");
+    node.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_spare_is_not_used_for_a_member_that_was_replaced() {
+    let dirs = dirs();
+    let (node, peer) = second_member(&dirs).await;
+    let other_disk = PeerNode { disk: Some(DiskId::new()), ..peer.node.clone() };
+    for replaced in [other_disk, PeerNode { peer_addr: "127.0.0.1:1".into(), ..peer.node.clone() }] {
+        peer.ask_status(None).await.unwrap();
+        assert_eq!(peer.count_spares(Purpose::Call), 1);
+        assert_eq!(peer.network.peer(2, &replaced).count_spares(Purpose::Call), 0);
+    }
+    node.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_member_keeps_spares_for_votes_and_entries_and_replaces_them() {
+    let (members, dirs) = (members(), dirs());
+    let start =
+        |id: usize| Node::start(NodeConfig::member(id as u64, &members, dirs[id - 1].path()).unwrap());
+    let (first, second) = (start(1).await.unwrap(), start(2).await.unwrap());
+    eventually(DEADLINE, "a leader", async || second.service().status().applied_index).await;
+    // Another network for member 2, because the test cannot see the spares of the node's own.
+    let identity = Arc::new(Identity::of_directory(dirs[1].path(), 2).unwrap());
+    let (peers, faults) = (Arc::new(Peers::new(None)), second.faults().clone());
+    let network = PeerNetwork::new(Key::new(None), identity, peers, faults, nodes(&members));
+    let peer = network.peer(1, &nodes(&members)[&1]);
+    let _task = AbortOnDropHandle::new(tokio::spawn(stand_by(network, second.consensus.clone())));
+    for _ in 0..2 {
+        let spares = || [Purpose::Call, Purpose::Append].map(|purpose| peer.count_spares(purpose));
+        eventually(DEADLINE, "spares", async || spares().iter().all(|count| *count >= 2).then_some(())).await;
+        peer.close_spares();
+    }
+    tokio::join!(first.shutdown(), second.shutdown());
+}
+
+#[tokio::test]
+async fn a_connection_survives_a_conflict_but_not_the_commit_of_a_later_term() {
+    let dirs = dirs();
+    let (node, peer) = second_member(&dirs).await;
+    let mut channel = peer.open(Purpose::Append).await.unwrap().channel;
+    let mut send = async |request: AppendEntriesRequest<C>| {
+        channel.sender.send(&AppendEntriesRequest { entries: Vec::new(), ..request }).await.unwrap();
+        timeout(DEADLINE, channel.receiver.receive::<StreamAppendResult<C>>()).await.unwrap()
+    };
+    let heartbeat = with_commit_of_term(1);
+    let after_a_gap = AppendEntriesRequest { prev_log_id: heartbeat.leader_commit, ..heartbeat.clone() };
+    assert!(send(after_a_gap).await.unwrap().is_err());
+    assert!(send(heartbeat).await.unwrap().is_ok());
+    assert!(send(with_commit_of_term(2)).await.is_err(), "the connection is closed");
+    node.shutdown().await;
+}

@@ -1,0 +1,77 @@
+//! Tests that span several of the transport's modules, and fixtures for all of its tests.
+
+mod connection_reuse;
+mod slow_network;
+mod wire_format;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::impls::{Entry, EntryPayload};
+use openraft::raft::AppendEntriesRequest;
+use tokio::io::{duplex, split};
+use tokio::net::TcpListener;
+use tokio::time::sleep;
+
+use super::channel::{Channel, Key};
+use super::{PeerNetwork, Peers, handshake};
+use crate::NodeFaults;
+use crate::raft::Identity;
+use crate::raft::types::{Batch, C, CommittedLeaderId, Position, Vote};
+use crate::replica::BatchContent;
+
+/// Both ends of a channel that has room for so many bytes on their way.
+pub(super) async fn pair(bytes: usize) -> (Channel, Channel) {
+    let (near, far) = duplex(bytes);
+    let key = Key::new(None);
+    let (near, far) =
+        tokio::join!(Channel::over(near, split, &key, true), Channel::over(far, split, &key, false));
+    (near.unwrap(), far.unwrap())
+}
+
+/// A request with one entry of about this size.
+pub(super) fn request(bytes: usize) -> AppendEntriesRequest<C> {
+    let batch = Batch::encode(&BatchContent {
+        at: lock_core::ClusterTime::ZERO,
+        commands: vec![lock_core::Command::Expire; bytes],
+    });
+    AppendEntriesRequest {
+        vote: Vote::new_committed(1, 1),
+        prev_log_id: None,
+        entries: vec![Entry {
+            log_id: Position { leader_id: CommittedLeaderId::new(1), index: 1 },
+            payload: EntryPayload::Normal(batch),
+        }],
+        leader_commit: None,
+    }
+}
+
+/// A request of term 1, which says that an entry of this term is committed.
+pub(super) fn with_commit_of_term(term: u64) -> AppendEntriesRequest<C> {
+    let commit = Position { leader_id: CommittedLeaderId::new(term), index: 1 };
+    AppendEntriesRequest { leader_commit: Some(commit), ..request(1) }
+}
+
+pub(super) fn identity(dir: &Path, id: u64) -> Arc<Identity> {
+    Arc::new(Identity::of_directory(dir, id).unwrap())
+}
+
+pub(super) fn network(dir: &Path) -> PeerNetwork {
+    let peers = Arc::new(Peers::new(None));
+    let faults = NodeFaults::new(false, &[]);
+    PeerNetwork::new(Key::new(None), identity(dir, 1), peers, faults, BTreeMap::new())
+}
+
+pub(super) async fn accept(
+    listener: &TcpListener,
+    me: &Identity,
+    delay: Duration,
+) -> std::io::Result<Channel> {
+    let (stream, _) = listener.accept().await?;
+    sleep(delay).await;
+    let mut channel = Channel::accept(stream, &Key::new(None)).await?;
+    handshake::receive(&mut channel, me.peer_id(), |_, _| None, &Peers::new(None)).await?.unwrap();
+    Ok(channel)
+}

@@ -1,0 +1,96 @@
+//! Slow connections: a handshake that takes longer than a heartbeat, and a snapshot that takes long.
+
+use std::time::Duration;
+
+use openraft::network::{RPCOption, RaftNetworkFactory as _, RaftNetworkV2 as _};
+use openraft::raft::StreamAppendResult;
+use tokio::net::TcpListener;
+use tokio::time::{sleep, timeout};
+
+use super::{accept, identity, network, pair, request};
+use crate::raft::leadership::HEARTBEAT;
+use crate::raft::transport::channel::Channel;
+use crate::raft::transport::client::send_state;
+use crate::raft::transport::limits::STALL_DEADLINE;
+use crate::raft::transport::messages::{CHUNK_BYTES, SnapshotAnswer};
+use crate::raft::transport::server::{receive_state, with_signs_of_life};
+use crate::raft::types::{C, PeerNode, Vote};
+
+/// How long the slow line delays a handshake. Less than connecting may take.
+const DELAY: Duration = HEARTBEAT.saturating_mul(3);
+
+/// The library may drop a stream at any time.
+#[tokio::test]
+async fn a_handshake_continues_when_its_heartbeat_is_dropped() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let node = PeerNode { peer_addr: listener.local_addr().unwrap().to_string(), ..PeerNode::default() };
+    let dirs = [1, 2].map(|_| tempfile::tempdir().unwrap());
+    let second = identity(dirs[1].path(), 2);
+    let answering = tokio::spawn(async move {
+        loop {
+            // An end that has not waited for the handshake has closed its connection.
+            let Ok(mut channel) = accept(&listener, &second, DELAY).await else { continue };
+            while let Ok(Some(_)) = channel.receiver.next().await {
+                let answer: StreamAppendResult<C> = Ok(None);
+                _ = channel.sender.send(&answer).await;
+            }
+        }
+    });
+    let mut link = network(dirs[0].path()).new_client(2, &node).await;
+    let mut dropped = 0;
+    let heartbeats = async {
+        loop {
+            let heartbeat = link.append_entries(request(0), RPCOption::new(HEARTBEAT));
+            if let Ok(Ok(_answered)) = timeout(HEARTBEAT, heartbeat).await {
+                return;
+            }
+            dropped += 1;
+        }
+    };
+    let answered = timeout(testkit::DEADLINE, heartbeats).await;
+    answered.expect("a heartbeat is answered");
+    assert!(dropped > 0, "the line was not slow");
+    answering.abort();
+}
+
+const STATE: &[u8] = &[7; 3 * CHUNK_BYTES + 1];
+
+#[tokio::test(start_paused = true)]
+async fn a_part_of_a_snapshot_may_take_long_as_long_as_its_bytes_arrive() {
+    for (pause, arrives) in [(STALL_DEADLINE / 2, true), (STALL_DEADLINE * 3, false)] {
+        let (mut near, mut far) = pair(1 << 10).await;
+        near.sender.put_raw(&STATE[..CHUNK_BYTES]).unwrap();
+        let trickling = async {
+            loop {
+                near.sender.write_some().await.unwrap();
+                sleep(pause).await;
+            }
+        };
+        tokio::select! {
+            state = receive_state(&mut far.receiver, CHUNK_BYTES as u64, STALL_DEADLINE) => {
+                assert_eq!(state.is_ok(), arrives);
+            }
+            () = trickling => {}
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_may_take_long_as_long_as_the_member_says_that_it_works() {
+    for says_so in [true, false] {
+        let (near, Channel { mut sender, mut receiver }) = pair(1 << 10).await;
+        let working = async {
+            // First the sender cannot write, and then it waits for the answer.
+            sleep(3 * STALL_DEADLINE).await;
+            assert!(receive_state(&mut receiver, STATE.len() as u64, STALL_DEADLINE).await? == STATE);
+            sleep(3 * STALL_DEADLINE).await;
+            Ok(SnapshotAnswer::Done(Vote::new_committed(1, 1)))
+        };
+        let answering = async {
+            let answer = if says_so { with_signs_of_life(&mut sender, working).await } else { working.await };
+            sender.send(&answer?).await
+        };
+        let (sent, _) = tokio::join!(send_state(near, STATE, STALL_DEADLINE), answering);
+        assert_eq!(matches!(sent, Ok(SnapshotAnswer::Done(_))), says_so);
+    }
+}

@@ -1,0 +1,159 @@
+//! The bytes that members exchange, which must not change: releases work together during an upgrade.
+//!
+//! Many messages are types of the consensus library, and the encoding has no field names. So an
+//! update of the library could change them without an error of the compiler.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use openraft::impls::{Entry, EntryPayload};
+use openraft::raft::{
+    AppendEntriesRequest, AppendError, ConflictHint, StreamAppendError, StreamAppendResult,
+    TransferLeaderRequest, VoteRequest, VoteResponse,
+};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use uuid::Uuid;
+
+use crate::raft::integrity::divergence::Claim;
+use crate::raft::integrity::stale_copy::{Progress, Seen};
+use crate::raft::storage::identity::PeerId;
+use crate::raft::transport::channel::{PATTERN, PROTOCOL};
+use crate::raft::transport::handshake::{Hello, Purpose, Refusal, Welcome};
+use crate::raft::transport::messages::{
+    Answer, Appended, Call, Candidacy, PeerStatus, SnapshotAnswer, SnapshotHeader, decode_with_addition,
+};
+use crate::raft::transport::peers::Notes;
+use crate::raft::types::{Batch, C, CommittedLeaderId, Membership, PeerNode, Position, Vote};
+use crate::raft::{ClusterId, DiskId};
+use crate::replica::BatchContent;
+
+const DISK: DiskId = DiskId(Uuid::from_bytes([0xdd; 16]));
+const CLUSTER: ClusterId = ClusterId(Uuid::from_bytes([0xcc; 16]));
+
+/// The message is written as these bytes, and can be read from them.
+#[track_caller]
+fn assert_bytes<T: Serialize + DeserializeOwned>(message: T, hex: &str) {
+    let expected = hex
+        .replace("MEMBERS", "01 0102 01 02 0170 0163 01DISK 01CLUSTER")
+        .replace("DISK", &format!("10{}", "dd".repeat(16)))
+        .replace("CLUSTER", &format!("10{}", "cc".repeat(16)));
+    let bytes = postcard::to_stdvec(&message).unwrap();
+    assert_eq!(String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}"))), expected.replace(' ', ""));
+    assert_eq!(postcard::to_stdvec(&postcard::from_bytes::<T>(&bytes).unwrap()).unwrap(), bytes);
+}
+
+fn at(index: u64) -> Position {
+    Position { leader_id: CommittedLeaderId::new(4), index }
+}
+
+fn leader() -> Vote {
+    Vote::new_committed(5, 2)
+}
+
+fn vote_request(is_hand_over: bool) -> VoteRequest<C> {
+    let leadership_transfer_from = is_hand_over.then(|| Vote::new_committed(4, 1));
+    VoteRequest { vote: Vote::new(5, 2), last_log_id: Some(at(7)), leadership_transfer_from }
+}
+
+fn members() -> openraft::Membership<u64, PeerNode> {
+    let node =
+        PeerNode { peer_addr: "p".into(), client_url: "c".into(), disk: Some(DISK), cluster: Some(CLUSTER) };
+    openraft::Membership::new(vec![BTreeSet::from([2])], BTreeMap::from([(2, node)])).unwrap()
+}
+
+#[test]
+fn the_greeting_keeps_its_bytes() {
+    assert_eq!((PATTERN, PROTOCOL), ("Noise_NNpsk0_25519_ChaChaPoly_SHA256", &b"lock-node peers 9"[..]));
+    let from = PeerId { member: 2, disk: DISK, cluster: Some(CLUSTER) };
+    for (purpose, code) in [(Purpose::Append, "00"), (Purpose::Call, "01"), (Purpose::Snapshot, "02")] {
+        let hello = Hello { from, to: 3, purpose, membership: Some(at(7)) };
+        assert_bytes(hello, &format!("02 DISK 01CLUSTER 03 {code} 010407"));
+    }
+    let welcome = |refusal| Welcome { disk: DISK, refusal };
+    assert_bytes(welcome(None), "DISK 00");
+    assert_bytes(welcome(Some(Refusal::OtherMember)), "DISK 0100");
+    let other = Refusal::OtherCluster { opening: CLUSTER, accepting: CLUSTER };
+    assert_bytes(welcome(Some(other)), "DISK 0101 CLUSTER CLUSTER");
+    assert_bytes(welcome(Some(Refusal::LostDisk)), "DISK 0102");
+}
+
+#[test]
+fn the_notes_of_a_greeting_keep_their_bytes_and_may_be_missing() {
+    let seen = Some(Seen { disk: DISK, progress: Progress { term: 5, last: Some(at(7)) } });
+    let notes = || Some(Notes { peer_addr: "p".into(), client_url: "c".into(), seen });
+    let welcome = || Welcome { disk: DISK, refusal: None };
+    assert_bytes((welcome(), notes()), "DISK 00 01 0170 0163 01DISK 05 010407");
+    let read = |bytes: &[u8]| decode_with_addition::<Welcome, Notes>(bytes).unwrap().1;
+    let with_notes = postcard::to_stdvec(&(welcome(), notes())).unwrap();
+    assert_eq!((read(&with_notes), read(&postcard::to_stdvec(&welcome()).unwrap())), (notes(), None));
+    assert_eq!(lock_api::frame::decode::<Welcome>(&with_notes).unwrap().disk, DISK, "for earlier releases");
+}
+
+#[test]
+fn calls_and_their_answers_keep_their_bytes() {
+    let request = |is_hand_over| Candidacy::new(vote_request(is_hand_over));
+    assert_bytes(Call::Vote(request(true)), "00 05010200 010407 01");
+    assert_bytes(Call::PreVote(request(false)), "01 05010200 010407 00");
+    assert_bytes(
+        Call::TransferLeader(TransferLeaderRequest::new(leader(), 3, Some(at(7)))),
+        "02 05010201 03 010407",
+    );
+    assert_bytes(Call::Status(Some(at(7))), "03 010407");
+    assert_bytes(Answer::Vote(VoteResponse::new(leader(), Some(at(7)), false)), "00 05010201 00 010407");
+    assert_bytes(Answer::LeaderTransferred, "01");
+    assert_bytes(Answer::Status(PeerStatus { has_cluster: true, removed: Some(at(7)) }), "02 01 010407");
+    assert_bytes(Answer::Failed("x".into()), "03 0178");
+    assert_bytes(Call::Confirm(Claim { leader: leader(), entry: at(7) }), "04 05010201 0407");
+    assert_bytes(Answer::Confirmed(true), "04 01");
+}
+
+#[test]
+fn entries_and_their_answers_keep_their_bytes() {
+    let batch = Batch::encode(&BatchContent { at: lock_core::ClusterTime::from_ms(9), commands: Vec::new() });
+    let payloads = [EntryPayload::Blank, EntryPayload::Normal(batch), EntryPayload::Membership(members())];
+    let entries = (7..).zip(payloads).map(|(index, payload)| Entry { log_id: at(index), payload }).collect();
+    assert_bytes(
+        AppendEntriesRequest::<C> {
+            vote: leader(),
+            prev_log_id: Some(at(6)),
+            entries,
+            leader_commit: Some(at(3)),
+        },
+        "05010201 010406 03 0407 00 0408 01 03020900 0409 02 MEMBERS 010403",
+    );
+    assert_bytes::<StreamAppendResult<C>>(Ok(Some(at(7))), "00 010407");
+    assert_bytes::<StreamAppendResult<C>>(Err(StreamAppendError::Conflict(at(7))), "01 00 0407");
+    assert_bytes::<StreamAppendResult<C>>(Err(StreamAppendError::HigherVote(leader())), "01 01 05010201");
+}
+
+#[test]
+fn snapshots_and_their_answers_keep_their_bytes() {
+    let membership = Membership::new(Some(at(6)), members());
+    let header = SnapshotHeader { vote: leader(), last: Some(at(7)), membership, state_bytes: 300 };
+    assert_bytes(header, "05010201 010407 010406 MEMBERS ac02");
+    assert_bytes(SnapshotAnswer::Done(leader()), "00 05010201");
+    assert_bytes(SnapshotAnswer::Failed("x".into()), "01 0178");
+}
+
+#[test]
+fn the_hint_of_a_conflict_follows_the_bytes_that_earlier_releases_read_and_may_be_missing() {
+    let conflict = |hint| Err(AppendError::Conflict { log_id: at(7), hint });
+    let hinted = conflict(Some(ConflictHint::new(vec![at(3)])));
+    let bytes = postcard::to_stdvec(&Appended::new(hinted.clone())).unwrap();
+    assert_eq!(bytes, [1, 0, 4, 7, 1, 1, 4, 3]);
+    assert_eq!(Appended::decode(&bytes).unwrap(), hinted);
+    assert_eq!(Appended::decode(&bytes[..4]).unwrap(), conflict(None));
+    let earlier: StreamAppendResult<C> = lock_api::frame::decode(&bytes).unwrap();
+    assert_eq!(earlier, Err(StreamAppendError::Conflict(at(7))));
+}
+
+#[test]
+fn a_hand_over_counts_only_against_the_leader_of_the_term_before() {
+    for (is_hand_over, own_term, counts) in
+        [(true, 4, true), (false, 4, false), (true, 3, false), (true, 5, false)]
+    {
+        let received =
+            Candidacy::new(vote_request(is_hand_over)).into_request(Vote::new_committed(own_term, 1));
+        assert_eq!(received, vote_request(counts));
+    }
+}
