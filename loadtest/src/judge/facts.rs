@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use buyers::{Account, RoundReport};
 use ticketing_types::{ProblemKind, plural};
 
-use super::story::{Next, list};
+use super::next::Next;
 use crate::cli::quoted;
 use crate::measurements::surroundings::Surroundings;
 
@@ -160,6 +160,15 @@ impl Facts {
             Some(Trouble::Fault) => self.surroundings.switch_off(),
             Some(Trouble::Outage) => None,
         }
+    }
+}
+
+/// Returns "a, b and c".
+pub(crate) fn list(parts: &[String]) -> String {
+    match parts {
+        [] => String::new(),
+        [only] => only.clone(),
+        [first @ .., last] => format!("{} and {last}", first.join(", ")),
     }
 }
 

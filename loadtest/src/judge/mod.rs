@@ -8,5 +8,6 @@ pub(crate) mod comparison;
 pub(crate) mod conclusion;
 pub(crate) mod facts;
 pub(crate) mod k6_outcome;
+pub(crate) mod next;
 pub(crate) mod story;
 pub(crate) mod threshold;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use ticketing_types::audit::Verdict;
 
 use super::facts::Facts;
-use crate::cli::CommandLine;
+use super::next::Next;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Story {
@@ -24,14 +24,6 @@ pub(crate) struct Story {
     pub(crate) untested: Vec<String>,
     /// Its texts are empty if no command would help. Programs that read the JSON expect an object.
     next: Next,
-}
-
-/// The one command to run next.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Next {
-    /// For example: "To see the lock prevent this".
-    pub(crate) purpose: String,
-    pub(crate) command: String,
 }
 
 impl Story {
@@ -50,13 +42,6 @@ impl Story {
     }
 }
 
-impl Next {
-    pub(crate) fn new(purpose: &str, command: &CommandLine) -> Self {
-        let fill_in = if command.hides_password() { " (replace *** by the password)" } else { "" };
-        Self { purpose: format!("{purpose}{fill_in}"), command: command.to_string() }
-    }
-}
-
 /// Says why a round lacks evidence. One cause spoils many checks, so this takes the one that is closest to
 /// the cause.
 pub(crate) fn why_unknown(round: &RoundReport) -> Option<String> {
@@ -70,13 +55,4 @@ pub(crate) fn why_unknown(round: &RoundReport) -> Option<String> {
 pub(crate) fn briefly(reason: &str) -> String {
     const LENGTH_MAX: usize = 200;
     console::truncate_str(reason.trim_end_matches('.'), LENGTH_MAX, "… (--details has the rest)").into_owned()
-}
-
-/// Returns "a, b and c".
-pub(crate) fn list(parts: &[String]) -> String {
-    match parts {
-        [] => String::new(),
-        [only] => only.clone(),
-        [first @ .., last] => format!("{} and {last}", first.join(", ")),
-    }
 }

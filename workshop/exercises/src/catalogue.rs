@@ -1,13 +1,9 @@
 //! The exercises: their rules, their texts and their programs. All files are embedded, so no checkout is
 //! needed.
 
+use crate::lang::Text;
 use crate::model::{Faults, Goal};
-use crate::usage::{self, Usage};
-
-/// English and Spanish.
-pub(crate) type Text = [&'static str; 2];
-/// Python, Rust and JavaScript.
-pub(crate) type Code = [&'static str; 3];
+use crate::usage::{self, Code, Usage};
 
 pub(crate) struct Exercise {
     pub(crate) number: usize,

@@ -3,7 +3,8 @@
 //! The first hint asks a question about the order in which the starter fails. The second explains the cause.
 //! Only the third says what to change.
 
-use crate::catalogue::{EXERCISES, Text};
+use crate::catalogue::EXERCISES;
+use crate::lang::Text;
 
 /// The number of hints for each exercise.
 pub const HINTS: usize = 3;

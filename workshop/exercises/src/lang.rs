@@ -1,5 +1,8 @@
 //! English and Spanish. Each message has both texts side by side, so none can be missing.
 
+/// English and Spanish.
+pub(crate) type Text = [&'static str; 2];
+
 /// The language of the exercises and of the labs. Its number is the place of its text in a pair of texts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Lang {

@@ -3,9 +3,11 @@
 //! A task lists the calls that its repair needs, and the report of a wrong call shows a correct one.
 
 use crate::Language;
-use crate::catalogue::{Code, Exercise, Text};
-use crate::lang::{Lang, tr};
-use crate::model::Faults;
+use crate::lang::{Lang, Text, tr};
+use crate::model::{Faults, Goal};
+
+/// Python, Rust and JavaScript.
+pub(crate) type Code = [&'static str; 3];
 
 /// A call or a value of the helper file.
 pub(crate) struct Usage {
@@ -82,8 +84,8 @@ pub(crate) fn list(calls: &[Usage], language: Language, lang: Lang, width: usize
 }
 
 /// Returns a correct use of the helper's function that sends this request, such as `POST /lock`.
-pub(crate) fn example(request: &str, exercise: &Exercise) -> Option<Code> {
-    let needs_event = exercise.goal.events().len() > 1;
+pub(crate) fn example(request: &str, goal: Goal, faults: Faults) -> Option<Code> {
+    let needs_event = goal.events().len() > 1;
     Some(match request {
         "GET /stock" if needs_event => [
             r#"shop.read(event="rock")"#,
@@ -96,8 +98,8 @@ pub(crate) fn example(request: &str, exercise: &Exercise) -> Option<Code> {
             r#"shop::write("rock", stock.seats - 1, &[])"#,
             r#"await shop.write(stock.seats - 1, { event: "rock" })"#,
         ],
-        "POST /stock" if matches!(exercise.faults, Faults::LongPause) => WRITE_TOKEN.code,
-        "POST /stock" if matches!(exercise.faults, Faults::AnyPause) => WRITE_VERSION.code,
+        "POST /stock" if matches!(faults, Faults::LongPause) => WRITE_TOKEN.code,
+        "POST /stock" if matches!(faults, Faults::AnyPause) => WRITE_VERSION.code,
         "POST /stock" => [
             "shop.write(stock.seats - 1)",
             r#"shop::write("gala", stock.seats - 1, &[])"#,

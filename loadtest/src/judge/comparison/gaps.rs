@@ -3,7 +3,8 @@
 use buyers::{StrategyVerdict, judge};
 
 use crate::judge::conclusion::State;
-use crate::judge::story::{briefly, list, why_unknown};
+use crate::judge::facts::list;
+use crate::judge::story::{briefly, why_unknown};
 use crate::measurements::comparison::{ExperimentReport, SideReport};
 
 /// The verdicts that need a reason, the most important first. `Damage` is such that the table does not count.

@@ -9,8 +9,8 @@ use ticketing_types::plural;
 use crate::cli::CommandLine;
 use crate::experiment::Experiment;
 use crate::judge::conclusion::State;
-use crate::judge::facts::Facts;
-use crate::judge::story::{Story, list};
+use crate::judge::facts::{Facts, list};
+use crate::judge::story::Story;
 use crate::measurements::comparison::{Comparison, ExperimentReport, SideReport};
 
 /// Most experiments that the first sentence names. The table shows more of them better.

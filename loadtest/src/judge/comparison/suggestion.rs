@@ -11,7 +11,7 @@ use crate::cli::CommandLine;
 use crate::experiment::Experiment;
 use crate::judge::conclusion::State;
 use crate::judge::facts::Facts;
-use crate::judge::story::Next;
+use crate::judge::next::Next;
 use crate::measurements::comparison::Comparison;
 
 /// The flags that can make an experiment too small for its race.

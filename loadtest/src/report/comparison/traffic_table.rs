@@ -4,7 +4,7 @@ use service_kit::table_of_numbers;
 use ticketing_types::plural;
 
 use crate::judge::comparison::traffic_curve::amount;
-use crate::judge::story::list;
+use crate::judge::facts::list;
 use crate::measurements::traffic::{BUYERS, Curve, Measured, Point};
 use crate::report::wrap::wrap;
 

@@ -29,7 +29,7 @@ impl Report<'_> {
     fn with_line(&self, request: &str, reason: &str, caller: &Caller) -> Option<String> {
         let file = caller.file.file_name()?.to_str()?;
         let language = Language::of_file(file)?;
-        let example = usage::example(request, self.exercise)?[language as usize];
+        let example = usage::example(request, self.exercise.goal, self.exercise.faults)?[language as usize];
         let line = caller.line;
         let code = code_at(caller).map(|code| format!("\n  {code:.200}")).unwrap_or_default();
         Some(tr!(

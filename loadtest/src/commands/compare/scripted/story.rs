@@ -5,7 +5,8 @@ use ticketing_types::Strategy;
 use crate::cli::CommandLine;
 use crate::judge::conclusion::State;
 use crate::judge::facts::Facts;
-use crate::judge::story::{Next, Story};
+use crate::judge::next::Next;
+use crate::judge::story::Story;
 use crate::measurements::surroundings::Surroundings;
 
 /// What a verdict says about its strategies, the most important first.

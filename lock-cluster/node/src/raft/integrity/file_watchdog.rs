@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::raft::storage::identity::{self, Identity};
-use crate::raft::storage::log::disk::{LogFile, LogFiles};
+use crate::raft::storage::log::disk::{LOG, LogFile, LogFiles};
 use crate::raft::storage::snapshot::{self, SnapshotDir};
 
 const CHECK_EVERY: Duration = Duration::from_millis(500);
@@ -48,7 +48,7 @@ impl Folder {
             seen.insert(path, file.metadata()?);
         }
         // The other files were synced before they got their names.
-        for folder in [dir.join(identity::LOG), dir.join(snapshot::FOLDER), dir.clone()] {
+        for folder in [dir.join(LOG), dir.join(snapshot::FOLDER), dir.clone()] {
             File::open(folder)?.sync_all()?;
         }
         Ok(Self { dir, identity, log, snapshots, seen })
@@ -64,7 +64,7 @@ impl Folder {
             let Ok((lost, folder)) = checked else { continue };
             self = folder;
             let is_purged = |path: &PathBuf| {
-                path.starts_with(identity::LOG) && self.log.list().iter().all(|file| file.path != *path)
+                path.starts_with(LOG) && self.log.list().iter().all(|file| file.path != *path)
             };
             // The log may have deleted one of its files during the check.
             if let Some(path) = lost.filter(|path| !is_purged(path)) {

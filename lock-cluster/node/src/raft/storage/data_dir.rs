@@ -4,9 +4,8 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::identity::LOG;
 use super::log::device::LogDevice as _;
-use super::log::disk::DiskLog;
+use super::log::disk::{DiskLog, LOG};
 use super::snapshot::{self, SnapshotDir};
 use super::upgrade;
 use crate::faults::NodeFaults;

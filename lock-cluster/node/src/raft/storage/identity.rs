@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::durable;
-use super::log::disk::has_records;
+use super::log::disk::{LOG, has_records};
 use crate::raft::ids::{ClusterId, DiskId};
 
 /// What the data directory says about the member.
@@ -72,7 +72,6 @@ pub(crate) const FILE: &str = "identity";
 const FORMAT: &str = "lock-node 4";
 /// The format of version 0.1, which `upgrade.rs` converts.
 const FORMAT_2: &str = "lock-node 2";
-pub(crate) const LOG: &str = "log";
 const LOG_BEGUN: &str = "log begun";
 /// Version 0.6 has added this line on the word of another member, also to intact directories. It is ignored.
 const OLDER_COPY_MARK: &str = "older copy";

@@ -35,9 +35,11 @@ use serde::de::DeserializeOwned;
 use super::device::{DeviceState, Flushed, LogDevice};
 use super::group_commit::GroupFlush;
 use crate::faults::NodeFaults;
-use crate::raft::storage::identity::LOG;
 use crate::raft::types::{LogEntry, Payload, Position, Vote, content_bytes};
 use crate::slowness::DiskWatch;
+
+/// The name of the log's directory, within the data directory.
+pub(crate) const LOG: &str = "log";
 
 const CHUNK_BYTES_MAX: usize = 4 << 20;
 const CHUNK_RECORDS_MAX: usize = 64 << 10;
