@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::error::LockError;
 use crate::rules;
-use crate::session::{KeepAlivePause, Session};
+use crate::session::{KeepAlivePause, SharedSession};
 use crate::shared::Shared;
 use crate::transport::Answered;
 
@@ -28,7 +28,7 @@ const RELEASE_PAUSE: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub(crate) struct Attempt {
     client: Arc<Shared>,
-    pub(crate) session: Arc<Session>,
+    pub(crate) session: Arc<SharedSession>,
     pub(crate) id: AcquireId,
     is_released: bool,
 }
@@ -61,7 +61,7 @@ impl Drop for Attempt {
 
 /// Sends the release until the cluster has confirmed it, or until the session has ended and released
 /// everything.
-async fn release(client: Arc<Shared>, session: Arc<Session>, id: AcquireId) -> Result<(), LockError> {
+async fn release(client: Arc<Shared>, session: Arc<SharedSession>, id: AcquireId) -> Result<(), LockError> {
     let next_try = || (Call::Release(session.id, id), RELEASE_MAX);
     loop {
         // A keep-alive can postpone the end of the session meanwhile, so this call may have to be repeated.

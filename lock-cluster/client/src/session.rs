@@ -28,7 +28,7 @@ const CLOCK_EVERY: Duration = Duration::from_millis(250);
 
 /// A session, shared by its task and all its grants. Changes of the rules wake those who wait for them.
 #[derive(Debug)]
-pub(crate) struct Session {
+pub(crate) struct SharedSession {
     pub(crate) id: SessionId,
     state: watch::Sender<State>,
 }
@@ -40,7 +40,7 @@ struct State {
     pauses: usize,
 }
 
-impl Session {
+impl SharedSession {
     pub(crate) fn new(rules: rules::Session) -> Self {
         Self { id: rules.id(), state: watch::Sender::new(State { rules, pauses: 0 }) }
     }
@@ -146,7 +146,7 @@ impl Session {
 }
 
 /// Keeps a session alive until it ends; see the module.
-pub(crate) async fn run(session: Arc<Session>, transport: Arc<Transport>, closing: CancellationToken) {
+pub(crate) async fn run(session: Arc<SharedSession>, transport: Arc<Transport>, closing: CancellationToken) {
     tokio::select! {
         () = session.keep_alive(&transport) => {}
         () = session.watch_clock() => {
@@ -168,7 +168,7 @@ pub(crate) async fn run(session: Arc<Session>, transport: Arc<Transport>, closin
 #[derive(Debug)]
 #[must_use = "the keep-alive continues when this is dropped"]
 pub struct KeepAlivePause {
-    session: Arc<Session>,
+    session: Arc<SharedSession>,
 }
 
 impl Drop for KeepAlivePause {
@@ -185,10 +185,10 @@ mod tests {
     use super::*;
     use crate::config::ClientConfig;
 
-    fn session(ttl_ms: u64, age: Duration) -> Arc<Session> {
+    fn session(ttl_ms: u64, age: Duration) -> Arc<SharedSession> {
         let ttl = TtlMs::new(ttl_ms).unwrap();
         let id = SessionId::new(uuid::Uuid::nil());
-        Arc::new(Session::new(rules::Session::new(id, ttl, clock::now().saturating_sub(age))))
+        Arc::new(SharedSession::new(rules::Session::new(id, ttl, clock::now().saturating_sub(age))))
     }
 
     #[tokio::test]

@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use crate::error::LockError;
 use crate::rules;
-use crate::session::{self, Session};
+use crate::session::{self, SharedSession};
 use crate::transport::{Answered, Transport};
 
 /// When an open also asks the next member.
@@ -34,7 +34,7 @@ pub(crate) struct Shared {
     ttl: TtlMs,
     label: Label,
     highest_token: AtomicU64,
-    session: Mutex<Option<Arc<Session>>>,
+    session: Mutex<Option<Arc<SharedSession>>>,
     /// Locked while a session is opened, so that many first acquires at the same time open only one.
     opening: Arc<tokio::sync::Mutex<()>>,
     closing: CancellationToken,
@@ -78,7 +78,7 @@ impl Shared {
         self.tasks.spawn_on(work, &self.runtime)
     }
 
-    pub(crate) fn session(&self) -> Option<Arc<Session>> {
+    pub(crate) fn session(&self) -> Option<Arc<SharedSession>> {
         self.session.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -86,7 +86,7 @@ impl Shared {
     pub(crate) async fn begin(
         self: &Arc<Self>,
         deadline: Instant,
-    ) -> Result<(Arc<Session>, AcquireId), LockError> {
+    ) -> Result<(Arc<SharedSession>, AcquireId), LockError> {
         let begin = || {
             let session = self.session()?;
             let id = session.begin()?;
@@ -149,7 +149,7 @@ async fn open_session(
     let Done::Opened(opened) = answer? else {
         return Err(LockError::unavailable("a member sent the answer to another call"));
     };
-    let session = Arc::new(Session::new(rules::Session::new(id, opened.ttl_ms, sent_at)));
+    let session = Arc::new(SharedSession::new(rules::Session::new(id, opened.ttl_ms, sent_at)));
     shared.spawn(session::run(session.clone(), shared.transport.clone(), shared.closing.clone()));
     let before = shared.session.lock().unwrap_or_else(PoisonError::into_inner).replace(session);
     if let Some(before) = before {

@@ -84,12 +84,12 @@ impl NodeFaults {
     }
 
     /// Whether `member` receives what this one sends.
-    pub(crate) fn reaches(&self, member: u64) -> bool {
+    pub(crate) fn can_send_to(&self, member: u64) -> bool {
         !matches!(self.link(member), Some(Effect::Error(_)))
     }
 
     /// Whether this member receives what `member` sends.
-    pub(crate) fn hears(&self, member: u64) -> bool {
+    pub(crate) fn can_receive_from(&self, member: u64) -> bool {
         !matches!(self.link(member), Some(Effect::Error(_) | Effect::DropReply))
     }
 

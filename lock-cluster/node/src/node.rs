@@ -26,12 +26,12 @@ use tokio_util::sync::CancellationToken;
 use crate::config::{Addresses, NodeConfig, NodeSetup};
 use crate::faults::NodeFaults;
 use crate::http;
-use crate::raft::integrity::recovery::{Rejoin, Unusable};
-use crate::raft::integrity::{Folder, Mark};
-use crate::raft::membership::Founding;
-use crate::raft::storage::Opened;
+use crate::raft::integrity::recovery::{RecoveryAdvice, UnusableData};
+use crate::raft::integrity::{FileWatchdog, StaleMarker};
+use crate::raft::membership::Bootstrap;
+use crate::raft::storage::DataDir;
 use crate::raft::storage::log::LogStore;
-use crate::raft::transport::{Key, Own, PeerNetwork, PeerPort, Peers, stand_by};
+use crate::raft::transport::{Key, LocalMember, PeerNetwork, PeerPort, Peers, probe_peers};
 use crate::raft::{AddressBook, Consensus, Identity, SNAPSHOT_EVERY, StateMachine, nodes};
 use crate::replica::{ClusterClock, Replica};
 use crate::runtime::Tokio;
@@ -49,7 +49,7 @@ pub struct Node {
     api: http::Api,
     clients: Running,
     peers: Arc<Peers>,
-    rejoin: Rejoin,
+    advice: RecoveryAdvice,
     /// They serve the peer port, ask the members about the cluster, and watch the members and the disk.
     tasks: [JoinHandle<()>; 3],
 }
@@ -102,17 +102,17 @@ impl Node {
         let faults = NodeFaults::new(config.enable_faults, &config.members);
         let dir = &config.data_dir;
         let in_dir = || format!("opening the data directory {}", dir.display());
-        let mark = Mark::in_directory(dir);
-        let rejoin = Rejoin { member: me.clone(), mark: mark.clone(), is_among_all };
-        let opened = Opened::open(dir, faults.clone(), &rejoin).with_context(in_dir)?;
+        let stale_marker = StaleMarker::in_directory(dir);
+        let advice = RecoveryAdvice { member: me.clone(), stale_marker: stale_marker.clone(), is_among_all };
+        let data = DataDir::open(dir, faults.clone(), &advice).with_context(in_dir)?;
 
         // 3. Refuse to start if this data is known to be an older copy, in whole or in part.
-        if let Some(why) = opened.refusal(&mark).with_context(in_dir)? {
-            anyhow::bail!("member {} must not start: {}", me.id, rejoin.explain(&why));
+        if let Some(why) = data.refusal(&stale_marker).with_context(in_dir)? {
+            anyhow::bail!("member {} must not start: {}", me.id, advice.explain(&why));
         }
-        let Opened { identity, log, snapshots } = opened;
-        let folder =
-            Folder::of(dir, identity.clone(), log.files(), snapshots.clone()).with_context(in_dir)?;
+        let DataDir { identity, log, snapshots } = data;
+        let watchdog = FileWatchdog::sync_and_watch(dir, identity.clone(), log.files(), snapshots.clone())
+            .with_context(in_dir)?;
         // Only now is the first record of a new log durable.
         identity.log_begun().with_context(in_dir)?;
         let disk = log.watch.clone();
@@ -125,9 +125,14 @@ impl Node {
         let key = Key::new(config.peer_secret.as_ref());
         let members = nodes(&config.members);
         let book = Arc::new(AddressBook::new(config.id, addresses, members.clone()));
-        let own =
-            Own { member: me, identity: identity.clone(), log: log.clone(), addresses: book.clone(), mark };
-        let peers = Arc::new(Peers::new(Some(own)));
+        let local = LocalMember {
+            member: me,
+            identity: identity.clone(),
+            log: log.clone(),
+            addresses: book.clone(),
+            stale_marker,
+        };
+        let peers = Arc::new(Peers::new(Some(local)));
         let network = PeerNetwork::new(key, identity.clone(), peers.clone(), faults.clone(), members)
             .with(book.clone(), timing);
 
@@ -157,11 +162,11 @@ impl Node {
         let closing = CancellationToken::new();
         let port = PeerPort { network: network.clone(), consensus: consensus.clone() };
         let watching = join3(
-            stand_by(network.clone(), consensus.clone()),
+            probe_peers(network.clone(), consensus.clone()),
             disk.clone().report(config.id, timing),
-            leave_without_data(folder, peers.clone(), consensus.clone()),
+            stop_on_data_loss(watchdog, peers.clone(), consensus.clone()),
         );
-        let founding = Founding {
+        let bootstrap = Bootstrap {
             network,
             consensus: consensus.clone(),
             identity,
@@ -171,7 +176,7 @@ impl Node {
         };
         let tasks = [
             tokio::spawn(port.serve(peer_port, closing.clone())),
-            tokio::spawn(founding.run(closing.clone())),
+            tokio::spawn(bootstrap.run(closing.clone())),
             tokio::spawn(closing.clone().run_until_cancelled_owned(watching).map(drop)),
         ];
 
@@ -192,7 +197,7 @@ impl Node {
             api,
             clients,
             peers,
-            rejoin,
+            advice,
             tasks,
         })
     }
@@ -218,7 +223,7 @@ impl Node {
         tokio::select! {
             // The first reason causes the second.
             biased;
-            why = self.peers.expelled() => self.rejoin.explain(&why),
+            why = self.peers.halted() => self.advice.explain(&why),
             why = self.consensus.stopped() => why,
         }
     }
@@ -252,10 +257,10 @@ impl Node {
 
 /// Ends this member's part in the consensus as soon as its data is known to be lost. A program that
 /// embeds the member may not wait for [`Node::failed`].
-async fn leave_without_data(folder: Folder, peers: Arc<Peers>, consensus: Consensus<Tokio>) {
+async fn stop_on_data_loss(watchdog: FileWatchdog, peers: Arc<Peers>, consensus: Consensus<Tokio>) {
     tokio::select! {
-        why = folder.lost() => peers.expel(Unusable::LostData(why)),
-        _ = peers.expelled() => {}
+        why = watchdog.lost() => peers.halt(UnusableData::Lost(why)),
+        _ = peers.halted() => {}
     }
     consensus.shutdown().await;
 }

@@ -14,7 +14,7 @@ use ticketing_types::billing::{
 use ticketing_types::inventory::{ConfirmedHold, HoldView, PlaceHold};
 use ticketing_types::{CallContext, ChargeStrategy, PaymentId, ProblemKind, PurchaseId};
 
-type Answer<T> = Result<T, CallError>;
+type CallResult<T> = Result<T, CallError>;
 
 /// Why a service has refused a request, as far as a purchase must tell the reasons apart.
 #[derive(Debug, PartialEq, Eq)]
@@ -73,36 +73,40 @@ impl Upstream<'_> {
         id: &PurchaseId,
         hold: &PlaceHold,
         timeout: Duration,
-    ) -> Answer<HoldView> {
+    ) -> CallResult<HoldView> {
         self.send(self.inventory.put(format!("/v1/holds/{id}")).json(hold).timeout(timeout)).await
     }
 
-    pub(crate) async fn confirm_hold(&self, id: &PurchaseId) -> Answer<ConfirmedHold> {
+    pub(crate) async fn confirm_hold(&self, id: &PurchaseId) -> CallResult<ConfirmedHold> {
         self.send(self.inventory.post(format!("/v1/holds/{id}/confirm"))).await
     }
 
-    pub(crate) async fn release_hold(&self, id: &PurchaseId) -> Answer<()> {
+    pub(crate) async fn release_hold(&self, id: &PurchaseId) -> CallResult<()> {
         self.send(self.inventory.delete(format!("/v1/holds/{id}"))).await
     }
 
-    pub(crate) async fn cancel_tickets(&self, id: &PurchaseId) -> Answer<()> {
+    pub(crate) async fn cancel_tickets(&self, id: &PurchaseId) -> CallResult<()> {
         self.send(self.inventory.post(format!("/v1/holds/{id}/cancel"))).await
     }
 
-    pub(crate) async fn authorize(&self, id: &PurchaseId, payment: &AuthorizePayment) -> Answer<PaymentView> {
+    pub(crate) async fn authorize(
+        &self,
+        id: &PurchaseId,
+        payment: &AuthorizePayment,
+    ) -> CallResult<PaymentView> {
         self.send(self.billing.put(format!("/v1/payments/{id}")).json(payment)).await
     }
 
-    pub(crate) async fn payment(&self, id: &PurchaseId) -> Answer<PaymentView> {
+    pub(crate) async fn payment(&self, id: &PurchaseId) -> CallResult<PaymentView> {
         self.send(self.billing.get(format!("/v1/payments/{id}"))).await
     }
 
-    pub(crate) async fn capture(&self, id: &PurchaseId) -> Answer<PaymentView> {
+    pub(crate) async fn capture(&self, id: &PurchaseId) -> CallResult<PaymentView> {
         self.send(self.billing.post(format!("/v1/payments/{id}/capture"))).await
     }
 
     /// Returns those of the payments that are captured now.
-    pub(crate) async fn capture_all(&self, payment_ids: Vec<PaymentId>) -> Answer<PaymentIds> {
+    pub(crate) async fn capture_all(&self, payment_ids: Vec<PaymentId>) -> CallResult<PaymentIds> {
         self.send(self.billing.post("/v1/captures").json(&PaymentIds { payment_ids })).await
     }
 
@@ -110,7 +114,7 @@ impl Upstream<'_> {
     ///
     /// This must also work while the lock cluster is down. So it asks for the charge strategy `unique`,
     /// which takes no lock, in place of `raft`. The two are correct together (decision 0024).
-    pub(crate) async fn void(&self, id: &PurchaseId) -> Answer<PaymentView> {
+    pub(crate) async fn void(&self, id: &PurchaseId) -> CallResult<PaymentView> {
         let mut context = self.context.clone();
         if context.charge_strategy == Some(ChargeStrategy::Raft) {
             context.charge_strategy = Some(ChargeStrategy::Unique);
@@ -120,11 +124,11 @@ impl Upstream<'_> {
             .await
     }
 
-    pub(crate) async fn refund(&self, id: &PurchaseId, refund: &RefundPayment) -> Answer<RefundView> {
+    pub(crate) async fn refund(&self, id: &PurchaseId, refund: &RefundPayment) -> CallResult<RefundView> {
         self.send(self.billing.post(format!("/v1/payments/{id}/refunds")).json(refund)).await
     }
 
-    async fn send<T: DeserializeOwned>(&self, call: Call<'_>) -> Answer<T> {
+    async fn send<T: DeserializeOwned>(&self, call: Call<'_>) -> CallResult<T> {
         Ok(call.context(self.context).send().await?.body)
     }
 }

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use super::{
     code_of,
     parameters::Parameters,
-    settings::{self, Session},
+    settings::{self, SessionAccess},
     tls,
 };
 use crate::{
@@ -105,19 +105,19 @@ impl Hosts {
         for at in (first..count).chain(0..first) {
             let mut attempt = Attempt { first: &self.first, next: (at + 1) % count };
             causes.push(match timeout(self.connect_max, self.start_session(at)).await {
-                Ok(Ok((connection, Session::Writable(server)))) => {
+                Ok(Ok((connection, SessionAccess::Writable(server)))) => {
                     attempt.next = at;
                     self.primary.set(server);
                     return Ok(Opened { connection, is_makeshift: false, primary: Some(server) });
                 }
-                Ok(Ok((connection, Session::ReadOnly))) if only_reads && count == 1 => {
+                Ok(Ok((connection, SessionAccess::ReadOnly))) if only_reads && count == 1 => {
                     return Ok(Opened { connection, is_makeshift: true, primary: self.primary.get() });
                 }
                 Ok(Ok((connection, session))) => {
                     _ = timeout(self.connect_max, connection.close()).await;
                     match session {
-                        Session::ReadOnly => Cause::ReadOnly,
-                        Session::Replaced => Cause::Replaced,
+                        SessionAccess::ReadOnly => Cause::ReadOnly,
+                        SessionAccess::Replaced => Cause::Replaced,
                         _ => Cause::Pooler,
                     }
                 }
@@ -129,15 +129,15 @@ impl Hosts {
         Err(NotConnected(causes))
     }
 
-    async fn start_session(&self, at: usize) -> sqlx::Result<(PgConnection, Session)> {
+    async fn start_session(&self, at: usize) -> sqlx::Result<(PgConnection, SessionAccess)> {
         let mut connection = self.options[at].connect().await?;
         let session = settings::prepare(&mut connection).await?;
         if self.are_several()
-            && matches!(session, Session::Writable(_))
+            && matches!(session, SessionAccess::Writable(_))
             && let Some(timeline) = settings::timeline(&mut connection).await
             && timeline < self.timeline.fetch_max(timeline, Relaxed)
         {
-            return Ok((connection, Session::Replaced));
+            return Ok((connection, SessionAccess::Replaced));
         }
         Ok((connection, session))
     }

@@ -49,7 +49,7 @@ pub(super) const PLANS: [(&str, &str); 3] =
 
 /// What a new session can do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Session {
+pub(super) enum SessionAccess {
     Writable(ServerId),
     ReadOnly,
     /// It can write, but a standby has taken the place of its server.
@@ -66,7 +66,7 @@ pub(super) enum Session {
 /// * Only PostgreSQL 17 and later have `transaction_timeout`.
 /// * With `client_connection_check_interval`, a statement ends soon after its socket was closed. PostgreSQL
 ///   14 has that on Linux. Some other systems refuse the setting.
-pub(super) async fn prepare(connection: &mut PgConnection) -> sqlx::Result<Session> {
+pub(super) async fn prepare(connection: &mut PgConnection) -> sqlx::Result<SessionAccess> {
     let names = ALWAYS.map(|(name, _)| format!("'{name}'")).join(", ");
     let check_ms = SOCKET_CHECK_EVERY.as_millis();
     // Not a prepared statement, and nothing is set behind a pooler: other clients would get the same session.
@@ -81,9 +81,9 @@ pub(super) async fn prepare(connection: &mut PgConnection) -> sqlx::Result<Sessi
     );
     let row = sqlx::Executor::fetch_one(connection, AssertSqlSafe(sql)).await?;
     Ok(match (row.try_get(0)?, row.try_get(1)?) {
-        (false, _) => Session::WithoutSettings,
-        (true, true) => Session::ReadOnly,
-        (true, false) => Session::Writable(row.try_get(2)?),
+        (false, _) => SessionAccess::WithoutSettings,
+        (true, true) => SessionAccess::ReadOnly,
+        (true, false) => SessionAccess::Writable(row.try_get(2)?),
     })
 }
 

@@ -15,7 +15,7 @@ const NAME_LEN_MAX: usize = 40;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Deserialize)]
-struct Health {
+struct HealthzBody {
     profile: String,
 }
 
@@ -23,7 +23,7 @@ struct Health {
 pub async fn of_service(http: &reqwest::Client, url: &str) -> String {
     let ask = async { http.get(format!("{url}/healthz")).timeout(TIMEOUT).send().await?.json().await };
     match ask.await {
-        Ok(Health { profile }) if is_name(&profile) => profile,
+        Ok(HealthzBody { profile }) if is_name(&profile) => profile,
         _ => UNKNOWN.to_owned(),
     }
 }

@@ -33,7 +33,7 @@ const READ_DEADLINE: Duration = Duration::from_secs(2);
 const STOPPED_CHECK: Duration = Duration::from_millis(200);
 /// After so long without an answer from a majority, a leader should assume that it is cut off; and so should
 /// a follower that has heard from no leader.
-const OUT_OF_TOUCH: Duration = Duration::from_millis(1_800);
+const CONTACT_TIMEOUT: Duration = Duration::from_millis(1_800);
 
 /// A proposed entry whose outcome is to come.
 pub struct Pending<R: ServiceRt>(<R::Oneshot as Oneshot>::Receiver<ClientWriteResult<Cfg<R>>>);
@@ -53,7 +53,7 @@ pub struct Consensus<R: ServiceRt> {
     /// Whether this member begins elections, see `timers.rs`.
     pub(super) is_campaigning: Arc<AtomicBool>,
     /// Whether this member leads, but cannot grant locks, see `health.rs`.
-    pub(super) is_in_trouble: Arc<AtomicBool>,
+    pub(super) is_stalled: Arc<AtomicBool>,
     /// The last round trip to each member that answers, see `peer/standby.rs`.
     pub(super) round_trips: Arc<Mutex<BTreeMap<u64, Duration>>>,
     /// Ends the timers.
@@ -74,7 +74,7 @@ impl<R: ServiceRt> Clone for Consensus<R> {
             configured: self.configured.clone(),
             timing: self.timing,
             is_campaigning: self.is_campaigning.clone(),
-            is_in_trouble: self.is_in_trouble.clone(),
+            is_stalled: self.is_stalled.clone(),
             round_trips: self.round_trips.clone(),
             stopping: self.stopping.clone(),
             addresses: self.addresses.clone(),
@@ -125,19 +125,19 @@ impl<R: ServiceRt> Consensus<R> {
     }
 
     /// The term in which this member leads, as far as it knows.
-    pub(crate) fn leading(&self) -> Result<u64, Problem> {
+    pub(crate) fn leader_term(&self) -> Result<u64, Problem> {
         match self.raft.as_leader() {
             Ok(leader) => Ok(leader.leader_id().term),
-            Err(forward) => Err(self.elsewhere(&forward)),
+            Err(forward) => Err(self.not_leader(&forward)),
         }
     }
 
     /// Whether this member leads, but no majority has answered it or accepted its entries for long.
-    pub(crate) fn is_out_of_touch(&self) -> bool {
+    pub(crate) fn has_lost_quorum(&self) -> bool {
         let answered = self.raft.as_leader().ok().and_then(|leader| leader.last_quorum_acked());
         // This also holds directly after a pause of the process, which the timers do not count.
-        let is_unanswered = answered.is_some_and(|at| R::since(at) > self.timing.scale(OUT_OF_TOUCH));
-        self.is_in_trouble.load(Ordering::Relaxed) || (is_unanswered && self.has_other_voters())
+        let is_unanswered = answered.is_some_and(|at| R::since(at) > self.timing.scale(CONTACT_TIMEOUT));
+        self.is_stalled.load(Ordering::Relaxed) || (is_unanswered && self.has_other_voters())
     }
 
     /// A lone voter needs no answers, and the library never renews the time of the last one for it.
@@ -146,8 +146,8 @@ impl<R: ServiceRt> Consensus<R> {
     }
 
     /// Whether no leader has sent anything for long. Without meaning on the leader itself.
-    pub(super) fn is_left_alone(&self) -> bool {
-        (self.silence)() > self.timing.scale(OUT_OF_TOUCH)
+    pub(super) fn is_leader_silent(&self) -> bool {
+        (self.silence)() > self.timing.scale(CONTACT_TIMEOUT)
     }
 
     /// Gives an entry to the library. It is appended in this order and in `term`, whose clock it carries, or
@@ -168,7 +168,7 @@ impl<R: ServiceRt> Consensus<R> {
                 Ok(written.data)
             }
             // It was not appended.
-            Ok(Err(ClientWriteError::ForwardToLeader(forward))) => Err(self.elsewhere(&forward)),
+            Ok(Err(ClientWriteError::ForwardToLeader(forward))) => Err(self.not_leader(&forward)),
             Ok(Err(ClientWriteError::LogEntryDiscarded(_))) | Err(_) => Err(Reason::OutcomeUnknown.into()),
             Ok(Err(error)) => {
                 tracing::error!(%error, "the consensus library refused an entry for an unexpected reason");
@@ -182,14 +182,14 @@ impl<R: ServiceRt> Consensus<R> {
     /// while.
     pub(crate) async fn read_index(&self) -> Result<(), Problem> {
         // A read sends heartbeats, which would keep the followers from replacing this leader.
-        if self.is_out_of_touch() {
+        if self.has_lost_quorum() {
             return Err(Reason::NoLeader.into());
         }
         let deadline = self.timing.scale(READ_DEADLINE);
         match R::timeout(deadline, self.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
-                Err(self.elsewhere(&forward))
+                Err(self.not_leader(&forward))
             }
             Ok(Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)))) | Err(_) => {
                 Err(Reason::NoLeader.into())
@@ -230,9 +230,9 @@ impl<R: ServiceRt> Consensus<R> {
         self.log.close();
     }
 
-    pub(super) fn elsewhere(&self, forward: &ForwardToLeader<Cfg<R>>) -> Problem {
+    pub(super) fn not_leader(&self, forward: &ForwardToLeader<Cfg<R>>) -> Problem {
         match forward.leader_id {
-            Some(id) if id != self.id && !self.is_left_alone() => {
+            Some(id) if id != self.id && !self.is_leader_silent() => {
                 let node = self.addresses.to_show(id, &self.logged_members());
                 let node = node.or_else(|| forward.leader_node.clone());
                 let client_url = node.map(|node| node.client_url).unwrap_or_default();

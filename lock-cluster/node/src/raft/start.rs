@@ -64,7 +64,7 @@ impl<R: ServiceRt> Consensus<R> {
             configured: Arc::new(nodes(members)),
             timing,
             is_campaigning: Arc::new(AtomicBool::new(true)),
-            is_in_trouble: Arc::default(),
+            is_stalled: Arc::default(),
             round_trips: Arc::default(),
             stopping: CancellationToken::new(),
             addresses: Arc::new(AddressBook::new(id, Addresses::Logged, nodes(members))),

@@ -29,8 +29,8 @@ impl<R: ServiceRt> Consensus<R> {
             // The library keeps naming the last leader, even if it is silent, has handed over,
             // or has lost its majority.
             leader: metrics.current_leader.filter(|id| match *id == self.id {
-                true => metrics.state == ServerState::Leader && !self.is_out_of_touch(),
-                false => metrics.state != ServerState::Shutdown && !self.is_left_alone(),
+                true => metrics.state == ServerState::Leader && !self.has_lost_quorum(),
+                false => metrics.state != ServerState::Shutdown && !self.is_leader_silent(),
             }),
             last_log_index: metrics.last_log_index,
             committed_index: metrics.local_committed.map(|position| position.index),
@@ -55,7 +55,7 @@ impl<R: ServiceRt> Consensus<R> {
     }
 
     /// The round trip to the farthest member that answers, but no more than the setting allows.
-    pub(super) fn farthest(&self) -> Option<Duration> {
+    pub(super) fn longest_round_trip(&self) -> Option<Duration> {
         Some(self.round_trips().into_values().max()?.min(self.timing.max_round_trip()))
     }
 

@@ -119,7 +119,7 @@ impl<R: ServiceRt> LockService<R> {
 /// of both the old and the new members for everything.
 pub(super) async fn maintain_membership<R: ServiceRt>(consensus: Consensus<R>, stopped: CancellationToken) {
     while !stopped.is_cancelled() {
-        consensus.finish_change().await;
+        consensus.finish_joint_consensus().await;
         R::sleep(MEMBERSHIP_CHECK).await;
     }
 }

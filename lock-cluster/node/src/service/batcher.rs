@@ -117,7 +117,7 @@ impl<R: ServiceRt> Batcher<R> {
     }
 
     async fn submit(&self, commands: Vec<Command>) -> Result<Pending<R>, Problem> {
-        let term = self.consensus.leading()?;
+        let term = self.consensus.leader_term()?;
         let at = self.clock.now(term).unwrap_or(ClusterTime::ZERO);
         self.consensus.submit(term, Batch::encode(&BatchContent { at, commands })).await
     }

@@ -60,7 +60,7 @@ impl<R: ServiceRt> Expiry<R> {
     }
 
     async fn check(&mut self) {
-        let Ok(term) = self.consensus.leading() else {
+        let Ok(term) = self.consensus.leader_term() else {
             // The next leader finds the acquires without a client by itself.
             self.queue.failed.commands().clear();
             return;

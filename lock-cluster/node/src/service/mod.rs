@@ -163,7 +163,7 @@ impl<R: ServiceRt> LockService<R> {
     }
 
     async fn propose_with(&self, batching: Batching, command: Command) -> Result<Reply, Problem> {
-        self.inner.consensus.leading()?;
+        self.inner.consensus.leader_term()?;
         let answered = self.inner.queue.ask(command, batching)?;
         match R::timeout(self.timing().scale(PROPOSE_DEADLINE), answered).await {
             Ok(Ok(answer)) => answer,
@@ -194,7 +194,7 @@ impl<R: ServiceRt> LockService<R> {
         wait: WaitMs,
     ) -> Result<AcquireAnswer, Problem> {
         let Inner { consensus, replica, queue, .. } = &*self.inner;
-        let term = consensus.leading()?;
+        let term = consensus.leader_term()?;
         let delivery = Delivery::new(R::thread_rng().next_u64());
         let mut woken = replica
             .register(session_id, acquire_id, delivery, term)
@@ -237,10 +237,10 @@ impl<R: ServiceRt> LockService<R> {
                 }
                 // Another member leads, or this one again in a later term.
                 Ok(Err(_ended)) => {
-                    let elsewhere = self.inner.consensus.leading().err();
+                    let elsewhere = self.inner.consensus.leader_term().err();
                     return Err(elsewhere.unwrap_or_else(|| Reason::OutcomeUnknown.into()));
                 }
-                Err(_) if R::since(began) > wait_max || self.inner.consensus.is_out_of_touch() => {
+                Err(_) if R::since(began) > wait_max || self.inner.consensus.has_lost_quorum() => {
                     return Err(Reason::OutcomeUnknown.into());
                 }
                 Err(_) => {}
@@ -296,7 +296,7 @@ impl AbandonOnDrop {
             let mut began = R::now();
             while R::since(began) < consensus.timing.scale(REPEAT_WITHIN) {
                 R::sleep(CONTACT_CHECK).await;
-                if consensus.is_out_of_touch() {
+                if consensus.has_lost_quorum() {
                     began = R::now();
                 }
             }

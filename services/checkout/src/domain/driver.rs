@@ -58,7 +58,7 @@ pub enum Stop {
 
 /// Why a driver runs no further step for now.
 #[derive(PartialEq)]
-enum Steps {
+enum PauseReason {
     MustBeSaved,
     /// A step has no result at the deadline, or at the shutdown.
     Stuck,
@@ -77,7 +77,7 @@ impl<'a> Driver<'a> {
             // 1. If the buyer has cancelled, turn around. Otherwise run steps, until one has a
             //    result that must be saved.
             let turns_around = self.purchase.cancel_requested && self.purchase.saga.cancel();
-            if !turns_around && self.run_steps().await == Steps::Stuck {
+            if !turns_around && self.run_steps().await == PauseReason::Stuck {
                 return self.give_up().await;
             }
 
@@ -103,7 +103,7 @@ impl<'a> Driver<'a> {
     }
 
     /// Runs the steps that the saga names.
-    async fn run_steps(&mut self) -> Steps {
+    async fn run_steps(&mut self) -> PauseReason {
         let mut attempts = self.attempts();
         while !self.purchase.saga.is_over() {
             let before = self.purchase.saga.state();
@@ -120,10 +120,10 @@ impl<'a> Driver<'a> {
                     step = ?before,
                     "a purchase stays unfinished for now"
                 );
-                return Steps::Stuck;
+                return PauseReason::Stuck;
             }
         }
-        Steps::MustBeSaved
+        PauseReason::MustBeSaved
     }
 
     /// Executes the next step once.

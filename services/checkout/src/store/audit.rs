@@ -102,7 +102,7 @@ struct Row {
 
 /// The stored answer of a rejected purchase.
 #[derive(Deserialize)]
-struct Refusal {
+struct StoredRejection {
     r#type: String,
     status: i64,
     purchase_id: PurchaseId,
@@ -223,15 +223,15 @@ impl Row {
     fn fits_answer(&self) -> bool {
         let Purchase { id, order, terms, saga, answer_status, answer_body, .. } = &self.purchase;
         let body = answer_body.as_deref().unwrap_or_default();
-        let is_refusal = self.status != PurchaseStatus::Completed && *answer_status != Some(SOLD);
-        if self.status == PurchaseStatus::Rejected || is_refusal {
-            return serde_json::from_str(body).is_ok_and(|refusal: Refusal| {
+        let is_rejection = self.status != PurchaseStatus::Completed && *answer_status != Some(SOLD);
+        if self.status == PurchaseStatus::Rejected || is_rejection {
+            return serde_json::from_str(body).is_ok_and(|rejection: StoredRejection| {
                 // A reason that buyers do not know is answered as `purchase-refused`.
-                let slug = refusal.r#type.strip_prefix("/problems/");
+                let slug = rejection.r#type.strip_prefix("/problems/");
                 let reason = self.reason.as_deref().filter(|_| self.status == PurchaseStatus::Rejected);
                 (slug == reason.or(Some(ProblemKind::PurchaseCancelled.slug()))
                     || slug == Some(ProblemKind::PurchaseRefused.slug()))
-                    && (Some(refusal.status), &refusal.purchase_id) == (*answer_status, id)
+                    && (Some(rejection.status), &rejection.purchase_id) == (*answer_status, id)
             });
         }
         // The first answer stays, also after a cancellation. The answers of version 0.1 lack the charge

@@ -17,12 +17,12 @@ use crate::runtime::Tokio;
 
 /// A leader says that this entry is in its log.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(in crate::raft) struct Claim {
+pub(in crate::raft) struct LogClaim {
     pub(in crate::raft) leader: Vote,
     pub(in crate::raft) entry: Position,
 }
 
-impl Claim {
+impl LogClaim {
     pub(in crate::raft) fn all_in(request: &AppendEntriesRequest<C>) -> impl Iterator<Item = Self> {
         let entries = request.entries.iter().map(|entry| entry.log_id);
         let named = entries.chain(request.prev_log_id).chain(request.leader_commit);
@@ -51,8 +51,8 @@ impl Claim {
 /// Returns a claim that contradicts what this member has committed.
 pub(in crate::raft) fn find_proof(
     consensus: &Consensus<Tokio>,
-    claims: impl IntoIterator<Item = Claim>,
-) -> Option<Claim> {
+    claims: impl IntoIterator<Item = LogClaim>,
+) -> Option<LogClaim> {
     let metrics = consensus.raft().metrics();
     let metrics = metrics.borrow_watched();
     let committed = metrics.local_committed?;
@@ -68,8 +68,8 @@ mod tests {
         Position { leader_id: CommittedLeaderId::new(term), index }
     }
 
-    fn claim(leader_term: u64, entry: Position) -> Claim {
-        Claim { leader: Vote::new_committed(leader_term, 1), entry }
+    fn claim(leader_term: u64, entry: Position) -> LogClaim {
+        LogClaim { leader: Vote::new_committed(leader_term, 1), entry }
     }
 
     #[test]

@@ -20,7 +20,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(500);
 
 /// The data directory of a running member.
 #[derive(Clone)]
-pub(crate) struct Folder {
+pub(crate) struct FileWatchdog {
     dir: PathBuf,
     identity: Arc<Identity>,
     log: LogFiles,
@@ -29,12 +29,12 @@ pub(crate) struct Folder {
     seen: BTreeMap<PathBuf, Metadata>,
 }
 
-impl Folder {
+impl FileWatchdog {
     /// Remembers a directory whose log is open, and makes all that it contains durable.
     ///
     /// A process that was killed between a write and its `fsync` has left that write in the
     /// system's cache. The consensus library takes all that it finds for durable, and acknowledges it.
-    pub(crate) fn of(
+    pub(crate) fn sync_and_watch(
         dir: &Path,
         identity: Arc<Identity>,
         log: LogFiles,
@@ -58,11 +58,11 @@ impl Folder {
     pub(crate) async fn lost(mut self) -> String {
         loop {
             tokio::time::sleep(CHECK_EVERY).await;
-            let mut folder = self.clone();
+            let mut watchdog = self.clone();
             let files = self.log.list();
-            let checked = tokio::task::spawn_blocking(move || (folder.lost_file(&files), folder)).await;
-            let Ok((lost, folder)) = checked else { continue };
-            self = folder;
+            let checked = tokio::task::spawn_blocking(move || (watchdog.lost_file(&files), watchdog)).await;
+            let Ok((lost, watchdog)) = checked else { continue };
+            self = watchdog;
             let is_purged = |path: &PathBuf| {
                 path.starts_with(LOG) && self.log.list().iter().all(|file| file.path != *path)
             };

@@ -19,5 +19,5 @@ pub(crate) mod recovery;
 pub(super) mod stale_copy;
 pub(super) mod stale_marker;
 
-pub(crate) use file_watchdog::Folder;
-pub(crate) use stale_marker::Mark;
+pub(crate) use file_watchdog::FileWatchdog;
+pub(crate) use stale_marker::StaleMarker;

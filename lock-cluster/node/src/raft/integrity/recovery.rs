@@ -2,48 +2,48 @@
 
 use crate::config::Member;
 use crate::raft::LOST_DATA_HELP;
-use crate::raft::integrity::Mark;
+use crate::raft::integrity::StaleMarker;
 
 /// Why a member must not take part with its data directory.
 #[derive(Clone, Debug, thiserror::Error)]
-pub(crate) enum Unusable {
+pub(crate) enum UnusableData {
     /// The directory lacks something that the member has acknowledged.
     #[error("{0}")]
-    LostData(String),
+    Lost(String),
     #[error(
         "its history differs from the cluster's: the leader, member {leader}, has other log entries than it \
          has committed. This happens if members are restored from copies of different moments"
     )]
-    OtherHistory { leader: u64 },
+    Diverged { leader: u64 },
 }
 
 /// What the advice needs to know of a member.
-pub(crate) struct Rejoin {
+pub(crate) struct RecoveryAdvice {
     pub(crate) member: Member,
-    pub(crate) mark: Mark,
+    pub(crate) stale_marker: StaleMarker,
     /// A program that hosts all members cannot replace one, and gives its own advice.
     pub(crate) is_among_all: bool,
 }
 
-impl Rejoin {
+impl RecoveryAdvice {
     /// Returns the reason, and commands to copy.
-    pub(crate) fn explain(&self, why: &Unusable) -> String {
+    pub(crate) fn explain(&self, why: &UnusableData) -> String {
         if self.is_among_all {
             return why.to_string();
         }
         let Member { id, peer_addr, client_addr } = &self.member;
         let first = match why {
-            Unusable::LostData(_) => {
+            UnusableData::Lost(_) => {
                 "If its newest data still exists, put it back, and start this program again. Only if that \
                  data is lost, and while the other members run"
             }
-            Unusable::OtherHistory { .. } => {
+            UnusableData::Diverged { .. } => {
                 "The cluster may have granted locks and fencing tokens a second time. To end that, restore a \
                  backup as lock-cluster/README.md#back-up-and-restore describes. To replace only this \
                  member, while the others run"
             }
         };
-        let last_resort = self.mark.last_resort().map(|text| text + "\n").unwrap_or_default();
+        let last_resort = self.stale_marker.last_resort().map(|text| text + "\n").unwrap_or_default();
         format!(
             "{why}.\n{first}:\n  \
              1. lockctl members remove {id}\n  \

@@ -3,7 +3,7 @@
 //!
 //! Such a copy has the right disk id, but lacks votes and entries on which the others rely (decision
 //! 0016). So the members remember how far each other's disks have come, and repeat that in each
-//! greeting. A member whose disk is behind what another one has seen must stop. `mark.rs` keeps it
+//! greeting. A member whose disk is behind what another one has seen must stop. `stale_marker.rs` keeps it
 //! from starting again.
 //!
 //! A member judges only itself, and only by something that was durable. Its own progress is read
@@ -41,23 +41,23 @@ impl Progress {
 
 /// The progress that one member has seen on the disk of another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::raft) struct Seen {
+pub(in crate::raft) struct ObservedProgress {
     pub(in crate::raft) disk: DiskId,
     pub(in crate::raft) progress: Progress,
 }
 
 /// What this process remembers about the progress of the disks.
 #[derive(Default)]
-pub(in crate::raft) struct Memory {
+pub(in crate::raft) struct ProgressTracker {
     /// The highest progress that each other member has reported.
-    reported: Mutex<BTreeMap<u64, Seen>>,
+    reported: Mutex<BTreeMap<u64, ObservedProgress>>,
     /// The end of the newest snapshot that this member has received. The library may acknowledge
     /// a snapshot before it tells the log.
     snapshot: Mutex<Option<Position>>,
 }
 
-impl Memory {
-    pub(in crate::raft) fn note_report(&self, member: u64, report: Seen) {
+impl ProgressTracker {
+    pub(in crate::raft) fn record(&self, member: u64, report: ObservedProgress) {
         let mut reported = lock(&self.reported);
         let known = reported.entry(member).or_insert(report);
         if known.disk != report.disk || known.progress < report.progress {
@@ -65,31 +65,35 @@ impl Memory {
         }
     }
 
-    pub(in crate::raft) fn note_snapshot(&self, last: Option<Position>) {
+    pub(in crate::raft) fn record_snapshot(&self, last: Option<Position>) {
         let mut snapshot = lock(&self.snapshot);
         *snapshot = last.max(*snapshot);
     }
 
     /// Returns the highest progress that is known of a member. Its last report is up to a second
     /// old, but a leader also knows each entry that the member has acknowledged since.
-    pub(in crate::raft) fn seen(&self, member: u64, metrics: Option<&RaftMetrics<C>>) -> Option<Seen> {
+    pub(in crate::raft) fn seen(
+        &self,
+        member: u64,
+        metrics: Option<&RaftMetrics<C>>,
+    ) -> Option<ObservedProgress> {
         if let Some(acknowledged) = metrics.and_then(|metrics| acknowledged(metrics, member)) {
-            self.note_report(member, acknowledged);
+            self.record(member, acknowledged);
         }
         lock(&self.reported).get(&member).copied()
     }
 
     /// Whether this member, with this disk and this log, has lost something that was seen on it.
-    pub(in crate::raft) fn is_behind(&self, seen: Seen, disk: DiskId, log: DeviceState) -> bool {
+    pub(in crate::raft) fn is_behind(&self, seen: ObservedProgress, disk: DiskId, log: DeviceState) -> bool {
         let term = log.vote.map_or(0, |vote| vote.leader_id.term);
         seen.disk == disk && Progress { term, last: log.last.max(*lock(&self.snapshot)) } < seen.progress
     }
 }
 
-fn acknowledged(metrics: &RaftMetrics<C>, member: u64) -> Option<Seen> {
+fn acknowledged(metrics: &RaftMetrics<C>, member: u64) -> Option<ObservedProgress> {
     let last = (*metrics.replication.as_ref()?.get(&member)?)?;
     let disk = metrics.membership_config.membership().get_node(&member)?.disk?;
-    Some(Seen { disk, progress: Progress { term: metrics.current_term, last: Some(last) } })
+    Some(ObservedProgress { disk, progress: Progress { term: metrics.current_term, last: Some(last) } })
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -111,8 +115,8 @@ mod tests {
 
     #[test]
     fn a_disk_is_behind_if_it_lacks_a_vote_or_an_entry_that_no_later_leader_has_removed() {
-        let (memory, disk) = (Memory::default(), DiskId::new());
-        let seen = Seen { disk, progress: Progress { term: 3, last: at(3, 10) } };
+        let (memory, disk) = (ProgressTracker::default(), DiskId::new());
+        let seen = ObservedProgress { disk, progress: Progress { term: 3, last: at(3, 10) } };
         for (own, is_behind) in [
             (log(3, at(3, 10)), false),
             (log(3, at(3, 11)), false),
@@ -125,19 +129,20 @@ mod tests {
             assert_eq!(memory.is_behind(seen, disk, own), is_behind, "{own:?}");
             assert!(!memory.is_behind(seen, DiskId::new(), own), "that was seen on its earlier disk");
         }
-        memory.note_snapshot(at(3, 10));
+        memory.record_snapshot(at(3, 10));
         assert!(!memory.is_behind(seen, disk, log(3, at(3, 2))));
     }
 
     #[test]
     fn a_lower_report_counts_only_for_a_new_disk() {
-        let (memory, disk) = (Memory::default(), DiskId::new());
-        let seen = |disk, index| Seen { disk, progress: Progress { term: 3, last: at(3, index) } };
-        memory.note_report(2, seen(disk, 10));
-        memory.note_report(2, seen(disk, 4));
+        let (memory, disk) = (ProgressTracker::default(), DiskId::new());
+        let seen =
+            |disk, index| ObservedProgress { disk, progress: Progress { term: 3, last: at(3, index) } };
+        memory.record(2, seen(disk, 10));
+        memory.record(2, seen(disk, 4));
         assert_eq!((memory.seen(2, None), memory.seen(3, None)), (Some(seen(disk, 10)), None));
         let replaced = seen(DiskId::new(), 1);
-        memory.note_report(2, replaced);
+        memory.record(2, replaced);
         assert_eq!(memory.seen(2, None), Some(replaced));
     }
 }

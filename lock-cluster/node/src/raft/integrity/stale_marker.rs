@@ -1,4 +1,4 @@
-//! [`Mark`]: a file that keeps an older copy of a data directory from starting again.
+//! [`StaleMarker`]: a file that keeps an older copy of a data directory from starting again.
 //!
 //! The member that has seen the newer data forgets it when it restarts (`older_copy.rs`). Then the older copy
 //! could help to elect a leader that grants old fencing tokens again. So the copy writes down what it lacks.
@@ -10,7 +10,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::stale_copy::Seen;
+use super::stale_copy::ObservedProgress;
 use crate::raft::ids::DiskId;
 use crate::raft::storage::durable;
 use crate::raft::storage::log::device::DeviceState;
@@ -20,17 +20,17 @@ const FILE: &str = "older-copy-may-repeat-fencing-tokens";
 
 /// The place of the mark in one data directory.
 #[derive(Clone)]
-pub(crate) struct Mark {
+pub(crate) struct StaleMarker {
     dir: PathBuf,
 }
 
-impl Mark {
+impl StaleMarker {
     pub(crate) fn in_directory(dir: &Path) -> Self {
         Self { dir: dir.to_owned() }
     }
 
     /// Writes what the member `witness` has seen on this disk. Returns why this member must stop.
-    pub(in crate::raft) fn write(&self, witness: u64, seen: Seen) -> String {
+    pub(in crate::raft) fn write(&self, witness: u64, seen: ObservedProgress) -> String {
         let why = older_copy(&format!("member {witness}"));
         let content = postcard::to_extend(&seen, Vec::new()).expect("plain data");
         match durable::replace(&self.dir, FILE, &[&content]) {
@@ -58,10 +58,10 @@ impl Mark {
         };
         let term = log.vote.map_or(0, |vote| vote.leader_id.term);
         let last = log.last.max(snapshot);
-        let has_ended = match postcard::from_bytes::<Seen>(&content) {
+        let has_ended = match postcard::from_bytes::<ObservedProgress>(&content) {
             Ok(seen) if seen.disk != disk => true,
             // A higher term alone is not enough: the copy may have voted just before it stopped.
-            Ok(Seen { progress, .. }) => term >= progress.term && last >= progress.last,
+            Ok(ObservedProgress { progress, .. }) => term >= progress.term && last >= progress.last,
             Err(_damaged) => false,
         };
         if !has_ended {
@@ -112,14 +112,14 @@ mod tests {
         DeviceState { vote: Some(Vote::new(term, 1)), last: entry(index), ..DeviceState::default() }
     }
 
-    fn seen() -> Seen {
-        Seen { disk: DISK, progress: Progress { term: 4, last: entry(10) } }
+    fn seen() -> ObservedProgress {
+        ObservedProgress { disk: DISK, progress: Progress { term: 4, last: entry(10) } }
     }
 
     #[test]
     fn the_mark_holds_until_the_disk_has_both_the_vote_and_the_entry() {
         let dir = tempfile::tempdir().unwrap();
-        let mark = Mark::in_directory(dir.path());
+        let stale_marker = StaleMarker::in_directory(dir.path());
         for (disk, log, snapshot, is_refused) in [
             (DISK, log(4, 9), None, true),
             (DISK, log(3, 10), None, true),
@@ -128,25 +128,25 @@ mod tests {
             (DISK, log(4, 2), entry(10), false),
             (DiskId::new(), DeviceState::default(), None, false),
         ] {
-            mark.write(2, seen());
-            assert_eq!(mark.refusal(disk, log, snapshot).unwrap().is_some(), is_refused, "{log:?}");
-            assert_eq!(mark.path().exists(), is_refused);
+            stale_marker.write(2, seen());
+            assert_eq!(stale_marker.refusal(disk, log, snapshot).unwrap().is_some(), is_refused, "{log:?}");
+            assert_eq!(stale_marker.path().exists(), is_refused);
         }
     }
 
     #[test]
     fn a_damaged_mark_holds() {
         let dir = tempfile::tempdir().unwrap();
-        let mark = Mark::in_directory(dir.path());
-        fs::write(mark.path(), "").unwrap();
-        assert!(mark.refusal(DISK, log(9, 99), None).unwrap().is_some());
+        let stale_marker = StaleMarker::in_directory(dir.path());
+        fs::write(stale_marker.path(), "").unwrap();
+        assert!(stale_marker.refusal(DISK, log(9, 99), None).unwrap().is_some());
     }
 
     #[test]
     fn the_operator_learns_of_a_mark_that_could_not_be_written() {
         let dir = tempfile::tempdir().unwrap();
         durable::break_next_sync(dir.path(), FILE);
-        let why = Mark::in_directory(dir.path()).write(2, seen());
+        let why = StaleMarker::in_directory(dir.path()).write(2, seen());
         assert!(why.ends_with("do not start it on this directory again"), "{why}");
     }
 }

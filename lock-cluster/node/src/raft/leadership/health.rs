@@ -28,20 +28,20 @@ pub(super) struct Health {
     unanswered: Duration,
     /// For how long entries have waited, and none was committed.
     uncommitted: Duration,
-    in_trouble: Duration,
-    log: Log,
+    stalled_for: Duration,
+    log: LogIndexes,
 }
 
 /// Indexes in the leader's log.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Log {
+pub(super) struct LogIndexes {
     pub(super) last: Option<u64>,
     pub(super) committed: Option<u64>,
 }
 
 /// Why a leader cannot grant locks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Trouble {
+pub(super) enum Stall {
     #[error("no majority of the members answers its heartbeats in time")]
     Unanswered,
     #[error(
@@ -58,39 +58,39 @@ impl Health {
             heartbeat,
             unanswered: Duration::ZERO,
             uncommitted: Duration::ZERO,
-            in_trouble: Duration::ZERO,
-            log: Log::default(),
+            stalled_for: Duration::ZERO,
+            log: LogIndexes::default(),
         }
     }
 
     /// Counts one heartbeat. `answered` is the age of the last message that a majority has answered.
-    pub(super) fn step(&mut self, answered: Option<Duration>, log: Log) {
+    pub(super) fn step(&mut self, answered: Option<Duration>, log: LogIndexes) {
         self.unanswered = match answered {
             Some(age) if age < self.timeout => age,
             _ => self.unanswered + self.heartbeat,
         };
         let is_waiting = log.committed == self.log.committed && log.committed < log.last;
         self.uncommitted = if is_waiting { self.uncommitted + self.heartbeat } else { Duration::ZERO };
-        self.in_trouble =
-            if self.trouble().is_some() { self.in_trouble + self.heartbeat } else { Duration::ZERO };
+        self.stalled_for =
+            if self.stall().is_some() { self.stalled_for + self.heartbeat } else { Duration::ZERO };
         self.log = log;
     }
 
-    pub(super) fn trouble(&self) -> Option<Trouble> {
+    pub(super) fn stall(&self) -> Option<Stall> {
         if self.unanswered >= self.timeout * UNANSWERED_MAX {
-            return Some(Trouble::Unanswered);
+            return Some(Stall::Unanswered);
         }
         if self.uncommitted >= self.timeout * UNCOMMITTED_MAX {
-            return Some(Trouble::Uncommitted);
+            return Some(Stall::Uncommitted);
         }
         None
     }
 
     /// Whether to send no heartbeat now. Entries need no such rule: a leader without answers accepts
     /// no new ones, and repeats old ones only over a new connection.
-    pub(super) fn gives_way(&self) -> bool {
-        let timeouts = self.in_trouble.div_duration_f64(self.timeout) as u32;
-        self.trouble().is_some() && timeouts % (SILENT_FOR + SENDING_FOR) < SILENT_FOR
+    pub(super) fn pauses_heartbeats(&self) -> bool {
+        let timeouts = self.stalled_for.div_duration_f64(self.timeout) as u32;
+        self.stall().is_some() && timeouts % (SILENT_FOR + SENDING_FOR) < SILENT_FOR
     }
 }
 
@@ -100,18 +100,18 @@ mod tests {
 
     const FRESH: Option<Duration> = Some(Duration::ZERO);
 
-    fn log(last: u64, committed: u64) -> Log {
-        Log { last: Some(last), committed: Some(committed) }
+    fn log(last: u64, committed: u64) -> LogIndexes {
+        LogIndexes { last: Some(last), committed: Some(committed) }
     }
 
     /// Returns a letter for the middle of each of twelve seconds: `.` healthy, `s` silent, `h` in trouble
     /// with heartbeats.
-    fn seconds(mut at: impl FnMut(u64) -> (Option<Duration>, Log)) -> String {
+    fn seconds(mut at: impl FnMut(u64) -> (Option<Duration>, LogIndexes)) -> String {
         let mut health = Health::new(Timing::default(), Duration::from_millis(100));
         let steps = (0..120).map(|step| {
             let (answered, log) = at(step);
             health.step(answered, log);
-            match (health.trouble(), health.gives_way()) {
+            match (health.stall(), health.pauses_heartbeats()) {
                 (None, _) => '.',
                 (Some(_), true) => 's',
                 (Some(_), false) => 'h',

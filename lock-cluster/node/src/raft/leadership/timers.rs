@@ -17,7 +17,7 @@ use openraft::raft::{AppendError, AppendResult};
 use rand::RngExt as _;
 use tokio::sync::oneshot;
 
-use super::health::{Health, Log};
+use super::health::{Health, LogIndexes};
 use crate::raft::consensus::Consensus;
 use crate::raft::types::{Cfg, Vote};
 use crate::runtime::ServiceRt;
@@ -62,23 +62,23 @@ impl<R: ServiceRt> Timers<R> {
         let log = {
             let metrics = self.consensus.raft.metrics();
             let metrics = metrics.borrow_watched();
-            Log { last: metrics.last_log_index, committed: metrics.local_committed.map(|it| it.index) }
+            LogIndexes { last: metrics.last_log_index, committed: metrics.local_committed.map(|it| it.index) }
         };
         // A lone voter needs no answers.
         let has_others = self.consensus.has_other_voters();
         let answered = if has_others { answered.map(R::since) } else { Some(Duration::ZERO) };
-        let before = self.health.trouble();
+        let before = self.health.stall();
         self.health.step(answered, log);
-        let trouble = self.health.trouble();
-        self.consensus.is_in_trouble.store(trouble.is_some(), Ordering::Relaxed);
-        match (before, trouble) {
-            (None, Some(trouble)) => {
-                tracing::warn!("this leader cannot grant locks, and lets another member take over: {trouble}")
+        let stall = self.health.stall();
+        self.consensus.is_stalled.store(stall.is_some(), Ordering::Relaxed);
+        match (before, stall) {
+            (None, Some(stall)) => {
+                tracing::warn!("this leader cannot grant locks, and lets another member take over: {stall}")
             }
             (Some(_), None) => tracing::info!("this leader can grant locks again"),
             _ => {}
         }
-        if !self.health.gives_way() || !has_others {
+        if !self.health.pauses_heartbeats() || !has_others {
             self.consensus.raft.trigger().heartbeat().await?;
         }
         Ok(HEARTBEAT)
@@ -86,9 +86,9 @@ impl<R: ServiceRt> Timers<R> {
 
     /// Asks for votes if it is time. Returns the pause until the next step.
     async fn follow(&mut self) -> Result<Duration, Fatal<Cfg<R>>> {
-        let Consensus { raft, timing, is_in_trouble, .. } = &self.consensus;
+        let Consensus { raft, timing, is_stalled, .. } = &self.consensus;
         self.health = Health::new(*timing, HEARTBEAT);
-        is_in_trouble.store(false, Ordering::Relaxed);
+        is_stalled.store(false, Ordering::Relaxed);
         // `with_raft_state` would log an error if the timers end while it waits.
         let (sender, receiver) = oneshot::channel();
         raft.external_request(|state| {
@@ -116,7 +116,7 @@ impl<R: ServiceRt> Timers<R> {
     fn next_election(&self, (vote, renewed): (Vote, Option<R::Instant>)) -> R::Instant {
         let Consensus { id, raft, timing, .. } = &self.consensus;
         let voters = raft.metrics().borrow_watched().membership_config.voter_ids().collect::<Vec<_>>();
-        let turn = TURN + self.consensus.farthest().unwrap_or(timing.max_round_trip());
+        let turn = TURN + self.consensus.longest_round_trip().unwrap_or(timing.max_round_trip());
         let until_own_turn = match vote.committed {
             true => turn * place(*id, vote.leader_id.voted_for, &voters),
             // After an election without a winner, the members do not agree on an order.
@@ -154,7 +154,7 @@ impl<R: ServiceRt> Consensus<R> {
 
 impl<R: ServiceRt> Drop for Timers<R> {
     fn drop(&mut self) {
-        self.consensus.is_in_trouble.store(false, Ordering::Relaxed);
+        self.consensus.is_stalled.store(false, Ordering::Relaxed);
     }
 }
 

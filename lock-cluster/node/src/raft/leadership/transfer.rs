@@ -20,21 +20,21 @@ use crate::runtime::ServiceRt;
 /// the real limits.
 const TIME_FACTOR: u64 = if cfg!(test) { 60 } else { 1 };
 /// How long a leader delays its stop. The usual election would not take much longer.
-const HAND_OVER_MAX: Duration = Duration::from_secs(TIME_FACTOR);
+const TRANSFER_MAX: Duration = Duration::from_secs(TIME_FACTOR);
 /// A follower that has not answered for so long has probably stopped, too.
 const SILENT_MS_MAX: u64 = 500 * TIME_FACTOR;
 /// How long the leader waits before it asks the next follower. If it asked all at once, they would split the
 /// votes. The first one must have time to write its vote to a slow disk.
-const TRY_MAX: Duration = Duration::from_millis(400);
+const ATTEMPT_MAX: Duration = Duration::from_millis(400);
 
 impl<R: ServiceRt> Consensus<R> {
     /// Waits until another member leads, if this one does. The member must stop afterwards.
     #[doc(hidden)] // Public only for the simulation.
     pub async fn hand_over(&self, status: &ClusterStatus) {
-        let round_trip = self.farthest().unwrap_or_default();
+        let round_trip = self.longest_round_trip().unwrap_or_default();
         // Two round trips carry the request, the election and the successor's first message.
-        let try_max = self.timing.scale(TRY_MAX) + 2 * round_trip;
-        let total_max = self.timing.scale(HAND_OVER_MAX) + 2 * round_trip;
+        let attempt_max = self.timing.scale(ATTEMPT_MAX) + 2 * round_trip;
+        let total_max = self.timing.scale(TRANSFER_MAX) + 2 * round_trip;
         // A silence counts from the sending of the last heartbeat that was answered.
         let silent_max = self.timing.scale(Duration::from_millis(SILENT_MS_MAX)) + 2 * round_trip;
         let successors = successors(status, silent_max);
@@ -43,17 +43,17 @@ impl<R: ServiceRt> Consensus<R> {
         }
         let another_leads =
             |metrics: &RaftMetrics<Cfg<R>>| metrics.current_leader.is_some_and(|id| id != self.id);
-        let handing_over = async {
+        let transfer = async {
             for &successor in successors.iter().cycle() {
                 // The library ignores this if an earlier successor has already got this member's vote.
                 self.raft.trigger().transfer_leader(successor).await.ok()?;
-                if self.raft.wait(Some(try_max)).metrics(another_leads, "a new leader").await.is_ok() {
+                if self.raft.wait(Some(attempt_max)).metrics(another_leads, "a new leader").await.is_ok() {
                     break;
                 }
             }
             Some(())
         };
-        match R::timeout(total_max, handing_over).await {
+        match R::timeout(total_max, transfer).await {
             Ok(Some(())) => tracing::info!("another member has taken over as the leader"),
             _ => tracing::info!(?successors, "the leader stops before another member has taken over"),
         }

@@ -41,7 +41,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(500);
 const SILENCE: Duration = Duration::from_secs(3);
 
 /// The task that does this.
-pub(crate) struct Founding {
+pub(crate) struct Bootstrap {
     pub(crate) network: PeerNetwork,
     pub(crate) consensus: Consensus<Tokio>,
     pub(crate) identity: Arc<Identity>,
@@ -52,7 +52,7 @@ pub(crate) struct Founding {
     pub(crate) is_on_loopback: bool,
 }
 
-impl Founding {
+impl Bootstrap {
     /// Runs until `closing` is cancelled.
     pub(crate) async fn run(self, closing: CancellationToken) {
         let _ = closing.run_until_cancelled(self.work()).await;
@@ -76,7 +76,7 @@ impl Founding {
                      holders. From now on, start it without --bootstrap, or with all members in --member"
                 );
             }
-            if self.consensus.leading().is_ok() {
+            if self.consensus.leader_term().is_ok() {
                 let mut disks = self.peers.disks();
                 let me = self.identity.peer_id();
                 disks.insert(me.member, me.disk);

@@ -34,7 +34,7 @@ impl<R: ServiceRt> Consensus<R> {
         let mut trial = None;
         let mut last_trial_took = None;
         loop {
-            self.leading()?;
+            self.leader_term()?;
             let view = self.view();
             if !view.is_member(id) {
                 return Err(refused(format!("{id} is not a member: add it first")));

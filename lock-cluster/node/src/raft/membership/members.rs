@@ -1,7 +1,7 @@
 //! What the log says about the members, their disks and the cluster.
 //!
 //! A removed node learns of its removal from its own log, or from another member that has the entry
-//! (`peer/founding.rs`). It believes the other member until its own log has a newer membership. Meanwhile it
+//! (`peer/bootstrap.rs`). It believes the other member until its own log has a newer membership. Meanwhile it
 //! does not ask for votes, because it could not be elected.
 
 use std::collections::BTreeMap;

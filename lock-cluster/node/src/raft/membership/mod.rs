@@ -10,4 +10,4 @@ mod learner_promotion;
 pub(super) mod members;
 mod reconfiguration;
 
-pub(crate) use bootstrap::Founding;
+pub(crate) use bootstrap::Bootstrap;

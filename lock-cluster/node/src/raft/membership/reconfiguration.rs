@@ -10,7 +10,7 @@
 //!   answered since the request. `promotion.rs` decides when a member may become a voter.
 //! * **A change that has to wait says for which members.** A voter can still fail right after that check.
 //! * **A change that was begun is completed.** When a leader dies between the two entries, the next one
-//!   writes the second ([`Consensus::finish_change`]).
+//!   writes the second ([`Consensus::finish_joint_consensus`]).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -90,11 +90,11 @@ impl<R: ServiceRt> Consensus<R> {
     }
 
     /// Completes a change whose leader has died between the two entries.
-    pub(crate) async fn finish_change(&self) {
+    pub(crate) async fn finish_joint_consensus(&self) {
         let Ok(_lock) = self.changing.try_lock() else {
             return;
         };
-        if self.leading().is_err() || !self.view().is_half_way() {
+        if self.leader_term().is_err() || !self.view().is_joint_committed() {
             return;
         }
         tracing::info!("completing a change of members that an earlier leader began");
@@ -114,7 +114,7 @@ impl<R: ServiceRt> Consensus<R> {
     ) -> Result<(), Problem> {
         let changing = async {
             let _lock = self.changing.lock().await;
-            self.leading()?;
+            self.leader_term()?;
             let view = self.view();
             if !view.is_member(self.id) {
                 // The library cannot change members while the leader itself is being removed.
@@ -131,7 +131,7 @@ impl<R: ServiceRt> Consensus<R> {
                     Ok(())
                 }
                 Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
-                    Err(self.elsewhere(&forward))
+                    Err(self.not_leader(&forward))
                 }
                 Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => {
                     Err(Reason::OutcomeUnknown.into())
@@ -146,7 +146,7 @@ impl<R: ServiceRt> Consensus<R> {
         };
         match R::timeout(CHANGE_DEADLINE, changing).await {
             Ok(changed) => changed,
-            Err(_) if self.leading().is_ok() => Err(self.view().pending()),
+            Err(_) if self.leader_term().is_ok() => Err(self.view().pending()),
             Err(_) => Err(Reason::OutcomeUnknown.into()),
         }
     }
@@ -166,7 +166,7 @@ impl<R: ServiceRt> Consensus<R> {
     async fn wait_for_others(&self, id: u64) -> Result<(), Problem> {
         let began = R::now();
         loop {
-            self.leading()?;
+            self.leader_term()?;
             let view = self.view();
             let mut others = view.voters();
             if !others.remove(&id) || others.is_empty() {
@@ -178,7 +178,7 @@ impl<R: ServiceRt> Consensus<R> {
                     R::sleep(CHECK_EVERY).await
                 }
                 // Such a leader pauses its heartbeats, so it does not know which members run.
-                Err(_) if self.is_out_of_touch() => {
+                Err(_) if self.has_lost_quorum() => {
                     let why = "no majority of the voters answers in time, and a change of members needs one";
                     return Err(refused(format!("{why}. Start the voters that are down")));
                 }
@@ -221,7 +221,7 @@ impl<R: ServiceRt> View<R> {
     }
 
     /// Whether only the first of the two entries of a change is written, and it is committed.
-    fn is_half_way(&self) -> bool {
+    fn is_joint_committed(&self) -> bool {
         self.metrics.membership_config.membership().get_joint_config().len() > 1 && self.is_committed()
     }
 

@@ -17,5 +17,5 @@ pub mod snapshot;
 mod state_machine;
 pub(crate) mod upgrade;
 
-pub(crate) use data_dir::Opened;
+pub(crate) use data_dir::DataDir;
 pub use state_machine::StateMachine;

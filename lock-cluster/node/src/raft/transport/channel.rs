@@ -30,7 +30,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::latency_injection::Delayed;
+use super::latency_injection::DelayedReader;
 use crate::config::Secret;
 use crate::faults::NodeFaults;
 
@@ -69,7 +69,7 @@ impl Channel {
     pub(super) async fn open(stream: TcpStream, key: &Key, faults: &NodeFaults) -> io::Result<Self> {
         let split = |stream: TcpStream| {
             let (reader, writer) = stream.into_split();
-            (Delayed::new(reader, faults.clone()), writer)
+            (DelayedReader::new(reader, faults.clone()), writer)
         };
         Self::over(stream, split, key, true).await
     }
@@ -117,7 +117,7 @@ impl Channel {
                 records: 0,
                 sealed: BytesMut::new(),
                 plain: BytesMut::new(),
-                parts: Parts::default(),
+                partial_reads: PartialReads::default(),
             },
         })
     }
@@ -224,15 +224,15 @@ pub(super) struct Receiver {
     sealed: BytesMut,
     /// Decrypted, but not yet a complete frame.
     plain: BytesMut,
-    pub(super) parts: Parts,
+    pub(super) partial_reads: PartialReads,
 }
 
 /// Counts the reads that have not completed a frame. On a slow network, they are the only progress
 /// for a long time. Clones share the count.
 #[derive(Clone, Default)]
-pub(super) struct Parts(Arc<AtomicU64>);
+pub(super) struct PartialReads(Arc<AtomicU64>);
 
-impl Parts {
+impl PartialReads {
     pub(super) fn count(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -250,7 +250,7 @@ impl Receiver {
                 continue;
             }
             if has_read {
-                self.parts.0.fetch_add(1, Ordering::Relaxed);
+                self.partial_reads.0.fetch_add(1, Ordering::Relaxed);
             }
             has_read = true;
             self.sealed.reserve(READ_BYTES);
@@ -267,9 +267,9 @@ impl Receiver {
     /// longer.
     pub(super) async fn next_unless_silent(&mut self, silence: Duration) -> io::Result<Option<Bytes>> {
         loop {
-            let parts = self.parts.count();
+            let partial_reads = self.partial_reads.count();
             match timeout(silence, self.next()).await {
-                Err(_) if self.parts.count() > parts => {}
+                Err(_) if self.partial_reads.count() > partial_reads => {}
                 frame => return frame?,
             }
         }

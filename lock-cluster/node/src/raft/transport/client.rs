@@ -5,7 +5,6 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use lock_api::frame::decode;
 use openraft::OptionalSend;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -18,16 +17,18 @@ use tokio::time::{Instant, sleep};
 
 use super::channel::Channel;
 use super::connection_pool::{Connection, Peer, PeerNetwork};
-use super::errors::{broken, late, unreachable};
+use super::errors::{broken, unreachable};
 use super::handshake::Purpose;
 use super::limits::{CALL_OVERDUE, RECONNECT_PAUSE, SNAPSHOT_STALL_DEADLINE};
 use super::messages::{
-    Answer, CHUNK_BYTES, Call, Candidacy, PeerStatus, SnapshotAnswer, SnapshotHeader, decode_with_addition,
+    PeerRequest, PeerResponse, PeerStatus, SnapshotHeader, SnapshotResult, WireVoteRequest,
+    decode_with_extension,
 };
-use super::replication_stream::{Pump, Reply};
+use super::replication_stream::{ReplicationStream, Reply};
+use super::snapshot_transfer::send_state;
 use crate::raft::ids::DiskId;
-use crate::raft::integrity::divergence::Claim;
-use crate::raft::integrity::stale_copy::Seen;
+use crate::raft::integrity::divergence::LogClaim;
+use crate::raft::integrity::stale_copy::ObservedProgress;
 use crate::raft::types::{C, PeerNode, Position, Snapshot, Vote};
 
 impl RaftNetworkFactory<C> for PeerNetwork {
@@ -38,7 +39,7 @@ impl RaftNetworkFactory<C> for PeerNetwork {
             // It was added just now. The disk that it has shown before may not be recorded: the member may
             // have been removed since, and come back under its id with another disk.
             self.peers.forget_disk(target);
-            self.close_spares(|hello| hello.to == target && hello.purpose == Purpose::Append);
+            self.close_spares(|handshake| handshake.to == target && handshake.purpose == Purpose::Append);
         }
         PeerLink { peer: self.peer(target, node), idle: None }
     }
@@ -53,8 +54,8 @@ impl PeerNetwork {
         membership: Option<Position>,
     ) -> Option<(DiskId, PeerStatus)> {
         let peer = self.peer(id, node);
-        let answered = peer.ask_status(membership).await.inspect_err(|error| peer.report(error)).ok()?;
-        Some((answered.disk, answered.answer))
+        let reply = peer.status(membership).await.inspect_err(|error| peer.report(error)).ok()?;
+        Some((reply.disk, reply.response))
     }
 }
 
@@ -66,8 +67,8 @@ pub(crate) struct PeerLink {
 }
 
 /// The answer to a call, and what the call has shown about the member.
-pub(super) struct Answered<T> {
-    pub(super) answer: T,
+pub(super) struct RpcReply<T> {
+    pub(super) response: T,
     pub(super) disk: DiskId,
     /// Without the time for a new connection.
     pub(super) round_trip: Duration,
@@ -75,56 +76,56 @@ pub(super) struct Answered<T> {
 
 impl Peer {
     /// Asks the member whether this node belongs to the cluster.
-    pub(super) async fn ask_status(&self, membership: Option<Position>) -> io::Result<Answered<PeerStatus>> {
-        match self.call(Call::Status(membership)).await? {
-            Answered { answer: Answer::Status(answer), disk, round_trip } => {
-                Ok(Answered { answer, disk, round_trip })
+    pub(super) async fn status(&self, membership: Option<Position>) -> io::Result<RpcReply<PeerStatus>> {
+        match self.call(PeerRequest::Status(membership)).await? {
+            RpcReply { response: PeerResponse::Status(response), disk, round_trip } => {
+                Ok(RpcReply { response, disk, round_trip })
             }
-            other => Err(unexpected(other.answer)),
+            other => Err(unexpected(other.response)),
         }
     }
 
-    pub(super) async fn ask_to_confirm(&self, claim: Claim) -> io::Result<Answered<bool>> {
-        match self.call(Call::Confirm(claim)).await? {
-            Answered { answer: Answer::Confirmed(answer), disk, round_trip } => {
-                Ok(Answered { answer, disk, round_trip })
+    pub(super) async fn confirm(&self, claim: LogClaim) -> io::Result<RpcReply<bool>> {
+        match self.call(PeerRequest::Confirm(claim)).await? {
+            RpcReply { response: PeerResponse::Confirmed(response), disk, round_trip } => {
+                Ok(RpcReply { response, disk, round_trip })
             }
-            other => Err(unexpected(other.answer)),
+            other => Err(unexpected(other.response)),
         }
     }
 
     /// The answer counts for as long as the election lasts.
-    async fn ask_vote(&self, call: Call) -> Result<VoteResponse<C>, RPCError<C>> {
-        let answered = match self.call(call).await {
-            Ok(answered) => answered,
+    async fn request_vote(&self, call: PeerRequest) -> Result<VoteResponse<C>, RPCError<C>> {
+        let reply = match self.call(call).await {
+            Ok(reply) => reply,
             Err(error) => {
                 self.report(&error);
                 return Err(unreachable(error));
             }
         };
-        match answered.answer {
-            Answer::Vote(response) => Ok(response),
+        match reply.response {
+            PeerResponse::Vote(response) => Ok(response),
             other => Err(unreachable(unexpected(other))),
         }
     }
 
-    async fn call(&self, call: Call) -> io::Result<Answered<Answer>> {
+    async fn call(&self, call: PeerRequest) -> io::Result<RpcReply<PeerResponse>> {
         self.pass_faults().await?;
-        let connection = self.connection(Purpose::Call).await?;
+        let connection = self.connection(Purpose::Rpc).await?;
         let mut first = pin!(self.call_over(connection, &call));
         // A spare can be dead without a sign: a firewall has forgotten it. If a new connection
         // opens while this one is still silent, the other spares are probably dead, too.
         let replacement = async {
             sleep(self.network.timing.scale(CALL_OVERDUE)).await;
-            self.open(Purpose::Call).await
+            self.open(Purpose::Rpc).await
         };
         let replacement = tokio::select! {
             biased;
-            answered = &mut first => match answered {
+            reply = &mut first => match reply {
                 // The member's machine was restarted, or it runs a version before 0.6, which closes
                 // the connection after one call.
                 Err(error) if error.kind() != io::ErrorKind::TimedOut => None,
-                answered => return answered,
+                reply => return reply,
             },
             Ok(connection) = replacement => Some(connection),
         };
@@ -132,30 +133,35 @@ impl Peer {
         // Each call is safe to repeat.
         match replacement {
             Some(connection) => tokio::select! {
-                Ok(answered) = first => Ok(answered),
-                answered = self.call_over(connection, &call) => answered,
+                Ok(reply) = first => Ok(reply),
+                reply = self.call_over(connection, &call) => reply,
             },
-            None => self.call_over(self.connection(Purpose::Call).await?, &call).await,
+            None => self.call_over(self.connection(Purpose::Rpc).await?, &call).await,
         }
     }
 
-    async fn call_over(&self, mut connection: Connection, call: &Call) -> io::Result<Answered<Answer>> {
+    async fn call_over(
+        &self,
+        mut connection: Connection,
+        call: &PeerRequest,
+    ) -> io::Result<RpcReply<PeerResponse>> {
         let sent_at = Instant::now();
         connection.channel.sender.send(call).await?;
-        let frame = self.unless_silent(connection.channel.receiver.expect()).await??;
-        let (answer, progress) = decode_with_addition(&frame)?;
+        let frame = self.with_deadline(connection.channel.receiver.expect()).await??;
+        let (response, progress) = decode_with_extension(&frame)?;
         if let Some(progress) = progress {
-            self.network.peers.memory.note_report(self.id, Seen { disk: connection.disk, progress });
+            self.network.peers.progress.record(self.id, ObservedProgress { disk: connection.disk, progress });
         }
-        let answered = Answered { answer, disk: connection.disk, round_trip: sent_at.elapsed() };
+        let reply = RpcReply { response, disk: connection.disk, round_trip: sent_at.elapsed() };
         self.keep(connection);
-        Ok(answered)
+        Ok(reply)
     }
 
     /// Waits while the fault point `raft.peer/<id>` is armed.
     async fn pass_faults(&self) -> io::Result<()> {
-        self.unless_silent(async {
-            while !self.network.faults.reaches(self.id) || !self.network.faults.hears(self.id) {
+        self.with_deadline(async {
+            while !self.network.faults.can_send_to(self.id) || !self.network.faults.can_receive_from(self.id)
+            {
                 sleep(RECONNECT_PAUSE).await;
             }
         })
@@ -178,7 +184,7 @@ impl Peer {
         }
     }
 
-    async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot) -> io::Result<SnapshotAnswer> {
+    async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot) -> io::Result<SnapshotResult> {
         let stall = self.network.timing.scale(SNAPSHOT_STALL_DEADLINE);
         self.pass_faults().await?;
         let connection = self.open(Purpose::Snapshot).await.inspect_err(|error| self.report(error))?;
@@ -193,32 +199,6 @@ impl Peer {
             state_bytes: state.len() as u64,
         })?;
         send_state(channel, &state, stall).await
-    }
-}
-
-/// Sends the state of a snapshot, and waits for the answer. Fails after `stall` without progress.
-pub(super) async fn send_state(
-    Channel { mut sender, mut receiver }: Channel,
-    state: &[u8],
-    stall: Duration,
-) -> io::Result<SnapshotAnswer> {
-    // The member sends signs of life for as long as parts arrive. A write says less: it can
-    // wait for a long time while the network carries what the system has already accepted.
-    let mut chunks = state.chunks(CHUNK_BYTES);
-    loop {
-        if sender.waiting() == 0
-            && let Some(chunk) = chunks.next()
-        {
-            sender.put_raw(chunk)?;
-        }
-        tokio::select! {
-            frame = receiver.expect() => match frame? {
-                sign_of_life if sign_of_life.is_empty() => {}
-                answer => return decode(&answer),
-            },
-            wrote = sender.write_some(), if sender.waiting() > 0 => wrote?,
-            () = sleep(stall) => return Err(late("sending a snapshot")),
-        }
     }
 }
 
@@ -239,12 +219,13 @@ impl RaftNetworkV2<C> for PeerLink {
                 None => self.peer.append_channel().await?,
             };
             let PeerNetwork { faults, timing, .. } = &self.peer.network;
-            let pump = Pump::new(input, channel, &mut self.idle, self.peer.id, faults.clone(), *timing);
-            let answers = futures::stream::unfold(pump, |mut pump| async move {
-                let answer = pump.next().await?;
-                Some((answer, pump))
+            let stream =
+                ReplicationStream::new(input, channel, &mut self.idle, self.peer.id, faults.clone(), *timing);
+            let responses = futures::stream::unfold(stream, |mut stream| async move {
+                let response = stream.next().await?;
+                Some((response, stream))
             });
-            Ok(Box::pin(answers) as BoxStream<'s, _>)
+            Ok(Box::pin(responses) as BoxStream<'s, _>)
         })
     }
 
@@ -253,16 +234,16 @@ impl RaftNetworkV2<C> for PeerLink {
         rpc: AppendEntriesRequest<C>,
         option: RPCOption,
     ) -> Result<AppendResult<C>, RPCError<C>> {
-        let mut answers = self.stream_append(futures::stream::iter([rpc]), option).await?;
-        answers.next().await.unwrap_or_else(|| Err(broken(io::ErrorKind::UnexpectedEof.into())))
+        let mut responses = self.stream_append(futures::stream::iter([rpc]), option).await?;
+        responses.next().await.unwrap_or_else(|| Err(broken(io::ErrorKind::UnexpectedEof.into())))
     }
 
     async fn vote(&mut self, rpc: VoteRequest<C>, _: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
-        self.peer.ask_vote(Call::Vote(Candidacy::new(rpc))).await
+        self.peer.request_vote(PeerRequest::Vote(WireVoteRequest::new(rpc))).await
     }
 
     async fn pre_vote(&mut self, rpc: VoteRequest<C>, _: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
-        self.peer.ask_vote(Call::PreVote(Candidacy::new(rpc))).await
+        self.peer.request_vote(PeerRequest::PreVote(WireVoteRequest::new(rpc))).await
     }
 
     async fn transfer_leader(
@@ -270,9 +251,9 @@ impl RaftNetworkV2<C> for PeerLink {
         req: TransferLeaderRequest<C>,
         _: RPCOption,
     ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
-        let answered = self.peer.call(Call::TransferLeader(req)).await.map_err(unreachable)?;
-        match answered.answer {
-            Answer::LeaderTransferred => Ok(Ok(())),
+        let reply = self.peer.call(PeerRequest::TransferLeader(req)).await.map_err(unreachable)?;
+        match reply.response {
+            PeerResponse::LeaderTransferred => Ok(Ok(())),
             other => Err(unreachable(unexpected(other))),
         }
     }
@@ -289,20 +270,21 @@ impl RaftNetworkV2<C> for PeerLink {
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             sent = self.peer.send_snapshot(vote, snapshot) => match sent {
-                Ok(SnapshotAnswer::Done(vote)) => Ok(SnapshotResponse::new(vote)),
-                Ok(SnapshotAnswer::Failed(why)) => Err(failed(io::Error::other(why))),
+                Ok(SnapshotResult::Done(vote)) => Ok(SnapshotResponse::new(vote)),
+                Ok(SnapshotResult::Failed(why)) => Err(failed(io::Error::other(why))),
                 Err(error) => Err(failed(error)),
             },
         }
     }
 }
 
-fn unexpected(answer: Answer) -> io::Error {
-    let why = match answer {
-        Answer::Failed(why) => why,
-        Answer::Vote(_) | Answer::LeaderTransferred | Answer::Status(_) | Answer::Confirmed(_) => {
-            "the peer sent the answer to another call".to_owned()
-        }
+fn unexpected(response: PeerResponse) -> io::Error {
+    let why = match response {
+        PeerResponse::Failed(why) => why,
+        PeerResponse::Vote(_)
+        | PeerResponse::LeaderTransferred
+        | PeerResponse::Status(_)
+        | PeerResponse::Confirmed(_) => "the peer sent the answer to another call".to_owned(),
     };
     io::Error::other(why)
 }

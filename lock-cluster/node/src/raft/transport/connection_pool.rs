@@ -16,14 +16,14 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::channel::{Channel, Key};
 use super::errors::silent_for;
-use super::handshake::{Hello, Purpose, has_lost_its_disk, introduce};
-use super::limits::{CONNECT_DEADLINE, RECONNECT_PAUSE, SIGN_OF_LIFE};
+use super::handshake::{HandshakeRequest, Purpose, has_lost_its_disk, initiate};
+use super::limits::{CONNECT_DEADLINE, PING_EVERY, RECONNECT_PAUSE};
 use super::peers::Peers;
 use crate::config::Addresses;
 use crate::faults::NodeFaults;
 use crate::raft::address_book::AddressBook;
 use crate::raft::ids::DiskId;
-use crate::raft::integrity::recovery::Unusable;
+use crate::raft::integrity::recovery::UnusableData;
 use crate::raft::storage::identity::Identity;
 use crate::raft::types::PeerNode;
 use crate::timing::Timing;
@@ -79,8 +79,8 @@ impl PeerNetwork {
     }
 
     /// Closes the spares whose greeting meets the condition.
-    pub(super) fn close_spares(&self, condition: impl Fn(&Hello) -> bool) {
-        self.spares().retain(|spare| !condition(&spare.hello));
+    pub(super) fn close_spares(&self, condition: impl Fn(&HandshakeRequest) -> bool) {
+        self.spares().retain(|spare| !condition(&spare.handshake));
     }
 
     fn spares(&self) -> MutexGuard<'_, Vec<Connection>> {
@@ -93,7 +93,7 @@ pub(super) struct Connection {
     pub(super) channel: Channel,
     /// The disk that the member has shown.
     pub(super) disk: DiskId,
-    hello: Hello,
+    handshake: HandshakeRequest,
     peer_addr: String,
     used_at: Instant,
 }
@@ -128,7 +128,7 @@ impl Peer {
 
     /// Keeps a connection as a spare.
     pub(super) fn keep(&self, connection: Connection) {
-        if self.count_spares(connection.hello.purpose) < SPARES_MAX {
+        if self.count_spares(connection.handshake.purpose) < SPARES_MAX {
             self.network.spares().push(Connection { used_at: Instant::now(), ..connection });
             self.network.spare_added.notify_waiters();
         }
@@ -139,13 +139,13 @@ impl Peer {
     }
 
     pub(super) fn close_spares(&self) {
-        self.network.close_spares(|hello| hello.to == self.id);
+        self.network.close_spares(|handshake| handshake.to == self.id);
     }
 
     /// Sends an empty frame over each spare that the member would soon close as idle.
-    pub(super) fn send_signs_of_life(&self) {
-        self.network.spares().retain_mut(|Connection { channel, hello, used_at, .. }| {
-            if hello.to != self.id || used_at.elapsed() < SIGN_OF_LIFE {
+    pub(super) fn send_pings(&self) {
+        self.network.spares().retain_mut(|Connection { channel, handshake, used_at, .. }| {
+            if handshake.to != self.id || used_at.elapsed() < PING_EVERY {
                 return true;
             }
             *used_at = Instant::now();
@@ -162,7 +162,7 @@ impl Peer {
     }
 
     fn is_for(&self, spare: &Connection, purpose: Purpose) -> bool {
-        (spare.hello.to, spare.hello.purpose) == (self.id, purpose)
+        (spare.handshake.to, spare.handshake.purpose) == (self.id, purpose)
     }
 
     /// Returns all spares, after closing those to this member that have ended or are outdated: this
@@ -174,7 +174,8 @@ impl Peer {
         spares.retain_mut(|spare| {
             let is_same_member =
                 spare.peer_addr == self.node.peer_addr && disk.is_none_or(|disk| disk == spare.disk);
-            spare.hello.to != self.id || (spare.hello.from == me && is_same_member && spare.channel.is_idle())
+            spare.handshake.to != self.id
+                || (spare.handshake.from == me && is_same_member && spare.channel.is_idle())
         });
         spares
     }
@@ -188,8 +189,8 @@ impl Peer {
         let peer = self.clone();
         let (caller, opened) = oneshot::channel();
         tokio::spawn(async move {
-            if let Err(Ok(late)) = caller.send(peer.open(purpose).await) {
-                peer.keep(late);
+            if let Err(Ok(unclaimed)) = caller.send(peer.open(purpose).await) {
+                peer.keep(unclaimed);
             }
         });
         opened
@@ -197,11 +198,11 @@ impl Peer {
 
     /// Opens a new connection.
     pub(super) async fn open(&self, purpose: Purpose) -> io::Result<Connection> {
-        let opened = self.unless_silent(self.open_at_any_address(purpose)).await.flatten();
+        let opened = self.with_deadline(self.open_at_any_address(purpose)).await.flatten();
         match &opened {
-            Ok(_) => self.network.peers.problems.end(self.id),
+            Ok(_) => self.network.peers.log_throttle.end(self.id),
             Err(error) if has_lost_its_disk(error) => {
-                self.network.peers.expel(Unusable::LostData(error.to_string()))
+                self.network.peers.halt(UnusableData::Lost(error.to_string()))
             }
             Err(_) => self.network.addresses.forget(self.id),
         }
@@ -209,14 +210,14 @@ impl Peer {
     }
 
     /// Waits much longer than the setting allows, so that the time of a slow member can be reported.
-    pub(super) async fn unless_silent<T>(&self, answer: impl Future<Output = T>) -> io::Result<T> {
+    pub(super) async fn with_deadline<T>(&self, response: impl Future<Output = T>) -> io::Result<T> {
         let deadline = self.network.timing.scale(CONNECT_DEADLINE);
-        timeout(deadline, answer).await.map_err(|_| silent_for(deadline))
+        timeout(deadline, response).await.map_err(|_| silent_for(deadline))
     }
 
     /// Logs why a connection that was needed has failed, unless that is known.
     pub(super) fn report(&self, error: &io::Error) {
-        if !has_lost_its_disk(error) && self.network.peers.problems.is_news(self.id, error) {
+        if !has_lost_its_disk(error) && self.network.peers.log_throttle.should_log(self.id, error) {
             let addr = self.addresses().join(" or ");
             tracing::warn!(peer.id = self.id, peer.addr = %addr, %error, "cannot connect to a member");
         }
@@ -250,12 +251,12 @@ impl Peer {
         stream.set_nodelay(true)?;
         let mut channel = Channel::open(stream, key, faults).await?;
         let (_, membership) = peers.recorded(self.id);
-        let hello = Hello { from: identity.peer_id(), to: self.id, purpose, membership };
-        let disk = introduce(&mut channel, &hello, addr, self.recorded_disk(), peers).await?;
+        let handshake = HandshakeRequest { from: identity.peer_id(), to: self.id, purpose, membership };
+        let disk = initiate(&mut channel, &handshake, addr, self.recorded_disk(), peers).await?;
         Ok(Connection {
             channel,
             disk,
-            hello,
+            handshake,
             peer_addr: self.node.peer_addr.clone(),
             used_at: Instant::now(),
         })

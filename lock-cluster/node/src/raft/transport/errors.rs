@@ -9,7 +9,7 @@ use openraft::errors::{NetworkError, RPCError, Unreachable};
 use crate::raft::types::C;
 use crate::timing::SETTING;
 
-pub(super) fn late(what: &str) -> io::Error {
+pub(super) fn timed_out(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::TimedOut, format!("{what} took too long"))
 }
 

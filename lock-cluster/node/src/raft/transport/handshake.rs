@@ -1,7 +1,7 @@
 //! Checks which node is at the other end of a connection, and whether it belongs to this cluster.
 //!
-//! Both ends know the cluster's secret when this begins (`channel.rs`). The opening end sends a [`Hello`],
-//! the accepting end a [`Welcome`], which may be a refusal. An end is refused when
+//! Both ends know the cluster's secret when this begins (`channel.rs`). The opening end sends a [`HandshakeRequest`],
+//! the accepting end a [`HandshakeResponse`], which may be a refusal. An end is refused when
 //!
 //! * it looks for another member: addresses change hands;
 //! * it belongs to another cluster, which has the same secret;
@@ -14,7 +14,7 @@
 //! The opening end also sends the position of the newest membership that it knows. A node that knows an older
 //! one has an outdated record of disks, and does not refuse anyone because of it.
 //!
-//! Both ends add [`Notes`] to their greeting. A member that they show to be an older copy closes
+//! Both ends add [`HandshakeExtension`] to their greeting. A member that they show to be an older copy closes
 //! the connection. Only the notes of the accepting end can change anything (`peers.rs`).
 
 use std::io;
@@ -23,8 +23,8 @@ use lock_api::frame::decode;
 use serde::{Deserialize, Serialize};
 
 use super::channel::{Channel, denied};
-use super::messages::decode_with_addition;
-use super::peers::{Notes, Peers};
+use super::messages::decode_with_extension;
+use super::peers::{HandshakeExtension, Peers};
 use crate::raft::ids::{ClusterId, DiskId};
 use crate::raft::storage::identity::PeerId;
 use crate::raft::types::Position;
@@ -33,13 +33,13 @@ use crate::raft::types::Position;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Purpose {
     Append,
-    Call,
+    Rpc,
     Snapshot,
 }
 
 /// The first frame of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Hello {
+pub(super) struct HandshakeRequest {
     pub(super) from: PeerId,
     /// The member that the opening end looks for.
     pub(super) to: u64,
@@ -51,22 +51,22 @@ pub(super) struct Hello {
 /// A greeting that was accepted.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Accepted {
-    pub(super) hello: Hello,
+    pub(super) handshake: HandshakeRequest,
     /// Whether empty frames may come between the answers to its entries. Releases before 0.7 would
     /// take them for answers.
-    pub(super) reads_signs_of_life: bool,
+    pub(super) accepts_pings: bool,
 }
 
 /// The answer. A refusal ends the connection.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Welcome {
+pub(super) struct HandshakeResponse {
     pub(super) disk: DiskId,
-    pub(super) refusal: Option<Refusal>,
+    pub(super) rejection: Option<Rejection>,
 }
 
 /// Why a node was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub(super) enum Refusal {
+pub(super) enum Rejection {
     #[error("it looks for another member")]
     OtherMember,
     #[error(
@@ -84,36 +84,37 @@ pub(super) enum Refusal {
 /// This node was refused.
 #[derive(Debug, thiserror::Error)]
 #[error("the peer refused this member: {0}")]
-struct Refused(Refusal);
+struct Rejected(Rejection);
 
 /// Whether this node was refused because it has lost its disk.
 pub(super) fn has_lost_its_disk(error: &io::Error) -> bool {
-    let refused = error.get_ref().and_then(|inner| inner.downcast_ref::<Refused>());
-    refused.is_some_and(|Refused(why)| *why == Refusal::LostDisk)
+    let refused = error.get_ref().and_then(|inner| inner.downcast_ref::<Rejected>());
+    refused.is_some_and(|Rejected(why)| *why == Rejection::LostDisk)
 }
 
 /// Says hello, and returns the disk of the accepting end. It must be the `recorded` one, if there is a
 /// record. `called_at` is the address to which the channel was opened.
-pub(super) async fn introduce(
+pub(super) async fn initiate(
     channel: &mut Channel,
-    hello: &Hello,
+    handshake: &HandshakeRequest,
     called_at: &str,
     recorded: Option<DiskId>,
     peers: &Peers,
 ) -> io::Result<DiskId> {
-    let reads_signs_of_life = true;
-    channel.sender.send(&(hello, peers.notes_for(hello.to), reads_signs_of_life, called_at)).await?;
+    let accepts_pings = true;
+    channel.sender.send(&(handshake, peers.extension_for(handshake.to), accepts_pings, called_at)).await?;
     let frame = channel.receiver.expect().await?;
-    let (Welcome { disk, refusal }, notes) = decode_with_addition::<_, Notes>(&frame)?;
+    let (HandshakeResponse { disk, rejection }, extension) =
+        decode_with_extension::<_, HandshakeExtension>(&frame)?;
     let is_recorded = recorded.is_none_or(|recorded| recorded == disk);
-    match refusal {
-        Some(Refusal::LostDisk) if !is_recorded => Err(denied(
+    match rejection {
+        Some(Rejection::LostDisk) if !is_recorded => Err(denied(
             "the peer says that this member has lost its disk, but its own is not the one that the log \
              records",
         )),
-        Some(why) => Err(io::Error::new(io::ErrorKind::PermissionDenied, Refused(why))),
-        None if !is_recorded => Err(denied(format!("the peer was refused: {}", Refusal::LostDisk))),
-        None => peers.believe(hello.to, called_at, disk, notes).map(|()| disk),
+        Some(why) => Err(io::Error::new(io::ErrorKind::PermissionDenied, Rejected(why))),
+        None if !is_recorded => Err(denied(format!("the peer was refused: {}", Rejection::LostDisk))),
+        None => peers.apply_extension(handshake.to, called_at, disk, extension).map(|()| disk),
     }
 }
 
@@ -124,40 +125,46 @@ pub(super) async fn receive(
     me: PeerId,
     recorded: impl Fn(u64, Option<Position>) -> Option<DiskId>,
     peers: &Peers,
-) -> io::Result<Result<Accepted, Refusal>> {
+) -> io::Result<Result<Accepted, Rejection>> {
     let frame = channel.receiver.expect().await?;
-    let (hello, notes) = decode_with_addition::<Hello, Notes>(&frame)?;
-    let reads_signs_of_life = matches!(decode::<(Hello, Option<Notes>, bool)>(&frame), Ok((.., true)));
-    let refusal = refusal(&hello, me, recorded);
-    if refusal.is_none() {
-        peers.check(hello.from.member, notes.as_ref())?;
+    let (handshake, extension) = decode_with_extension::<HandshakeRequest, HandshakeExtension>(&frame)?;
+    let accepts_pings =
+        matches!(decode::<(HandshakeRequest, Option<HandshakeExtension>, bool)>(&frame), Ok((.., true)));
+    let rejection = rejection(&handshake, me, recorded);
+    if rejection.is_none() {
+        peers.check(handshake.from.member, extension.as_ref())?;
         // Releases before 0.8 do not say which address they have called.
-        if let Ok((.., called_at)) = decode::<(Hello, Option<Notes>, bool, String)>(&frame) {
+        if let Ok((.., called_at)) =
+            decode::<(HandshakeRequest, Option<HandshakeExtension>, bool, String)>(&frame)
+        {
             peers.note_call_at(&called_at);
         }
     }
-    channel.sender.send(&(Welcome { disk: me.disk, refusal }, peers.notes_for(hello.from.member))).await?;
-    match refusal {
-        Some(refusal) => Ok(Err(refusal)),
-        None => Ok(Ok(Accepted { hello, reads_signs_of_life })),
+    channel
+        .sender
+        .send(&(HandshakeResponse { disk: me.disk, rejection }, peers.extension_for(handshake.from.member)))
+        .await?;
+    match rejection {
+        Some(rejection) => Ok(Err(rejection)),
+        None => Ok(Ok(Accepted { handshake, accepts_pings })),
     }
 }
 
 /// Returns why the sender of this hello must be refused, if it must.
-pub(super) fn refusal(
-    hello: &Hello,
+pub(super) fn rejection(
+    handshake: &HandshakeRequest,
     me: PeerId,
     recorded: impl Fn(u64, Option<Position>) -> Option<DiskId>,
-) -> Option<Refusal> {
-    let from = hello.from;
+) -> Option<Rejection> {
+    let from = handshake.from;
     match (from.cluster, me.cluster) {
-        _ if hello.to != me.member => Some(Refusal::OtherMember),
+        _ if handshake.to != me.member => Some(Rejection::OtherMember),
         (Some(opening), Some(accepting)) if opening != accepting => {
-            Some(Refusal::OtherCluster { opening, accepting })
+            Some(Rejection::OtherCluster { opening, accepting })
         }
-        _ => recorded(from.member, hello.membership)
+        _ => recorded(from.member, handshake.membership)
             .filter(|recorded| *recorded != from.disk)
-            .map(|_| Refusal::LostDisk),
+            .map(|_| Rejection::LostDisk),
     }
 }
 
@@ -166,7 +173,7 @@ mod tests {
     use super::*;
     use crate::raft::transport::tests::pair;
 
-    type Met = (io::Result<DiskId>, Result<Accepted, Refusal>);
+    type Met = (io::Result<DiskId>, Result<Accepted, Rejection>);
 
     fn peer(member: u64, cluster: Option<ClusterId>) -> PeerId {
         PeerId { member, disk: DiskId::new(), cluster }
@@ -180,10 +187,10 @@ mod tests {
     ) -> Met {
         let (mut near, mut far) = pair(1024).await;
         let (from, me) = (peer(1, opening), peer(2, accepting));
-        let hello = Hello { from, to, purpose: Purpose::Append, membership: None };
+        let handshake = HandshakeRequest { from, to, purpose: Purpose::Append, membership: None };
         let peers = Peers::new(None);
         let (opened, accepted) = tokio::join!(
-            introduce(&mut near, &hello, "m2:1", recorded_of_2, &peers),
+            initiate(&mut near, &handshake, "m2:1", recorded_of_2, &peers),
             receive(&mut far, me, |from, _| recorded_of_1.filter(|_| from == 1), &peers)
         );
         if let Ok(disk) = &opened {
@@ -196,20 +203,21 @@ mod tests {
     async fn a_node_that_looks_for_another_member_is_refused() {
         let (opened, accepted) = meet([None, None], 3, [None, None]).await;
         assert!(opened.unwrap_err().to_string().contains("another member"));
-        assert_eq!(accepted, Err(Refusal::OtherMember));
+        assert_eq!(accepted, Err(Rejection::OtherMember));
     }
 
     #[tokio::test]
     async fn a_leader_of_an_earlier_release_gets_no_signs_of_life() {
-        assert!(meet([None, None], 2, [None, None]).await.1.unwrap().reads_signs_of_life);
-        let hello = Hello { from: peer(1, None), to: 2, purpose: Purpose::Append, membership: None };
-        let notes = Notes { peer_addr: "p".into(), client_url: "c".into(), seen: None };
+        assert!(meet([None, None], 2, [None, None]).await.1.unwrap().accepts_pings);
+        let handshake =
+            HandshakeRequest { from: peer(1, None), to: 2, purpose: Purpose::Append, membership: None };
+        let extension = HandshakeExtension { peer_addr: "p".into(), client_url: "c".into(), seen: None };
         let (mut near, mut far) = pair(1024).await;
-        near.sender.send(&hello).await.unwrap();
-        near.sender.send(&(hello, Some(notes))).await.unwrap();
+        near.sender.send(&handshake).await.unwrap();
+        near.sender.send(&(handshake, Some(extension))).await.unwrap();
         for _ in 0..2 {
             let accepted = receive(&mut far, peer(2, None), |_, _| None, &Peers::new(None)).await;
-            assert_eq!(accepted.unwrap(), Ok(Accepted { hello, reads_signs_of_life: false }));
+            assert_eq!(accepted.unwrap(), Ok(Accepted { handshake, accepts_pings: false }));
         }
     }
 
@@ -219,7 +227,7 @@ mod tests {
         let (opened, accepted) = meet([None, None], 2, [None, other]).await;
         let error = opened.unwrap_err();
         assert!(has_lost_its_disk(&error), "{error}");
-        assert_eq!(accepted, Err(Refusal::LostDisk));
+        assert_eq!(accepted, Err(Rejection::LostDisk));
 
         let (opened, _) = meet([None, None], 2, [other, None]).await;
         let error = opened.unwrap_err();
@@ -233,7 +241,7 @@ mod tests {
         let (opened, accepted) = meet([None, None], 2, [recorded, other]).await;
         let error = opened.unwrap_err();
         assert!(!has_lost_its_disk(&error), "{error}");
-        assert_eq!(accepted, Err(Refusal::LostDisk));
+        assert_eq!(accepted, Err(Rejection::LostDisk));
     }
 
     #[tokio::test]
@@ -242,7 +250,7 @@ mod tests {
         // Their disks differ from the records, too. No node stops because of that.
         let disks = [Some(DiskId::new()), Some(DiskId::new())];
         let (opened, accepted) = meet([Some(opening), Some(accepting)], 2, disks).await;
-        assert_eq!(accepted, Err(Refusal::OtherCluster { opening, accepting }));
+        assert_eq!(accepted, Err(Rejection::OtherCluster { opening, accepting }));
         let error = opened.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::PermissionDenied);
         assert!(error.to_string().contains(&accepting.to_string()), "{error}");
@@ -251,7 +259,7 @@ mod tests {
         for clusters in [[Some(opening), Some(opening)], [Some(opening), None], [None, Some(accepting)]] {
             let (opened, accepted) = meet(clusters, 2, [None, None]).await;
             opened.unwrap();
-            assert_eq!(accepted.unwrap().hello.from.cluster, clusters[0]);
+            assert_eq!(accepted.unwrap().handshake.from.cluster, clusters[0]);
         }
     }
 }

@@ -18,20 +18,20 @@ use crate::faults::NodeFaults;
 const WAITING_MAX: usize = 1_024;
 
 /// The reading half of a connection.
-pub(super) struct Delayed<R> {
+pub(super) struct DelayedReader<R> {
     reader: R,
     faults: NodeFaults,
     /// What was read, and when to pass it on.
     waiting: VecDeque<(Pin<Box<Sleep>>, Bytes)>,
 }
 
-impl<R> Delayed<R> {
+impl<R> DelayedReader<R> {
     pub(super) fn new(reader: R, faults: NodeFaults) -> Self {
         Self { reader, faults, waiting: VecDeque::new() }
     }
 }
 
-impl<R: AsyncRead + Unpin> AsyncRead for Delayed<R> {
+impl<R: AsyncRead + Unpin> AsyncRead for DelayedReader<R> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let Self { reader, faults, waiting } = self.get_mut();
         let start = buf.filled().len();
@@ -74,7 +74,7 @@ mod tests {
         let rule = serde_json::from_str(r#"{"effect": "delay=80ms"}"#).unwrap();
         faults.switches().arm("raft.round-trip", rule).unwrap();
         let (near, mut far) = duplex(64);
-        let (mut near, began) = (Delayed::new(near, faults.clone()), Instant::now());
+        let (mut near, began) = (DelayedReader::new(near, faults.clone()), Instant::now());
         tokio::spawn(async move {
             for byte in 1..=3 {
                 far.write_u8(byte).await.unwrap();

@@ -26,6 +26,6 @@ pub(super) const PROGRESS_EVERY: Duration = Duration::from_millis(500);
 /// spares are closed before an election ends, or the new leader would send its entries over them.
 pub const CALL_OVERDUE: Duration = Duration::from_millis(500);
 /// How often a silent connection sends an empty frame.
-pub(super) const SIGN_OF_LIFE: Duration = Duration::from_secs(10);
+pub(super) const PING_EVERY: Duration = Duration::from_secs(10);
 /// After so much silence the receiving end closes a connection: more than two signs of life.
 pub(super) const IDLE_DEADLINE: Duration = Duration::from_secs(25);

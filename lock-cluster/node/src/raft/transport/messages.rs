@@ -12,7 +12,7 @@ use openraft::raft::{
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::raft::integrity::divergence::Claim;
+use crate::raft::integrity::divergence::LogClaim;
 use crate::raft::types::{C, Membership, Position, Vote};
 
 /// Bytes of a snapshot in one frame.
@@ -36,7 +36,7 @@ pub(super) fn check_terms(request: &AppendEntriesRequest<C>) -> io::Result<()> {
 
 /// Reads a message and the optional addition behind it. Releases before 0.6 send no additions, and
 /// ignore them.
-pub(super) fn decode_with_addition<T: DeserializeOwned, A: DeserializeOwned>(
+pub(super) fn decode_with_extension<T: DeserializeOwned, A: DeserializeOwned>(
     frame: &[u8],
 ) -> io::Result<(T, Option<A>)> {
     let (message, rest) = postcard::take_from_bytes(frame)
@@ -47,9 +47,9 @@ pub(super) fn decode_with_addition<T: DeserializeOwned, A: DeserializeOwned>(
 /// The answer on an append connection, and a hint where the follower's log ends if it lacks entries.
 /// The hint saves the leader a search of many round trips.
 #[derive(Serialize)]
-pub(super) struct Appended(StreamAppendResult<C>, Option<Vec<Position>>);
+pub(super) struct AppendResponse(StreamAppendResult<C>, Option<Vec<Position>>);
 
-impl Appended {
+impl AppendResponse {
     pub(super) fn new(mut result: AppendResult<C>) -> Self {
         let hint = match &mut result {
             Err(AppendError::Conflict { hint, .. }) => hint.take().map(|hint| hint.log_ids),
@@ -59,7 +59,7 @@ impl Appended {
     }
 
     pub(super) fn decode(frame: &[u8]) -> io::Result<AppendResult<C>> {
-        let (result, log_ids) = decode_with_addition::<StreamAppendResult<C>, _>(frame)?;
+        let (result, log_ids) = decode_with_extension::<StreamAppendResult<C>, _>(frame)?;
         let mut result = result.map_err(Into::into);
         if let Err(AppendError::Conflict { hint, .. }) = &mut result {
             *hint = log_ids.map(ConflictHint::new);
@@ -70,43 +70,43 @@ impl Appended {
 
 /// A request for a vote or a pre-vote.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Candidacy {
+pub(super) struct WireVoteRequest {
     pub(super) vote: Vote,
     last_log_id: Option<Position>,
     /// Whether the leader of the term before has asked the candidate to take over.
-    is_hand_over: bool,
+    is_transfer: bool,
 }
 
-impl Candidacy {
+impl WireVoteRequest {
     pub(super) fn new(VoteRequest { vote, last_log_id, leadership_transfer_from }: VoteRequest<C>) -> Self {
-        Self { vote, last_log_id, is_hand_over: leadership_transfer_from.is_some() }
+        Self { vote, last_log_id, is_transfer: leadership_transfer_from.is_some() }
     }
 
     /// Returns the request for a voter whose own vote is `own`. The library needs the leader that
     /// hands over. A term has one leader, so a voter that is in the term before knows it.
     pub(super) fn into_request(self, own: Vote) -> VoteRequest<C> {
-        let Self { vote, last_log_id, is_hand_over } = self;
-        let is_from_own_leader = is_hand_over && own.leader_id.term + 1 == vote.leader_id.term;
+        let Self { vote, last_log_id, is_transfer } = self;
+        let is_from_own_leader = is_transfer && own.leader_id.term + 1 == vote.leader_id.term;
         VoteRequest { vote, last_log_id, leadership_transfer_from: is_from_own_leader.then_some(own) }
     }
 }
 
 /// A request on a call connection.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Call {
-    Vote(Candidacy),
-    PreVote(Candidacy),
+pub(super) enum PeerRequest {
+    Vote(WireVoteRequest),
+    PreVote(WireVoteRequest),
     TransferLeader(TransferLeaderRequest<C>),
     /// Asks whether the asking node belongs to the cluster. It sends the newest membership that it knows.
     Status(Option<Position>),
     /// Asks whether this claim has come from the member, and not from a copy of it. Releases before 0.9
     /// close the connection.
-    Confirm(Claim),
+    Confirm(LogClaim),
 }
 
 /// Its answer. The durable progress of the member follows as an addition.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Answer {
+pub(super) enum PeerResponse {
     Vote(VoteResponse<C>),
     LeaderTransferred,
     Status(PeerStatus),
@@ -136,7 +136,7 @@ pub(super) struct SnapshotHeader {
 /// The answer, when the snapshot was installed or refused. Until then empty frames say that the member is
 /// working.
 #[derive(Serialize, Deserialize)]
-pub(super) enum SnapshotAnswer {
+pub(super) enum SnapshotResult {
     Done(Vote),
     Failed(String),
 }

@@ -28,12 +28,13 @@ mod peers;
 mod prober;
 mod replication_stream;
 mod server;
+mod snapshot_transfer;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use channel::Key;
 pub use commit_hold::{COMMIT_HELD, CommitHold};
 pub(crate) use connection_pool::PeerNetwork;
-pub(crate) use peers::{Own, Peers};
-pub(crate) use prober::stand_by;
+pub(crate) use peers::{LocalMember, Peers};
+pub(crate) use prober::probe_peers;
 pub(crate) use server::PeerPort;

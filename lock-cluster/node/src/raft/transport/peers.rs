@@ -19,9 +19,9 @@ use crate::config::Member;
 use crate::raft::LOST_DATA_HELP;
 use crate::raft::address_book::{AddressBook, Announced, Members};
 use crate::raft::ids::DiskId;
-use crate::raft::integrity::recovery::Unusable;
-use crate::raft::integrity::stale_copy::{Memory, Seen};
-use crate::raft::integrity::stale_marker::Mark;
+use crate::raft::integrity::recovery::UnusableData;
+use crate::raft::integrity::stale_copy::{ObservedProgress, ProgressTracker};
+use crate::raft::integrity::stale_marker::StaleMarker;
 use crate::raft::membership::members::members_of;
 use crate::raft::storage::identity::Identity;
 use crate::raft::storage::log::LogStore;
@@ -33,24 +33,24 @@ type Metrics = WatchReceiverOf<C, RaftMetrics<C>>;
 
 /// What a member adds to its greeting.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Notes {
+pub(super) struct HandshakeExtension {
     /// The sender's own addresses, which may have changed since the log has recorded them.
     pub(super) peer_addr: String,
     pub(super) client_url: String,
     /// What the sender has seen on the disk of the receiver.
-    pub(super) seen: Option<Seen>,
+    pub(super) seen: Option<ObservedProgress>,
 }
 
-/// The parts of this member that are needed to write and to read [`Notes`].
-pub(crate) struct Own {
+/// The parts of this member that are needed to write and to read [`HandshakeExtension`].
+pub(crate) struct LocalMember {
     pub(crate) member: Member,
     pub(crate) identity: Arc<Identity>,
     pub(crate) log: LogStore<Tokio>,
     pub(crate) addresses: Arc<AddressBook>,
-    pub(crate) mark: Mark,
+    pub(crate) stale_marker: StaleMarker,
 }
 
-impl Own {
+impl LocalMember {
     /// Tells the address book this member's own addresses, which it records when it leads.
     fn announce(&self, peer_addr: Option<String>) {
         let disk = self.identity.peer_id().disk;
@@ -62,7 +62,7 @@ impl Own {
 /// Shared by all connections of a node.
 pub(crate) struct Peers {
     /// Without it, this member sends and reads no notes, like one of a release before 0.6.
-    own: Option<Own>,
+    local: Option<LocalMember>,
     /// When a leader last sent something.
     last_contact: Mutex<Option<Instant>>,
     /// Whether a leader has ever opened a connection for entries.
@@ -72,41 +72,41 @@ pub(crate) struct Peers {
     /// The disks that the members have shown.
     disks: Mutex<BTreeMap<u64, DiskId>>,
     /// Why this node must stop.
-    expelled: watch::Sender<Option<Unusable>>,
-    pub(super) memory: Memory,
-    pub(super) problems: Problems,
+    halted: watch::Sender<Option<UnusableData>>,
+    pub(super) progress: ProgressTracker,
+    pub(super) log_throttle: LogThrottle,
 }
 
 impl Peers {
-    pub(crate) fn new(own: Option<Own>) -> Self {
-        if let Some(own) = &own {
-            own.announce(None);
+    pub(crate) fn new(local: Option<LocalMember>) -> Self {
+        if let Some(local) = &local {
+            local.announce(None);
         }
         Self {
-            own,
+            local,
             last_contact: Mutex::default(),
             had_leader: AtomicBool::new(false),
             log: OnceLock::new(),
             disks: Mutex::default(),
-            expelled: watch::Sender::new(None),
-            memory: Memory::default(),
-            problems: Problems::default(),
+            halted: watch::Sender::new(None),
+            progress: ProgressTracker::default(),
+            log_throttle: LogThrottle::default(),
         }
     }
 
-    pub(super) fn notes_for(&self, member: u64) -> Option<Notes> {
-        let me = &self.own.as_ref()?.member;
+    pub(super) fn extension_for(&self, member: u64) -> Option<HandshakeExtension> {
+        let me = &self.local.as_ref()?.member;
         let metrics = self.log.get().map(WatchReceiver::borrow_watched);
-        let seen = self.memory.seen(member, metrics.as_deref());
-        Some(Notes { peer_addr: me.peer_addr.clone(), client_url: me.client_url(), seen })
+        let seen = self.progress.seen(member, metrics.as_deref());
+        Some(HandshakeExtension { peer_addr: me.peer_addr.clone(), client_url: me.client_url(), seen })
     }
 
     /// Fails if this member must take part in nothing with the sender of these notes. Changes nothing.
-    pub(super) fn check(&self, member: u64, notes: Option<&Notes>) -> io::Result<()> {
-        if self.expelled.borrow().is_some() {
+    pub(super) fn check(&self, member: u64, extension: Option<&HandshakeExtension>) -> io::Result<()> {
+        if self.halted.borrow().is_some() {
             return Err(io::Error::other("this member must stop"));
         }
-        match self.is_behind(notes)? {
+        match self.is_behind(extension)? {
             true => Err(denied(format!(
                 "member {member} has seen votes or log entries that this disk lacks. If it is a member of \
                  this cluster, and no copy, replace this member: see {LOST_DATA_HELP}"
@@ -119,43 +119,43 @@ impl Peers {
     ///
     /// The notes of a process that calls this member are only [checked](Peers::check). It could be
     /// a member that was removed, or a copy of a member that runs somewhere else.
-    pub(super) fn believe(
+    pub(super) fn apply_extension(
         &self,
         member: u64,
         called_at: &str,
         disk: DiskId,
-        notes: Option<Notes>,
+        extension: Option<HandshakeExtension>,
     ) -> io::Result<()> {
-        let (Some(own), Some(notes)) = (&self.own, notes) else {
+        let (Some(local), Some(extension)) = (&self.local, extension) else {
             return self.check(member, None);
         };
         let is_present = self.recorded(member).0 == Some(disk);
-        if let Some(seen) = notes.seen
+        if let Some(seen) = extension.seen
             && is_present
-            && self.is_behind(Some(&notes))?
+            && self.is_behind(Some(&extension))?
         {
-            self.expel_after(|| Unusable::LostData(own.mark.write(member, seen)));
+            self.halt_after(|| UnusableData::Lost(local.stale_marker.write(member, seen)));
         }
-        self.check(member, Some(&notes))?;
-        let peer_addr = (notes.peer_addr == called_at).then_some(notes.peer_addr);
-        own.addresses.announce(member, Announced { disk, peer_addr, client_url: notes.client_url });
+        self.check(member, Some(&extension))?;
+        let peer_addr = (extension.peer_addr == called_at).then_some(extension.peer_addr);
+        local.addresses.announce(member, Announced { disk, peer_addr, client_url: extension.client_url });
         Ok(())
     }
 
     /// Notes that another member has reached this one at `addr`.
     pub(super) fn note_call_at(&self, addr: &str) {
-        if let Some(own) = &self.own
-            && own.member.peer_addr == addr
+        if let Some(local) = &self.local
+            && local.member.peer_addr == addr
         {
-            own.announce(Some(addr.to_owned()));
+            local.announce(Some(addr.to_owned()));
         }
     }
 
-    fn is_behind(&self, notes: Option<&Notes>) -> io::Result<bool> {
-        let (Some(own), Some(seen)) = (&self.own, notes.and_then(|notes| notes.seen)) else {
+    fn is_behind(&self, extension: Option<&HandshakeExtension>) -> io::Result<bool> {
+        let (Some(local), Some(seen)) = (&self.local, extension.and_then(|extension| extension.seen)) else {
             return Ok(false);
         };
-        Ok(self.memory.is_behind(seen, own.identity.peer_id().disk, own.log.state()?))
+        Ok(self.progress.is_behind(seen, local.identity.peer_id().disk, local.log.state()?))
     }
 
     /// A leader has sent something.
@@ -213,27 +213,27 @@ impl Peers {
     }
 
     /// Makes the node stop. The first reason counts.
-    pub(crate) fn expel(&self, why: Unusable) {
-        self.expel_after(|| why);
+    pub(crate) fn halt(&self, why: UnusableData) {
+        self.halt_after(|| why);
     }
 
     /// Does the same after a last step, which returns the reason. No greeting is accepted during that step.
-    fn expel_after(&self, last_step: impl FnOnce() -> Unusable) {
-        self.expelled.send_if_modified(|expelled| {
-            let is_first = expelled.is_none();
+    fn halt_after(&self, last_step: impl FnOnce() -> UnusableData) {
+        self.halted.send_if_modified(|halted| {
+            let is_first = halted.is_none();
             if is_first {
                 let why = last_step();
                 tracing::error!(%why, "this member must stop");
-                *expelled = Some(why);
+                *halted = Some(why);
             }
             is_first
         });
     }
 
     /// Waits until this node must stop, and returns the reason.
-    pub(crate) async fn expelled(&self) -> Unusable {
-        let mut expelled = self.expelled.subscribe();
-        let why = expelled.wait_for(Option::is_some).await.ok().and_then(|why| why.clone());
+    pub(crate) async fn halted(&self) -> UnusableData {
+        let mut halted = self.halted.subscribe();
+        let why = halted.wait_for(Option::is_some).await.ok().and_then(|why| why.clone());
         match why {
             Some(why) => why,
             // The sender lives as long as `self`.
@@ -245,25 +245,25 @@ impl Peers {
 /// Limits what is logged about connections that fail: a member that is down is tried ten times a second, and
 /// strangers can be refused ten thousand times a second.
 #[derive(Debug, Default)]
-pub(super) struct Problems(Mutex<BTreeMap<u64, (String, Instant)>>);
+pub(super) struct LogThrottle(Mutex<BTreeMap<u64, (String, Instant)>>);
 
 /// How often the same problem is logged.
 const REPEAT_EVERY: Duration = Duration::from_secs(60);
 /// How often different problems are logged.
 const LOG_EVERY: Duration = Duration::from_secs(1);
 
-impl Problems {
+impl LogThrottle {
     /// Whether to log this problem with a member.
-    pub(super) fn is_news(&self, member: u64, problem: &dyn Display) -> bool {
+    pub(super) fn should_log(&self, member: u64, problem: &dyn Display) -> bool {
         let problem = problem.to_string();
         let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_news = logged
+        let should_log = logged
             .get(&member)
             .is_none_or(|(last, at)| at.elapsed() >= if *last == problem { REPEAT_EVERY } else { LOG_EVERY });
-        if is_news {
+        if should_log {
             logged.insert(member, (problem, Instant::now()));
         }
-        is_news
+        should_log
     }
 
     /// The member is connected.
@@ -282,16 +282,16 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_problem_is_logged_once_a_minute_and_another_one_after_a_second() {
-        let problems = Problems::default();
-        let is_news = |problem: &str| problems.is_news(2, &problem);
-        assert!(is_news("refused"));
-        assert!(!is_news("refused") && !is_news("late"));
-        assert!(problems.is_news(3, &"refused"), "another member");
+        let log_throttle = LogThrottle::default();
+        let should_log = |problem: &str| log_throttle.should_log(2, &problem);
+        assert!(should_log("refused"));
+        assert!(!should_log("refused") && !should_log("late"));
+        assert!(log_throttle.should_log(3, &"refused"), "another member");
         advance(LOG_EVERY).await;
-        assert!(!is_news("refused") && is_news("late"));
+        assert!(!should_log("refused") && should_log("late"));
         advance(REPEAT_EVERY).await;
-        assert!(is_news("late"));
-        problems.end(2);
-        assert!(is_news("late"), "it was connected since");
+        assert!(should_log("late"));
+        log_throttle.end(2);
+        assert!(should_log("late"), "it was connected since");
     }
 }

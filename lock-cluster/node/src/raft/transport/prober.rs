@@ -27,7 +27,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(250);
 const SLOW_IN_A_ROW: u32 = 3;
 
 /// Runs one task for each other member in the log, until it is dropped.
-pub(crate) async fn stand_by(network: PeerNetwork, consensus: Consensus<Tokio>) {
+pub(crate) async fn probe_peers(network: PeerNetwork, consensus: Consensus<Tokio>) {
     let mut tasks: BTreeMap<u64, (PeerNode, AbortOnDropHandle<()>)> = BTreeMap::new();
     loop {
         let members = consensus.other_members();
@@ -53,14 +53,14 @@ async fn stay_connected(peer: Peer, consensus: Consensus<Tokio>) {
     let mut slowness = Slowness::new(peer.network.timing.slow_round_trip(), SLOW_IN_A_ROW);
     let mut is_silent = false;
     loop {
-        let ((), answered) = join(open_spares(&peer), peer.ask_status(None)).await;
-        let round_trip = answered.map(|answered| answered.round_trip);
+        let ((), reply) = join(open_spares(&peer), peer.status(None)).await;
+        let round_trip = reply.map(|reply| reply.round_trip);
         consensus.set_round_trip(peer.id, round_trip.as_ref().ok().copied());
         match round_trip {
             Ok(round_trip) => {
                 is_silent = false;
                 report(&peer, round_trip, &mut slowness);
-                peer.send_signs_of_life();
+                peer.send_pings();
             }
             Err(error) => {
                 peer.close_spares();
@@ -77,7 +77,7 @@ async fn stay_connected(peer: Peer, consensus: Consensus<Tokio>) {
 
 async fn open_spares(peer: &Peer) {
     let missing = |purpose| (peer.count_spares(purpose)..SPARES).map(move |_| purpose);
-    let purposes: Vec<Purpose> = missing(Purpose::Call).chain(missing(Purpose::Append)).collect();
+    let purposes: Vec<Purpose> = missing(Purpose::Rpc).chain(missing(Purpose::Append)).collect();
     let opened = join_all(purposes.into_iter().map(|purpose| peer.open(purpose))).await;
     for connection in opened.into_iter().flatten() {
         peer.keep(connection);

@@ -19,9 +19,9 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use super::channel::Channel;
 use super::commit_hold::CommitHold;
-use super::errors::{broken, late, unreachable};
-use super::limits::{SIGN_OF_LIFE, STALL_DEADLINE, WINDOW};
-use super::messages::Appended;
+use super::errors::{broken, timed_out, unreachable};
+use super::limits::{PING_EVERY, STALL_DEADLINE, WINDOW};
+use super::messages::AppendResponse;
 use crate::faults::NodeFaults;
 use crate::raft::leadership::without_lease;
 use crate::raft::types::C;
@@ -33,7 +33,7 @@ pub(super) type Reply = Result<AppendResult<C>, RPCError<C>>;
 /// Bytes that may wait for the socket before the next request is taken.
 const WRITE_AHEAD_BYTES: usize = 256 << 10;
 
-pub(super) struct Pump<'s, S> {
+pub(super) struct ReplicationStream<'s, S> {
     channel: Option<Channel>,
     /// Receives the channel when all answers are in, for the next stream.
     idle: &'s mut Option<Channel>,
@@ -52,13 +52,13 @@ pub(super) struct Pump<'s, S> {
 }
 
 enum Step {
-    Answer(Option<bytes::Bytes>),
+    Response(Option<bytes::Bytes>),
     Wrote,
     Request(Option<Box<AppendEntriesRequest<C>>>),
     Timer,
 }
 
-impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
+impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> ReplicationStream<'s, S> {
     pub(super) fn new(
         input: S,
         channel: Channel,
@@ -93,7 +93,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
             let was_waiting = self.is_waiting(&channel);
             let step = self.step(&mut channel).await;
             let is_progress = match step {
-                Ok(Step::Answer(_)) => true,
+                Ok(Step::Response(_)) => true,
                 // A socket accepts a small write even if the network is cut.
                 Ok(Step::Wrote) => channel.sender.waiting() > 0,
                 Ok(Step::Request(_)) => !was_waiting,
@@ -104,20 +104,20 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
             }
             let done = match step {
                 // The follower is still receiving a request.
-                Ok(Step::Answer(Some(frame))) if frame.is_empty() => Ok(()),
-                Ok(Step::Answer(Some(frame))) if self.outstanding > 0 => {
+                Ok(Step::Response(Some(frame))) if frame.is_empty() => Ok(()),
+                Ok(Step::Response(Some(frame))) if self.outstanding > 0 => {
                     self.outstanding -= 1;
-                    let answer = Appended::decode(&frame);
-                    match answer {
+                    let response = AppendResponse::decode(&frame);
+                    match response {
                         Ok(Ok(_)) => self.channel = Some(channel),
                         // A refusal ends the stream. A new leader gets one from each follower
                         // that is behind, and should not pay for a new connection.
                         Ok(Err(_)) if !self.is_waiting(&channel) => *self.idle = Some(channel),
                         _ => {}
                     }
-                    return Some(answer.map(without_lease).map_err(broken));
+                    return Some(response.map(without_lease).map_err(broken));
                 }
-                Ok(Step::Answer(_)) => Err(broken(io::ErrorKind::ConnectionAborted.into())),
+                Ok(Step::Response(_)) => Err(broken(io::ErrorKind::ConnectionAborted.into())),
                 Ok(Step::Wrote) => Ok(()),
                 Ok(Step::Request(Some(request))) => {
                     let ready = self.held.pass(Instant::now(), *request);
@@ -143,15 +143,15 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
             self.timer.as_mut().reset(due);
         }
         let Channel { sender, receiver } = channel;
-        let hears = self.faults.hears(self.target);
-        let reaches = self.faults.reaches(self.target);
+        let can_receive_from = self.faults.can_receive_from(self.target);
+        let can_send_to = self.faults.can_send_to(self.target);
         let waiting = sender.waiting();
         let has_room = self.outstanding < WINDOW && waiting < WRITE_AHEAD_BYTES;
         let input = &mut self.input;
         tokio::select! {
             biased;
-            frame = receiver.next(), if hears => Ok(Step::Answer(frame?)),
-            wrote = sender.write_some(), if waiting > 0 && reaches => wrote.map(|()| Step::Wrote),
+            frame = receiver.next(), if can_receive_from => Ok(Step::Response(frame?)),
+            wrote = sender.write_some(), if waiting > 0 && can_send_to => wrote.map(|()| Step::Wrote),
             request = async { input.as_mut()?.next().await }, if has_room && input.is_some() => {
                 Ok(Step::Request(request.map(Box::new)))
             }
@@ -178,7 +178,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
 
     /// When the connection must have made progress or, if it is idle, must send a sign of life.
     fn next_step_by(&self, channel: &Channel) -> Instant {
-        self.last_step + if self.is_waiting(channel) { self.stall_deadline } else { SIGN_OF_LIFE }
+        self.last_step + if self.is_waiting(channel) { self.stall_deadline } else { PING_EVERY }
     }
 
     /// The timer has fired, perhaps for something that was done meanwhile.
@@ -192,7 +192,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
             return Ok(());
         }
         if self.is_waiting(channel) {
-            return Err(unreachable(late("progress")));
+            return Err(unreachable(timed_out("progress")));
         }
         self.last_step = now;
         channel.sender.put_raw(&[]).map_err(broken)
@@ -216,11 +216,18 @@ mod tests {
             request.clone()
         });
         let mut idle = None;
-        let mut pump = Pump::new(endless, near, &mut idle, 2, NodeFaults::new(false, &[]), Timing::default());
-        let answer = tokio::time::timeout(10 * STALL_DEADLINE, pump.next()).await;
-        let answer = answer.expect("the peer is given up");
-        assert!(matches!(answer, Some(Err(RPCError::Unreachable(_)))), "{answer:?}");
-        drop(pump);
+        let mut stream = ReplicationStream::new(
+            endless,
+            near,
+            &mut idle,
+            2,
+            NodeFaults::new(false, &[]),
+            Timing::default(),
+        );
+        let response = tokio::time::timeout(10 * STALL_DEADLINE, stream.next()).await;
+        let response = response.expect("the peer is given up");
+        assert!(matches!(response, Some(Err(RPCError::Unreachable(_)))), "{response:?}");
+        drop(stream);
         assert!(idle.is_none(), "a stalled connection is not used again");
         taken
     }
@@ -233,7 +240,8 @@ mod tests {
         let (near, mut far) = pair(64 << 10).await;
         let input = futures::stream::iter(requests).chain(then);
         let mut idle = None;
-        let mut pump = Pump::new(input, near, &mut idle, 2, NodeFaults::new(false, &[]), Timing::default());
+        let mut stream =
+            ReplicationStream::new(input, near, &mut idle, 2, NodeFaults::new(false, &[]), Timing::default());
         let mut arrived = Vec::new();
         let begun = Instant::now();
         let reading = async {
@@ -245,7 +253,7 @@ mod tests {
             }
         };
         tokio::select! {
-            answer = pump.next() => panic!("{answer:?}"),
+            response = stream.next() => panic!("{response:?}"),
             () = reading => {}
         }
         arrived
@@ -256,8 +264,11 @@ mod tests {
         let (near, _far) = pair(64 << 10).await;
         let trickle = futures::stream::repeat(()).then(|()| sleep(STALL_DEADLINE / 3)).map(|()| request(1));
         let (mut idle, faults, began) = (None, NodeFaults::new(false, &[]), Instant::now());
-        let answer = Pump::new(Box::pin(trickle), near, &mut idle, 2, faults, Timing::default()).next().await;
-        assert!(matches!(answer, Some(Err(RPCError::Unreachable(_)))), "{answer:?}");
+        let response =
+            ReplicationStream::new(Box::pin(trickle), near, &mut idle, 2, faults, Timing::default())
+                .next()
+                .await;
+        assert!(matches!(response, Some(Err(RPCError::Unreachable(_)))), "{response:?}");
         assert!(began.elapsed() < 2 * STALL_DEADLINE, "{:?}", began.elapsed());
     }
 

@@ -2,11 +2,9 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt};
 use lock_api::frame::decode;
 use openraft::async_runtime::WatchReceiver;
@@ -19,20 +17,21 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::channel::{Channel, Receiver, Sender, denied};
+use super::channel::{Channel, Receiver, denied};
 use super::connection_pool::PeerNetwork;
-use super::handshake::{self, Accepted, Hello, Purpose};
+use super::handshake::{self, Accepted, HandshakeRequest, Purpose};
 use super::limits::{
     IDLE_DEADLINE, PROGRESS_EVERY, RECONNECT_PAUSE, SNAPSHOT_STALL_DEADLINE, STALL_DEADLINE,
 };
 use super::messages::{
-    Answer, Appended, Call, PeerStatus, STATE_BYTES_MAX, SnapshotAnswer, SnapshotHeader, check_terms,
+    AppendResponse, PeerRequest, PeerResponse, PeerStatus, SnapshotHeader, SnapshotResult, check_terms,
 };
+use super::snapshot_transfer::{receive_state, with_pings};
 use crate::raft::LOST_DATA_HELP;
 use crate::raft::consensus::Consensus;
 use crate::raft::ids::ClusterId;
-use crate::raft::integrity::divergence::{self, Claim};
-use crate::raft::integrity::recovery::Unusable;
+use crate::raft::integrity::divergence::{self, LogClaim};
+use crate::raft::integrity::recovery::UnusableData;
 use crate::raft::integrity::stale_copy::Progress;
 use crate::raft::types::{C, Meta, Position, Snapshot};
 use crate::runtime::Tokio;
@@ -41,9 +40,9 @@ use crate::runtime::Tokio;
 /// proved to be a member's makes room for the next one.
 const CONNECTIONS_MAX: usize = 512;
 /// Answers that are written with one system call.
-const ANSWERS_AT_ONCE: usize = 64;
+const RESPONSES_PER_WRITE: usize = 64;
 /// Used instead of a member's id, to limit the warnings about strangers.
-const STRANGERS: u64 = u64::MAX;
+const UNKNOWN_PEERS: u64 = u64::MAX;
 
 /// What the connections of the peer port share.
 #[derive(Clone)]
@@ -81,9 +80,9 @@ impl PeerPort {
     }
 
     async fn connection(self, stream: TcpStream, from: SocketAddr, slot: Slot) {
-        match self.answer(stream, slot).await {
+        match self.handle(stream, slot).await {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                if self.network.peers.problems.is_news(STRANGERS, &error) {
+                if self.network.peers.log_throttle.should_log(UNKNOWN_PEERS, &error) {
                     tracing::warn!(peer.addr = %from, %error, "a connection to the peer port was refused");
                 }
             }
@@ -92,35 +91,35 @@ impl PeerPort {
         }
     }
 
-    async fn answer(&self, stream: TcpStream, slot: Slot) -> io::Result<()> {
+    async fn handle(&self, stream: TcpStream, slot: Slot) -> io::Result<()> {
         stream.set_nodelay(true)?;
-        let introduced = async {
+        let handshaking = async {
             let mut channel = Channel::accept(stream, &self.network.key).await?;
             let recorded = |member, membership| self.consensus.recorded_disk(member, membership);
-            let hello = handshake::receive(
+            let handshake = handshake::receive(
                 &mut channel,
                 self.network.identity.peer_id(),
                 recorded,
                 &self.network.peers,
             )
             .await?;
-            io::Result::Ok((hello.map_err(|refusal| denied(refusal.to_string()))?, channel))
+            io::Result::Ok((handshake.map_err(|rejection| denied(rejection.to_string()))?, channel))
         };
-        let (Accepted { hello, reads_signs_of_life }, channel) = tokio::select! {
-            introduced = timeout(self.stall_deadline(), introduced) => introduced??,
+        let (Accepted { handshake, accepts_pings }, channel) = tokio::select! {
+            done = timeout(self.stall_deadline(), handshaking) => done??,
             () = slot.lost() => return Ok(()),
         };
         // It is a member: no other connection can take its slot any more.
         slot.work();
-        match hello.purpose {
+        match handshake.purpose {
             Purpose::Append => {
                 // Noted before any entry comes: if this node has lost its disk, the leader closes the
                 // connection now.
                 self.network.peers.note_leader();
-                self.append(hello, channel, reads_signs_of_life).await
+                self.append(handshake, channel, accepts_pings).await
             }
-            Purpose::Call => self.calls(hello, channel).await,
-            Purpose::Snapshot => self.snapshot(hello, channel).await,
+            Purpose::Rpc => self.calls(handshake, channel).await,
+            Purpose::Snapshot => self.snapshot(handshake, channel).await,
         }
     }
 
@@ -141,53 +140,58 @@ impl PeerPort {
 
     /// Whether the greeting would still be accepted. A spare connection can be older than the
     /// replacement of its member.
-    fn still_accepts(&self, hello: &Hello) -> bool {
+    fn still_accepts(&self, handshake: &HandshakeRequest) -> bool {
         let recorded = |member, membership| self.consensus.recorded_disk(member, membership);
-        handshake::refusal(hello, self.network.identity.peer_id(), recorded).is_none()
+        handshake::rejection(handshake, self.network.identity.peer_id(), recorded).is_none()
     }
 
     /// Passes requests to the library as they come, and sends the answers back in the same order.
     ///
     /// On a slow network, one request can take longer than the leader waits for an answer. So the
     /// leader gets signs of life while its parts arrive.
-    async fn append(&self, hello: Hello, channel: Channel, reads_signs_of_life: bool) -> io::Result<()> {
+    async fn append(
+        &self,
+        handshake: HandshakeRequest,
+        channel: Channel,
+        accepts_pings: bool,
+    ) -> io::Result<()> {
         let Channel { mut sender, receiver } = channel;
-        let parts = receiver.parts.clone();
-        let mut reported = receiver.parts.count();
+        let partial_reads = receiver.partial_reads.clone();
+        let mut reported = receiver.partial_reads.count();
         let mut reports = interval(PROGRESS_EVERY);
         reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let receiver = Arc::new(Mutex::new(receiver));
         // The library ends its stream when it refuses a request. The leader then begins another one.
         loop {
             // A task of the library reads the requests. It ends with the answers.
-            let requests = self.clone().requests(hello, receiver.clone().lock_owned().await);
-            let answers = self.consensus.raft().stream_append(Box::pin(requests));
-            let mut answers = Box::pin(answers).ready_chunks(ANSWERS_AT_ONCE);
+            let requests = self.clone().requests(handshake, receiver.clone().lock_owned().await);
+            let responses = self.consensus.raft().stream_append(Box::pin(requests));
+            let mut responses = Box::pin(responses).ready_chunks(RESPONSES_PER_WRITE);
             let mut is_refused = false;
             while !is_refused {
                 let ready = tokio::select! {
                     biased;
-                    ready = answers.next() => ready,
-                    _ = reports.tick(), if reads_signs_of_life => {
-                        if parts.count() == reported {
+                    ready = responses.next() => ready,
+                    _ = reports.tick(), if accepts_pings => {
+                        if partial_reads.count() == reported {
                             continue;
                         }
                         sender.put_raw(&[])?;
                         Some(Vec::new())
                     }
                 };
-                reported = parts.count();
+                reported = partial_reads.count();
                 let Some(ready) = ready else { return Ok(()) };
-                for answer in ready {
-                    let answer = answer.map_err(io::Error::other)?;
-                    is_refused |= answer.is_err();
-                    sender.put(&Appended::new(answer))?;
+                for response in ready {
+                    let response = response.map_err(io::Error::other)?;
+                    is_refused |= response.is_err();
+                    sender.put(&AppendResponse::new(response))?;
                 }
                 if is_refused {
                     // Waits for the end of that task, or it could read the next stream's first request.
                     drop(receiver.lock().await);
                 }
-                if !self.network.faults.reaches(hello.from.member) {
+                if !self.network.faults.can_send_to(handshake.from.member) {
                     return silence().await;
                 }
                 timeout(self.stall_deadline(), sender.write_all()).await??;
@@ -197,18 +201,18 @@ impl PeerPort {
 
     fn requests(
         self,
-        hello: Hello,
+        handshake: HandshakeRequest,
         receiver: OwnedMutexGuard<Receiver>,
     ) -> impl Stream<Item = AppendEntriesRequest<C>> {
-        let peer = hello.from.member;
+        let peer = handshake.from.member;
         futures::stream::unfold((receiver, self), move |(mut receiver, port)| async move {
             let request = next_request(&mut receiver).await?;
-            if !port.network.faults.hears(peer) {
+            if !port.network.faults.can_receive_from(peer) {
                 let _ = silence().await;
                 return None;
             }
-            if let Err(error) = port.accept_entries(hello, &request).await {
-                if port.network.peers.problems.is_news(STRANGERS, &error) {
+            if let Err(error) = port.accept_entries(handshake, &request).await {
+                if port.network.peers.log_throttle.should_log(UNKNOWN_PEERS, &error) {
                     tracing::warn!(peer.id = peer, %error, "entries were refused");
                 }
                 return None;
@@ -219,63 +223,72 @@ impl PeerPort {
     }
 
     /// Fails if the library must not see this request.
-    async fn accept_entries(&self, hello: Hello, request: &AppendEntriesRequest<C>) -> io::Result<()> {
-        self.join(hello.from.cluster).await?;
+    async fn accept_entries(
+        &self,
+        handshake: HandshakeRequest,
+        request: &AppendEntriesRequest<C>,
+    ) -> io::Result<()> {
+        self.join(handshake.from.cluster).await?;
         check_terms(request)?;
-        match divergence::find_proof(&self.consensus, Claim::all_in(request)) {
+        match divergence::find_proof(&self.consensus, LogClaim::all_in(request)) {
             // Boxed, because each request would otherwise carry the large future of this rare case.
-            Some(proof) => Err(Box::pin(reject_diverged(&self.network, hello.from.member, proof)).await),
+            Some(proof) => Err(Box::pin(reject_diverged(&self.network, handshake.from.member, proof)).await),
             None => Ok(()),
         }
     }
 
     /// Answers one call after the other.
-    async fn calls(&self, hello: Hello, Channel { mut sender, mut receiver }: Channel) -> io::Result<()> {
+    async fn calls(
+        &self,
+        handshake: HandshakeRequest,
+        Channel { mut sender, mut receiver }: Channel,
+    ) -> io::Result<()> {
         while let Some(call) = next_request(&mut receiver).await
-            && self.still_accepts(&hello)
+            && self.still_accepts(&handshake)
         {
-            if !self.network.faults.hears(hello.from.member) {
+            if !self.network.faults.can_receive_from(handshake.from.member) {
                 return silence().await;
             }
-            let answer = (self.call(hello, call).await?, Progress::durable(&self.consensus));
-            if !self.network.faults.reaches(hello.from.member) {
+            let response = (self.call(handshake, call).await?, Progress::durable(&self.consensus));
+            if !self.network.faults.can_send_to(handshake.from.member) {
                 return silence().await;
             }
-            timeout(self.stall_deadline(), sender.send(&answer)).await??;
+            timeout(self.stall_deadline(), sender.send(&response)).await??;
         }
         Ok(())
     }
 
-    async fn call(&self, hello: Hello, call: Call) -> io::Result<Answer> {
-        if !matches!(call, Call::Status(_) | Call::Confirm(_)) {
-            self.join(hello.from.cluster).await?;
+    async fn call(&self, handshake: HandshakeRequest, call: PeerRequest) -> io::Result<PeerResponse> {
+        if !matches!(call, PeerRequest::Status(_) | PeerRequest::Confirm(_)) {
+            self.join(handshake.from.cluster).await?;
         }
-        let failed = |error: &dyn std::fmt::Display| Answer::Failed(error.to_string());
+        let failed = |error: &dyn std::fmt::Display| PeerResponse::Failed(error.to_string());
         let raft = self.consensus.raft();
         let own = raft.metrics().borrow_watched().vote;
         Ok(match call {
-            Call::Vote(request) => {
-                raft.vote(request.into_request(own)).await.map_or_else(|error| failed(&error), Answer::Vote)
-            }
-            Call::PreVote(request) => raft
+            PeerRequest::Vote(request) => raft
+                .vote(request.into_request(own))
+                .await
+                .map_or_else(|error| failed(&error), PeerResponse::Vote),
+            PeerRequest::PreVote(request) => raft
                 .pre_vote(request.into_request(own))
                 .await
-                .map_or_else(|error| failed(&error), Answer::Vote),
-            Call::TransferLeader(request) => match raft.handle_transfer_leader(request).await {
-                Ok(Ok(())) => Answer::LeaderTransferred,
+                .map_or_else(|error| failed(&error), PeerResponse::Vote),
+            PeerRequest::TransferLeader(request) => match raft.handle_transfer_leader(request).await {
+                Ok(Ok(())) => PeerResponse::LeaderTransferred,
                 Ok(Err(error)) => failed(&error),
                 Err(error) => failed(&error),
             },
-            Call::Confirm(claim) => Answer::Confirmed(claim.is_true_of(&self.consensus)?),
-            Call::Status(membership) => {
+            PeerRequest::Confirm(claim) => PeerResponse::Confirmed(claim.is_true_of(&self.consensus)?),
+            PeerRequest::Status(membership) => {
                 // A member answers without the library, which may wait for the disk. So the time of
                 // this call is that of the network.
                 let has_cluster = match self.network.identity.cluster() {
                     Some(_) => Ok(true),
                     None => raft.is_initialized().await,
                 };
-                let removed = self.removed(hello.from.member, membership);
-                let status = |has_cluster| Answer::Status(PeerStatus { has_cluster, removed });
+                let removed = self.removed(handshake.from.member, membership);
+                let status = |has_cluster| PeerResponse::Status(PeerStatus { has_cluster, removed });
                 has_cluster.map_or_else(|error| failed(&error), status)
             }
         })
@@ -291,37 +304,41 @@ impl PeerPort {
         committed.log_id().filter(|newest| is_removed && known.is_some_and(|known| known < *newest))
     }
 
-    async fn snapshot(&self, hello: Hello, Channel { mut sender, mut receiver }: Channel) -> io::Result<()> {
-        if !self.network.faults.hears(hello.from.member) {
+    async fn snapshot(
+        &self,
+        handshake: HandshakeRequest,
+        Channel { mut sender, mut receiver }: Channel,
+    ) -> io::Result<()> {
+        if !self.network.faults.can_receive_from(handshake.from.member) {
             return silence().await;
         }
         let stall_deadline = self.consensus.timing.scale(SNAPSHOT_STALL_DEADLINE);
         let header: SnapshotHeader = timeout(stall_deadline, receiver.receive()).await??;
-        self.join(hello.from.cluster).await?;
-        let claim = header.last.map(|entry| Claim { leader: header.vote, entry });
+        self.join(handshake.from.cluster).await?;
+        let claim = header.last.map(|entry| LogClaim { leader: header.vote, entry });
         if let Some(proof) = divergence::find_proof(&self.consensus, claim) {
-            return Err(reject_diverged(&self.network, hello.from.member, proof).await);
+            return Err(reject_diverged(&self.network, handshake.from.member, proof).await);
         }
         let installing = async {
             let state = receive_state(&mut receiver, header.state_bytes, stall_deadline).await?;
-            tracing::info!(peer.id = hello.from.member, bytes = state.len(), "received a snapshot");
-            self.network.peers.memory.note_snapshot(header.last);
+            tracing::info!(peer.id = handshake.from.member, bytes = state.len(), "received a snapshot");
+            self.network.peers.progress.record_snapshot(header.last);
             let meta = Meta { last_log_id: header.last, last_membership: header.membership };
             let snapshot = Snapshot { meta, snapshot: state };
             Ok(match self.consensus.raft().install_full_snapshot(header.vote, snapshot).await {
-                Ok(response) => SnapshotAnswer::Done(response.vote),
-                Err(error) => SnapshotAnswer::Failed(error.to_string()),
+                Ok(response) => SnapshotResult::Done(response.vote),
+                Err(error) => SnapshotResult::Failed(error.to_string()),
             })
         };
-        let answer = with_signs_of_life(&mut sender, installing).await?;
-        timeout(self.stall_deadline(), sender.send(&answer)).await?
+        let response = with_pings(&mut sender, installing).await?;
+        timeout(self.stall_deadline(), sender.send(&response)).await?
     }
 }
 
 /// Returns why the request with this proof is refused. If its sender confirms it, this member must stop.
-async fn reject_diverged(network: &PeerNetwork, sender: u64, proof: Claim) -> io::Error {
+async fn reject_diverged(network: &PeerNetwork, sender: u64, proof: LogClaim) -> io::Error {
     if is_confirmed(network, sender, proof).await {
-        network.peers.expel(Unusable::OtherHistory { leader: sender });
+        network.peers.halt(UnusableData::Diverged { leader: sender });
     }
     // The sender tries again as soon as its connection ends.
     sleep(RECONNECT_PAUSE).await;
@@ -332,27 +349,10 @@ async fn reject_diverged(network: &PeerNetwork, sender: u64, proof: Claim) -> io
 }
 
 /// A copy of a member has the same id and the same disk. So only the process at its address is believed.
-async fn is_confirmed(network: &PeerNetwork, sender: u64, proof: Claim) -> bool {
+async fn is_confirmed(network: &PeerNetwork, sender: u64, proof: LogClaim) -> bool {
     let Some(record) = network.peers.logged_members().remove(&sender) else { return false };
-    let answered = network.peer(sender, &record).ask_to_confirm(proof).await;
-    answered.is_ok_and(|answered| answered.answer && record.disk == Some(answered.disk))
-}
-
-/// Sends empty frames until `work` is done. Without them the sender of a snapshot gives up.
-pub(super) async fn with_signs_of_life<T>(
-    sender: &mut Sender,
-    work: impl Future<Output = io::Result<T>>,
-) -> io::Result<T> {
-    let mut work = pin!(work);
-    loop {
-        match timeout(PROGRESS_EVERY, &mut work).await {
-            Ok(done) => return done,
-            Err(_) => {
-                sender.put_raw(&[])?;
-                timeout(STALL_DEADLINE, sender.write_all()).await??;
-            }
-        }
-    }
+    let reply = network.peer(sender, &record).confirm(proof).await;
+    reply.is_ok_and(|reply| reply.response && record.disk == Some(reply.disk))
 }
 
 /// The next request on a connection; `None` when there will be none, for whatever reason.
@@ -367,28 +367,6 @@ async fn next_request<T: DeserializeOwned>(receiver: &mut Receiver) -> Option<T>
         };
         return request.inspect_err(|error| tracing::debug!(%error, "a connection of a member ended")).ok();
     }
-}
-
-/// Joins the parts of a state. The memory grows with what has arrived, not with what was announced.
-pub(super) async fn receive_state(
-    receiver: &mut Receiver,
-    bytes: u64,
-    stall_deadline: Duration,
-) -> io::Result<Bytes> {
-    let refused =
-        |why: &str| io::Error::new(io::ErrorKind::InvalidData, format!("a snapshot was refused: {why}"));
-    if bytes > STATE_BYTES_MAX {
-        return Err(refused("it is too large"));
-    }
-    let mut state = BytesMut::new();
-    while (state.len() as u64) < bytes {
-        let chunk = receiver.next_unless_silent(stall_deadline).await?.ok_or(io::ErrorKind::UnexpectedEof)?;
-        if chunk.is_empty() || (state.len() + chunk.len()) as u64 > bytes {
-            return Err(refused("its parts do not add up"));
-        }
-        state.extend_from_slice(&chunk);
-    }
-    Ok(state.freeze())
 }
 
 /// With the fault point `raft.peer/<id>` armed: sends nothing until the other end has given up.

@@ -33,7 +33,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::device::{DeviceState, Flushed, LogDevice};
-use super::group_commit::GroupFlush;
+use super::group_commit::GroupCommit;
 use crate::faults::NodeFaults;
 use crate::raft::types::{LogEntry, Payload, Position, Vote, content_bytes};
 use crate::slowness::DiskWatch;
@@ -59,7 +59,7 @@ pub(crate) fn has_records(file: &Path) -> bool {
 
 /// A log in a directory.
 pub struct DiskLog {
-    flushes: GroupFlush,
+    flushes: GroupCommit,
     log: Arc<Mutex<RaftLog<DiskTypes>>>,
     pub(crate) watch: DiskWatch,
     /// Last, so that it is dropped after the log.
@@ -99,7 +99,7 @@ impl DiskLog {
         let watch = DiskWatch::default();
         let shared = log.clone();
         let watching = watch.clone();
-        let flushes = GroupFlush::start(Arc::new(move |done| {
+        let flushes = GroupCommit::start(Arc::new(move |done| {
             watching.begin_write();
             let on_flush = OnFlush { done, delay: faults.append_delay(), watch: watching.clone() };
             let mut log = shared.lock().unwrap_or_else(PoisonError::into_inner);

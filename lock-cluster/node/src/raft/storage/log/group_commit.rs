@@ -15,7 +15,7 @@ use super::device::Flushed;
 /// Begins an fsync of all writes so far, and calls its argument afterwards.
 type Fsync = Arc<dyn Fn(Flushed) + Send + Sync>;
 
-pub(super) struct GroupFlush {
+pub(super) struct GroupCommit {
     fsync: Fsync,
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
@@ -32,7 +32,7 @@ enum Order {
     Stop,
 }
 
-impl GroupFlush {
+impl GroupCommit {
     pub(super) fn start(fsync: Fsync) -> io::Result<Self> {
         let (thread, orders) = mpsc::channel();
         let shared = Arc::new(Shared { waiting: Mutex::default(), thread });
@@ -61,7 +61,7 @@ impl GroupFlush {
     }
 }
 
-impl Drop for GroupFlush {
+impl Drop for GroupCommit {
     fn drop(&mut self) {
         let _ = self.shared.thread.send(Order::Stop);
         let _ = self.thread.take().map(JoinHandle::join);
@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn flushes_during_an_fsync_share_the_next_one_and_none_is_answered_before_its_own() {
         let ((begun, fsyncs), (answer, answers)) = (mpsc::channel(), mpsc::channel());
-        let mut group = GroupFlush::start(Arc::new(move |done| begun.send(done).unwrap())).unwrap();
+        let mut group = GroupCommit::start(Arc::new(move |done| begun.send(done).unwrap())).unwrap();
         let mut flush = |number: u32| {
             let answer = answer.clone();
             group.flush(Box::new(move |result| answer.send((number, result.is_ok())).unwrap()));

@@ -12,13 +12,13 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{accept, identity, network, with_commit_of_term};
-use crate::raft::integrity::stale_copy::{Progress, Seen};
+use crate::raft::integrity::stale_copy::{ObservedProgress, Progress};
 use crate::raft::transport::channel::Channel;
 use crate::raft::transport::connection_pool::Peer;
-use crate::raft::transport::handshake::{Hello, Purpose};
-use crate::raft::transport::messages::{Answer, Call};
-use crate::raft::transport::peers::Notes;
-use crate::raft::transport::{Key, PeerNetwork, Peers, stand_by};
+use crate::raft::transport::handshake::{HandshakeRequest, Purpose};
+use crate::raft::transport::messages::{PeerRequest, PeerResponse};
+use crate::raft::transport::peers::HandshakeExtension;
+use crate::raft::transport::{Key, PeerNetwork, Peers, probe_peers};
 use crate::raft::types::{C, PeerNode, Vote};
 use crate::raft::{ClusterId, DiskId, Identity, nodes};
 use crate::{Member, Node, NodeConfig};
@@ -51,12 +51,12 @@ async fn three_votes(connections: usize, calls_each: usize) {
         for _ in 0..connections {
             let mut channel = accept(&listener, &second, Duration::ZERO).await.unwrap();
             for _ in 0..calls_each {
-                let Ok(Call::Vote(request)) = channel.receiver.receive().await else {
+                let Ok(PeerRequest::Vote(request)) = channel.receiver.receive().await else {
                     panic!("no vote came")
                 };
                 channel
                     .sender
-                    .send(&Answer::Vote(VoteResponse::new(request.vote, None, true)))
+                    .send(&PeerResponse::Vote(VoteResponse::new(request.vote, None, true)))
                     .await
                     .unwrap();
             }
@@ -67,8 +67,8 @@ async fn three_votes(connections: usize, calls_each: usize) {
     let asking = async {
         for term in 1..=3 {
             let request = VoteRequest::new(Vote::new(term, 1), None);
-            let answer = network.new_client(2, &node).await.vote(request, RPCOption::new(DEADLINE)).await;
-            assert_eq!(answer.unwrap().vote, Vote::new(term, 1));
+            let response = network.new_client(2, &node).await.vote(request, RPCOption::new(DEADLINE)).await;
+            assert_eq!(response.unwrap().vote, Vote::new(term, 1));
         }
         network.close_spares(|_| true);
     };
@@ -94,16 +94,16 @@ async fn a_call_whose_connection_is_silent_is_repeated_over_a_new_one() {
     let answering = async {
         let _silent = accept(&listener, &second, Duration::ZERO).await.unwrap();
         let mut new = accept(&listener, &second, Duration::ZERO).await.unwrap();
-        assert!(matches!(new.receiver.receive().await, Ok(Call::Vote(_))));
-        new.sender.send(&Answer::Vote(VoteResponse::new(vote, None, true))).await.unwrap();
+        assert!(matches!(new.receiver.receive().await, Ok(PeerRequest::Vote(_))));
+        new.sender.send(&PeerResponse::Vote(VoteResponse::new(vote, None, true))).await.unwrap();
         std::future::pending().await
     };
     let mut link = network.new_client(2, &node).await;
     tokio::select! {
-        answer = link.vote(
+        response = link.vote(
             VoteRequest::new(vote, None),
             RPCOption::new(DEADLINE)
-        ) => assert_eq!(answer.unwrap().vote, vote),
+        ) => assert_eq!(response.unwrap().vote, vote),
         () = answering => {}
     }
 }
@@ -112,16 +112,20 @@ async fn a_call_whose_connection_is_silent_is_repeated_over_a_new_one() {
 async fn a_caller_that_has_seen_newer_data_ends_its_own_connection_and_nothing_else() {
     let dirs = dirs();
     let (node, peer) = second_member(&dirs).await;
-    let disk = peer.ask_status(None).await.unwrap().disk;
+    let disk = peer.status(None).await.unwrap().disk;
     let stream = TcpStream::connect(&peer.node.peer_addr).await.unwrap();
     let mut channel = Channel::open(stream, &Key::new(None), &peer.network.faults).await.unwrap();
-    let hello =
-        Hello { from: peer.network.identity.peer_id(), to: 2, purpose: Purpose::Call, membership: None };
-    let seen = Some(Seen { disk, progress: Progress { term: 9, last: None } });
-    let notes = Notes { peer_addr: "p:1".into(), client_url: "c:1".into(), seen };
-    channel.sender.send(&(hello, Some(notes))).await.unwrap();
+    let handshake = HandshakeRequest {
+        from: peer.network.identity.peer_id(),
+        to: 2,
+        purpose: Purpose::Rpc,
+        membership: None,
+    };
+    let seen = Some(ObservedProgress { disk, progress: Progress { term: 9, last: None } });
+    let extension = HandshakeExtension { peer_addr: "p:1".into(), client_url: "c:1".into(), seen };
+    channel.sender.send(&(handshake, Some(extension))).await.unwrap();
     assert!(channel.receiver.expect().await.is_err(), "there is no welcome");
-    peer.open(Purpose::Call).await.expect("the member has not stopped");
+    peer.open(Purpose::Rpc).await.expect("the member has not stopped");
     node.shutdown().await;
 }
 
@@ -131,9 +135,9 @@ async fn a_spare_is_not_used_for_a_member_that_was_replaced() {
     let (node, peer) = second_member(&dirs).await;
     let other_disk = PeerNode { disk: Some(DiskId::new()), ..peer.node.clone() };
     for replaced in [other_disk, PeerNode { peer_addr: "127.0.0.1:1".into(), ..peer.node.clone() }] {
-        peer.ask_status(None).await.unwrap();
-        assert_eq!(peer.count_spares(Purpose::Call), 1);
-        assert_eq!(peer.network.peer(2, &replaced).count_spares(Purpose::Call), 0);
+        peer.status(None).await.unwrap();
+        assert_eq!(peer.count_spares(Purpose::Rpc), 1);
+        assert_eq!(peer.network.peer(2, &replaced).count_spares(Purpose::Rpc), 0);
     }
     node.shutdown().await;
 }
@@ -150,9 +154,9 @@ async fn a_member_keeps_spares_for_votes_and_entries_and_replaces_them() {
     let (peers, faults) = (Arc::new(Peers::new(None)), second.faults().clone());
     let network = PeerNetwork::new(Key::new(None), identity, peers, faults, nodes(&members));
     let peer = network.peer(1, &nodes(&members)[&1]);
-    let _task = AbortOnDropHandle::new(tokio::spawn(stand_by(network, second.consensus.clone())));
+    let _task = AbortOnDropHandle::new(tokio::spawn(probe_peers(network, second.consensus.clone())));
     for _ in 0..2 {
-        let spares = || [Purpose::Call, Purpose::Append].map(|purpose| peer.count_spares(purpose));
+        let spares = || [Purpose::Rpc, Purpose::Append].map(|purpose| peer.count_spares(purpose));
         eventually(DEADLINE, "spares", async || spares().iter().all(|count| *count >= 2).then_some(())).await;
         peer.close_spares();
     }

@@ -10,10 +10,9 @@ use tokio::time::{sleep, timeout};
 use super::{accept, identity, network, pair, request};
 use crate::raft::leadership::HEARTBEAT;
 use crate::raft::transport::channel::Channel;
-use crate::raft::transport::client::send_state;
 use crate::raft::transport::limits::STALL_DEADLINE;
-use crate::raft::transport::messages::{CHUNK_BYTES, SnapshotAnswer};
-use crate::raft::transport::server::{receive_state, with_signs_of_life};
+use crate::raft::transport::messages::{CHUNK_BYTES, SnapshotResult};
+use crate::raft::transport::snapshot_transfer::{receive_state, send_state, with_pings};
 use crate::raft::types::{C, PeerNode, Vote};
 
 /// How long the slow line delays a handshake. Less than connecting may take.
@@ -31,8 +30,8 @@ async fn a_handshake_continues_when_its_heartbeat_is_dropped() {
             // An end that has not waited for the handshake has closed its connection.
             let Ok(mut channel) = accept(&listener, &second, DELAY).await else { continue };
             while let Ok(Some(_)) = channel.receiver.next().await {
-                let answer: StreamAppendResult<C> = Ok(None);
-                _ = channel.sender.send(&answer).await;
+                let response: StreamAppendResult<C> = Ok(None);
+                _ = channel.sender.send(&response).await;
             }
         }
     });
@@ -47,8 +46,8 @@ async fn a_handshake_continues_when_its_heartbeat_is_dropped() {
             dropped += 1;
         }
     };
-    let answered = timeout(testkit::DEADLINE, heartbeats).await;
-    answered.expect("a heartbeat is answered");
+    let reply = timeout(testkit::DEADLINE, heartbeats).await;
+    reply.expect("a heartbeat is answered");
     assert!(dropped > 0, "the line was not slow");
     answering.abort();
 }
@@ -84,13 +83,13 @@ async fn a_snapshot_may_take_long_as_long_as_the_member_says_that_it_works() {
             sleep(3 * STALL_DEADLINE).await;
             assert!(receive_state(&mut receiver, STATE.len() as u64, STALL_DEADLINE).await? == STATE);
             sleep(3 * STALL_DEADLINE).await;
-            Ok(SnapshotAnswer::Done(Vote::new_committed(1, 1)))
+            Ok(SnapshotResult::Done(Vote::new_committed(1, 1)))
         };
         let answering = async {
-            let answer = if says_so { with_signs_of_life(&mut sender, working).await } else { working.await };
-            sender.send(&answer?).await
+            let response = if says_so { with_pings(&mut sender, working).await } else { working.await };
+            sender.send(&response?).await
         };
         let (sent, _) = tokio::join!(send_state(near, STATE, STALL_DEADLINE), answering);
-        assert_eq!(matches!(sent, Ok(SnapshotAnswer::Done(_))), says_so);
+        assert_eq!(matches!(sent, Ok(SnapshotResult::Done(_))), says_so);
     }
 }

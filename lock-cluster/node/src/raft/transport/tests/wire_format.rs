@@ -14,15 +14,16 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
-use crate::raft::integrity::divergence::Claim;
-use crate::raft::integrity::stale_copy::{Progress, Seen};
+use crate::raft::integrity::divergence::LogClaim;
+use crate::raft::integrity::stale_copy::{ObservedProgress, Progress};
 use crate::raft::storage::identity::PeerId;
 use crate::raft::transport::channel::{PATTERN, PROTOCOL};
-use crate::raft::transport::handshake::{Hello, Purpose, Refusal, Welcome};
+use crate::raft::transport::handshake::{HandshakeRequest, HandshakeResponse, Purpose, Rejection};
 use crate::raft::transport::messages::{
-    Answer, Appended, Call, Candidacy, PeerStatus, SnapshotAnswer, SnapshotHeader, decode_with_addition,
+    AppendResponse, PeerRequest, PeerResponse, PeerStatus, SnapshotHeader, SnapshotResult, WireVoteRequest,
+    decode_with_extension,
 };
-use crate::raft::transport::peers::Notes;
+use crate::raft::transport::peers::HandshakeExtension;
 use crate::raft::types::{Batch, C, CommittedLeaderId, Membership, PeerNode, Position, Vote};
 use crate::raft::{ClusterId, DiskId};
 use crate::replica::BatchContent;
@@ -50,8 +51,8 @@ fn leader() -> Vote {
     Vote::new_committed(5, 2)
 }
 
-fn vote_request(is_hand_over: bool) -> VoteRequest<C> {
-    let leadership_transfer_from = is_hand_over.then(|| Vote::new_committed(4, 1));
+fn vote_request(is_transfer: bool) -> VoteRequest<C> {
+    let leadership_transfer_from = is_transfer.then(|| Vote::new_committed(4, 1));
     VoteRequest { vote: Vote::new(5, 2), last_log_id: Some(at(7)), leadership_transfer_from }
 }
 
@@ -65,46 +66,57 @@ fn members() -> openraft::Membership<u64, PeerNode> {
 fn the_greeting_keeps_its_bytes() {
     assert_eq!((PATTERN, PROTOCOL), ("Noise_NNpsk0_25519_ChaChaPoly_SHA256", &b"lock-node peers 9"[..]));
     let from = PeerId { member: 2, disk: DISK, cluster: Some(CLUSTER) };
-    for (purpose, code) in [(Purpose::Append, "00"), (Purpose::Call, "01"), (Purpose::Snapshot, "02")] {
-        let hello = Hello { from, to: 3, purpose, membership: Some(at(7)) };
-        assert_bytes(hello, &format!("02 DISK 01CLUSTER 03 {code} 010407"));
+    for (purpose, code) in [(Purpose::Append, "00"), (Purpose::Rpc, "01"), (Purpose::Snapshot, "02")] {
+        let handshake = HandshakeRequest { from, to: 3, purpose, membership: Some(at(7)) };
+        assert_bytes(handshake, &format!("02 DISK 01CLUSTER 03 {code} 010407"));
     }
-    let welcome = |refusal| Welcome { disk: DISK, refusal };
-    assert_bytes(welcome(None), "DISK 00");
-    assert_bytes(welcome(Some(Refusal::OtherMember)), "DISK 0100");
-    let other = Refusal::OtherCluster { opening: CLUSTER, accepting: CLUSTER };
-    assert_bytes(welcome(Some(other)), "DISK 0101 CLUSTER CLUSTER");
-    assert_bytes(welcome(Some(Refusal::LostDisk)), "DISK 0102");
+    let response = |rejection| HandshakeResponse { disk: DISK, rejection };
+    assert_bytes(response(None), "DISK 00");
+    assert_bytes(response(Some(Rejection::OtherMember)), "DISK 0100");
+    let other = Rejection::OtherCluster { opening: CLUSTER, accepting: CLUSTER };
+    assert_bytes(response(Some(other)), "DISK 0101 CLUSTER CLUSTER");
+    assert_bytes(response(Some(Rejection::LostDisk)), "DISK 0102");
 }
 
 #[test]
 fn the_notes_of_a_greeting_keep_their_bytes_and_may_be_missing() {
-    let seen = Some(Seen { disk: DISK, progress: Progress { term: 5, last: Some(at(7)) } });
-    let notes = || Some(Notes { peer_addr: "p".into(), client_url: "c".into(), seen });
-    let welcome = || Welcome { disk: DISK, refusal: None };
-    assert_bytes((welcome(), notes()), "DISK 00 01 0170 0163 01DISK 05 010407");
-    let read = |bytes: &[u8]| decode_with_addition::<Welcome, Notes>(bytes).unwrap().1;
-    let with_notes = postcard::to_stdvec(&(welcome(), notes())).unwrap();
-    assert_eq!((read(&with_notes), read(&postcard::to_stdvec(&welcome()).unwrap())), (notes(), None));
-    assert_eq!(lock_api::frame::decode::<Welcome>(&with_notes).unwrap().disk, DISK, "for earlier releases");
+    let seen = Some(ObservedProgress { disk: DISK, progress: Progress { term: 5, last: Some(at(7)) } });
+    let extension = || Some(HandshakeExtension { peer_addr: "p".into(), client_url: "c".into(), seen });
+    let response = || HandshakeResponse { disk: DISK, rejection: None };
+    assert_bytes((response(), extension()), "DISK 00 01 0170 0163 01DISK 05 010407");
+    let read =
+        |bytes: &[u8]| decode_with_extension::<HandshakeResponse, HandshakeExtension>(bytes).unwrap().1;
+    let extended = postcard::to_stdvec(&(response(), extension())).unwrap();
+    assert_eq!((read(&extended), read(&postcard::to_stdvec(&response()).unwrap())), (extension(), None));
+    assert_eq!(
+        lock_api::frame::decode::<HandshakeResponse>(&extended).unwrap().disk,
+        DISK,
+        "for earlier releases"
+    );
 }
 
 #[test]
 fn calls_and_their_answers_keep_their_bytes() {
-    let request = |is_hand_over| Candidacy::new(vote_request(is_hand_over));
-    assert_bytes(Call::Vote(request(true)), "00 05010200 010407 01");
-    assert_bytes(Call::PreVote(request(false)), "01 05010200 010407 00");
+    let request = |is_transfer| WireVoteRequest::new(vote_request(is_transfer));
+    assert_bytes(PeerRequest::Vote(request(true)), "00 05010200 010407 01");
+    assert_bytes(PeerRequest::PreVote(request(false)), "01 05010200 010407 00");
     assert_bytes(
-        Call::TransferLeader(TransferLeaderRequest::new(leader(), 3, Some(at(7)))),
+        PeerRequest::TransferLeader(TransferLeaderRequest::new(leader(), 3, Some(at(7)))),
         "02 05010201 03 010407",
     );
-    assert_bytes(Call::Status(Some(at(7))), "03 010407");
-    assert_bytes(Answer::Vote(VoteResponse::new(leader(), Some(at(7)), false)), "00 05010201 00 010407");
-    assert_bytes(Answer::LeaderTransferred, "01");
-    assert_bytes(Answer::Status(PeerStatus { has_cluster: true, removed: Some(at(7)) }), "02 01 010407");
-    assert_bytes(Answer::Failed("x".into()), "03 0178");
-    assert_bytes(Call::Confirm(Claim { leader: leader(), entry: at(7) }), "04 05010201 0407");
-    assert_bytes(Answer::Confirmed(true), "04 01");
+    assert_bytes(PeerRequest::Status(Some(at(7))), "03 010407");
+    assert_bytes(
+        PeerResponse::Vote(VoteResponse::new(leader(), Some(at(7)), false)),
+        "00 05010201 00 010407",
+    );
+    assert_bytes(PeerResponse::LeaderTransferred, "01");
+    assert_bytes(
+        PeerResponse::Status(PeerStatus { has_cluster: true, removed: Some(at(7)) }),
+        "02 01 010407",
+    );
+    assert_bytes(PeerResponse::Failed("x".into()), "03 0178");
+    assert_bytes(PeerRequest::Confirm(LogClaim { leader: leader(), entry: at(7) }), "04 05010201 0407");
+    assert_bytes(PeerResponse::Confirmed(true), "04 01");
 }
 
 #[test]
@@ -131,29 +143,29 @@ fn snapshots_and_their_answers_keep_their_bytes() {
     let membership = Membership::new(Some(at(6)), members());
     let header = SnapshotHeader { vote: leader(), last: Some(at(7)), membership, state_bytes: 300 };
     assert_bytes(header, "05010201 010407 010406 MEMBERS ac02");
-    assert_bytes(SnapshotAnswer::Done(leader()), "00 05010201");
-    assert_bytes(SnapshotAnswer::Failed("x".into()), "01 0178");
+    assert_bytes(SnapshotResult::Done(leader()), "00 05010201");
+    assert_bytes(SnapshotResult::Failed("x".into()), "01 0178");
 }
 
 #[test]
 fn the_hint_of_a_conflict_follows_the_bytes_that_earlier_releases_read_and_may_be_missing() {
     let conflict = |hint| Err(AppendError::Conflict { log_id: at(7), hint });
     let hinted = conflict(Some(ConflictHint::new(vec![at(3)])));
-    let bytes = postcard::to_stdvec(&Appended::new(hinted.clone())).unwrap();
+    let bytes = postcard::to_stdvec(&AppendResponse::new(hinted.clone())).unwrap();
     assert_eq!(bytes, [1, 0, 4, 7, 1, 1, 4, 3]);
-    assert_eq!(Appended::decode(&bytes).unwrap(), hinted);
-    assert_eq!(Appended::decode(&bytes[..4]).unwrap(), conflict(None));
+    assert_eq!(AppendResponse::decode(&bytes).unwrap(), hinted);
+    assert_eq!(AppendResponse::decode(&bytes[..4]).unwrap(), conflict(None));
     let earlier: StreamAppendResult<C> = lock_api::frame::decode(&bytes).unwrap();
     assert_eq!(earlier, Err(StreamAppendError::Conflict(at(7))));
 }
 
 #[test]
 fn a_hand_over_counts_only_against_the_leader_of_the_term_before() {
-    for (is_hand_over, own_term, counts) in
+    for (is_transfer, own_term, counts) in
         [(true, 4, true), (false, 4, false), (true, 3, false), (true, 5, false)]
     {
         let received =
-            Candidacy::new(vote_request(is_hand_over)).into_request(Vote::new_committed(own_term, 1));
+            WireVoteRequest::new(vote_request(is_transfer)).into_request(Vote::new_committed(own_term, 1));
         assert_eq!(received, vote_request(counts));
     }
 }

@@ -1,0 +1,79 @@
+//! Sends and receives a snapshot's state in chunks (Raft's `InstallSnapshot`).
+
+use std::io;
+use std::pin::pin;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use lock_api::frame::decode;
+use tokio::time::{sleep, timeout};
+
+use super::channel::{Channel, Receiver, Sender};
+use super::errors::timed_out;
+use super::limits::{PROGRESS_EVERY, STALL_DEADLINE};
+use super::messages::{CHUNK_BYTES, STATE_BYTES_MAX, SnapshotResult};
+
+/// Sends the state of a snapshot, and waits for the answer. Fails after `stall` without progress.
+pub(super) async fn send_state(
+    Channel { mut sender, mut receiver }: Channel,
+    state: &[u8],
+    stall: Duration,
+) -> io::Result<SnapshotResult> {
+    // The member sends signs of life for as long as parts arrive. A write says less: it can
+    // wait for a long time while the network carries what the system has already accepted.
+    let mut chunks = state.chunks(CHUNK_BYTES);
+    loop {
+        if sender.waiting() == 0
+            && let Some(chunk) = chunks.next()
+        {
+            sender.put_raw(chunk)?;
+        }
+        tokio::select! {
+            frame = receiver.expect() => match frame? {
+                ping if ping.is_empty() => {}
+                response => return decode(&response),
+            },
+            wrote = sender.write_some(), if sender.waiting() > 0 => wrote?,
+            () = sleep(stall) => return Err(timed_out("sending a snapshot")),
+        }
+    }
+}
+
+/// Joins the parts of a state. The memory grows with what has arrived, not with what was announced.
+pub(super) async fn receive_state(
+    receiver: &mut Receiver,
+    bytes: u64,
+    stall_deadline: Duration,
+) -> io::Result<Bytes> {
+    let refused =
+        |why: &str| io::Error::new(io::ErrorKind::InvalidData, format!("a snapshot was refused: {why}"));
+    if bytes > STATE_BYTES_MAX {
+        return Err(refused("it is too large"));
+    }
+    let mut state = BytesMut::new();
+    while (state.len() as u64) < bytes {
+        let chunk = receiver.next_unless_silent(stall_deadline).await?.ok_or(io::ErrorKind::UnexpectedEof)?;
+        if chunk.is_empty() || (state.len() + chunk.len()) as u64 > bytes {
+            return Err(refused("its parts do not add up"));
+        }
+        state.extend_from_slice(&chunk);
+    }
+    Ok(state.freeze())
+}
+
+/// Sends empty frames until `work` is done. Without them the sender of a snapshot gives up.
+pub(super) async fn with_pings<T>(
+    sender: &mut Sender,
+    work: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
+    let mut work = pin!(work);
+    loop {
+        match timeout(PROGRESS_EVERY, &mut work).await {
+            Ok(done) => return done,
+            Err(_) => {
+                sender.put_raw(&[])?;
+                timeout(STALL_DEADLINE, sender.write_all()).await??;
+            }
+        }
+    }
+}
