@@ -1,17 +1,17 @@
-//! What clients and members of the lock cluster send to each other.
+//! The lock cluster's client protocol: its requests, responses and errors.
 //!
-//! This crate is an interface: it is offered to other programs.
+//! This crate is a public interface: other programs may depend on it.
 //!
-//! * [`Call`] and [`Done`]: the five calls of a session, and their answers.
-//! * [`Problem`]: why a request was not carried out.
-//! * [`LockList`], [`ClusterStatus`], …: what tools and administrators ask for.
+//! * [`Call`] and [`Done`]: a session's five calls, and their responses.
+//! * [`Problem`]: an error response, which may mean that the outcome is unknown.
+//! * [`LockList`], [`ClusterStatus`], …: the responses for tools and administrators.
 //!
-//! All types are JSON, for HTTP. The calls of a session also travel over the *pipe*: one connection that
-//! carries many calls at once in binary, which costs both ends about half as much as JSON over HTTP.
+//! All types serialize to JSON for HTTP. A session's calls can also use the *pipe*, a binary protocol that
+//! multiplexes them over one connection. It costs both ends about half as much as JSON over HTTP.
 //!
 //! # The pipe's protocol
 //!
-//! A pipe begins as a request to a member's client port:
+//! A pipe starts as an HTTP upgrade on a member's client port:
 //!
 //! ```text
 //! GET /v1/pipe HTTP/1.1
@@ -19,19 +19,18 @@
 //! Upgrade: lock-pipe/5
 //! ```
 //!
-//! The member answers 101, and the connection is a pipe from then on. Both ends send *frames*: a length in
-//! four bytes, little-endian, then that many bytes. A frame holds one [`Request`] or one [`Response`], in
-//! [postcard]'s encoding (below). Answers come in any order; the `id` says to which call an answer belongs.
+//! After the member's 101 response, both ends send length-prefixed *frames*: a little-endian `u32`, then that
+//! many bytes. A frame holds one [`Request`] or one [`Response`], in [postcard]'s encoding (below). Responses
+//! arrive in any order, and carry their request's `id`.
 //!
-//! An empty frame asks for an empty frame, so that a client can see that the member is alive. A member closes
-//! the connection of a client that has sent nothing for [`SILENCE_MAX`] (it checks that often, so it may take
-//! twice as long).
+//! An empty frame is a ping, which the member echoes. A member closes a connection whose client has sent
+//! nothing for [`SILENCE_MAX`]. It checks at that interval, so closing can take twice as long.
 //!
-//! With the header `Prefer: batching-delay` (RFC 7240), the leader may delay a call, to put it into the log
-//! entry of a later one:
+//! With the header `Prefer: batching-delay` (RFC 7240), the leader may delay a call to batch it with a later
+//! one:
 //!
-//! * a release for up to 20 ms, unless a request waits for its lock. It is answered only when the lock is
-//!   free.
+//! * a release for up to 20 ms, unless a request waits for its lock. The response is sent only once the
+//!   release has been applied.
 //! * an acquire for up to 5 ms, while any lock of the cluster has waiters.
 //!
 //! A member may ignore this header.
@@ -48,12 +47,12 @@
 //!
 //! # Rules
 //!
-//! * The client chooses the `id` of a call, and may use it again after the answer.
+//! * The client chooses the `id` of a call, and may reuse it after the response.
 //! * The member closes the connection after a frame that is too long ([`REQUEST_BYTES_MAX`]) or unreadable.
-//! * When the connection ends, the member gives up all acquires that have no answer yet, as it does when a
-//!   client of the HTTP API disconnects. To give up a single acquire, send a release.
-//! * A client that got no answer does not know the outcome. It repeats the call with the same session and
-//!   acquire id, over any connection, and gets the same answer.
+//! * When the connection ends, the member abandons all pending acquires, as it does when a client of the HTTP
+//!   API disconnects. To abandon a single acquire, send a release.
+//! * Without a response, the outcome is unknown. The client retries with the same session id and acquire id,
+//!   over any connection. Such a retry is idempotent: it never causes a second grant.
 //!
 //! The order of variants and fields is part of the encoding. A change needs a new number in `Upgrade`.
 
@@ -77,7 +76,7 @@ pub use session::{
 };
 pub use write_deadline::{WRITE_DEADLINE, WriteDeadline};
 
-/// Where a pipe begins.
+/// The path of the upgrade request.
 pub const PATH: &str = "/v1/pipe";
 /// The protocol to which the connection is upgraded.
 pub const PROTOCOL: &str = "lock-pipe/5";
@@ -85,7 +84,7 @@ pub const PROTOCOL: &str = "lock-pipe/5";
 pub const BATCHING_DELAY: &str = "batching-delay";
 /// The largest request. Sixteen names of 256 bytes fill half of it.
 pub const REQUEST_BYTES_MAX: usize = 8 << 10;
-/// How long a client may send nothing.
+/// The idle timeout for a client's connection.
 pub const SILENCE_MAX: Duration = Duration::from_secs(75);
-/// The largest answer. A list of a thousand broken acquisitions fits several times.
+/// The largest response. A list of a thousand broken acquisitions fits several times.
 pub const RESPONSE_BYTES_MAX: usize = 64 << 10;

@@ -1,7 +1,7 @@
-//! A client of the lock cluster: it holds named locks, knows their fencing tokens, and notices when they are
-//! lost.
+//! The lock cluster's Rust client: acquires named locks, provides their fencing tokens, and detects their
+//! loss.
 //!
-//! This crate is an interface: it is offered to other programs.
+//! This crate is a public interface: other programs may depend on it.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), lock_client::LockError> {
@@ -16,30 +16,33 @@
 //! ```
 //!
 //! The crate is not on crates.io. In `Cargo.toml`, name the URL of its repository, or your clone:
-//! `lock-client = { git = "file:///path/to/last-ticket" }`. The repository's `docs/repair.md` has a
-//! complete shop.
+//! `lock-client = { git = "file:///path/to/last-ticket" }`. The repository's `docs/repair.md` has a complete
+//! shop.
 //!
 //! # How it works
 //!
-//! * **One session per process.** The first acquire opens a session, and a task keeps it alive. All clones of
-//!   a [`LockClient`] share it. If it is lost, the next acquire opens a new one.
-//! * **A loss is reported before the cluster grants the lock to another client.** The client counts the time
-//!   to live from before it sent the last successful keep-alive; the cluster counts from its arrival.
-//! * **A missing answer is an unknown outcome.** The client repeats the call with the same id, at the leader
-//!   or at another member, until the caller's deadline. The cluster remembers its answers.
-//! * **A late answer counts.** While the client asks other members, it still listens to a slow one. So a far
-//!   cluster needs no setting, only enough time: see [`ClientConfig::ttl`].
-//! * **Nothing remains.** An acquire that is dropped or times out is released in the background, and so is a
-//!   dropped [`Grant`].
-//! * **One connection.** All calls of a client share one connection to the leader (the *pipe*, see
+//! * **Locks belong to a session,** a lease that a background task renews with keep-alives. The first acquire
+//!   opens it, and all clones of a [`LockClient`] share it. If the session is lost, the next acquire opens a
+//!   new one.
+//! * **The client's lease expires before the cluster's,** assuming that their clocks run at nearly the same
+//!   rate. The client counts the TTL from before it sent its last successful keep-alive, and the cluster from
+//!   that keep-alive's arrival. If an administrator breaks a lock, the client learns of it only from its next
+//!   keep-alive.
+//! * **A timeout is an unknown outcome.** The client retries with the same id, at the leader or another
+//!   member, until the caller's deadline. The cluster deduplicates these retries.
+//! * **Requests are hedged.** While the client tries other members, it still accepts a slow one's response.
+//!   So a distant cluster needs no tuning, only enough time: see [`ClientConfig::ttl`].
+//! * **Acquires are cancel-safe.** An acquire that is dropped or times out is released in the background, and
+//!   so is a dropped [`Grant`].
+//! * **Calls are multiplexed.** All of a client's calls share one connection to the leader (the *pipe*, see
 //!   [`lock_api`]).
 //!
-//! The decisions are in [`rules`], without I/O. The other modules carry them out.
+//! [`rules`] contains the protocol logic, without I/O (sans-I/O). The other modules perform its decisions.
 //!
 //! # What a lock cannot do
 //!
-//! A process can be stopped between the check of [`Grant::is_lost`] and its write. Only storage that rejects
-//! an older [`Grant::fencing_token`] is protected from that.
+//! A process can pause between checking [`Grant::is_lost`] and writing. Only storage that rejects a stale
+//! [`Grant::fencing_token`] is protected against that late write.
 
 mod client;
 mod clock;

@@ -1,11 +1,11 @@
-//! The rules of the lock service, as a state machine without clock, randomness and I/O.
+//! The lock service's deterministic state machine: no clock, randomness or I/O.
 //!
-//! This crate is an interface: it is offered to other programs.
+//! This crate is a public interface: other programs may depend on it.
 //!
 //! [`LockState::apply`] takes one [`Command`] and the time at which it happens. It changes the state and
 //! returns a [`Reply`] for the client and the [`Event`]s that the command caused. The same commands in the
-//! same order always lead to the same state. This is all that Raft needs to replicate the locks: every member
-//! applies the same log.
+//! same order always produce the same state. So Raft can replicate the locks by having every member apply the
+//! same log.
 //!
 //! ```
 //! use lock_core::*;
@@ -32,28 +32,27 @@
 //!
 //! # The rules
 //!
-//! 1. **Everything belongs to a session.** When a session ends, its locks are released and its waiting
-//!    requests are removed. Only keep-alives, and opening the session again, extend it.
-//! 2. **Time is in the log.** The leader adds the time to each command. Only [`Command::Expire`] ends
-//!    sessions and waits whose deadline has passed. A keep-alive that comes before it in the log saves the
-//!    session.
-//! 3. **First come, first served.** A request waits in the queue of each of its names, and gets all locks
-//!    together when it is first in all queues. So there are no deadlocks. But a name can be free while a
-//!    request for it waits, because the first in its queue still waits for another name. Locks are not
-//!    reentrant.
-//! 4. **The same id gets the same answer.** The state remembers the answer of each [`AcquireId`] until the
-//!    client acknowledges it or the session ends.
-//! 5. **A late request cannot take a lock.** If a release arrives before its acquire, the id is closed, and
-//!    the acquire gets no lock when it arrives.
-//! 6. **Fencing tokens only grow.** One counter creates the tokens of all locks. It can be raised, but never
-//!    reset.
-//! 7. **A free lock uses no memory**, and [everything has a limit](limits).
+//! 1. **A session is a lease** that owns a client's locks and waiting requests. When it ends, they are all
+//!    released. Only a keep-alive, or reopening the session, renews it.
+//! 2. **Time comes from the log.** The leader timestamps each command. Only [`Command::Expire`] ends sessions
+//!    and waits whose deadline has passed. A keep-alive that comes before it in the log saves the session.
+//! 3. **Waiters are served in FIFO order.** A request queues for each of its locks, and gets all of them
+//!    atomically once it is first in every queue. Such requests cannot deadlock each other, but clients that
+//!    hold one lock while they wait for another can, until a wait times out. A lock can be free and still
+//!    have waiters, if the first of them also needs another lock. Locks are not reentrant.
+//! 4. **Acquires are idempotent.** The state keeps the outcome of each [`AcquireId`] until the client
+//!    acknowledges it or the session ends. A retry returns that outcome, and never causes a second grant.
+//! 5. **A release can overtake its acquire.** It then leaves a tombstone for that id, so the late acquire
+//!    gets no lock.
+//! 6. **Fencing tokens increase monotonically.** One counter issues the tokens for all locks. It can be
+//!    raised, but never reset.
+//! 7. **The state is [bounded](limits).** A lock without a holder or waiters uses no memory.
 //!
-//! # What the client has to do
+//! # The client's responsibility
 //!
-//! The state does not remember sessions that have ended, and it cannot inform a client whose session has
-//! expired. So each client must watch the deadline of its session with its own clock, and use a new session
-//! id afterwards. If it is paused and misses the deadline, the fencing token protects the data.
+//! The state forgets ended sessions, and cannot notify their clients. So each client must track its session's
+//! deadline on its own clock, and use a new session id afterwards. A paused client can miss that deadline.
+//! Its data is then protected only if the storage checks the fencing token.
 
 pub mod command;
 pub mod event;

@@ -1,46 +1,49 @@
-//! A member of the lock cluster: a library to embed in any tokio program, and a program.
+//! One member (Raft node) of the lock cluster, as a library for any tokio program and as a standalone binary.
 //!
-//! This crate is an interface: it is offered to other programs.
+//! This crate is a public interface: other programs may depend on it.
 //!
-//! Each module uses only those after it:
+//! A request passes through four layers. Each uses only the layers listed after it:
 //!
-//! * `http` reads requests and writes answers.
-//! * [`service`] turns requests into commands, and the replies to commands into answers.
-//! * [`raft`] makes all members apply the same commands in the same order, and keeps them on disk. It uses
-//!   the consensus library, openraft. Outside of it, only [`runtime`] uses that library, for its async
-//!   runtime.
-//! * [`replica`] holds the state (`lock-core`) and the requests that wait for a change of it.
+//! * `http` parses requests and writes responses.
+//! * [`service`] turns requests into commands, and batches them into log entries.
+//! * [`raft`] persists and replicates the log with openraft. Elsewhere, only [`runtime`] uses openraft, for
+//!   its async runtime trait.
+//! * [`replica`] holds the state machine (`lock-core`) and the requests that wait for a lock.
 //!
-//! [`Node`] starts all of them: `Node::start(config).await?`, and `node.shutdown().await` at the end.
-//! [`HostedNode`] does the same for a program that has other work. The examples `lone_node`,
-//! `three_in_one_process` and `client` show how.
+//! [`Node`] runs all four: call `Node::start(config).await?`, and finally `node.shutdown().await`.
+//! [`HostedNode`] ties a member to the lifecycle of a program that has other work. See the examples
+//! `lone_node`, `three_in_one_process` and `client`.
 //!
-//! # What it guarantees
+//! # Guarantees
 //!
-//! As long as a majority of the members keep what they have written to their disks:
+//! These hold as long as a majority of the members keep what they have written to their disks:
 //!
-//! * **One holder.** A lock is granted when the grant is on the disks of a majority, and to one session at a
-//!   time. Every grant has a higher fencing token than all earlier ones in the whole cluster.
-//! * **The same answer again.** A repeated `acquire_id` gets its first answer: from another member, after an
-//!   election, and after a restart of all members.
-//! * **First come, first served**, in the order of the log. Several names are granted together or not at all,
-//!   so that acquires never deadlock.
-//! * **A session lives for its time to live** after its last keep-alive was *sent*, through elections and
-//!   changes of any wall clock. It ends at most a second and an election later.
-//! * **A client that leaves holds nothing**: a dropped acquire ends at once, and the rest with the session.
-//! * **A look is up to date**: a leader that a majority has confirmed after the request answers it.
+//! * **Mutual exclusion.** The cluster grants a lock to one session at a time, and only once a quorum has the
+//!   grant on disk. Each grant has a higher fencing token than all earlier grants in the cluster.
+//! * **Idempotent retries.** A retried `acquire_id` never causes a second grant, even after an election or a
+//!   restart of all members. While the grant is held, the retry returns the same fencing token.
+//! * **FIFO order.** Waiters are served in log order. A request for several locks gets all or none, so such
+//!   requests cannot deadlock each other. A client that holds one lock while it waits for another still can.
+//! * **A session is a lease that never expires early.** It lasts for at least its TTL after its last
+//!   successful keep-alive was *sent*, through elections and wall clock changes, assuming that monotonic
+//!   clocks run at nearly the same rate. With a working quorum, it expires at most a second and an election
+//!   later.
+//! * **No orphaned locks.** A dropped acquire is abandoned. A vanished client's other locks are released when
+//!   its session expires.
+//! * **Linearizable reads** of locks (ReadIndex): the leader first confirms its leadership with a quorum. A
+//!   member's status is local, and may be stale.
 //!
-//! # What it does not guarantee
+//! # Limits
 //!
-//! * **A lock alone does not protect a database: check the token.** A holder can be stopped for longer than
-//!   its time to live, between its last look at the lock and its write. By then another session may hold the
-//!   lock. Only a database that refuses lower [fencing tokens](lock_core::FencingToken) than the highest that
-//!   it has seen is safe.
-//! * Without a majority nothing is granted, and no session ends.
-//! * A member whose disk was lost must come back under a new id, or be removed first. Otherwise it is
-//!   refused.
-//! * Members are trusted: one that knows the secret can do anything. Clients are not trusted, and everything
-//!   they use is limited.
+//! * **A lock alone does not protect a database: check the fencing token.** A holder can pause for longer
+//!   than its TTL between checking its lock and writing. By then, another session may hold the lock. The
+//!   database must reject a [fencing token](lock_core::FencingToken) that is lower than the highest it has
+//!   seen.
+//! * Without a quorum, nothing is granted and no session expires.
+//! * A member that has lost its disk is rejected until it is removed and added again, or joins under a new
+//!   id.
+//! * Members are trusted: anyone with the cluster's secret can do anything. Clients are not trusted, and
+//!   their use of resources is bounded.
 
 pub mod cli;
 pub mod config;

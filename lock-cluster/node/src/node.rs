@@ -27,7 +27,7 @@ use crate::config::{Addresses, NodeConfig, NodeSetup};
 use crate::faults::NodeFaults;
 use crate::http;
 use crate::raft::integrity::recovery::{RecoveryAdvice, UnusableData};
-use crate::raft::integrity::{FileWatchdog, StaleMarker};
+use crate::raft::integrity::{FileWatchdog, StaleMarker, startup};
 use crate::raft::membership::Bootstrap;
 use crate::raft::storage::DataDir;
 use crate::raft::storage::log::LogStore;
@@ -59,7 +59,7 @@ impl Node {
     ///
     /// # Errors
     /// The configuration is refused, a port or the directory is in use, or the data on the disk is damaged
-    /// or known to be an older copy.
+    /// or known to be a stale copy.
     pub fn start(config: NodeConfig) -> BoxFuture<'static, anyhow::Result<Self>> {
         Self::start_from(NodeSetup::new(config))
     }
@@ -104,10 +104,11 @@ impl Node {
         let in_dir = || format!("opening the data directory {}", dir.display());
         let stale_marker = StaleMarker::in_directory(dir);
         let advice = RecoveryAdvice { member: me.clone(), stale_marker: stale_marker.clone(), is_among_all };
-        let data = DataDir::open(dir, faults.clone(), &advice).with_context(in_dir)?;
+        let explain = |error| startup::explain_corruption(error, &advice);
+        let data = DataDir::open(dir, me.id, faults.clone(), explain).with_context(in_dir)?;
 
-        // 3. Refuse to start if this data is known to be an older copy, in whole or in part.
-        if let Some(why) = data.refusal(&stale_marker).with_context(in_dir)? {
+        // 3. Refuse to start if this data is known to be a stale copy, in whole or in part.
+        if let Some(why) = startup::check(&data, &stale_marker).with_context(in_dir)? {
             anyhow::bail!("member {} must not start: {}", me.id, advice.explain(&why));
         }
         let DataDir { identity, log, snapshots } = data;
@@ -136,7 +137,7 @@ impl Node {
         let network = PeerNetwork::new(key, identity.clone(), peers.clone(), faults.clone(), members)
             .with(book.clone(), timing);
 
-        // 5. Start the consensus, which restores the state from the snapshot and the log.
+        // 5. Start openraft, which restores the state from the snapshot and the log.
         let consensus = Consensus::start_with_timing(
             config.id,
             &config.members,
@@ -158,7 +159,7 @@ impl Node {
             identity.join(cluster).with_context(in_dir)?;
         }
 
-        // 6. Start the tasks that serve the peer port, found the cluster, and watch members and disk.
+        // 6. Start the tasks that serve the peer port, bootstrap the cluster, and watch members and disk.
         let closing = CancellationToken::new();
         let port = PeerPort { network: network.clone(), consensus: consensus.clone() };
         let watching = join3(

@@ -1,10 +1,10 @@
 //! The async runtime behind the service: tokio on a real member, a deterministic one in the simulation.
 //!
-//! The modules `service`, `raft` (without `raft/peer`) and `replica` are generic over [`ServiceRt`]. In the
-//! simulation several members, their clients and their disks share one thread and a virtual clock, and every
-//! run can be repeated exactly from its seed. So this code must not ask the machine for anything: no
-//! `tokio::spawn`, `tokio::time` or `tokio::sync::watch`, no `Instant::now` or `SystemTime`, no unbiased
-//! `select!`, no iteration over a `HashMap`. The other channels and locks of tokio are fine.
+//! The modules `service`, `raft` (without its sockets and files) and `replica` are generic over
+//! [`ServiceRt`]. In the simulation several members, their clients and their disks share one thread and a
+//! virtual clock, and every run can be repeated exactly from its seed. So this code must not ask the machine
+//! for anything: no `tokio::spawn`, `tokio::time` or `tokio::sync::watch`, no `Instant::now` or `SystemTime`,
+//! no unbiased `select!`, no iteration over a `HashMap`. The other channels and locks of tokio are fine.
 
 use std::io;
 use std::time::Duration;

@@ -1,8 +1,8 @@
-//! Which requests are answered: those of clients, and of administrators.
+//! Bearer token authentication for clients and administrators.
 //!
-//! Both are recognised by a bearer token. Without a client token, all requests are clients'. Without an
-//! administrator's token, none is an administrator's, not even from the same machine: a reverse proxy would
-//! send them all from there.
+//! If no client token is configured, every request counts as a client's. If no admin token is configured, the
+//! admin routes are disabled. Loopback requests get no exception, because a reverse proxy makes all requests
+//! look local.
 
 use axum::extract::{FromRequestParts, Request, State};
 use axum::http::request::Parts;
@@ -20,8 +20,8 @@ pub(crate) struct Tokens {
     pub(crate) admin: Option<Secret>,
 }
 
-/// Answers only clients and administrators. It runs before a body is read and before a connection is
-/// upgraded. Health, metrics and the API's description stay open: they contain nothing about locks.
+/// Middleware that admits only clients and administrators, before a body is read or a connection is upgraded.
+/// The health, metrics and OpenAPI routes stay open, because they reveal no lock or session.
 pub(super) async fn clients_only(State(api): State<Api>, request: Request, next: Next) -> Response {
     let Tokens { client, admin } = &*api.tokens;
     let shows = |token| bearer::shows(request.headers(), token);
@@ -31,7 +31,7 @@ pub(super) async fn clients_only(State(api): State<Api>, request: Request, next:
     bearer::unauthorized("this member answers clients that show its token: Authorization: Bearer …")
 }
 
-/// Proves that a request comes from an administrator.
+/// An extractor that succeeds only for an administrator's request.
 pub(crate) struct Admin;
 
 impl FromRequestParts<Api> for Admin {

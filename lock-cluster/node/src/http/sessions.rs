@@ -1,4 +1,5 @@
-//! The calls of a session in JSON. Each becomes a [`Call`], like the binary calls in `pipe/mod.rs`.
+//! The JSON routes for sessions and acquisitions. They use the same [`LockService`](crate::LockService) calls
+//! as the binary protocol in `pipe/mod.rs`.
 
 use axum::Json;
 use axum::body::HttpBody;
@@ -131,7 +132,7 @@ pub(crate) async fn acquire(
     ApiJson(acquire): ApiJson<Acquire>,
 ) -> Result<(StatusCode, Json<Granted>), ApiError> {
     let span = tracing::Span::current();
-    // Escaped: a name may contain a line break.
+    // Log the names escaped, because they may contain line breaks.
     span.record("lock.name", tracing::field::debug(acquire.names.to_string()));
     let _connection = api.waiting.begin()?;
     let acquire_id = acquire.acquire_id;

@@ -1,7 +1,7 @@
-//! Decides where a member is called, and which of its addresses people and clients get.
+//! Decides at which address a member is dialed, and which address operators and clients are given.
 //!
 //! The log has the addresses of all members, and it follows each change. An operator writes a new address
-//! into `--member`. The member announces it in each greeting, and the leader writes it to the log.
+//! into `--member`. The member announces it in each handshake, and the leader writes it to the log.
 //!
 //! A copy of a cluster has the log of its original, and must never call the addresses in there. So if
 //! `--member` shares no address with the log, only that list counts, until a leader has written all of it to
@@ -10,12 +10,20 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use openraft::RaftMetrics;
+
 use super::ids::DiskId;
-use super::types::PeerNode;
+use super::types::{Cfg, PeerNode};
 use crate::config::{Addresses, is_loopback, is_unspecified};
+use crate::runtime::ServiceRt;
 
 /// Members by their ids.
 pub(super) type Members = BTreeMap<u64, PeerNode>;
+
+/// Returns the newest members in a log.
+pub(super) fn members_of<R: ServiceRt>(metrics: &RaftMetrics<Cfg<R>>) -> Members {
+    metrics.membership_config.nodes().map(|(id, node)| (*id, node.clone())).collect()
+}
 
 /// What this member knows about addresses, besides the log.
 pub(crate) struct AddressBook {

@@ -1,8 +1,8 @@
-//! The handle on the consensus library that the rest of the crate uses: propose entries, read, report.
+//! [`Consensus`]: the lock service's handle on openraft. It proposes entries and performs linearizable reads.
 //!
-//! It turns the library's errors into [`Problem`]s that say what a caller can do. An entry whose fate is not
-//! known may still be committed (openraft issue 2095), so its outcome is reported as unknown unless the entry
-//! was certainly not appended.
+//! It maps openraft's errors to [`Problem`]s that tell the caller what to do next. A failed proposal may
+//! still be committed later (openraft issue 2095), so its outcome is reported as unknown unless the entry was
+//! certainly not appended.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,39 +27,39 @@ use crate::config::Member;
 use crate::runtime::ServiceRt;
 use crate::timing::Timing;
 
-/// How long a read waits for a majority to confirm that this member still leads.
+/// How long a read waits for a quorum to confirm this member's leadership.
 const READ_DEADLINE: Duration = Duration::from_secs(2);
-/// How often [`Consensus::stopped`] checks.
+/// The polling interval of [`Consensus::stopped`].
 const STOPPED_CHECK: Duration = Duration::from_millis(200);
-/// After so long without an answer from a majority, a leader should assume that it is cut off; and so should
-/// a follower that has heard from no leader.
+/// A leader without a response from a quorum for this long assumes that it is partitioned. So does a follower
+/// without a message from a leader.
 const CONTACT_TIMEOUT: Duration = Duration::from_millis(1_800);
 
-/// A proposed entry whose outcome is to come.
+/// A proposed entry whose outcome is not known yet.
 pub struct Pending<R: ServiceRt>(<R::Oneshot as Oneshot>::Receiver<ClientWriteResult<Cfg<R>>>);
 
-/// One member's part in the consensus. Clones share it.
+/// One member's Raft instance. Clones share it.
 pub struct Consensus<R: ServiceRt> {
     pub(super) id: u64,
     pub(super) raft: Raft<Cfg<R>, StateMachine<R>>,
     pub(super) log: LogStore<R>,
-    /// Held during a change of members, see `membership.rs`.
+    /// Serializes membership changes (`membership/reconfiguration.rs`).
     pub(super) changing: Arc<tokio::sync::Mutex<()>>,
-    /// The newest membership without this process that another member has reported, see `members.rs`.
+    /// The newest membership without this member that a peer has reported (`membership/members.rs`).
     pub(super) removed: Arc<Mutex<Option<Position>>>,
-    /// The configured members.
+    /// The members in this process's configuration, which may differ from those in the log.
     pub(super) configured: Arc<BTreeMap<u64, PeerNode>>,
     pub(crate) timing: Timing,
-    /// Whether this member begins elections, see `timers.rs`.
+    /// Whether this member starts elections (`leadership/timers.rs`).
     pub(super) is_campaigning: Arc<AtomicBool>,
-    /// Whether this member leads, but cannot grant locks, see `health.rs`.
+    /// Whether this member leads, but cannot commit (`leadership/health.rs`).
     pub(super) is_stalled: Arc<AtomicBool>,
-    /// The last round trip to each member that answers, see `peer/standby.rs`.
+    /// The latest round-trip time to each reachable peer (`transport/prober.rs`).
     pub(super) round_trips: Arc<Mutex<BTreeMap<u64, Duration>>>,
-    /// Ends the timers.
+    /// Stops the timers when cancelled.
     pub(super) stopping: CancellationToken,
     pub(super) addresses: Arc<AddressBook>,
-    /// For how long no leader has sent anything.
+    /// Returns the time since the last message from a leader.
     pub(super) silence: Arc<dyn Fn() -> Duration + Send + Sync>,
 }
 
@@ -84,26 +84,26 @@ impl<R: ServiceRt> Clone for Consensus<R> {
 }
 
 impl<R: ServiceRt> Consensus<R> {
-    /// Sets how to find out for how long no leader has sent anything. The library does not know: it names the
-    /// last leader for ever.
+    /// Sets the source for the time since the last message from a leader. openraft does not track it, and
+    /// keeps naming a leader that has gone.
     pub(crate) fn with_silence(mut self, silence: impl Fn() -> Duration + Send + Sync + 'static) -> Self {
         self.silence = Arc::new(silence);
         self
     }
 
-    /// Sets which addresses of the members clients get.
+    /// Sets the address book that supplies the members' addresses for clients.
     pub(crate) fn with_addresses(self, addresses: Arc<AddressBook>) -> Self {
         Self { addresses, ..self }
     }
 
-    /// Whether this is the member that founds the cluster (the lowest id), and its log is empty.
+    /// Whether this member may bootstrap the cluster: it has the lowest configured id, and its log is empty.
     pub async fn may_found(&self) -> anyhow::Result<bool> {
         let has_lowest_id = self.configured.keys().next() == Some(&self.id);
         Ok(has_lowest_id && !self.raft.is_initialized().await?)
     }
 
-    /// Founds `cluster` with the configured members and their disks. The caller has made sure that there is
-    /// no other one.
+    /// Bootstraps `cluster` with the configured members and their disk ids. The caller must have checked that
+    /// no cluster exists yet.
     pub async fn found(&self, cluster: ClusterId, disks: &BTreeMap<u64, DiskId>) -> anyhow::Result<()> {
         let mut members = (*self.configured).clone();
         for (id, node) in &mut members {
@@ -119,12 +119,13 @@ impl<R: ServiceRt> Consensus<R> {
         Ok(())
     }
 
-    /// The library's own handle, for what other members send.
+    /// Returns openraft's handle, to which the transport passes incoming RPCs.
     pub fn raft(&self) -> &Raft<Cfg<R>, StateMachine<R>> {
         &self.raft
     }
 
-    /// The term in which this member leads, as far as it knows.
+    /// Returns the term in which this member believes that it leads. This check is local, so a deposed leader
+    /// can still pass it.
     pub(crate) fn leader_term(&self) -> Result<u64, Problem> {
         match self.raft.as_leader() {
             Ok(leader) => Ok(leader.leader_id().term),
@@ -132,26 +133,28 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
-    /// Whether this member leads, but no majority has answered it or accepted its entries for long.
+    /// Whether this member leads, but has long been without a quorum's acknowledgement of its heartbeats or
+    /// entries.
     pub(crate) fn has_lost_quorum(&self) -> bool {
         let answered = self.raft.as_leader().ok().and_then(|leader| leader.last_quorum_acked());
-        // This also holds directly after a pause of the process, which the timers do not count.
+        // Unlike `is_stalled`, this is also true right after a pause of the process.
         let is_unanswered = answered.is_some_and(|at| R::since(at) > self.timing.scale(CONTACT_TIMEOUT));
         self.is_stalled.load(Ordering::Relaxed) || (is_unanswered && self.has_other_voters())
     }
 
-    /// A lone voter needs no answers, and the library never renews the time of the last one for it.
+    /// Whether other voters exist. If not, openraft never updates the time of the last quorum
+    /// acknowledgement.
     pub(super) fn has_other_voters(&self) -> bool {
         self.raft.metrics().borrow_watched().membership_config.voter_ids().any(|id| id != self.id)
     }
 
-    /// Whether no leader has sent anything for long. Without meaning on the leader itself.
+    /// Whether no leader has sent anything within the contact timeout. Meaningless on the leader itself.
     pub(super) fn is_leader_silent(&self) -> bool {
         (self.silence)() > self.timing.scale(CONTACT_TIMEOUT)
     }
 
-    /// Gives an entry to the library. It is appended in this order and in `term`, whose clock it carries, or
-    /// not at all.
+    /// Proposes an entry. Entries are appended in the order of submission, and only in `term`, because a
+    /// batch's timestamp comes from that term's clock.
     pub(crate) async fn submit(&self, term: u64, batch: Batch) -> Result<Pending<R>, Problem> {
         let (responder, outcome) = OneshotResponder::new_pair();
         match self.raft.write(batch).with_leader(term).responder(responder).await {
@@ -167,7 +170,7 @@ impl<R: ServiceRt> Consensus<R> {
                 tracing::Span::current().record("raft.log_index", written.log_id.index);
                 Ok(written.data)
             }
-            // It was not appended.
+            // The entry was not appended.
             Ok(Err(ClientWriteError::ForwardToLeader(forward))) => Err(self.not_leader(&forward)),
             Ok(Err(ClientWriteError::LogEntryDiscarded(_))) | Err(_) => Err(Reason::OutcomeUnknown.into()),
             Ok(Err(error)) => {
@@ -177,11 +180,11 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
-    /// Waits until this member has applied everything that was committed before the call, and a majority has
-    /// confirmed that it still leads. A lease would be faster, and wrong on a member that was stopped for a
-    /// while.
+    /// Performs Raft's ReadIndex: confirms this member's leadership with a quorum, then waits until it has
+    /// applied every entry that was committed before the call. A lease read would be faster, but can be stale
+    /// after a pause of the process.
     pub(crate) async fn read_index(&self) -> Result<(), Problem> {
-        // A read sends heartbeats, which would keep the followers from replacing this leader.
+        // ReadIndex sends heartbeats, which would prevent the followers from replacing a stalled leader.
         if self.has_lost_quorum() {
             return Err(Reason::NoLeader.into());
         }
@@ -198,16 +201,16 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
-    /// Waits until the library has stopped by itself, and returns the reason: its disk failed, or the state
-    /// panicked.
+    /// Waits until openraft has stopped on a fatal error, and returns the reason: a disk failure, or a panic
+    /// in the state machine.
     pub async fn stopped(&self) -> String {
         let mut metrics = self.raft.metrics();
         loop {
             if let Err(reason) = &metrics.borrow_watched().running_state {
                 return reason.to_string();
             }
-            // The metrics change several times with every entry. Waking this task each time would cost more
-            // than the rest of a lone commit.
+            // Poll, because the metrics change several times per entry. Waking this task for each change
+            // would cost more than the rest of an unbatched commit.
             R::sleep(STOPPED_CHECK).await;
             if metrics.changed().await.is_err() {
                 return "the consensus library has ended".to_owned();
@@ -220,9 +223,9 @@ impl<R: ServiceRt> Consensus<R> {
         self.log.syncs()
     }
 
-    /// Stops taking part, and closes the log.
+    /// Stops openraft, and closes the log.
     pub async fn shutdown(&self) {
-        // First, because the library logs an error for each call after its end.
+        // Stop the timers first, because openraft logs an error for each call after its shutdown.
         self.stopping.cancel();
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(%error, "the consensus library did not stop cleanly");
@@ -238,14 +241,14 @@ impl<R: ServiceRt> Consensus<R> {
                 let client_url = node.map(|node| node.client_url).unwrap_or_default();
                 Problem::not_leader(Leader { id, client_url })
             }
-            // If it is this member, it has lost its lease or is handing over: there is no leader until that
-            // is done.
+            // No leader is usable. If openraft names this member, it has lost contact with its quorum or is
+            // transferring leadership.
             _ => Reason::NoLeader.into(),
         }
     }
 }
 
-/// The members as the log records them.
+/// Converts configured members to the records that the log stores.
 pub(crate) fn nodes(members: &[Member]) -> BTreeMap<u64, PeerNode> {
     let node = |member: &Member| PeerNode {
         peer_addr: member.peer_addr.clone(),

@@ -1,37 +1,38 @@
-//! The settings of the consensus library. Its defaults are for an idle machine and a synchronous disk.
+//! openraft's configuration. Its defaults assume an idle machine and synchronous log writes.
 
 use openraft::{Config, SnapshotPolicy};
 
 use crate::timing::Timing;
 
-/// After so many entries, the next snapshot is taken.
+/// The number of entries between two snapshots.
 pub(crate) const SNAPSHOT_EVERY: u64 = 5_000;
-/// Entries that are kept after a snapshot, so that a follower that was away briefly gets them from the log.
+/// The number of entries that log compaction keeps, so that a slightly lagging follower needs no snapshot.
 const LOG_KEPT: u64 = 1_000;
 
-/// The settings for one member. Tests have another `snapshot_every` than [`SNAPSHOT_EVERY`].
+/// Returns one member's configuration. Only tests pass a `snapshot_every` other than [`SNAPSHOT_EVERY`].
 pub(crate) fn settings(snapshot_every: u64, timing: Timing) -> Config {
     let timeout_ms = timing.election_timeout().as_millis() as u64;
     let config = Config {
         cluster_name: "lock".to_owned(),
-        // `timers.rs` begins heartbeats and elections. So the next three values are only deadlines,
-        // and differ only because the library demands it.
+        // `leadership/timers.rs` triggers heartbeats and elections. So the three durations below serve only
+        // as timeouts, and differ only because openraft requires it.
         enable_tick: false,
         enable_elect: false,
-        // How long a leader that was removed waits for its successor.
+        // How long a removed leader waits for its successor.
         heartbeat_interval: timeout_ms - 2,
-        // How long a successor waits for the last entries of a leader that hands over.
+        // How long the target of a leadership transfer waits for the leader's last entries.
         election_timeout_min: timeout_ms - 1,
-        // How long after a heartbeat its leader accepts commands, and its follower refuses to vote.
+        // For this long after a heartbeat, the leader accepts commands, and its followers reject other
+        // candidates.
         election_timeout_max: timeout_ms,
-        // Unsafe with a log that flushes asynchronously: a leader that crashes before its fsync would come
-        // back as leader of the same term, and write another entry under a log id that its followers already
+        // Restoring leadership is unsafe with asynchronous flushes. A leader that crashed before its fsync
+        // would resume the same term, and write a different entry under a log id that its followers already
         // have.
         enable_leader_restore: Some(false),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_every),
         max_in_snapshot_log_to_keep: LOG_KEPT.min(snapshot_every),
         max_payload_entries: 300,
-        // The batcher has waited already.
+        // Our batcher has already waited for more commands.
         api_batch_linger_ms: Some(0),
         ..Config::default()
     };

@@ -1,4 +1,4 @@
-//! Starts the consensus library and the timers of one member.
+//! Starts a member's Raft instance and its timers.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -52,8 +52,7 @@ impl<R: ServiceRt> Consensus<R> {
     {
         let raft =
             Raft::new(id, Arc::new(settings(snapshot_every, timing)), network, log.clone(), machine).await?;
-        // Waits for the library's first report. Before it, the log looks empty, and its record of disks as
-        // well.
+        // Wait for openraft's first metrics. Until then, the log and its disk ids appear empty.
         raft.with_raft_state(|_| ()).await?;
         let consensus = Self {
             id,
@@ -73,7 +72,7 @@ impl<R: ServiceRt> Consensus<R> {
         let timers = Timers::new(consensus.clone());
         let stopping = consensus.stopping.clone();
         let run_timers = async move {
-            // Ends when this member stops, or when the library has stopped.
+            // Ends when this member stops, or when openraft has stopped.
             let _ = R::select2(stopping.cancelled(), timers.run()).await;
         };
         // The task continues without its handle.

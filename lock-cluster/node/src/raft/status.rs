@@ -1,5 +1,4 @@
-//! How this member sees the cluster, from the consensus library's last report, which is at most a heartbeat
-//! old.
+//! This member's view of the cluster, from openraft's metrics, which are at most one heartbeat old.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::PoisonError;
@@ -10,7 +9,8 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::{RaftMetrics, ServerState};
 
 use super::consensus::Consensus;
-use super::membership::members::{cluster_of, members_of};
+use super::address_book::members_of;
+use super::membership::cluster_of;
 use super::types::{Cfg, PeerNode};
 use crate::replica::Replica;
 use crate::runtime::ServiceRt;
@@ -18,7 +18,7 @@ use crate::runtime::ServiceRt;
 impl<R: ServiceRt> Consensus<R> {
     /// This member's view of the cluster, with what its replica contains.
     pub(crate) fn status(&self, replica: &Replica, commands_queued: usize) -> ClusterStatus {
-        // Copied, because the reference holds a lock that the library needs.
+        // Copied, because the reference holds a lock that openraft needs.
         let metrics: RaftMetrics<Cfg<R>> = self.raft.metrics().borrow_watched().clone();
         let (now, counts) = replica.look(|state| (state.now(), state.counts()));
         ClusterStatus {
@@ -26,7 +26,7 @@ impl<R: ServiceRt> Consensus<R> {
             cluster_id: cluster_of(&metrics).map(|cluster| cluster.0),
             role: self.role(&metrics),
             term: metrics.current_term,
-            // The library keeps naming the last leader, even if it is silent, has handed over,
+            // openraft keeps naming the last leader, even if it is silent, has handed over,
             // or has lost its majority.
             leader: metrics.current_leader.filter(|id| match *id == self.id {
                 true => metrics.state == ServerState::Leader && !self.has_lost_quorum(),

@@ -1,11 +1,11 @@
-//! The types with which the consensus library is used.
+//! openraft's type configuration, and the types of log entries.
 //!
-//! Leader ids are the textbook ones (`leader_id_std`): a term has one leader at most, and a log id is
-//! `(term, index)`.
+//! Leader ids are the textbook ones (`leader_id_std`): a term has one leader at most, and a log id is `(term,
+//! index)`.
 //!
 //! One log entry is one [`Batch`]. The leader encodes its commands **once**; the same bytes go into its log,
-//! to the followers and into their logs, and are decoded when the entry is applied. The processor limits a
-//! busy lock cluster, not the disk.
+//! to the followers and into their logs, and are decoded when the entry is applied. A busy lock cluster is
+//! limited by its CPU, not its disk.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -56,7 +56,7 @@ pub fn content_bytes(payload: &Payload) -> usize {
     }
 }
 
-/// The library's type configuration for one runtime. The library's macro cannot make a generic one.
+/// openraft's type configuration for one runtime. openraft's macro cannot make a generic one.
 pub struct Cfg<R>(PhantomData<fn() -> R>);
 
 /// The type configuration of a real member.
@@ -86,7 +86,7 @@ impl<R: ServiceRt> RaftTypeConfig for Cfg<R> {
     type ErrorSource = anyerror::AnyError;
 }
 
-// The library needs these. A derive would also demand them of `R`.
+// openraft needs these. A derive would also demand them of `R`.
 impl<R> Clone for Cfg<R> {
     fn clone(&self) -> Self {
         *self

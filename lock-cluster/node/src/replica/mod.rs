@@ -1,11 +1,11 @@
-//! One member's copy of the replicated state, and the requests that wait for a change of it.
+//! One member's replica of the state machine, and the requests that wait on it.
 //!
-//! One mutex protects both. It is held while one log entry is applied, and never across an `.await`. After
-//! that the same thread wakes the requests whose locks were granted, so that a contended lock is handed over
-//! at once.
+//! One mutex protects both. It is held while one log entry is applied, and never across an `.await`. The
+//! applying thread then wakes the requests whose locks were granted, so a contended lock passes to its next
+//! holder without delay.
 //!
-//! A panic here means that the state broke its own rules. The mutex stays poisoned, and every later use of
-//! the replica panics as well: such a member must not answer any more.
+//! A panic here means that the state machine violated an invariant. The mutex stays poisoned, and every later
+//! access panics too, because such a member must stop serving requests.
 
 mod clock;
 mod recent;
@@ -29,9 +29,9 @@ use waiters::Waiters;
 /// The content of one log entry.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BatchContent {
-    /// The cluster time, as the leader has set it.
+    /// The cluster time, as stamped by the leader.
     pub at: ClusterTime,
-    /// What to apply, in this order.
+    /// The commands to apply, in order.
     pub commands: Vec<Command>,
 }
 
@@ -42,8 +42,8 @@ pub struct Replica {
     observer: Option<Box<dyn Observer>>,
 }
 
-/// Sees every change of a replica. The simulation compares all replicas with it. It is called while the
-/// replica is locked, and must not use the replica.
+/// Observes every change to a replica. The simulation uses this to compare replicas. The methods run while
+/// the replica is locked, and must not access it.
 pub trait Observer: Send + Sync + 'static {
     /// The commands of the entry at `index` were applied, with these events.
     fn applied(&self, index: u64, events: &[Event], state: &LockState);
@@ -66,7 +66,7 @@ impl Replica {
         Self { observer: Some(observer), ..Self::default() }
     }
 
-    /// Applies the commands of one entry in order, and wakes the requests that waited for their effects.
+    /// Applies one entry's commands in order, and wakes the requests whose wait has ended.
     pub(crate) fn apply(
         &self,
         index: u64,
@@ -98,13 +98,13 @@ impl Replica {
             }
         }
         for (waiter, answer) in wakeups {
-            // If the request was dropped just now, `AbandonOnDrop` gives the locks back.
+            // If the request was just dropped, `AbandonOnDrop` releases its locks.
             let _ = waiter.send(answer);
         }
         replies
     }
 
-    /// Remembers an applied entry that has no commands.
+    /// Records an applied entry that has no commands, for the log view.
     pub(crate) fn note(&self, index: u64, term: u64, kind: ActionKind) {
         self.lock().recent.add(index, term, Summary::of(kind));
     }
@@ -114,8 +114,8 @@ impl Replica {
         self.lock().recent.entries()
     }
 
-    /// Replaces the state by that of a snapshot, and returns the old one. Only followers receive snapshots,
-    /// so all waits on this member end.
+    /// Replaces the state with a snapshot's, and returns the old state. Only followers receive snapshots, so
+    /// this ends all waits on this member.
     pub(crate) fn replace(&self, state: LockState, index: Option<u64>) -> LockState {
         let mut inner = self.lock();
         inner.waiters.end_before(u64::MAX);
@@ -125,17 +125,18 @@ impl Replica {
         mem::replace(&mut inner.state, state)
     }
 
-    /// Reads this member's state, which may be older than the cluster's: see `LockService::read`.
+    /// Reads this member's local state, which may be stale. `LockService::read` is the linearizable
+    /// alternative.
     pub fn look<T>(&self, look: impl FnOnce(&LockState) -> T) -> T {
         look(&self.lock().state)
     }
 
-    /// How many requests at this member wait for a lock.
+    /// Returns how many requests wait for a lock on this member.
     pub(crate) fn waiting(&self) -> usize {
         self.lock().waiters.len()
     }
 
-    /// Registers a request that will wait for its locks; `None` if too many wait.
+    /// Registers a request that will wait for its locks. Returns `None` if too many are waiting.
     pub(crate) fn register(
         &self,
         session_id: SessionId,
@@ -146,19 +147,20 @@ impl Replica {
         self.lock().waiters.register((session_id, acquire_id), delivery, term)
     }
 
-    /// Removes a request that does not wait any more.
+    /// Removes a request that has stopped waiting.
     pub(crate) fn forget(&self, session_id: SessionId, acquire_id: AcquireId, delivery: Delivery) {
         self.lock().waiters.forget((session_id, acquire_id), delivery);
     }
 
-    /// Commands that abandon the acquires that were queued when the newest term began. Its leader uses them.
-    /// A client that repeats its acquire in time has a new delivery, and keeps its place or its locks.
+    /// Returns commands that abandon the acquires that were queued when the newest term began, for its leader
+    /// to propose. A client that retries in time gets a new delivery id, and so keeps its position or its
+    /// locks.
     pub(crate) fn unattended(&self) -> Vec<Command> {
         self.lock().unattended.clone()
     }
 
-    /// Ends the waits that began before `term`: see `waiters.rs`. Called before its first entry is applied,
-    /// so no member tells these requests of a later grant.
+    /// Ends the waits that began before `term` (see `waiters.rs`). This runs before that term's first entry
+    /// is applied, so these requests never learn of a later grant.
     pub(crate) fn end_waits_before(&self, term: u64) {
         let mut inner = self.lock();
         inner.waiters.end_before(term);

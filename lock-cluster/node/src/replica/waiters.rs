@@ -1,20 +1,20 @@
-//! The requests that wait on this member for a lock, and how each gets its answer.
+//! The requests that wait for a lock on this member, and how they are woken.
 //!
-//! A request is registered **before** its acquire is proposed, or the grant could be applied before anything
-//! waits for it. It is found by `(session, acquire id)`, which events carry. A client that repeats an acquire
-//! over a second connection has two requests under the same ids, and both are answered.
+//! A request registers **before** its acquire is proposed, or it could miss its grant (a lost wakeup). Its
+//! key is `(session id, acquire id)`, which the state machine's events carry. A client that retries over a
+//! second connection has two requests with one key, and both are woken.
 //!
-//! **Only the leader of a term answers with the grants of that term.** The first entry of a new term ends all
-//! waits that began in earlier ones. Their clients repeat the acquire at the new leader, which therefore
-//! knows the acquires that still have a client. It abandons the others (`service/expiry.rs`).
+//! **Only a term's leader delivers that term's grants.** The first entry of a new term ends all earlier
+//! waits. Their clients retry at the new leader, which thus learns which acquires still have a client. It
+//! abandons the others (`service/expiry.rs`).
 
 use std::collections::BTreeMap;
 
 use lock_core::{AcquireAnswer, AcquireId, Delivery, Event, SessionId};
 use tokio::sync::oneshot;
 
-/// Requests that may wait. A member works on 16,384 requests at once; the rest is for those that keep
-/// sessions alive and release locks.
+/// The limit on waiting requests. A member handles 16,384 requests at once, and reserves the remainder for
+/// keep-alives and releases.
 pub(super) const WAITERS_MAX: usize = 12_288;
 
 type Attempt = (SessionId, AcquireId);
@@ -26,7 +26,7 @@ struct Waiter {
     wake: oneshot::Sender<AcquireAnswer>,
 }
 
-/// Ordered, so that a simulation wakes the requests in the same order every time.
+/// The waiting requests. The map is ordered, so that the simulation is deterministic.
 #[derive(Default)]
 pub(super) struct Waiters {
     by_attempt: BTreeMap<Attempt, Vec<Waiter>>,
@@ -65,7 +65,7 @@ impl Waiters {
         }
     }
 
-    /// Ends the waits that began before `term`: their receivers find the sender dropped.
+    /// Ends the waits that began before `term`, by dropping their senders.
     pub(super) fn end_before(&mut self, term: u64) {
         self.by_attempt.retain(|_, waiters| {
             waiters.retain(|waiter| waiter.term >= term);
@@ -74,7 +74,7 @@ impl Waiters {
         self.count = self.by_attempt.values().map(Vec::len).sum();
     }
 
-    /// Takes out the requests that an event answers, and adds them to `wakeups` with their answer.
+    /// Removes the requests whose wait this event ends, and adds them to `wakeups` with their result.
     pub(super) fn take_for(
         &mut self,
         event: &Event,

@@ -1,9 +1,10 @@
-//! Proposes the commands of the [queue](super::queue) as log entries, and answers their callers.
+//! Batching and pipelining: proposes the [queued](super::queue) commands as log entries, and responds to
+//! their callers.
 //!
-//! Each entry costs processor time, so commands should share entries. But a command should not wait
-//! for the round trip of another one. So a new entry needs one of two *slots*, and keeps it until it
-//! is committed, or for a few milliseconds at most. With near members, two entries are in progress
-//! at once; with distant members, many are.
+//! Each entry costs CPU time, so commands should share entries. But a command should not have to wait for an
+//! earlier entry's round trip. So each new entry takes one of two *slots*, and holds it until it is
+//! committed, or for a few milliseconds at most. With nearby members, two entries are in flight at once; with
+//! distant members, many are.
 
 use std::mem::take;
 use std::pin::pin;
@@ -25,18 +26,19 @@ use crate::raft::{Batch, Consensus, Pending};
 use crate::replica::{BatchContent, ClusterClock};
 use crate::runtime::ServiceRt;
 
-/// With one slot, a command that arrives during an fsync would wait for two.
+/// With only one slot, a command that arrives during an fsync would wait for two fsyncs.
 const SLOTS: usize = 2;
-/// How long an entry keeps its slot. Near members commit sooner.
+/// The longest time that an entry holds its slot. Nearby members commit sooner.
 const SLOT_TIME_MAX: Duration = Duration::from_millis(8);
-/// Further slots while an entry takes longer than that, so that a command rarely waits for one.
+/// Extra slots, usable while some entry is slower than [`SLOT_TIME_MAX`], so that commands rarely wait for a
+/// slot.
 const EXTRA_SLOTS: usize = 3;
-/// The commands of all entries in progress. Further ones wait in the queue, which is limited, too.
+/// The limit on commands in all in-flight entries. Further commands wait in the queue, which is bounded too.
 const COMMANDS_IN_PROGRESS_MAX: usize = 2 * BATCH_COMMANDS_MAX;
-/// After so long the outcome of an entry is reported as unknown. Longer than an election.
+/// An entry that is not applied within this time has an unknown outcome. An election takes less time.
 const COMMIT_DEADLINE: Duration = Duration::from_secs(5);
 
-/// The task that empties the queue.
+/// The task that drains the queue.
 pub(super) struct Batcher<R: ServiceRt> {
     collector: Collector,
     consensus: Consensus<R>,
@@ -67,7 +69,7 @@ impl<R: ServiceRt> Batcher<R> {
                     Ok(extra) if late_entries.load(Relaxed) > 0 => extra,
                     _ => slots.clone().acquire_owned().await.ok()?,
                 };
-                // Room for a full entry, of which this one keeps what it needs.
+                // Reserve room for a full entry, and keep only what this one needs.
                 let mut room =
                     in_progress.clone().acquire_many_owned(BATCH_COMMANDS_MAX as u32).await.ok()?;
                 self.collector.fill::<R>(&mut next).await?;
@@ -77,7 +79,7 @@ impl<R: ServiceRt> Batcher<R> {
                 break;
             };
 
-            // 2. Submit the entry. Only this task does that, so the entries keep their order.
+            // 2. Submit the entry. Only this task submits, so the entries keep their order.
             let NextEntry { commands, answers, acquires, .. } = take(&mut next);
             let span = tracing::debug_span!("proposal", commands = commands.len(), raft.log_index = Empty);
             let without_caller = commands.iter().zip(&answers).filter(|(_, answer)| answer.is_none());
@@ -85,7 +87,7 @@ impl<R: ServiceRt> Batcher<R> {
             let failed = self.collector.failed.clone();
             let submitted = self.submit(commands).await;
 
-            // 3. In another task, wait for the commit and answer the callers.
+            // 3. In another task, wait for the commit and respond to the callers.
             let consensus = self.consensus.clone();
             let faults = self.faults.clone();
             let late_entries = late_entries.clone();
@@ -123,7 +125,7 @@ impl<R: ServiceRt> Batcher<R> {
     }
 }
 
-/// The fault point `lock.after-commit`.
+/// Applies the fault point `lock.after-commit`.
 async fn after_commit<R: ServiceRt>(
     faults: &NodeFaults,
     outcome: Result<Vec<Reply>, Problem>,
@@ -141,7 +143,7 @@ async fn after_commit<R: ServiceRt>(
     }
 }
 
-/// Answers each caller with its reply, or all of them with the same problem.
+/// Sends each caller its reply, or all of them the same error.
 fn answer(outcome: Result<Vec<Reply>, Problem>, answers: Vec<Option<oneshot::Sender<Answer>>>) {
     let replies: Vec<Answer> = match outcome {
         Ok(replies) => replies.into_iter().map(Ok).collect(),
@@ -150,7 +152,7 @@ fn answer(outcome: Result<Vec<Reply>, Problem>, answers: Vec<Option<oneshot::Sen
     assert_eq!(replies.len(), answers.len(), "each command of an entry has one reply");
     for (answer, reply) in answers.into_iter().zip(replies) {
         if let Some(answer) = answer {
-            // The caller may not wait any more.
+            // The caller may have stopped waiting.
             let _ = answer.send(reply);
         }
     }

@@ -1,4 +1,4 @@
-//! Ends sessions and waits whose deadline has passed.
+//! Session expiry: ends the sessions and lock waits whose deadline has passed.
 //!
 //! The replicated state has no clock: its time passes when a command with a later timestamp is applied. This
 //! task runs on every member and acts only on the leader. It proposes `Expire`, and applying that ends what

@@ -1,4 +1,5 @@
-//! The lock service of one member: calls become commands, and the replies to commands become answers.
+//! One member's lock service: turns client calls into state machine commands, and their replies into
+//! responses.
 //!
 //! ```text
 //!  http ──► LockService ──► Queue ──► Batcher ──► raft (one log entry per batch)
@@ -9,11 +10,10 @@
 //!            Expiry (leader only) ◄─────────────────┘ proposes `Expire` when a deadline has passed
 //! ```
 //!
-//! * **Nothing is decided here.** Applying a command decides who gets a lock and which session has ended, on
-//!   every member alike.
-//! * **The outcome of a proposed command is unknown until it is applied.** It is never reported as failed.
-//! * **A dropped request leaves nothing behind.** Dropping an acquire removes it from the queue, or releases
-//!   a grant that was not answered.
+//! * **Only the state machine decides** who gets a lock and which session has expired, so all members agree.
+//! * **A timeout is an unknown outcome.** A command that may be in the log is never reported as failed.
+//! * **An acquire is cancel-safe.** Dropping it leaves the wait queue, or releases a grant that its caller
+//!   has not received.
 //!
 //! The service is generic over the runtime, so that the simulation runs the same code (see [`ServiceRt`]).
 
@@ -48,15 +48,15 @@ use crate::raft::Consensus;
 use crate::replica::{ClusterClock, Replica};
 use crate::runtime::{ServiceRt, Tokio};
 
-/// How long a command may take, in the queue and in Raft together.
+/// The timeout for one command, including its time in the queue.
 const PROPOSE_DEADLINE: Duration = Duration::from_secs(10);
-/// How long after the end of a wait its end must have been applied: longer than an election. After that the
-/// outcome is reported as unknown.
+/// The grace period for applying a wait's timeout, after which the outcome is reported as unknown. An
+/// election takes less time.
 const WAIT_GRACE: Duration = Duration::from_secs(5);
-/// How often a waiting request checks whether this member still reaches a majority.
+/// How often a waiting request checks that this member still has a quorum.
 const CONTACT_CHECK: Duration = Duration::from_secs(1);
-/// How long a client may take to repeat an acquire after an unknown outcome or a change of leader. The Rust
-/// client needs two seconds at most.
+/// How long a client has to retry an acquire after an unknown outcome or a leader change. The Rust client
+/// needs two seconds at most.
 const REPEAT_WITHIN: Duration = Duration::from_secs(5);
 
 /// The lock service of one member. Clones share it.
@@ -78,7 +78,7 @@ impl<R: ServiceRt> Clone for LockService<R> {
 }
 
 impl<R: ServiceRt> LockService<R> {
-    /// Starts the tasks of the service on a member whose consensus is running.
+    /// Starts the service's tasks on a running Raft instance.
     pub fn start(
         consensus: Consensus<R>,
         replica: Arc<Replica>,
@@ -96,18 +96,18 @@ impl<R: ServiceRt> LockService<R> {
         Self { inner: Arc::new(Inner { consensus, replica, queue, stopped }) }
     }
 
-    /// Stops the tasks. All waiting and later requests get the answer that the member is shutting down.
+    /// Stops the tasks. Waiting and later requests fail.
     pub fn stop(&self) {
         self.inner.stopped.cancel();
         self.inner.replica.end_waits_before(u64::MAX);
     }
 
-    /// Answers one call of a client. Dropping the future of an acquire gives it up.
+    /// Handles one client call. Dropping an acquire's future abandons the acquire.
     pub async fn answer(&self, call: Call) -> Answer {
         self.answer_with(Batching::AtOnce, call).await
     }
 
-    /// [`LockService::answer`] for a client that may allow a batching delay.
+    /// Like [`LockService::answer`], for a client that may allow a batching delay.
     pub(crate) async fn answer_with(&self, batching: Batching, call: Call) -> Answer {
         let command = match call {
             Call::Open(session_id, OpenSession { ttl_ms: ttl, label, token_floor }) => {
@@ -131,13 +131,13 @@ impl<R: ServiceRt> LockService<R> {
             Reply::SessionOpened { ttl, created } => Ok(Done::Opened(Opened { ttl_ms: ttl, created })),
             Reply::KeptAlive { ttl, broken } => Ok(Done::KeptAlive(KeptAlive { ttl_ms: ttl, broken })),
             Reply::SessionClosed => Ok(Done::Closed),
-            // To a release of an id that the client has finished with: it holds nothing under that id.
+            // A client that has acknowledged an id holds nothing under it, so that release succeeds too.
             Reply::Released | Reply::Refused(Refusal::Acknowledged) => Ok(Done::Released),
             reply => Err(refused(reply)),
         }
     }
 
-    /// Runs [`LockService::acquire`] as a part of the client's trace.
+    /// Runs [`LockService::acquire`] within the client's trace.
     pub(crate) async fn acquire_traced(
         &self,
         batching: Batching,
@@ -157,7 +157,7 @@ impl<R: ServiceRt> LockService<R> {
         self.acquire_with(batching, session_id, acquire_id, names, wait_ms).instrument(span).await
     }
 
-    /// Puts a command into the leader's next batch, and waits until it is applied.
+    /// Adds a command to the leader's next batch, and waits until it is applied.
     pub async fn propose(&self, command: Command) -> Result<Reply, Problem> {
         self.propose_with(Batching::AtOnce, command).await
     }
@@ -167,14 +167,14 @@ impl<R: ServiceRt> LockService<R> {
         let answered = self.inner.queue.ask(command, batching)?;
         match R::timeout(self.timing().scale(PROPOSE_DEADLINE), answered).await {
             Ok(Ok(answer)) => answer,
-            // The batcher has stopped, or the command is still in progress.
+            // The batcher has stopped, or the command is still in flight.
             Ok(Err(_)) | Err(_) => Err(Reason::OutcomeUnknown.into()),
         }
     }
 
-    /// Acquires all of `names`, and waits up to `wait` in the queue. Dropping the future gives the acquire
-    /// up. After an error the acquire keeps its place for some seconds, and the caller should repeat it with
-    /// the same id.
+    /// Acquires all of `names`, waiting up to `wait`. Dropping the future abandons the acquire. After an
+    /// unknown outcome, the acquire keeps its queue position for a few seconds, and the caller should retry
+    /// with the same id.
     pub async fn acquire(
         &self,
         session_id: SessionId,
@@ -210,7 +210,7 @@ impl<R: ServiceRt> LockService<R> {
             Err(error) => Err(error),
         };
         match &acquired {
-            // This member can propose nothing more, so that is left to the next leader.
+            // A stopping member cannot propose, so the next leader must abandon the acquire.
             Err(error) if error.reason == Reason::ShuttingDown => abandon.disarm(),
             Err(error) if error.reason.outcome_unknown() => abandon.later(consensus.clone()),
             _ => abandon.disarm(),
@@ -235,7 +235,7 @@ impl<R: ServiceRt> LockService<R> {
                 Ok(Err(_ended)) if self.inner.stopped.is_cancelled() => {
                     return Err(Reason::ShuttingDown.into());
                 }
-                // Another member leads, or this one again in a later term.
+                // A new term has begun, with this or another member as its leader.
                 Ok(Err(_ended)) => {
                     let elsewhere = self.inner.consensus.leader_term().err();
                     return Err(elsewhere.unwrap_or_else(|| Reason::OutcomeUnknown.into()));
@@ -248,19 +248,19 @@ impl<R: ServiceRt> LockService<R> {
         }
     }
 
-    /// Reads the state as it is after everything that was answered before this call (ReadIndex).
+    /// Performs a linearizable read (ReadIndex): `look` sees every command that completed before this call.
     pub async fn read<T>(&self, look: impl FnOnce(&LockState) -> T) -> Result<T, Problem> {
         self.inner.consensus.read_index().await?;
         Ok(self.inner.replica.look(look))
     }
 }
 
-/// Abandons an acquire when it is dropped, unless it was disarmed.
+/// A drop guard that abandons an acquire unless it was disarmed.
 ///
-/// A client that disconnects, a cancelled handler and a timeout around the call all drop the acquire's
-/// future. At that moment the command may not be proposed yet, wait in the queue, or have been granted
-/// already. A [`Command::Abandon`] behind it in the same queue covers all cases. It names the *delivery*, so
-/// that it has no effect on a client that has only changed connections and repeated the acquire.
+/// A disconnect, a cancelled handler and a timeout all drop the acquire's future. At that moment, the acquire
+/// may be unproposed, waiting for its locks, or already granted. A [`Command::Abandon`] behind it in the
+/// command queue covers all three cases. That command names the *delivery*, a random id of this attempt, so
+/// it cannot affect the client's retry over another connection.
 pub(crate) struct AbandonOnDrop {
     replica: Arc<Replica>,
     queue: Arc<Queue>,
@@ -281,13 +281,13 @@ impl AbandonOnDrop {
         Self { replica: replica.clone(), queue: queue.clone(), session_id, acquire_id, delivery, armed: true }
     }
 
-    /// The caller gets an answer, or the acquire was never proposed.
+    /// Disarms the guard, because the caller gets a definite result or the acquire was never proposed.
     fn disarm(&mut self) {
         self.armed = false;
     }
 
-    /// The caller gets no decision: abandons the delivery only after the time for a repetition.
-    /// That time begins again while this leader has no majority, because it refuses a repetition then.
+    /// Abandons the delivery only after the client has had time to retry an unknown outcome. That time
+    /// restarts while this leader has no quorum, because it would reject the retry.
     fn later<R: ServiceRt>(&mut self, consensus: Consensus<R>) {
         self.armed = false;
         let queue = self.queue.clone();
@@ -319,7 +319,7 @@ impl Drop for AbandonOnDrop {
     }
 }
 
-/// The answer to an acquire that has ended.
+/// Converts a finished acquire into its response.
 pub(crate) fn granted(acquire_id: AcquireId, answer: AcquireAnswer) -> Answer {
     let over = |detail| Err(Problem::new(Reason::AlreadyReleased, detail));
     match answer {
@@ -340,7 +340,7 @@ pub(crate) fn granted(acquire_id: AcquireId, answer: AcquireAnswer) -> Answer {
     }
 }
 
-/// The problem with a command that was not carried out.
+/// Converts the reply to a rejected command into an error.
 pub(crate) fn refused(reply: Reply) -> Problem {
     match reply {
         Reply::Refused(refusal) => refusal.into(),

@@ -1,4 +1,4 @@
-//! The consensus library's connections to other nodes, on the simulated network.
+//! openraft's connections to other nodes, on the simulated network.
 //!
 //! Log entries are sent either over a stream, as between real nodes, or (in a third of the runs) as single
 //! requests. Those can be late, repeated or out of order. That never happens within a TCP connection, but

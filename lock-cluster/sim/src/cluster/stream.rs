@@ -32,7 +32,7 @@ pub(super) struct AppendStream<'s, S> {
     connection: Option<Connection>,
     /// Receives the connection when all answers are in, for the next stream.
     idle: &'s mut Option<Connection>,
-    /// `None` when the library has nothing more to send.
+    /// `None` when openraft has nothing more to send.
     input: Option<S>,
     network: Network,
     way: (Endpoint, Endpoint),
@@ -186,7 +186,7 @@ where
     }
 }
 
-/// The receiving end: passes requests to the library, and returns its answers in the same order.
+/// The receiving end: passes requests to openraft, and returns its answers in the same order.
 async fn serve(
     raft: openraft::Raft<C, lock_node::raft::StateMachine<SimRt>>,
     uplink: mpsc::UnboundedReceiver<Due<AppendEntriesRequest<C>>>,

@@ -1,9 +1,9 @@
-//! Notices that this member has committed other entries than its cluster (decision 0016).
+//! Detects log divergence: this member has committed entries that differ from the leader's (decision 0016).
 //!
-//! That happens if the members are restored from copies of different moments: the older ones elect a leader,
-//! which writes new entries where the newest copy has committed its own. The consensus library takes each
-//! entry at a committed index for one that it has. So this member would keep its state, and could later grant
-//! a lock that is held.
+//! This happens if members are restored from copies taken at different times. The older copies elect a
+//! leader, which writes new entries at indexes that the newest copy has already committed. openraft assumes
+//! that committed entries match, so that member would keep its diverged state, and could later grant a lock
+//! that is held.
 
 use std::io;
 
@@ -15,7 +15,7 @@ use crate::raft::consensus::Consensus;
 use crate::raft::types::{C, Position, Vote};
 use crate::runtime::Tokio;
 
-/// A leader says that this entry is in its log.
+/// A leader's claim that this entry is in its log.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(in crate::raft) struct LogClaim {
     pub(in crate::raft) leader: Vote,

@@ -1,8 +1,8 @@
-//! Notices that the next start would not find what this member has acknowledged.
+//! Detects that a running member's data files were deleted or replaced.
 //!
-//! Writes to an open file succeed even after it was deleted or replaced. So the member checks the
-//! files that hold its data: its identity, the files of its log, and its snapshot. Nothing else in
-//! the directory matters, and a file that is no longer written may be replaced by an equal copy.
+//! Writes to an open file still succeed after that, but a restart would not find them. So the watchdog checks
+//! the identity file, the log's files and the snapshot twice a second. It ignores all other files, and lets
+//! an equal copy replace a file that is no longer written.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
@@ -18,7 +18,7 @@ use crate::raft::storage::snapshot::{self, SnapshotDir};
 
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
-/// The data directory of a running member.
+/// Watches the data directory of a running member.
 #[derive(Clone)]
 pub(crate) struct FileWatchdog {
     dir: PathBuf,
@@ -30,10 +30,10 @@ pub(crate) struct FileWatchdog {
 }
 
 impl FileWatchdog {
-    /// Remembers a directory whose log is open, and makes all that it contains durable.
+    /// Syncs a directory whose log is open, and records its files.
     ///
-    /// A process that was killed between a write and its `fsync` has left that write in the
-    /// system's cache. The consensus library takes all that it finds for durable, and acknowledges it.
+    /// A process that was killed between a write and its `fsync` leaves that write in the page cache.
+    /// openraft assumes that everything it finds is durable, and acknowledges it.
     pub(crate) fn sync_and_watch(
         dir: &Path,
         identity: Arc<Identity>,

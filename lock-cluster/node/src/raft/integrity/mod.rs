@@ -6,6 +6,7 @@
 //!
 //! | what happened | detected by |
 //! |---|---|
+//! | The files are corrupt, or the log and the snapshot do not match. | `startup` |
 //! | A running member's files were deleted or replaced. | `file_watchdog` |
 //! | A member restarted with an empty directory. | its disk id, in the transport's handshake |
 //! | A member runs on a stale copy of its directory. | `stale_copy`; `stale_marker` then blocks restarts |
@@ -17,7 +18,8 @@ pub(super) mod divergence;
 mod file_watchdog;
 pub(crate) mod recovery;
 pub(super) mod stale_copy;
-pub(super) mod stale_marker;
+mod stale_marker;
+pub(crate) mod startup;
 
 pub(crate) use file_watchdog::FileWatchdog;
 pub(crate) use stale_marker::StaleMarker;

@@ -1,4 +1,4 @@
-//! Says why a member cannot use its data, and how it returns to its cluster.
+//! Explains why a member's data is unusable, and how the operator can recover the member.
 
 use crate::config::Member;
 use crate::raft::LOST_DATA_HELP;
@@ -17,7 +17,7 @@ pub(crate) enum UnusableData {
     Diverged { leader: u64 },
 }
 
-/// What the advice needs to know of a member.
+/// The details of a member that its recovery instructions need.
 pub(crate) struct RecoveryAdvice {
     pub(crate) member: Member,
     pub(crate) stale_marker: StaleMarker,

@@ -1,13 +1,12 @@
-//! Notices that this member runs on an older copy of its data directory, as after the restore of a
-//! virtual machine.
+//! Detects that this member runs on a stale copy of its data directory, for example after a virtual machine
+//! was restored.
 //!
-//! Such a copy has the right disk id, but lacks votes and entries on which the others rely (decision
-//! 0016). So the members remember how far each other's disks have come, and repeat that in each
-//! greeting. A member whose disk is behind what another one has seen must stop. `stale_marker.rs` keeps it
-//! from starting again.
+//! Such a copy has the right disk id, but lacks votes and entries that the cluster relies on (decision 0016).
+//! So each member tracks its peers' durable progress, and tells them in each handshake. A member whose disk
+//! is behind what a peer has observed must halt, and `stale_marker.rs` blocks its restart.
 //!
-//! A member judges only itself, and only by something that was durable. Its own progress is read
-//! after the greeting has arrived, so a slow message cannot make it look outdated.
+//! A member checks only itself, and only against progress that was durable. It reads its own progress after
+//! the handshake has arrived, so a delayed message cannot make it look stale.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -39,19 +38,19 @@ impl Progress {
     }
 }
 
-/// The progress that one member has seen on the disk of another one.
+/// The progress that one member has observed on another's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) struct ObservedProgress {
     pub(in crate::raft) disk: DiskId,
     pub(in crate::raft) progress: Progress,
 }
 
-/// What this process remembers about the progress of the disks.
+/// Tracks the members' durable progress, in memory only.
 #[derive(Default)]
 pub(in crate::raft) struct ProgressTracker {
     /// The highest progress that each other member has reported.
     reported: Mutex<BTreeMap<u64, ObservedProgress>>,
-    /// The end of the newest snapshot that this member has received. The library may acknowledge
+    /// The end of the newest snapshot that this member has received. openraft may acknowledge
     /// a snapshot before it tells the log.
     snapshot: Mutex<Option<Position>>,
 }

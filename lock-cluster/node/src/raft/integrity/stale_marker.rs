@@ -1,10 +1,10 @@
-//! [`StaleMarker`]: a file that keeps an older copy of a data directory from starting again.
+//! A marker file that prevents a stale copy of a data directory from starting again.
 //!
-//! The member that has seen the newer data forgets it when it restarts (`older_copy.rs`). Then the older copy
-//! could help to elect a leader that grants old fencing tokens again. So the copy writes down what it lacks.
+//! The peer that observed the newer data forgets it on restart (`stale_copy.rs`). The stale copy could then
+//! help to elect a leader that reissues fencing tokens. So the copy records what it lacks.
 //!
-//! The mark ends when the directory has that data again, or when an operator deletes the file. Its name says
-//! what that risks.
+//! The marker is removed once the directory has that data again. An operator can also delete it; the file's
+//! name states the risk.
 
 use std::fs;
 use std::io;
@@ -18,7 +18,7 @@ use crate::raft::types::Position;
 
 const FILE: &str = "older-copy-may-repeat-fencing-tokens";
 
-/// The place of the mark in one data directory.
+/// The marker's location in one data directory.
 #[derive(Clone)]
 pub(crate) struct StaleMarker {
     dir: PathBuf,
@@ -44,8 +44,8 @@ impl StaleMarker {
         }
     }
 
-    /// Returns why the member must not start with this disk, log and snapshot, if it must not. Removes a mark
-    /// that no longer holds.
+    /// Returns why the member must not start with this disk, log and snapshot, if it must not. Removes a
+    /// marker that no longer applies.
     pub(crate) fn refusal(
         &self,
         disk: DiskId,
@@ -71,7 +71,7 @@ impl StaleMarker {
         Ok(None)
     }
 
-    /// Says how an operator overrules the mark. Returns `None` if there is no mark.
+    /// Explains how an operator can override the marker. Returns `None` if there is no marker.
     pub(crate) fn last_resort(&self) -> Option<String> {
         let path = self.path();
         if !path.exists() {

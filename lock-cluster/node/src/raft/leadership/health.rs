@@ -1,11 +1,11 @@
-//! Decides whether a leader can grant locks, and when it gives way to another member.
+//! Detects a stalled leader: one that cannot commit, and therefore cannot grant locks.
 //!
-//! Followers replace a leader only if it is silent. But a leader can still send heartbeats when
-//! their answers are lost, or when the network drops its larger messages, which carry the entries.
-//! So a leader judges itself by its progress, and pauses its heartbeats if there is none. It sends
-//! them again from time to time, because the others may be unable to elect a better one.
+//! Followers start an election only when heartbeats stop. But heartbeats can still arrive while their
+//! responses are lost, or while the network drops the larger messages that carry entries. A stalled leader
+//! therefore pauses its heartbeats to trigger an election. It resumes them periodically, because the others
+//! may be unable to elect a better leader.
 //!
-//! Time is counted in heartbeats, so a pause of the process does not count.
+//! Time is counted in heartbeats, so a pause of the process is not mistaken for a stall.
 
 use std::time::Duration;
 
@@ -19,14 +19,14 @@ const UNCOMMITTED_MAX: u32 = 3;
 const SILENT_FOR: u32 = 4;
 const SENDING_FOR: u32 = 2;
 
-/// The progress of a member since it has begun to lead.
+/// A leader's progress since its election.
 pub(super) struct Health {
     timeout: Duration,
     /// The time between two heartbeats.
     heartbeat: Duration,
-    /// For how long no majority has answered in time.
+    /// How long no quorum has responded in time.
     unanswered: Duration,
-    /// For how long entries have waited, and none was committed.
+    /// How long entries have been pending without any commit.
     uncommitted: Duration,
     stalled_for: Duration,
     log: LogIndexes,
@@ -63,7 +63,7 @@ impl Health {
         }
     }
 
-    /// Counts one heartbeat. `answered` is the age of the last message that a majority has answered.
+    /// Advances by one heartbeat. `answered` is the age of the last message that a quorum has acknowledged.
     pub(super) fn step(&mut self, answered: Option<Duration>, log: LogIndexes) {
         self.unanswered = match answered {
             Some(age) if age < self.timeout => age,
@@ -86,8 +86,8 @@ impl Health {
         None
     }
 
-    /// Whether to send no heartbeat now. Entries need no such rule: a leader without answers accepts
-    /// no new ones, and repeats old ones only over a new connection.
+    /// Whether to skip this heartbeat. Entries need no such rule: a leader without a quorum accepts no new
+    /// ones, and resends old ones only over a new connection.
     pub(super) fn pauses_heartbeats(&self) -> bool {
         let timeouts = self.stalled_for.div_duration_f64(self.timeout) as u32;
         self.stall().is_some() && timeouts % (SILENT_FOR + SENDING_FOR) < SILENT_FOR

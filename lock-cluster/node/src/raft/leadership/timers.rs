@@ -1,10 +1,10 @@
-//! Decides when a leader sends a heartbeat, and when a follower asks for votes.
+//! The heartbeat and election timers.
 //!
-//! The library has timers for both, but they are off. With a timeout that suits distant members,
-//! its followers would wait for that timeout and then for a second, random one. And its leader
-//! would either never pause its heartbeats, or do so after one late answer.
+//! openraft's own timers are disabled. With an election timeout that suits distant members, its followers
+//! would wait for that timeout and then for a second, random one. And its leader would either never pause its
+//! heartbeats, or do so after one late response.
 //!
-//! The library still decides each vote. Raft is safe whenever these timers fire; they only determine
+//! openraft still decides each vote. Raft's safety does not depend on timing, so these timers determine only
 //! how soon there is a leader (decision 0020).
 
 use std::convert::Infallible;
@@ -22,10 +22,10 @@ use crate::raft::consensus::Consensus;
 use crate::raft::types::{Cfg, Vote};
 use crate::runtime::ServiceRt;
 
-/// Between two heartbeats. A distant follower gets the next one when it has answered the last.
+/// The heartbeat interval. A distant follower gets the next heartbeat once it has acknowledged the last.
 pub(in crate::raft) const HEARTBEAT: Duration = Duration::from_millis(100);
-/// Followers take turns to ask for votes. A turn lasts this time and one round trip, so the request
-/// of the first reaches the second before that one begins, and they do not split the votes.
+/// Followers take turns to campaign. A turn lasts this long plus one round trip, so one candidate's request
+/// arrives before the next one starts, which avoids split votes.
 const TURN: Duration = Duration::from_millis(150);
 
 /// The task that runs the timers of one member.
@@ -45,7 +45,7 @@ impl<R: ServiceRt> Timers<R> {
         Self { health, consensus, seen: None, election_at: R::now() }
     }
 
-    /// Runs until the library has stopped.
+    /// Runs until openraft has stopped.
     pub(in crate::raft) async fn run(mut self) -> Result<Infallible, Fatal<Cfg<R>>> {
         loop {
             let pause = match self.consensus.raft.as_leader().map(|leader| leader.last_quorum_acked()) {
@@ -56,8 +56,8 @@ impl<R: ServiceRt> Timers<R> {
         }
     }
 
-    /// Sends a heartbeat, unless this leader has to give way. `answered` is the time at which the last
-    /// one that a majority has answered was sent. Returns the pause until the next step.
+    /// Sends a heartbeat, unless this leader has stalled and is pausing them. `answered` is when the last
+    /// heartbeat that a quorum acknowledged was sent. Returns the delay until the next step.
     async fn lead(&mut self, answered: Option<R::Instant>) -> Result<Duration, Fatal<Cfg<R>>> {
         let log = {
             let metrics = self.consensus.raft.metrics();
@@ -102,8 +102,8 @@ impl<R: ServiceRt> Timers<R> {
             self.seen = Some(seen);
         }
         if R::now() >= self.election_at {
-            // `true` begins with a pre-vote, so a member that was cut off cannot replace a healthy
-            // leader. It changes nothing, so it is repeated soon; a late answer still counts.
+            // `true` starts with a pre-vote, so a partitioned member cannot depose a healthy leader. A
+            // pre-vote changes no state, so it is retried soon; a late response still counts.
             if self.consensus.may_campaign() {
                 raft.trigger().elect(true).await?;
             }

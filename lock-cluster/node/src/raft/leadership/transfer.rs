@@ -1,11 +1,10 @@
-//! Passes the leadership to another member before the leader stops.
+//! Leadership transfer before a graceful shutdown (Ongaro's dissertation, section 3.10).
 //!
-//! Otherwise the followers would notice only after about a second of silence, and no lock would be
-//! granted in that time. The leader stops accepting commands, and asks one follower to begin an
-//! election at once (Ongaro's dissertation, section 3.10). That follower may have failed a moment ago,
-//! so the leader soon asks the next one. If none takes over, the usual election follows.
+//! Without it, no lock would be granted until the followers' election timeout, about a second later. The
+//! leader stops accepting commands, and asks one follower to start an election at once. That follower may
+//! just have failed, so the leader soon asks the next. If none takes over, a normal election follows.
 //!
-//! The limits grow with the [`Timing`](crate::Timing), and the measured round trips are added to them.
+//! The timeouts scale with [`Timing`](crate::Timing), and the measured round trips are added to them.
 
 use std::time::Duration;
 
@@ -16,7 +15,7 @@ use crate::raft::consensus::Consensus;
 use crate::raft::types::Cfg;
 use crate::runtime::ServiceRt;
 
-/// The unit tests run on a real clock, and a busy machine must not end their hand-over. The simulation tests
+/// The unit tests run on a real clock, and a busy machine must not end their transfer. The simulation tests
 /// the real limits.
 const TIME_FACTOR: u64 = if cfg!(test) { 60 } else { 1 };
 /// How long a leader delays its stop. The usual election would not take much longer.
@@ -45,7 +44,7 @@ impl<R: ServiceRt> Consensus<R> {
             |metrics: &RaftMetrics<Cfg<R>>| metrics.current_leader.is_some_and(|id| id != self.id);
         let transfer = async {
             for &successor in successors.iter().cycle() {
-                // The library ignores this if an earlier successor has already got this member's vote.
+                // openraft ignores this if an earlier successor has already got this member's vote.
                 self.raft.trigger().transfer_leader(successor).await.ok()?;
                 if self.raft.wait(Some(attempt_max)).metrics(another_leads, "a new leader").await.is_ok() {
                     break;

@@ -1,15 +1,13 @@
-//! The questions that a node asks the others outside of Raft: to found the cluster, and to learn whether it
-//! is a member.
+//! Bootstraps a new cluster, and then keeps checking this member's place in it.
 //!
-//! * **A cluster is founded by all configured members together.** The one with the lowest id asks all others,
-//!   and founds the cluster when each of them has answered that it belongs to none (decision 0021). One that
-//!   belongs to a cluster says so; then this node has lost its disk, or was never a member, and waits to be
-//!   added. A founder without others first waits whether a leader connects to it: its cluster may have grown,
-//!   and its disk been lost.
-//! * **A removed node learns that it was removed.** A leader stops sending to a member when it writes the
-//!   removal, so the member may never receive that entry. A node without contact to a leader therefore asks
-//!   all members that it knows.
-//! * **A node that has lost its disk** learns it in the same way: the others refuse it (`hello.rs`).
+//! * **Bootstrap needs all configured members** (decision 0021). The one with the lowest id queries the
+//!   others, and initializes the cluster once each has reported that it has none. If one has a cluster, this
+//!   member has lost its disk or was never added, and waits to be added. A sole configured member first waits
+//!   for a leader to connect, because its cluster may have grown before its disk was lost.
+//! * **A removed member must ask.** The leader stops replicating to a member when it appends the removal, so
+//!   that member may never receive the entry. A member without a leader therefore queries all peers that it
+//!   knows. If it has lost its disk, their handshakes reject it.
+//! * **A leader records** its peers' disk ids and address changes in the log.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,28 +23,29 @@ use crate::raft::storage::identity::Identity;
 use crate::raft::transport::{PeerNetwork, Peers};
 use crate::runtime::Tokio;
 
-/// How often a founder asks the others.
+/// How often the bootstrapping member queries the others.
 const ASK_EVERY: Duration = Duration::from_millis(100);
-/// How long a founder without others waits for a leader, which would connect ten times a second.
+/// How long a sole configured member waits for a leader, which would dial it ten times a second.
 const LEADER_WAIT: Duration = Duration::from_millis(500);
-/// The same if that leader may be on another machine: a failed try and a new connection.
+/// That wait if the leader may be on another machine: one failed attempt and a new connection.
 const FAR_LEADER_WAIT: Duration = Duration::from_secs(2);
-/// How often a node logs what it waits for.
+/// How often the bootstrapping member logs whom it is waiting for.
 const LOG_EVERY: Duration = Duration::from_secs(5);
-/// The same for a node that waits for its first leader: longer than distant members need to found a cluster.
+/// How often a member logs that it is waiting for its first leader. Distant members need less time to
+/// bootstrap.
 const FIRST_LEADER_WAIT: Duration = Duration::from_secs(15);
-/// How often a node checks whether it has to ask the others, or to record a disk or an address.
+/// How often a member checks whether to query its peers, or to record a disk id or an address.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
-/// How long a node waits for a leader before it asks the others. Longer than an election.
+/// How long a member waits for a leader before it queries its peers. Longer than an election.
 const SILENCE: Duration = Duration::from_secs(3);
 
-/// The task that does this.
+/// The background task for these duties.
 pub(crate) struct Bootstrap {
     pub(crate) network: PeerNetwork,
     pub(crate) consensus: Consensus<Tokio>,
     pub(crate) identity: Arc<Identity>,
     pub(crate) peers: Arc<Peers>,
-    /// Whether this node may found a cluster.
+    /// Whether this member was started with `--bootstrap`.
     pub(crate) bootstrap: bool,
     /// Whether only this machine can reach the peer port.
     pub(crate) is_on_loopback: bool,
@@ -63,7 +62,8 @@ impl Bootstrap {
         if may_found && matches!(self.consensus.may_found().await, Ok(true)) {
             self.found_or_wait().await;
         }
-        // The first time at once: a member that has lost its disk must stop before it does anything else.
+        // Query at once the first time: a member that has lost its disk must halt before it does anything
+        // else.
         let mut has_asked = false;
         let mut has_warned = false;
         let mut logged = Instant::now();
@@ -101,19 +101,19 @@ impl Bootstrap {
         }
     }
 
-    /// Whether these settings would found a cluster beside the present one, after the loss of the disk.
+    /// Whether this configuration would bootstrap a second cluster if the disk were lost.
     fn could_found_second_cluster(&self) -> bool {
         self.bootstrap && self.consensus.configured.len() == 1 && !self.consensus.peers().is_empty()
     }
 
-    /// Whether this node was to found a cluster, and there is one already.
+    /// Whether this member was to bootstrap a cluster, but one already exists.
     async fn waits_for_leader(&self) -> bool {
         self.bootstrap
             && self.consensus.membership_position().is_none()
             && (self.identity.cluster().is_some() || matches!(self.consensus.may_found().await, Ok(true)))
     }
 
-    /// Founds the cluster as soon as all others have answered, or returns when there is one.
+    /// Bootstraps the cluster once all peers have responded. Returns early if a cluster exists.
     async fn found_or_wait(&self) {
         let began = Instant::now();
         let mut logged = began;
@@ -156,7 +156,7 @@ impl Bootstrap {
         Ok(())
     }
 
-    /// Asks all other members. Returns for each that answers its disk, and whether it belongs to a cluster.
+    /// Queries all peers. Returns each responder's disk id, and whether it belongs to a cluster.
     async fn ask_all(&self) -> BTreeMap<u64, (DiskId, bool)> {
         let membership = self.consensus.membership_position();
         let asking = self.consensus.peers().into_iter().map(|(id, node)| async move {

@@ -1,8 +1,8 @@
-//! Makes a learner a voter, but only if the cluster can rely on it.
+//! Promotes a learner to a voter, once it has caught up.
 //!
-//! A new voter may be needed for the majority at once, for example if another voter is down. If it
-//! is too slow, the cluster then grants nothing, and cannot even remove it again. So the learner must
-//! first store a new entry within an election timeout (Ongaro's dissertation, section 4.2.1).
+//! The quorum may depend on a new voter at once, for example if another voter is down. If the new voter is
+//! too slow, the cluster then grants nothing, and cannot even remove it again. So the learner must first
+//! store a new entry within an election timeout (Ongaro's dissertation, section 4.2.1).
 
 use std::time::Duration;
 

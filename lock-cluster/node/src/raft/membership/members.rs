@@ -1,8 +1,8 @@
-//! What the log says about the members, their disks and the cluster.
+//! Reads the membership from the log, and records the members' disk ids and addresses there.
 //!
-//! A removed node learns of its removal from its own log, or from another member that has the entry
-//! (`peer/bootstrap.rs`). It believes the other member until its own log has a newer membership. Meanwhile it
-//! does not ask for votes, because it could not be elected.
+//! A member learns of its removal from its own log, or from a peer that has the entry (`bootstrap.rs`). It
+//! believes the peer until its own log has a newer membership. Meanwhile it does not campaign, because it
+//! could not win.
 
 use std::collections::BTreeMap;
 use std::sync::PoisonError;
@@ -10,14 +10,14 @@ use std::sync::PoisonError;
 use openraft::async_runtime::WatchReceiver;
 use openraft::{ChangeMembers, RaftMetrics};
 
-use crate::raft::address_book::Members;
+use crate::raft::address_book::{Members, members_of};
 use crate::raft::consensus::Consensus;
 use crate::raft::ids::{ClusterId, DiskId};
 use crate::raft::types::{Cfg, PeerNode, Position};
 use crate::runtime::ServiceRt;
 
 impl<R: ServiceRt> Consensus<R> {
-    /// Notes that this node is not part of the membership at this position.
+    /// Notes that this member is not part of the membership at this position.
     pub(crate) fn learn_removal(&self, position: Position) {
         let mut removed = self.removed.lock().unwrap_or_else(PoisonError::into_inner);
         *removed = (*removed).max(Some(position));
@@ -36,12 +36,12 @@ impl<R: ServiceRt> Consensus<R> {
         removed.is_some() && *removed > *metrics.membership_config.log_id()
     }
 
-    /// The position of the newest membership in this node's log.
+    /// The position of the newest membership in this member's log.
     pub(crate) fn membership_position(&self) -> Option<Position> {
         *self.raft.metrics().borrow_watched().membership_config.log_id()
     }
 
-    /// All other members, from this node's log and its configuration.
+    /// All other members, from this member's log and its configuration.
     pub(crate) fn peers(&self) -> BTreeMap<u64, PeerNode> {
         let mut peers = (*self.configured).clone();
         peers.extend(self.logged_members());
@@ -49,12 +49,12 @@ impl<R: ServiceRt> Consensus<R> {
         peers
     }
 
-    /// All members in this node's log.
+    /// All members in this member's log.
     pub(crate) fn logged_members(&self) -> BTreeMap<u64, PeerNode> {
         members_of(&self.raft.metrics().borrow_watched())
     }
 
-    /// The other members in this node's log; none if this node was removed.
+    /// The other members in this member's log; none if this member was removed.
     pub(crate) fn other_members(&self) -> BTreeMap<u64, PeerNode> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -71,13 +71,13 @@ impl<R: ServiceRt> Consensus<R> {
         let _ = self.raft.trigger().elect(true).await;
     }
 
-    /// The cluster that this node's log belongs to; `None` while the log is empty.
+    /// The cluster that this member's log belongs to; `None` while the log is empty.
     pub(crate) fn cluster(&self) -> Option<ClusterId> {
         cluster_of(&self.raft.metrics().borrow_watched())
     }
 
-    /// The disk that a member must show. `None` if this node has no record of it, or an outdated one: because
-    /// the member knows a newer membership, or because this node was removed and receives no changes.
+    /// The disk that a member must show. `None` if this member has no record of it, or an outdated one: because
+    /// the member knows a newer membership, or because this member was removed and receives no changes.
     pub(crate) fn recorded_disk(&self, member: u64, its_membership: Option<Position>) -> Option<DiskId> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -121,11 +121,6 @@ impl<R: ServiceRt> Consensus<R> {
             tracing::debug!(%error, "the disks or addresses of members are not recorded yet");
         }
     }
-}
-
-/// The newest members in a log.
-pub(in crate::raft) fn members_of<R: ServiceRt>(metrics: &RaftMetrics<Cfg<R>>) -> Members {
-    metrics.membership_config.nodes().map(|(id, node)| (*id, node.clone())).collect()
 }
 
 /// The cluster that a log belongs to.

@@ -7,7 +7,8 @@
 
 mod bootstrap;
 mod learner_promotion;
-pub(super) mod members;
+mod members;
 mod reconfiguration;
 
 pub(crate) use bootstrap::Bootstrap;
+pub(super) use members::cluster_of;

@@ -1,16 +1,17 @@
-//! Changes the members of a cluster while it works.
+//! Online reconfiguration: adds and removes members while the cluster runs.
 //!
-//! Adding or removing one voter takes one log entry. A larger change takes two (Raft's joint consensus):
-//! after the first, the old and the new majority both have to agree; the second leaves only the new one. The
-//! library does that. This module adds:
+//! Adding or removing one voter takes one log entry. A larger change takes two (joint consensus): after the
+//! first, both the old and the new majority must agree, and the second leaves only the new one. openraft
+//! implements that. This module adds four rules:
 //!
-//! * **One change at a time.** What to change is decided while a lock is held, and given to the library as a
-//!   difference. So two administrators who each add a member do not undo each other's work.
-//! * **No change that would stop the cluster.** A voter is removed only when a majority of the others has
-//!   answered since the request. `promotion.rs` decides when a member may become a voter.
-//! * **A change that has to wait says for which members.** A voter can still fail right after that check.
-//! * **A change that was begun is completed.** When a leader dies between the two entries, the next one
-//!   writes the second ([`Consensus::finish_joint_consensus`]).
+//! * **One change at a time.** Each change is computed under a mutex, and passed to openraft as a delta. So
+//!   two administrators who each add a member do not undo each other's work.
+//! * **A removal must leave a live quorum.** A voter is removed only after a majority of the others has
+//!   responded since the request. `learner_promotion.rs` guards additions.
+//! * **A pending change names the unresponsive members,** because a voter can still fail right after that
+//!   check.
+//! * **An interrupted change is completed.** If a leader dies between the two entries, the next one appends
+//!   the second ([`Consensus::finish_joint_consensus`]).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -28,7 +29,7 @@ use crate::runtime::ServiceRt;
 /// How long a change may take.
 const CHANGE_DEADLINE: Duration = Duration::from_secs(30);
 pub(super) const CHECK_EVERY: Duration = Duration::from_millis(50);
-/// How long the library may take to report a change that it has made.
+/// How long openraft may take to report a change that it has made.
 const REPORT_DEADLINE: Duration = Duration::from_secs(1);
 /// A member that has not answered the leader for so long does not count.
 const ANSWERS_WITHIN: Duration = Duration::from_millis(1_200);
@@ -117,7 +118,7 @@ impl<R: ServiceRt> Consensus<R> {
             self.leader_term()?;
             let view = self.view();
             if !view.is_member(self.id) {
-                // The library cannot change members while the leader itself is being removed.
+                // openraft cannot change members while the leader itself is being removed.
                 return Err(Reason::NoLeader.into());
             }
             let Some(change) = decide(&view)? else {
@@ -197,7 +198,7 @@ impl<R: ServiceRt> Consensus<R> {
     }
 }
 
-/// What this member knows about the members, from the library's last report.
+/// The membership as of openraft's latest metrics.
 pub(super) struct View<R: ServiceRt> {
     id: u64,
     answers_within: Duration,
@@ -220,7 +221,7 @@ impl<R: ServiceRt> View<R> {
         self.metrics.membership_config.log_id() == self.metrics.committed_membership_config.log_id()
     }
 
-    /// Whether only the first of the two entries of a change is written, and it is committed.
+    /// Whether the newest membership is a joint configuration, and is committed.
     fn is_joint_committed(&self) -> bool {
         self.metrics.membership_config.membership().get_joint_config().len() > 1 && self.is_committed()
     }

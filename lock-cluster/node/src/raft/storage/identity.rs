@@ -3,11 +3,11 @@
 //! **The disk.** Raft relies on what a member has voted and written down. A member that comes back under its
 //! old id with an empty disk has forgotten that, and could help to elect a leader that lacks committed
 //! entries. So each data directory gets an id when it is first used, the log records the id for each member,
-//! and a member that shows another one is refused (`peer/hello.rs`, decision 0016).
+//! and a member that shows another one is rejected (`transport/handshake.rs`, decision 0016).
 //!
-//! **The cluster.** The founder of a cluster creates a random id for it, which is in the log from the first
-//! entry on. A member joins the cluster that first sends it entries or a snapshot or asks for its vote, and
-//! stays in it: members of different clusters refuse each other.
+//! **The cluster.** Bootstrap creates a random cluster id, which is in the log from the first entry on. A
+//! member joins the cluster that first sends it entries or a snapshot or asks for its vote, and stays in it:
+//! members of different clusters refuse each other.
 //!
 //! ```text
 //! lock-node 4
@@ -56,7 +56,7 @@ struct Joined {
     is_written: bool,
 }
 
-/// This node belongs to another cluster.
+/// This member belongs to another cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this member belongs to cluster {own}, not to {other}")]
 pub(crate) struct OtherCluster {

@@ -1,7 +1,7 @@
-//! Applies committed entries to the replica, and makes snapshots of it.
+//! Implements openraft's state machine: applies committed entries to the replica, and builds snapshots of it.
 //!
-//! Nothing here is on disk. After a restart the library installs the stored snapshot and applies the log
-//! behind it again, which leads to the same state.
+//! The state is in memory only. After a restart, openraft installs the stored snapshot and replays the log
+//! after it, which reproduces the state.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -25,7 +25,7 @@ use crate::runtime::ServiceRt;
 /// entries, and has to answer heartbeats meanwhile.
 const APPLY_TIME_MAX: Duration = Duration::from_millis(10);
 
-/// Connects one member's replica to the consensus library.
+/// Connects one member's replica to openraft.
 pub struct StateMachine<R: ServiceRt> {
     replica: Arc<Replica>,
     clock: Arc<ClusterClock<R>>,
@@ -35,7 +35,7 @@ pub struct StateMachine<R: ServiceRt> {
 }
 
 impl<R: ServiceRt> StateMachine<R> {
-    /// An empty one. The library installs the snapshot in `snapshots` when it starts.
+    /// An empty one. openraft installs the snapshot in `snapshots` when it starts.
     pub fn new(
         replica: Arc<Replica>,
         clock: Arc<ClusterClock<R>>,
@@ -46,7 +46,7 @@ impl<R: ServiceRt> StateMachine<R> {
 }
 
 impl<R: ServiceRt> StateMachine<R> {
-    /// A state that breaks its own rules panics. That would end one task of the library, and leave a member
+    /// A state that breaks its own rules panics. That would end one task of openraft, and leave a member
     /// that looks alive and applies nothing. An error stops the member.
     fn apply_batch(&self, index: u64, term: u64, content: BatchContent) -> io::Result<Vec<Reply>> {
         let apply = AssertUnwindSafe(|| self.replica.apply(index, term, content));
@@ -114,7 +114,7 @@ impl<R: ServiceRt> RaftStateMachine<Cfg<R>> for StateMachine<R> {
     async fn install_snapshot(&mut self, meta: &Meta, state: Bytes) -> io::Result<()> {
         let encoded = state.clone();
         let restored = R::compute(move || restore(&encoded)).await??;
-        // On disk first: the library removes the log before it right after this.
+        // On disk first: openraft removes the log before it right after this.
         self.snapshots.save(Snapshot { meta: meta.clone(), snapshot: state }).await?;
         let replaced = self.replica.replace(restored, meta.last_log_id.map(|last| last.index));
         self.last = meta.last_log_id;

@@ -65,7 +65,7 @@ pub(super) struct Channel {
 }
 
 impl Channel {
-    /// Encrypts a connection that this node has opened.
+    /// Encrypts a connection that this member has opened.
     pub(super) async fn open(stream: TcpStream, key: &Key, faults: &NodeFaults) -> io::Result<Self> {
         let split = |stream: TcpStream| {
             let (reader, writer) = stream.into_split();
@@ -74,7 +74,7 @@ impl Channel {
         Self::over(stream, split, key, true).await
     }
 
-    /// Encrypts a connection that this node has accepted.
+    /// Encrypts a connection that this member has accepted.
     pub(super) async fn accept(stream: TcpStream, key: &Key) -> io::Result<Self> {
         Self::over(stream, TcpStream::into_split, key, false).await
     }
@@ -123,7 +123,7 @@ impl Channel {
     }
 }
 
-/// Exchanges the two messages of the handshake.
+/// Exchanges the two messages of the Noise handshake.
 async fn shake_hands(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     mut noise: HandshakeState,
@@ -165,7 +165,7 @@ impl Sender {
         frame::put(&mut self.plain, value, FRAME_BYTES_MAX)
     }
 
-    /// Adds bytes as one frame, to be written later. An empty frame is a sign of life.
+    /// Adds bytes as one frame, to be written later. An empty frame is a ping.
     pub(super) fn put_raw(&mut self, bytes: &[u8]) -> io::Result<()> {
         frame::put_raw(&mut self.plain, bytes, FRAME_BYTES_MAX)
     }

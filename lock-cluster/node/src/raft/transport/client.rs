@@ -1,4 +1,7 @@
-//! The sending end: what the consensus library calls to reach another member.
+//! The RPC client: implements openraft's network traits to reach another member.
+//!
+//! Entries and heartbeats use a replication stream, snapshots a connection of their own, and all other RPCs a
+//! pooled connection.
 
 use std::io;
 use std::pin::pin;
@@ -36,8 +39,8 @@ impl RaftNetworkFactory<C> for PeerNetwork {
 
     async fn new_client(&mut self, target: u64, node: &PeerNode) -> PeerLink {
         if node.disk.is_none() {
-            // It was added just now. The disk that it has shown before may not be recorded: the member may
-            // have been removed since, and come back under its id with another disk.
+            // The member was just added. Its id may have belonged to a removed member with another disk, so
+            // the disk id and the connections from that time must not be used.
             self.peers.forget_disk(target);
             self.close_spares(|handshake| handshake.to == target && handshake.purpose == Purpose::Append);
         }
@@ -46,7 +49,7 @@ impl RaftNetworkFactory<C> for PeerNetwork {
 }
 
 impl PeerNetwork {
-    /// Returns a member's disk id and its view of this member. Logs a failure.
+    /// Returns a member's disk id, and what that member knows about this one. Logs a failure.
     pub(in crate::raft) async fn query_status(
         &self,
         id: u64,
@@ -59,23 +62,24 @@ impl PeerNetwork {
     }
 }
 
-/// One link to one member. The library makes several: for entries, heartbeats, votes and snapshots.
+/// openraft's client for one member. openraft creates separate ones for entries, heartbeats, votes and
+/// snapshots.
 pub(crate) struct PeerLink {
     peer: Peer,
-    /// An append connection without a request in progress. For the library each heartbeat is a new stream.
+    /// An idle append connection. It is kept because openraft opens a new stream for each heartbeat.
     idle: Option<Channel>,
 }
 
-/// The answer to a call, and what the call has shown about the member.
+/// An RPC's response, with the responder's disk id and the round-trip time.
 pub(super) struct RpcReply<T> {
     pub(super) response: T,
     pub(super) disk: DiskId,
-    /// Without the time for a new connection.
+    /// Excludes the time to open a connection.
     pub(super) round_trip: Duration,
 }
 
 impl Peer {
-    /// Asks the member whether this node belongs to the cluster.
+    /// Asks the peer whether this member still belongs to the cluster.
     pub(super) async fn status(&self, membership: Option<Position>) -> io::Result<RpcReply<PeerStatus>> {
         match self.call(PeerRequest::Status(membership)).await? {
             RpcReply { response: PeerResponse::Status(response), disk, round_trip } => {
@@ -94,7 +98,7 @@ impl Peer {
         }
     }
 
-    /// The answer counts for as long as the election lasts.
+    /// Ignores openraft's RPC timeout, because a late vote still counts while the election lasts.
     async fn request_vote(&self, call: PeerRequest) -> Result<VoteResponse<C>, RPCError<C>> {
         let reply = match self.call(call).await {
             Ok(reply) => reply,
@@ -113,8 +117,8 @@ impl Peer {
         self.pass_faults().await?;
         let connection = self.connection(Purpose::Rpc).await?;
         let mut first = pin!(self.call_over(connection, &call));
-        // A spare can be dead without a sign: a firewall has forgotten it. If a new connection
-        // opens while this one is still silent, the other spares are probably dead, too.
+        // Hedge the request. A firewall may have silently dropped the pooled connection. If a new connection
+        // opens before the pooled one responds, the other pooled ones are probably dead too.
         let replacement = async {
             sleep(self.network.timing.scale(CALL_OVERDUE)).await;
             self.open(Purpose::Rpc).await
@@ -122,15 +126,15 @@ impl Peer {
         let replacement = tokio::select! {
             biased;
             reply = &mut first => match reply {
-                // The member's machine was restarted, or it runs a version before 0.6, which closes
-                // the connection after one call.
+                // The peer's machine has restarted, or the peer is older than version 0.6 and closes the
+                // connection after one RPC.
                 Err(error) if error.kind() != io::ErrorKind::TimedOut => None,
                 reply => return reply,
             },
             Ok(connection) = replacement => Some(connection),
         };
         self.close_spares();
-        // Each call is safe to repeat.
+        // All of these RPCs are safe to retry.
         match replacement {
             Some(connection) => tokio::select! {
                 Ok(reply) = first => Ok(reply),
@@ -157,7 +161,7 @@ impl Peer {
         Ok(reply)
     }
 
-    /// Waits while the fault point `raft.peer/<id>` is armed.
+    /// Blocks while the fault point `raft.peer/<id>` simulates a partition.
     async fn pass_faults(&self) -> io::Result<()> {
         self.with_deadline(async {
             while !self.network.faults.can_send_to(self.id) || !self.network.faults.can_receive_from(self.id)
@@ -176,8 +180,8 @@ impl Peer {
             }
             Err(error) => {
                 self.report(&error);
-                // The library pauses only when it has taken a request from its input, which it has not yet.
-                // Without this pause it would try thousands of times a second to reach a member that is down.
+                // openraft backs off only after it has sent a request, and there has been none yet. Without
+                // this pause, it would reconnect to a dead member thousands of times a second.
                 sleep(RECONNECT_PAUSE).await;
                 Err(unreachable(error))
             }
@@ -263,7 +267,7 @@ impl RaftNetworkV2<C> for PeerLink {
         vote: Vote,
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
-        // There is no deadline for the whole: a large state may take as long as it makes progress.
+        // The transfer has no overall deadline: a large snapshot may continue as long as it makes progress.
         _option: RPCOption,
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
         let failed = |error: io::Error| StreamingError::Unreachable(Unreachable::new(&error));

@@ -1,12 +1,12 @@
-//! Delays a commit that is not sent with entries.
+//! Piggybacks the commit index on the next entries, by briefly holding back commit-only requests.
 //!
-//! When an entry is committed, the library tells each follower in a separate request. On a busy cluster the
-//! next entries follow within milliseconds and say the same, so these requests double the messages of an
-//! entry (a fifth of the processor time on a contended lock). So such a request is held back for a moment. It
-//! is dropped if entries follow that make it unnecessary, and sent otherwise.
+//! openraft announces each commit to each follower in a separate `AppendEntries`. On a busy cluster, the next
+//! entries follow within milliseconds and carry the same commit index. The extra requests double the messages
+//! per entry, and cost a fifth of the CPU time on a contended lock. So such a request is held back: it is
+//! dropped if entries supersede it, and sent otherwise.
 //!
-//! Nothing waits for it: the leader answers clients, and a read uses the stream of heartbeats, which ends
-//! after one request and is therefore not delayed. Only the state that a follower shows may be older by
+//! Clients do not wait for it, because the leader responds to them. Reads are not delayed either: each
+//! heartbeat is its own stream, whose end releases the request. Only a follower's state can lag, by
 //! [`COMMIT_HELD`].
 
 use std::ops::Add;

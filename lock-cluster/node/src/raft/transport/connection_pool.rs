@@ -1,8 +1,8 @@
-//! Opens connections to the other members, and keeps those that are not in use.
+//! The connection pool: opens connections to the other members, and keeps idle ones as *spares*.
 //!
-//! A new connection takes three round trips: TCP, the encryption and the greeting. An election must
-//! not wait for that, so `standby.rs` opens *spare* connections beforehand. A connection whose
-//! caller has stopped waiting is completed all the same, and becomes a spare for the next try.
+//! A new connection takes three round trips: TCP, encryption and the handshake. An election should not wait
+//! for these, so `prober.rs` opens spares in advance. If a caller stops waiting for a connection, it is still
+//! completed, and becomes a spare.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -35,7 +35,7 @@ const NOT_LISTED: &str = "it is missing from --member, and all addresses in that
     be a copy of a cluster, which must not call the address in its log. Add the member to --member; in a \
     copy, do not give it the address of its original";
 
-/// What a node needs to reach the other members. Clones share the spares.
+/// What a member needs to reach its peers. Clones share the pool.
 #[derive(Clone)]
 pub(crate) struct PeerNetwork {
     pub(super) key: Key,
@@ -78,7 +78,7 @@ impl PeerNetwork {
         Peer { network: self.clone(), id, node: node.clone() }
     }
 
-    /// Closes the spares whose greeting meets the condition.
+    /// Closes the spares whose handshake meets the condition.
     pub(super) fn close_spares(&self, condition: impl Fn(&HandshakeRequest) -> bool) {
         self.spares().retain(|spare| !condition(&spare.handshake));
     }
@@ -88,10 +88,10 @@ impl PeerNetwork {
     }
 }
 
-/// A connection after the greeting, without a request in progress.
+/// An idle connection that has completed its handshake.
 pub(super) struct Connection {
     pub(super) channel: Channel,
-    /// The disk that the member has shown.
+    /// The peer's disk id.
     pub(super) disk: DiskId,
     handshake: HandshakeRequest,
     peer_addr: String,
@@ -103,7 +103,7 @@ pub(super) struct Connection {
 pub(super) struct Peer {
     pub(super) network: PeerNetwork,
     pub(super) id: u64,
-    /// What the log said of the member when this was made.
+    /// The member's record in the log when this value was created.
     pub(super) node: PeerNode,
 }
 
@@ -142,7 +142,7 @@ impl Peer {
         self.network.close_spares(|handshake| handshake.to == self.id);
     }
 
-    /// Sends an empty frame over each spare that the member would soon close as idle.
+    /// Pings each spare that the peer would soon close as idle.
     pub(super) fn send_pings(&self) {
         self.network.spares().retain_mut(|Connection { channel, handshake, used_at, .. }| {
             if handshake.to != self.id || used_at.elapsed() < PING_EVERY {
@@ -165,8 +165,8 @@ impl Peer {
         (spare.handshake.to, spare.handshake.purpose) == (self.id, purpose)
     }
 
-    /// Returns all spares, after closing those to this member that have ended or are outdated: this
-    /// node may have joined a cluster since the greeting, or the member may have been replaced.
+    /// Returns all spares, after closing this peer's broken or stale ones. Since their handshake, this member
+    /// may have joined a cluster, or the peer may have been replaced.
     fn checked_spares(&self) -> MutexGuard<'_, Vec<Connection>> {
         let me = self.network.identity.peer_id();
         let disk = self.recorded_disk();
@@ -209,13 +209,14 @@ impl Peer {
         opened
     }
 
-    /// Waits much longer than the setting allows, so that the time of a slow member can be reported.
+    /// Applies a deadline far above the configured round trip, so that a slow peer's latency can still be
+    /// measured.
     pub(super) async fn with_deadline<T>(&self, response: impl Future<Output = T>) -> io::Result<T> {
         let deadline = self.network.timing.scale(CONNECT_DEADLINE);
         timeout(deadline, response).await.map_err(|_| silent_for(deadline))
     }
 
-    /// Logs why a connection that was needed has failed, unless that is known.
+    /// Logs why a needed connection failed, unless that was logged recently.
     pub(super) fn report(&self, error: &io::Error) {
         if !has_lost_its_disk(error) && self.network.peers.log_throttle.should_log(self.id, error) {
             let addr = self.addresses().join(" or ");

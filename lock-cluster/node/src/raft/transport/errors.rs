@@ -1,5 +1,4 @@
-//! Reports a failed connection to the consensus library. The kind of error decides when the library tries
-//! again.
+//! Converts connection failures into openraft's errors, whose kind determines the retry delay.
 
 use std::io;
 use std::time::Duration;
@@ -22,12 +21,12 @@ pub(super) fn silent_for(time: Duration) -> io::Error {
     io::Error::new(io::ErrorKind::TimedOut, why)
 }
 
-/// The library waits a while before it tries again.
+/// openraft backs off before it retries.
 pub(super) fn unreachable(error: io::Error) -> RPCError<C> {
     RPCError::Unreachable(Unreachable::new(&error))
 }
 
-/// The library tries again soon.
+/// openraft retries soon.
 pub(super) fn broken(error: io::Error) -> RPCError<C> {
     RPCError::Network(NetworkError::new(&error))
 }

@@ -1,21 +1,19 @@
-//! Checks which node is at the other end of a connection, and whether it belongs to this cluster.
+//! The handshake: checks who is at the other end of a connection, and whether it belongs to this cluster.
 //!
-//! Both ends know the cluster's secret when this begins (`channel.rs`). The opening end sends a [`HandshakeRequest`],
-//! the accepting end a [`HandshakeResponse`], which may be a refusal. An end is refused when
+//! It follows authentication (`channel.rs`). The initiator sends a [`HandshakeRequest`], and the acceptor a
+//! [`HandshakeResponse`]. The handshake is rejected if:
 //!
-//! * it looks for another member: addresses change hands;
-//! * it belongs to another cluster, which has the same secret;
-//! * its disk is not the one that the log records for this member: then its votes and entries are lost, and
-//!   it must not take part until it was removed and added again (decision 0016).
+//! * the initiator expects another member, because addresses can be reassigned;
+//! * the peer belongs to another cluster with the same secret;
+//! * the peer's disk id differs from the one in the log. The peer has then lost its votes and entries, and
+//!   must be removed and added again (decision 0016).
 //!
-//! The last refusal stops a node. So it counts only from a node whose own disk is the one that the log
-//! records.
+//! The last rejection halts the rejected member. So that member believes it only if the acceptor's own disk
+//! id matches the log. The initiator also sends the log id of its newest membership: an acceptor with an
+//! older membership has stale disk ids, and does not use them to reject anyone.
 //!
-//! The opening end also sends the position of the newest membership that it knows. A node that knows an older
-//! one has an outdated record of disks, and does not refuse anyone because of it.
-//!
-//! Both ends add [`HandshakeExtension`] to their greeting. A member that they show to be an older copy closes
-//! the connection. Only the notes of the accepting end can change anything (`peers.rs`).
+//! Both messages carry a [`HandshakeExtension`]. A member closes the connection if the extension shows that
+//! its data is a stale copy. Only the acceptor's extension can change any state (`peers.rs`).
 
 use std::io;
 
@@ -41,30 +39,30 @@ pub(super) enum Purpose {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HandshakeRequest {
     pub(super) from: PeerId,
-    /// The member that the opening end looks for.
+    /// The member that the initiator expects.
     pub(super) to: u64,
     pub(super) purpose: Purpose,
-    /// The newest membership that the opening end knows.
+    /// The newest membership that the initiator knows.
     pub(super) membership: Option<Position>,
 }
 
-/// A greeting that was accepted.
+/// An accepted handshake.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Accepted {
     pub(super) handshake: HandshakeRequest,
-    /// Whether empty frames may come between the answers to its entries. Releases before 0.7 would
-    /// take them for answers.
+    /// Whether the initiator tolerates pings between its append responses. Releases before 0.7 would parse
+    /// them as responses.
     pub(super) accepts_pings: bool,
 }
 
-/// The answer. A refusal ends the connection.
+/// The acceptor's first frame. A rejection ends the connection.
 #[derive(Serialize, Deserialize)]
 pub(super) struct HandshakeResponse {
     pub(super) disk: DiskId,
     pub(super) rejection: Option<Rejection>,
 }
 
-/// Why a node was refused.
+/// Why a handshake was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub(super) enum Rejection {
     #[error("it looks for another member")]
@@ -81,19 +79,19 @@ pub(super) enum Rejection {
     LostDisk,
 }
 
-/// This node was refused.
+/// The peer rejected this member.
 #[derive(Debug, thiserror::Error)]
 #[error("the peer refused this member: {0}")]
 struct Rejected(Rejection);
 
-/// Whether this node was refused because it has lost its disk.
+/// Whether the peer rejected this member for having lost its disk.
 pub(super) fn has_lost_its_disk(error: &io::Error) -> bool {
     let refused = error.get_ref().and_then(|inner| inner.downcast_ref::<Rejected>());
     refused.is_some_and(|Rejected(why)| *why == Rejection::LostDisk)
 }
 
-/// Says hello, and returns the disk of the accepting end. It must be the `recorded` one, if there is a
-/// record. `called_at` is the address to which the channel was opened.
+/// Performs the initiator's side. Returns the acceptor's disk id, which must equal `recorded` if that is
+/// known. `called_at` is the address that was dialed.
 pub(super) async fn initiate(
     channel: &mut Channel,
     handshake: &HandshakeRequest,
@@ -118,8 +116,8 @@ pub(super) async fn initiate(
     }
 }
 
-/// Receives the hello of an opening end, and answers it. `recorded` returns the disk that a member must have,
-/// given the newest membership that it knows.
+/// Performs the acceptor's side. `recorded` returns the disk id that a member must have, given the newest
+/// membership that it knows.
 pub(super) async fn receive(
     channel: &mut Channel,
     me: PeerId,
@@ -133,24 +131,22 @@ pub(super) async fn receive(
     let rejection = rejection(&handshake, me, recorded);
     if rejection.is_none() {
         peers.check(handshake.from.member, extension.as_ref())?;
-        // Releases before 0.8 do not say which address they have called.
+        // Releases before 0.8 do not send the address that they dialed.
         if let Ok((.., called_at)) =
             decode::<(HandshakeRequest, Option<HandshakeExtension>, bool, String)>(&frame)
         {
             peers.note_call_at(&called_at);
         }
     }
-    channel
-        .sender
-        .send(&(HandshakeResponse { disk: me.disk, rejection }, peers.extension_for(handshake.from.member)))
-        .await?;
+    let response = HandshakeResponse { disk: me.disk, rejection };
+    channel.sender.send(&(response, peers.extension_for(handshake.from.member))).await?;
     match rejection {
         Some(rejection) => Ok(Err(rejection)),
         None => Ok(Ok(Accepted { handshake, accepts_pings })),
     }
 }
 
-/// Returns why the sender of this hello must be refused, if it must.
+/// Returns the reason to reject this handshake, if any.
 pub(super) fn rejection(
     handshake: &HandshakeRequest,
     me: PeerId,

@@ -1,7 +1,7 @@
-//! The fault point `raft.round-trip`: delays the answers that a member receives from the others.
+//! Implements the fault point `raft.round-trip`, which delays the responses from other members.
 //!
-//! It keeps reading while earlier bytes wait. So each answer is late by the same time, however many
-//! are on their way, as on a long cable.
+//! The reader keeps reading while earlier bytes are delayed. So each response gets the same latency, however
+//! many are in flight.
 
 use std::collections::VecDeque;
 use std::io;

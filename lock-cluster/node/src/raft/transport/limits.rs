@@ -1,31 +1,31 @@
-//! Limits and deadlines of the links between members. The simulation's links have the same.
+//! The transport's limits and timeouts, which the simulation uses too.
 //!
-//! The deadlines are those of the default [`Timing`](crate::Timing), and grow with it.
+//! The timeouts apply to the default [`Timing`](crate::Timing), and scale with it.
 
 use std::time::Duration;
 
-/// Requests to one follower without an answer. Together with their size it limits what a slow follower costs
-/// the leader.
+/// The most in-flight requests to one follower. This bounds the memory that a slow follower costs the leader.
 pub const WINDOW: usize = 256;
-/// Connecting and the handshake together: three round trips, and time for TCP to repeat a lost packet.
+/// The timeout for connecting, including the handshake: three round trips, plus time for a TCP
+/// retransmission.
 pub const CONNECT_DEADLINE: Duration = Duration::from_secs(5);
-/// The connections that a member keeps ready to each other one, for calls and again for entries.
+/// How many spare connections a member keeps to each peer for RPCs, and how many for replication.
 pub const SPARES: usize = 2;
-/// How often a member measures its round trip to each other one, and replaces used spares.
+/// How often the prober measures the round trip to each peer, and replaces used spares.
 pub const MEASURE_EVERY: Duration = Duration::from_secs(1);
-/// From a failed connection for entries to the next try. Short, because a member that comes back must be
-/// contacted by its leader before it asks for votes.
+/// The delay before reconnecting to a follower. It is short, so that a restarted member hears from the leader
+/// before it starts an election.
 pub const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
-/// How long a connection may make no progress while a byte waits to be written or an answer is to come.
+/// How long a connection with pending writes or responses may make no progress.
 pub const STALL_DEADLINE: Duration = Duration::from_secs(2);
-/// The same for a snapshot. Longer, because a snapshot begins again after a failure.
+/// The stall deadline for snapshots. It is longer, because a failed transfer restarts from the beginning.
 pub(super) const SNAPSHOT_STALL_DEADLINE: Duration = Duration::from_secs(10);
-/// How often a member that is receiving a large message says so, with an empty frame.
+/// How often a member pings the sender while it receives a large message.
 pub(super) const PROGRESS_EVERY: Duration = Duration::from_millis(500);
-/// How long a call waits for its answer before it also tries a new connection. Short enough that dead
-/// spares are closed before an election ends, or the new leader would send its entries over them.
+/// How long an RPC waits before it also tries a new connection. Dead spares must be closed before an election
+/// ends, or the new leader would replicate over them.
 pub const CALL_OVERDUE: Duration = Duration::from_millis(500);
-/// How often a silent connection sends an empty frame.
+/// How often an idle connection sends a ping (an empty frame).
 pub(super) const PING_EVERY: Duration = Duration::from_secs(10);
-/// After so much silence the receiving end closes a connection: more than two signs of life.
+/// The receiver closes a connection that has been idle this long: more than two ping intervals.
 pub(super) const IDLE_DEADLINE: Duration = Duration::from_secs(25);

@@ -1,6 +1,7 @@
-//! What members send to each other, one message per frame. An empty frame is a sign of life.
+//! The messages between members, one per frame. An empty frame is a ping.
 //!
-//! Members of different releases work together, so the bytes must not change (`wire_tests.rs`).
+//! Different releases interoperate during an upgrade, so the encoding must not change
+//! (`tests/wire_format.rs`).
 
 use std::io;
 
@@ -20,11 +21,10 @@ pub(super) const CHUNK_BYTES: usize = 64 << 10;
 /// The largest state that is accepted from a peer.
 pub(super) const STATE_BYTES_MAX: u64 = 2 << 30;
 
-/// Refuses a request that has the vote of one term and the commit position of a later one.
+/// Rejects a request that has the vote of one term and the commit position of a later one.
 ///
-/// A leader of a release before 0.6 can make such a request if it is elected again while its old
-/// stream still runs (openraft issue 2245). A follower of the old term would then commit entries
-/// that were replaced.
+/// A leader of a release before 0.6 can make such a request if it is elected again while its old stream still
+/// runs (openraft issue 2245). A follower of the old term would then commit entries that were replaced.
 pub(super) fn check_terms(request: &AppendEntriesRequest<C>) -> io::Result<()> {
     match request.leader_commit {
         Some(commit) if commit.leader_id.term > request.vote.leader_id.term => {
@@ -34,8 +34,7 @@ pub(super) fn check_terms(request: &AppendEntriesRequest<C>) -> io::Result<()> {
     }
 }
 
-/// Reads a message and the optional addition behind it. Releases before 0.6 send no additions, and
-/// ignore them.
+/// Decodes a message and its optional extension. Releases before 0.6 send no extensions, and ignore them.
 pub(super) fn decode_with_extension<T: DeserializeOwned, A: DeserializeOwned>(
     frame: &[u8],
 ) -> io::Result<(T, Option<A>)> {
@@ -44,8 +43,8 @@ pub(super) fn decode_with_extension<T: DeserializeOwned, A: DeserializeOwned>(
     Ok((message, if rest.is_empty() { None } else { decode(rest)? }))
 }
 
-/// The answer on an append connection, and a hint where the follower's log ends if it lacks entries.
-/// The hint saves the leader a search of many round trips.
+/// The `AppendEntries` response. After a conflict, it includes a hint about the follower's log, which saves
+/// the leader many round trips.
 #[derive(Serialize)]
 pub(super) struct AppendResponse(StreamAppendResult<C>, Option<Vec<Position>>);
 
@@ -68,12 +67,12 @@ impl AppendResponse {
     }
 }
 
-/// A request for a vote or a pre-vote.
+/// A vote or pre-vote request, in the encoding that all releases share.
 #[derive(Serialize, Deserialize)]
 pub(super) struct WireVoteRequest {
     pub(super) vote: Vote,
     last_log_id: Option<Position>,
-    /// Whether the leader of the term before has asked the candidate to take over.
+    /// Whether the previous term's leader is transferring leadership to the candidate.
     is_transfer: bool,
 }
 
@@ -82,8 +81,8 @@ impl WireVoteRequest {
         Self { vote, last_log_id, is_transfer: leadership_transfer_from.is_some() }
     }
 
-    /// Returns the request for a voter whose own vote is `own`. The library needs the leader that
-    /// hands over. A term has one leader, so a voter that is in the term before knows it.
+    /// Converts the request for a voter whose vote is `own`. openraft needs to know the transferring leader.
+    /// A term has at most one leader, so a voter in the previous term can supply it.
     pub(super) fn into_request(self, own: Vote) -> VoteRequest<C> {
         let Self { vote, last_log_id, is_transfer } = self;
         let is_from_own_leader = is_transfer && own.leader_id.term + 1 == vote.leader_id.term;
@@ -91,20 +90,20 @@ impl WireVoteRequest {
     }
 }
 
-/// A request on a call connection.
+/// A request on an RPC connection.
 #[derive(Serialize, Deserialize)]
 pub(super) enum PeerRequest {
     Vote(WireVoteRequest),
     PreVote(WireVoteRequest),
     TransferLeader(TransferLeaderRequest<C>),
-    /// Asks whether the asking node belongs to the cluster. It sends the newest membership that it knows.
+    /// Asks whether the sender belongs to the cluster. Carries the newest membership that the sender knows.
     Status(Option<Position>),
     /// Asks whether this claim has come from the member, and not from a copy of it. Releases before 0.9
     /// close the connection.
     Confirm(LogClaim),
 }
 
-/// Its answer. The durable progress of the member follows as an addition.
+/// The response to a [`PeerRequest`]. The responder's durable progress follows as an extension.
 #[derive(Serialize, Deserialize)]
 pub(super) enum PeerResponse {
     Vote(VoteResponse<C>),
@@ -114,27 +113,26 @@ pub(super) enum PeerResponse {
     Confirmed(bool),
 }
 
-/// What a peer knows about the node that asks.
+/// What a peer knows about the member that asks.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(in crate::raft) struct PeerStatus {
     /// Whether the peer belongs to a cluster.
     pub(in crate::raft) has_cluster: bool,
-    /// The committed membership without the asking node, if that is newer than what the asking node knows.
+    /// The committed membership, if it excludes the asking member and is newer than that member's.
     pub(in crate::raft) removed: Option<Position>,
 }
 
 /// The first frame on a snapshot connection. The state follows in frames of up to [`CHUNK_BYTES`].
 #[derive(Serialize, Deserialize)]
 pub(super) struct SnapshotHeader {
-    /// The leader's.
+    /// The leader's vote.
     pub(super) vote: Vote,
     pub(super) last: Option<Position>,
     pub(super) membership: Membership,
     pub(super) state_bytes: u64,
 }
 
-/// The answer, when the snapshot was installed or refused. Until then empty frames say that the member is
-/// working.
+/// The response once the snapshot is installed or rejected. Until then, the receiver pings.
 #[derive(Serialize, Deserialize)]
 pub(super) enum SnapshotResult {
     Done(Vote),

@@ -1,4 +1,4 @@
-//! What the connections of a node learn about the other members, and about its own place among them.
+//! State that all connections share: what this member has learned about its peers, and whether it must halt.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -17,31 +17,30 @@ use tokio::time::Instant;
 use super::channel::denied;
 use crate::config::Member;
 use crate::raft::LOST_DATA_HELP;
-use crate::raft::address_book::{AddressBook, Announced, Members};
+use crate::raft::address_book::{AddressBook, Announced, Members, members_of};
 use crate::raft::ids::DiskId;
 use crate::raft::integrity::recovery::UnusableData;
 use crate::raft::integrity::stale_copy::{ObservedProgress, ProgressTracker};
-use crate::raft::integrity::stale_marker::StaleMarker;
-use crate::raft::membership::members::members_of;
+use crate::raft::integrity::StaleMarker;
 use crate::raft::storage::identity::Identity;
 use crate::raft::storage::log::LogStore;
 use crate::raft::types::{C, Position};
 use crate::runtime::Tokio;
 
-/// The library's report of what is in the log.
+/// openraft's metrics, which include the membership in the log.
 type Metrics = WatchReceiverOf<C, RaftMetrics<C>>;
 
-/// What a member adds to its greeting.
+/// Optional fields that follow a handshake request or response.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HandshakeExtension {
     /// The sender's own addresses, which may have changed since the log has recorded them.
     pub(super) peer_addr: String,
     pub(super) client_url: String,
-    /// What the sender has seen on the disk of the receiver.
+    /// The progress that the sender has observed on the receiver's disk.
     pub(super) seen: Option<ObservedProgress>,
 }
 
-/// The parts of this member that are needed to write and to read [`HandshakeExtension`].
+/// The parts of this member that are needed to write and to check a [`HandshakeExtension`].
 pub(crate) struct LocalMember {
     pub(crate) member: Member,
     pub(crate) identity: Arc<Identity>,
@@ -59,19 +58,19 @@ impl LocalMember {
     }
 }
 
-/// Shared by all connections of a node.
+/// Shared by all connections of a member.
 pub(crate) struct Peers {
-    /// Without it, this member sends and reads no notes, like one of a release before 0.6.
+    /// If `None`, this member neither sends nor reads handshake extensions, like a release before 0.6.
     local: Option<LocalMember>,
     /// When a leader last sent something.
     last_contact: Mutex<Option<Instant>>,
     /// Whether a leader has ever opened a connection for entries.
     had_leader: AtomicBool,
-    /// Set when the consensus library has started, which needs the network first.
+    /// Set once openraft has started, which needs the network first.
     log: OnceLock<Metrics>,
-    /// The disks that the members have shown.
+    /// The disk ids from the peers' handshakes.
     disks: Mutex<BTreeMap<u64, DiskId>>,
-    /// Why this node must stop.
+    /// Why this member must halt.
     halted: watch::Sender<Option<UnusableData>>,
     pub(super) progress: ProgressTracker,
     pub(super) log_throttle: LogThrottle,
@@ -101,7 +100,7 @@ impl Peers {
         Some(HandshakeExtension { peer_addr: me.peer_addr.clone(), client_url: me.client_url(), seen })
     }
 
-    /// Fails if this member must take part in nothing with the sender of these notes. Changes nothing.
+    /// Fails if this member has halted, or if the extension shows that its data is stale. Changes nothing.
     pub(super) fn check(&self, member: u64, extension: Option<&HandshakeExtension>) -> io::Result<()> {
         if self.halted.borrow().is_some() {
             return Err(io::Error::other("this member must stop"));
@@ -115,10 +114,10 @@ impl Peers {
         }
     }
 
-    /// Acts on the notes of the process that has answered at a member's address, and was accepted.
+    /// Applies the extension of an accepted process that this member has dialed at a peer's address.
     ///
-    /// The notes of a process that calls this member are only [checked](Peers::check). It could be
-    /// a member that was removed, or a copy of a member that runs somewhere else.
+    /// An incoming connection's extension is only [checked](Peers::check). Its sender could be a removed
+    /// member, or a copy that runs elsewhere.
     pub(super) fn apply_extension(
         &self,
         member: u64,
@@ -212,12 +211,13 @@ impl Peers {
         self.disks.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Makes the node stop. The first reason counts.
+    /// Halts this member. Only the first reason is kept.
     pub(crate) fn halt(&self, why: UnusableData) {
         self.halt_after(|| why);
     }
 
-    /// Does the same after a last step, which returns the reason. No greeting is accepted during that step.
+    /// Halts this member after `last_step`, which returns the reason. No handshake is accepted during that
+    /// step.
     fn halt_after(&self, last_step: impl FnOnce() -> UnusableData) {
         self.halted.send_if_modified(|halted| {
             let is_first = halted.is_none();
@@ -230,7 +230,7 @@ impl Peers {
         });
     }
 
-    /// Waits until this node must stop, and returns the reason.
+    /// Waits until this member has halted, and returns the reason.
     pub(crate) async fn halted(&self) -> UnusableData {
         let mut halted = self.halted.subscribe();
         let why = halted.wait_for(Option::is_some).await.ok().and_then(|why| why.clone());
@@ -242,8 +242,8 @@ impl Peers {
     }
 }
 
-/// Limits what is logged about connections that fail: a member that is down is tried ten times a second, and
-/// strangers can be refused ten thousand times a second.
+/// Throttles log messages about failed connections. A dead member is dialed ten times a second, and unknown
+/// peers can be rejected ten thousand times a second.
 #[derive(Debug, Default)]
 pub(super) struct LogThrottle(Mutex<BTreeMap<u64, (String, Instant)>>);
 

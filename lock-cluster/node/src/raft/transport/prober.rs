@@ -1,8 +1,8 @@
-//! Keeps each member ready to take over, and measures its round trip to each other member.
+//! Probes each peer once a second: measures the round trip, and keeps spare connections open.
 //!
-//! Followers have nothing to say to each other until the leader fails. Then one of them needs
-//! connections for its votes, its heartbeats and its entries at once. So each member keeps spares
-//! for these. Once a second it makes a call, which shows whether the network still carries them.
+//! Followers exchange no Raft messages until the leader fails. A candidate then needs connections for votes,
+//! heartbeats and entries at once, so every member opens them in advance. The probe also detects connections
+//! that the network has silently dropped.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,7 +23,7 @@ use crate::timing::advice;
 
 /// How often the list of members is read.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
-/// One slow answer is usual on a busy machine, and so is not reported.
+/// A single slow response is normal on a busy machine, and is not reported.
 const SLOW_IN_A_ROW: u32 = 3;
 
 /// Runs one task for each other member in the log, until it is dropped.

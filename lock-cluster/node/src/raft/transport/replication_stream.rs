@@ -1,9 +1,9 @@
-//! Sends one stream of log entries over one connection.
+//! The replication stream: pipelines `AppendEntries` requests to one follower over one connection.
 //!
-//! The library polls the stream of answers, and that drives everything: each step receives an answer, writes
-//! what is waiting, or takes the next request from the library. Answers come before writing and writing
-//! before reading ahead, so that a slow follower slows down the reading instead of filling memory. Every
-//! branch of the `select!` may be dropped half-way without losing anything.
+//! It has no task of its own, so dropping it leaves nothing to abort. openraft polls it for responses, and
+//! each step receives a response, writes pending bytes or takes openraft's next request, in that order of
+//! priority. A slow follower therefore causes backpressure instead of filling memory. Every branch of the
+//! `select!` is cancel-safe.
 //!
 //! All deadlines share one timer. It is reset only when it has fired or something is due earlier, because
 //! resetting it for every step would often cost more than the step itself.
@@ -35,13 +35,13 @@ const WRITE_AHEAD_BYTES: usize = 256 << 10;
 
 pub(super) struct ReplicationStream<'s, S> {
     channel: Option<Channel>,
-    /// Receives the channel when all answers are in, for the next stream.
+    /// Receives the channel after the last response, so that the next stream can reuse it.
     idle: &'s mut Option<Channel>,
     target: u64,
     faults: NodeFaults,
-    /// `None` when the library has no more to send.
+    /// `None` when openraft has no more to send.
     input: Option<S>,
-    /// Requests without an answer.
+    /// The number of in-flight requests.
     outstanding: usize,
     /// Holds back a commit without entries for a moment: see `commit_hold.rs`.
     held: CommitHold<Tokio, Instant>,
@@ -81,8 +81,8 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> ReplicationStream<'s
         }
     }
 
-    /// The next answer; `None` when all are in and there is nothing more to send. An error ends the stream
-    /// and the connection: the library continues after the last answer that it got.
+    /// Returns the next response, or `None` once all have arrived and the input has ended. An error ends the
+    /// stream and its connection, and openraft resumes after the last response that it got.
     pub(super) async fn next(&mut self) -> Option<Reply> {
         let mut channel = self.channel.take()?;
         loop {
@@ -103,15 +103,15 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> ReplicationStream<'s
                 self.last_step = Instant::now();
             }
             let done = match step {
-                // The follower is still receiving a request.
+                // A ping: the follower is still receiving a request.
                 Ok(Step::Response(Some(frame))) if frame.is_empty() => Ok(()),
                 Ok(Step::Response(Some(frame))) if self.outstanding > 0 => {
                     self.outstanding -= 1;
                     let response = AppendResponse::decode(&frame);
                     match response {
                         Ok(Ok(_)) => self.channel = Some(channel),
-                        // A refusal ends the stream. A new leader gets one from each follower
-                        // that is behind, and should not pay for a new connection.
+                        // A rejection ends the stream, but the connection is kept: a new leader gets a
+                        // rejection from each lagging follower, and should not have to reconnect.
                         Ok(Err(_)) if !self.is_waiting(&channel) => *self.idle = Some(channel),
                         _ => {}
                     }
@@ -171,12 +171,12 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> ReplicationStream<'s
         Ok(())
     }
 
-    /// Whether there is something to write or an answer to come.
+    /// Whether there are pending writes or responses.
     fn is_waiting(&self, channel: &Channel) -> bool {
         self.outstanding > 0 || channel.sender.waiting() > 0
     }
 
-    /// When the connection must have made progress or, if it is idle, must send a sign of life.
+    /// When the connection must have made progress or, if it is idle, must send a ping.
     fn next_step_by(&self, channel: &Channel) -> Instant {
         self.last_step + if self.is_waiting(channel) { self.stall_deadline } else { PING_EVERY }
     }

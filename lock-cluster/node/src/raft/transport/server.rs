@@ -1,4 +1,4 @@
-//! The receiving end: the peer port.
+//! The RPC server: accepts connections on the peer port, and passes their requests to openraft.
 
 use std::io;
 use std::net::SocketAddr;
@@ -36,12 +36,12 @@ use crate::raft::integrity::stale_copy::Progress;
 use crate::raft::types::{C, Meta, Position, Snapshot};
 use crate::runtime::Tokio;
 
-/// Connections at once. A member has about six. When all slots are taken, the oldest connection that has not
-/// proved to be a member's makes room for the next one.
+/// The connection limit. Each peer uses about six. At the limit, a new connection evicts the oldest
+/// unauthenticated one.
 const CONNECTIONS_MAX: usize = 512;
-/// Answers that are written with one system call.
+/// The most responses in one system call.
 const RESPONSES_PER_WRITE: usize = 64;
-/// Used instead of a member's id, to limit the warnings about strangers.
+/// Stands in for a member id when warnings about unknown peers are throttled.
 const UNKNOWN_PEERS: u64 = u64::MAX;
 
 /// What the connections of the peer port share.
@@ -69,7 +69,8 @@ impl PeerPort {
                         ),
                     },
                     Err(error) => {
-                        // Mostly because too many files are open. Trying again at once would not help.
+                        // Usually the process is out of file descriptors, so an immediate retry would not
+                        // help.
                         tracing::warn!(%error, "cannot accept a connection on the peer port");
                         sleep(Duration::from_millis(50)).await;
                     }
@@ -109,12 +110,12 @@ impl PeerPort {
             done = timeout(self.stall_deadline(), handshaking) => done??,
             () = slot.lost() => return Ok(()),
         };
-        // It is a member: no other connection can take its slot any more.
+        // The peer is authenticated, so its connection can no longer be evicted.
         slot.work();
         match handshake.purpose {
             Purpose::Append => {
-                // Noted before any entry comes: if this node has lost its disk, the leader closes the
-                // connection now.
+                // Record this before any entry arrives: if this member has lost its disk, the leader closes
+                // the connection now.
                 self.network.peers.note_leader();
                 self.append(handshake, channel, accepts_pings).await
             }
@@ -123,8 +124,8 @@ impl PeerPort {
         }
     }
 
-    /// Joins the cluster of a node that sends entries or a snapshot or asks for a vote, if this node belongs
-    /// to none. It joins before it handles the request.
+    /// Joins the sender's cluster, if this member has none yet. This must precede handling an entry, a
+    /// snapshot or a vote request.
     async fn join(&self, cluster: Option<ClusterId>) -> io::Result<()> {
         let cluster = cluster.ok_or_else(|| denied("it belongs to no cluster"))?;
         if self.network.identity.is_of(cluster) {
@@ -138,17 +139,18 @@ impl PeerPort {
         self.consensus.timing.scale(STALL_DEADLINE)
     }
 
-    /// Whether the greeting would still be accepted. A spare connection can be older than the
-    /// replacement of its member.
+    /// Whether the handshake would still be accepted. The peer may have been replaced since it opened this
+    /// pooled connection.
     fn still_accepts(&self, handshake: &HandshakeRequest) -> bool {
         let recorded = |member, membership| self.consensus.recorded_disk(member, membership);
         handshake::rejection(handshake, self.network.identity.peer_id(), recorded).is_none()
     }
 
-    /// Passes requests to the library as they come, and sends the answers back in the same order.
+    /// Serves a replication stream: passes each request to openraft, and sends the responses in the same
+    /// order.
     ///
-    /// On a slow network, one request can take longer than the leader waits for an answer. So the
-    /// leader gets signs of life while its parts arrive.
+    /// On a slow network, receiving one request can outlast the leader's stall deadline. So the follower
+    /// pings the leader while bytes arrive.
     async fn append(
         &self,
         handshake: HandshakeRequest,
@@ -161,9 +163,9 @@ impl PeerPort {
         let mut reports = interval(PROGRESS_EVERY);
         reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let receiver = Arc::new(Mutex::new(receiver));
-        // The library ends its stream when it refuses a request. The leader then begins another one.
+        // openraft ends its stream when it rejects a request. The leader then starts another.
         loop {
-            // A task of the library reads the requests. It ends with the answers.
+            // One of openraft's tasks reads the requests, and ends when `responses` does.
             let requests = self.clone().requests(handshake, receiver.clone().lock_owned().await);
             let responses = self.consensus.raft().stream_append(Box::pin(requests));
             let mut responses = Box::pin(responses).ready_chunks(RESPONSES_PER_WRITE);
@@ -188,7 +190,7 @@ impl PeerPort {
                     sender.put(&AppendResponse::new(response))?;
                 }
                 if is_refused {
-                    // Waits for the end of that task, or it could read the next stream's first request.
+                    // Wait for that task to end, or it could consume the next stream's first request.
                     drop(receiver.lock().await);
                 }
                 if !self.network.faults.can_send_to(handshake.from.member) {
@@ -222,7 +224,7 @@ impl PeerPort {
         })
     }
 
-    /// Fails if the library must not see this request.
+    /// Fails if the request is unsafe to pass to openraft.
     async fn accept_entries(
         &self,
         handshake: HandshakeRequest,
@@ -237,7 +239,7 @@ impl PeerPort {
         }
     }
 
-    /// Answers one call after the other.
+    /// Serves RPCs, one at a time.
     async fn calls(
         &self,
         handshake: HandshakeRequest,
@@ -281,8 +283,8 @@ impl PeerPort {
             },
             PeerRequest::Confirm(claim) => PeerResponse::Confirmed(claim.is_true_of(&self.consensus)?),
             PeerRequest::Status(membership) => {
-                // A member answers without the library, which may wait for the disk. So the time of
-                // this call is that of the network.
+                // A member bypasses openraft, which may be waiting for the disk. The prober thus measures
+                // only the network.
                 let has_cluster = match self.network.identity.cluster() {
                     Some(_) => Ok(true),
                     None => raft.is_initialized().await,
@@ -335,7 +337,8 @@ impl PeerPort {
     }
 }
 
-/// Returns why the request with this proof is refused. If its sender confirms it, this member must stop.
+/// Returns the error for a request that proves divergence. Halts this member if the sender confirms the
+/// proof.
 async fn reject_diverged(network: &PeerNetwork, sender: u64, proof: LogClaim) -> io::Error {
     if is_confirmed(network, sender, proof).await {
         network.peers.halt(UnusableData::Diverged { leader: sender });
@@ -348,7 +351,8 @@ async fn reject_diverged(network: &PeerNetwork, sender: u64, proof: LogClaim) ->
     ))
 }
 
-/// A copy of a member has the same id and the same disk. So only the process at its address is believed.
+/// Asks the process at the sender's recorded address. The request itself could come from a copy of that
+/// member, which has the same member id and disk id.
 async fn is_confirmed(network: &PeerNetwork, sender: u64, proof: LogClaim) -> bool {
     let Some(record) = network.peers.logged_members().remove(&sender) else { return false };
     let reply = network.peer(sender, &record).confirm(proof).await;
@@ -360,7 +364,7 @@ async fn next_request<T: DeserializeOwned>(receiver: &mut Receiver) -> Option<T>
     loop {
         let request = match receiver.next_unless_silent(IDLE_DEADLINE).await {
             Ok(None) => return None,
-            // A sign of life.
+            // A ping.
             Ok(Some(frame)) if frame.is_empty() => continue,
             Ok(Some(frame)) => decode(&frame),
             Err(error) => Err(error),

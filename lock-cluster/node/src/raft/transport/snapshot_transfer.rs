@@ -13,14 +13,14 @@ use super::errors::timed_out;
 use super::limits::{PROGRESS_EVERY, STALL_DEADLINE};
 use super::messages::{CHUNK_BYTES, STATE_BYTES_MAX, SnapshotResult};
 
-/// Sends the state of a snapshot, and waits for the answer. Fails after `stall` without progress.
+/// Sends a snapshot's state, and waits for the response. Fails after `stall` without progress.
 pub(super) async fn send_state(
     Channel { mut sender, mut receiver }: Channel,
     state: &[u8],
     stall: Duration,
 ) -> io::Result<SnapshotResult> {
-    // The member sends signs of life for as long as parts arrive. A write says less: it can
-    // wait for a long time while the network carries what the system has already accepted.
+    // The receiver pings while chunks arrive. Writes are a poor sign of progress, because one can block for a
+    // long time while the socket's buffer drains.
     let mut chunks = state.chunks(CHUNK_BYTES);
     loop {
         if sender.waiting() == 0
@@ -39,7 +39,7 @@ pub(super) async fn send_state(
     }
 }
 
-/// Joins the parts of a state. The memory grows with what has arrived, not with what was announced.
+/// Reassembles a snapshot's state. Allocates memory for the bytes received, not for the announced size.
 pub(super) async fn receive_state(
     receiver: &mut Receiver,
     bytes: u64,
@@ -61,7 +61,7 @@ pub(super) async fn receive_state(
     Ok(state.freeze())
 }
 
-/// Sends empty frames until `work` is done. Without them the sender of a snapshot gives up.
+/// Pings until `work` is done, so that the snapshot's sender does not time out.
 pub(super) async fn with_pings<T>(
     sender: &mut Sender,
     work: impl Future<Output = io::Result<T>>,

@@ -3,7 +3,7 @@
 //! Its settings, and why:
 //!
 //! * `flush_batch_wait` is zero. The default waits a millisecond for more entries before each fsync, and the
-//!   batcher has waited already. Flushes still share an fsync if the disk is busy (`group_flush.rs`).
+//!   batcher has waited already. Flushes still share an fsync if the disk is busy (`group_commit.rs`).
 //! * The files (4 MiB) and the cache are small. The crate removes purged entries by whole files, and keeps
 //!   the entries of the open file in memory: with the default of 1 GiB, that much memory would hold purged
 //!   entries.

@@ -1,9 +1,9 @@
-//! Lets all flushes that arrive during one fsync share the next one.
+//! Group commit: all flushes that arrive during one fsync share the next one.
 //!
-//! The `raft-log` crate either waits before each fsync, which slows down a fast disk, or makes one
-//! for each flush, so that a slow disk falls ever further behind. So it gets one flush at a time.
-//! On an idle disk, that flush begins at once. Otherwise a thread begins it when the last one has
-//! ended; the crate's own thread must not do that, because it could wait for itself.
+//! The `raft-log` crate either waits before each fsync, which slows down a fast disk, or issues one per
+//! flush, so that a slow disk falls ever further behind. So it is given one flush at a time. On an idle disk,
+//! that flush starts at once. Otherwise our thread starts it after the previous one; the crate's own thread
+//! could deadlock doing so.
 
 use std::io;
 use std::mem::take;

@@ -1,10 +1,14 @@
-//! The durable log and the durable vote, in the form that the consensus library needs.
+//! The write-ahead log: implements openraft's `RaftLogStorage` on a [`LogDevice`].
 //!
-//! 1. An append can be read when `append` returns, and is reported as flushed after its fsync, in order. The
-//!    leader does not count itself into the majority before that.
-//! 2. A vote is on disk before `save_vote` returns. A member that forgot its vote could vote twice, and one
-//!    term could have two leaders.
+//! Raft's safety depends on three properties:
+//!
+//! 1. An entry is readable when `append` returns, but is reported as flushed only after its fsync, in log
+//!    order. Until then, this member does not count towards the entry's quorum.
+//! 2. A vote is durable before `save_vote` returns. A member that forgot its vote could vote twice, which
+//!    would allow two leaders in one term.
 //! 3. The log has no gaps.
+//!
+//! [`disk`] is the real device, on which concurrent flushes share one fsync (group commit).
 
 pub mod device;
 pub mod disk;
@@ -28,10 +32,10 @@ use self::device::{DeviceState, LogDevice};
 use crate::raft::types::{Cfg, LogEntry, Position, Vote};
 use crate::runtime::ServiceRt;
 
-/// The size of the entries in one request to a follower. With the largest entry added, it still fits into a
-/// frame.
+/// The size limit for the entries in one request to a follower. Even one more entry of maximum size still
+/// fits into a frame.
 const READ_BYTES_MAX: usize = 1 << 20;
-/// Entries that are read at once to be applied, so that a member that catches up does not read its whole log
+/// How many entries are read at once for the state machine, so that catching up does not load the whole log
 /// into memory.
 const APPLY_ENTRIES_MAX: u64 = 64;
 
@@ -49,7 +53,7 @@ impl<R> Clone for LogStore<R> {
 }
 
 impl<R: ServiceRt> LogStore<R> {
-    /// A log on `device`.
+    /// Creates a log on `device`.
     pub fn new(device: Box<dyn LogDevice>) -> Self {
         Self { device: Arc::new(Mutex::new(Some(device))), runtime: PhantomData }
     }
@@ -155,7 +159,7 @@ impl<R: ServiceRt> RaftLogStorage<Cfg<R>> for LogStore<R> {
 
     async fn save_committed(&mut self, committed: Option<Position>) -> io::Result<()> {
         self.with(|device| {
-            // Not before the entry is there, and never lower than before.
+            // Save a commit index only if the log has that entry, and never move it backwards.
             let state = device.state();
             let is_in_log = state.last >= committed;
             let is_higher = state.committed < committed;
@@ -188,8 +192,7 @@ impl<R: ServiceRt> RaftLogStorage<Cfg<R>> for LogStore<R> {
     }
 
     async fn purge(&mut self, upto: Position) -> io::Result<()> {
-        // The flush removes whole files. Nothing waits for it: a lost purge is repeated after the next
-        // snapshot.
+        // The flush deletes whole files. It is not awaited, because the next snapshot repeats a lost purge.
         self.with(|device| {
             device.purge(upto)?;
             device.flush(Box::new(|_| {}))

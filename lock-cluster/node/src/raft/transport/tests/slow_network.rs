@@ -18,7 +18,7 @@ use crate::raft::types::{C, PeerNode, Vote};
 /// How long the slow line delays a handshake. Less than connecting may take.
 const DELAY: Duration = HEARTBEAT.saturating_mul(3);
 
-/// The library may drop a stream at any time.
+/// openraft may drop a stream at any time.
 #[tokio::test]
 async fn a_handshake_continues_when_its_heartbeat_is_dropped() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

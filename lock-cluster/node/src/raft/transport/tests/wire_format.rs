@@ -1,7 +1,7 @@
-//! The bytes that members exchange, which must not change: releases work together during an upgrade.
+//! Pins the wire format, because different releases interoperate during an upgrade.
 //!
-//! Many messages are types of the consensus library, and the encoding has no field names. So an
-//! update of the library could change them without an error of the compiler.
+//! Many messages are openraft's types, and the encoding has no field names. So an openraft update could
+//! change them without a compile error.
 
 use std::collections::{BTreeMap, BTreeSet};
 

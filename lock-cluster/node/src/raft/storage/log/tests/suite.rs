@@ -1,4 +1,4 @@
-//! The consensus library's own test suite for storage, on the real device; and what it does not ask.
+//! openraft's own test suite for storage, on the real device; and what it does not ask.
 
 use std::path::Path;
 use std::sync::Arc;
