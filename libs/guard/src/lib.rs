@@ -1,22 +1,24 @@
-//! The strategies that protect a critical section.
+//! Concurrency control: interchangeable strategies that protect a read-modify-write critical section.
 //!
-//! A service writes its section once (read, decide, write). It calls [`Guards::enter`] before and gets an
-//! [`Entry`], which contains the [`WriteRule`]: what the write at the end of the section has to check.
+//! They include distributed locks with and without fencing tokens, database locks, optimistic locking and
+//! conditional updates. Some are deliberately unsafe, to demonstrate a race condition.
 //!
-//! The table in [`Strategy::properties`](ticketing_types::Strategy::properties) says which lock each
-//! strategy takes, what its write checks, and when it can oversell. This crate does what it says.
+//! A service implements its critical section once: read, decide, write. It first calls [`Guards::enter`],
+//! which acquires the strategy's lock, if any. The resulting [`Entry`] contains the [`WriteRule`]: the
+//! condition that the final write must check.
 //!
-//! Requests with different strategies may write to the same row. Those that never oversell are also right
-//! together: every write changes the row's version, and a write that was computed from an old version is
-//! refused.
+//! The table in [`Strategy::properties`](ticketing_types::Strategy::properties) defines each strategy's lock,
+//! its write check, and when it can oversell. This crate implements that table. The folder `strategy` has one
+//! file per lock, which explains how the lock works and how it can fail.
 //!
-//! The folder `strategy` has one file for each lock, which says how it works and what breaks it.
+//! Strategies that never oversell can be mixed on one row. Every write increments the row's version, and a
+//! write that was computed from a stale version is rejected.
 //!
-//! That table is about seats. Checkout and billing protect the money with [`Guards::enter_charge`] and a
-//! [`fence`].
+//! Those strategies protect seats. Checkout and billing prevent double charges with [`Guards::enter_charge`]
+//! and a [`fence`].
 //!
-//! Enter before you take a database connection. Otherwise the requests that wait for a lock occupy all
-//! connections.
+//! Call `enter` before taking a database connection. Otherwise the requests that wait for a lock exhaust the
+//! connection pool.
 //!
 //! This crate is internal: it is not offered to other programs.
 

@@ -1,5 +1,5 @@
-//! The three choices of a purchase: what protects the seats, what protects the money, and how payment keys
-//! are made.
+//! A purchase's three settings: the concurrency control for its seats, the one for its payment, and how the
+//! payment gateway's idempotency keys are generated.
 //!
 //! [`Strategy::properties`] is the table that shows how the strategies differ.
 
@@ -78,9 +78,9 @@ macro_rules! names {
 names!(
     /// How inventory protects the seats. Sent in the `Lock-Strategy` header.
     Strategy {
-        /// No guard: shows the race.
+        /// No protection: shows the race condition.
         None = "none",
-        /// One mutex per process: right with one instance, wrong with two.
+        /// One mutex per process: correct with one instance, wrong with two.
         Process = "process",
         /// The lock cluster; each write also checks the fencing token.
         Raft = "raft",
@@ -90,7 +90,7 @@ names!(
         RaftEarly = "raft-early",
         /// The lock cluster with one lock for the whole shop: correct, but all events wait for each other.
         RaftGlobal = "raft-global",
-        /// Reads, then writes if the version is still the same; else reads again.
+        /// Optimistic locking: writes only if the version is unchanged, and otherwise reads again.
         Optimistic = "optimistic",
         /// One conditional update.
         Atomic = "atomic",
@@ -104,9 +104,10 @@ names!(
         Etcd = "etcd",
         /// A key in Consul, bound to a session.
         Consul = "consul",
-        /// A transaction of PostgreSQL at its default isolation level: still has the race.
+        /// A PostgreSQL transaction at the default isolation level, read committed: still has the race
+        /// condition.
         Transaction = "transaction",
-        /// The same transaction at the level serializable; if PostgreSQL refuses it, it begins again.
+        /// The same transaction at the serializable level, retried after a serialization failure.
         Serializable = "serializable",
         /// The key in Redis; each write also checks the version.
         RedisChecked = "redis-checked",
@@ -142,8 +143,8 @@ impl Strategy {
         Properties { lock, check, oversells, menu, summary }
     }
 
-    /// Whether this strategy promises that no seat is sold twice. If the others break nothing, the race was
-    /// "not reproduced", not "passed".
+    /// Whether this strategy guarantees that no seat is sold twice. If another strategy happens not to
+    /// oversell, its race condition counts as "not reproduced", not as "passed".
     pub fn never_oversells(self) -> bool {
         self.properties().oversells == Oversells::Never
     }
@@ -180,20 +181,19 @@ impl Strategy {
         }
     }
 
-    /// Whether the read and the write are in one transaction of PostgreSQL. A shop on SQLite does not offer
-    /// these.
+    /// Whether the read and the write share a PostgreSQL transaction. A shop on SQLite does not offer such
+    /// strategies.
     pub fn needs_postgres(self) -> bool {
         self.server() == Some(Server::Postgres)
     }
 
-    /// Returns a few English words that explain the strategy. The menus of the page show them behind its
-    /// name.
+    /// Returns a short English description, which the page's menus show after the name.
     pub fn summary(self) -> &'static str {
         self.properties().summary
     }
 
-    /// Returns how the money is protected if the request does not say: by the same kind of lock as
-    /// the seats, if checkout and billing have that kind.
+    /// Returns the default charge strategy: the same kind of lock as for the seats, if checkout and billing
+    /// support it.
     pub fn default_charge_strategy(self) -> ChargeStrategy {
         let Properties { lock, check, .. } = self.properties();
         match lock {
@@ -210,8 +210,8 @@ impl Strategy {
         self.default_charge_strategy().never_charges_twice()
     }
 
-    /// Returns how payment keys are made if the request does not say. It is the same for all strategies, so
-    /// that a comparison of two strategies does not also compare two kinds of keys.
+    /// Returns the default kind of payment key. It is the same for all strategies, so that comparing two
+    /// strategies changes only one thing.
     pub fn default_payment_key(self) -> PaymentKey {
         PaymentKey::Stable
     }
@@ -220,22 +220,23 @@ impl Strategy {
 names!(
     /// How checkout and billing prevent a double charge. Sent in the `Charge-Strategy` header.
     ChargeStrategy {
-        /// No guard: shows the race.
+        /// No protection: shows the race condition.
         None = "none",
-        /// One mutex per instance: right with one instance, wrong with two.
+        /// One mutex per instance: correct with one instance, wrong with two.
         Process = "process",
         /// The lock cluster; the write also checks the fencing token.
         Raft = "raft",
         /// The lock cluster without that check: shows what a paused holder does.
         RaftUnfenced = "raft-unfenced",
-        /// No lock: the database accepts one row for each key.
+        /// No lock: a unique constraint allows one row per key.
         Unique = "unique",
     }
 );
 
 impl ChargeStrategy {
-    /// Whether this strategy promises one purchase per key and one payment per id, also if a holder is
-    /// paused. A reply that the card gateway loses is another risk, which [`PaymentKey::Stable`] removes.
+    /// Whether this strategy guarantees one purchase per key and one payment per id, even if a lock holder is
+    /// paused. A lost response from the payment gateway is a separate risk, which [`PaymentKey::Stable`]
+    /// removes.
     pub fn never_charges_twice(self) -> bool {
         matches!(self, Self::Raft | Self::Unique)
     }
@@ -252,7 +253,7 @@ names!(
     PaymentKey {
         /// Derived from the payment's id: a retry is the same charge.
         Stable = "stable",
-        /// A new key for each try: a common bug, which charges twice after a lost reply.
+        /// A new key for each attempt: a common bug, which charges twice after a lost response.
         Fresh = "fresh",
     }
 );

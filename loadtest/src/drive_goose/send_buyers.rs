@@ -1,12 +1,13 @@
-//! Lets [goose](https://book.goose.rs) send the buyers of one round.
+//! Sends one round's buyers with [goose](https://book.goose.rs), synchronized by a barrier.
 //!
 //! goose runs *virtual users*, and counts their requests. Here each user is one buyer with one order. A race
-//! needs requests that overlap, but goose starts its users one after the other. So each user first waits at a
+//! condition needs overlapping requests, but goose starts its users one by one. So each user first waits at a
 //! barrier, which opens when the last one has started.
 //!
 //! In a [`burst`], all buyers then send at once. With [`one_by_one`] and [`on_schedule`], they arrive over
-//! time. [`Crowd::buy`] is what each buyer does, and [`Purchases`] keeps the answers for the judge. The users
-//! of `loadtest sale` buy again and again, so they have their own function, in `commands/sale/selling.rs`.
+//! time. [`Crowd::buy`] is each buyer's behavior, and [`Purchases`] records the responses for the verdict.
+//! The users of `loadtest sale` buy repeatedly, so they have their own function in
+//! `commands/sale/selling.rs`.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,19 +22,19 @@ use super::output_filter::OutputFilter;
 use super::purchases::Purchases;
 use super::runner;
 
-/// The time for all users to begin their wait, so that the first buyers are not late.
+/// The time for all users to start their timers, so that the first buyers are not late.
 const HEAD_START: Duration = Duration::from_millis(100);
 
-/// What the buyers of a round have sent.
+/// The requests of one round.
 pub(crate) struct Sent {
-    /// Each request with its answer.
+    /// Each request with its response.
     pub(crate) burst: Burst,
-    /// The number of requests, as goose has counted them.
+    /// goose's own request count.
     pub(crate) goose_requests: u64,
 }
 
-/// Sends the buyers of the plan at the same moment. A buyer who does not learn the outcome sends the same
-/// request again, until `retry_for` has passed.
+/// Sends the plan's buyers at the same moment. A buyer who does not learn the outcome retries the same
+/// request, until `retry_for` has passed.
 pub(crate) async fn burst(
     shop: &Shop,
     plan: &Plan,
@@ -46,7 +47,7 @@ pub(crate) async fn burst(
     send_crowd(purchases, plan.burst_orders(), Arrivals::Together, retry_for, progress).await
 }
 
-/// Like [`burst`], but each buyer waits for its arrival.
+/// Like [`burst`], but each buyer waits for its arrival time.
 pub(crate) async fn one_by_one(
     shop: &Shop,
     plan: &Plan,
@@ -58,7 +59,7 @@ pub(crate) async fn one_by_one(
     send_crowd(purchases, plan.burst_orders(), Arrivals::OneByOne(arrivals), retry_for, progress).await
 }
 
-/// Sends each order once, at its time after the start. The times of the records count from this start.
+/// Sends each order once, at its scheduled offset from the start. Recorded times use the same origin.
 pub(crate) async fn on_schedule(
     shop: &Shop,
     schedule: Vec<(Order, Duration)>,
@@ -76,7 +77,7 @@ pub(crate) async fn on_schedule(
 enum Arrivals {
     /// All at the same moment.
     Together,
-    /// One after the other, while the leader of the lock cluster is cut off.
+    /// One by one, while the lock cluster's leader is partitioned.
     OneByOne(Arc<failover::Arrivals>),
     /// Each buyer at its own time after the start.
     OnSchedule(Vec<Duration>),
@@ -126,14 +127,15 @@ async fn send_crowd(
     let _filter = OutputFilter::hide_all()?;
     let metrics = runner::run(config, scenario).await?;
 
-    // 4. Collect the answers.
+    // 4. Collect the responses.
     let requests: usize =
         metrics.requests.values().map(|counts| counts.success_count + counts.fail_count).sum();
     Ok(Sent { burst: crowd.purchases.finish(), goose_requests: requests as u64 })
 }
 
 impl Crowd {
-    /// Plays one buyer: waits for its moment, and sends its order until it knows the outcome or gives up.
+    /// Runs one buyer: waits for its arrival time, and sends its order until it knows the outcome or gives
+    /// up.
     async fn buy(self: Arc<Self>, user: &mut GooseUser) -> TransactionResult {
         // goose numbers its users from 0.
         let buyer = user.weighted_users_index;

@@ -1,20 +1,20 @@
-//! Billing: authorizes, captures, voids and refunds payments, once each.
+//! Billing: idempotently authorizes, captures, voids and refunds payments.
 //!
-//! Two things can charge a buyer twice:
+//! It charges once by combining retries with deduplication. Two things could still charge a buyer twice:
 //!
-//! 1. **Two requests at the same time.** Both read, find no payment, and charge. The lock of the payment
-//!    stops that (`domain/begin.rs`). `Charge-Strategy: none` shows what happens without it.
-//! 2. **A lost reply.** The request is sent again. The card gateway recognises the retry only if both have
-//!    the same key (`domain/calls.rs`). `Payment-Key: fresh` shows what happens if they do not.
+//! 1. **Concurrent duplicates.** Two requests both read, find no payment, and charge. The payment's lock and
+//!    fenced write prevent that (`domain/begin.rs`). `Charge-Strategy: none` shows what happens without them.
+//! 2. **A lost response.** The request is retried. The payment gateway deduplicates it only if both attempts
+//!    have the same idempotency key (`domain/calls.rs`). `Payment-Key: fresh` shows what happens otherwise.
 //!
-//! If the gateway does not answer, the outcome is unknown. Billing calls it again a few times, then answers
-//! 503 `payment-unknown`. A retry with the same id, or the settling worker, repeats the call. An unknown
-//! outcome is never a decline.
+//! If the gateway does not respond, the outcome is unknown. Billing retries a few times, then returns 503
+//! `payment-unknown`. A retry with the same id, or the settling worker, repeats the call. An unknown outcome
+//! is never treated as a decline.
 //!
-//! | folder | what happens there |
+//! | folder | responsibility |
 //! |---|---|
-//! | `http/` | parses requests and answers them |
-//! | `domain/` | decides |
+//! | `http/` | request handlers |
+//! | `domain/` | business logic |
 //! | `store/` | SQL |
 //! | `workers/` | settles payments with an unknown outcome |
 //!
@@ -40,7 +40,7 @@ use domain::gateway::SHORT_TRY;
 use domain::{FAULT_POINTS, Payments};
 use workers::settle::Settler;
 
-/// How long payments in progress may continue after everything else has stopped.
+/// The grace period for payments in flight, after everything else has stopped.
 const LAST_PAYMENTS: Duration = Duration::from_millis(500);
 
 /// Starts an instance: migrates the database, listens, settles unfinished payments. It stops when `shutdown`

@@ -1,17 +1,16 @@
-//! [`Upstream`]: a service behind the front door. It chooses the instance that gets a client's request.
+//! Load balancing and failover: [`Upstream`] chooses the service instance for each client request.
 //!
-//! The service's [`Peer`] knows which instances there are, and how healthy each is. For each of them, the
-//! front door keeps a [`Backend`], which adds its load. A request goes to the healthy instance with the least
-//! load.
+//! The service's [`Peer`] tracks its instances and their health. For each instance, the front door keeps a
+//! [`Backend`], which counts its in-flight requests. A request goes to the healthy instance with the fewest.
 //!
 //! Three rules decide whether a request fails over to the next instance:
 //!
-//! * A refused connection carried nothing, so the next instance gets the request and the client sees no
-//!   error.
-//! * An instance that is shutting down rejects its queued requests, and marks that response. They were not
-//!   executed, so the next instance gets them, too. Any other 503 goes to the client.
-//! * A request without a response may have been executed. Another instance gets it only if it will
-//!   recognize the copy. Otherwise the client learns that the outcome is unknown.
+//! * If the connection was refused, nothing was sent. The next instance gets the request, and the client sees
+//!   no error.
+//! * An instance that is shutting down rejects its queued requests with a marked response. They were not
+//!   executed, so they fail over too. Any other 503 goes to the client.
+//! * A request without a response may have been executed, so it fails over only if it is idempotent.
+//!   Otherwise the client learns that the outcome is unknown.
 
 mod backend;
 mod filter;
@@ -34,28 +33,26 @@ pub(crate) use self::backend::Backend;
 pub(crate) use self::filter::copy;
 use crate::domain::topology::ServiceView;
 
-/// When a client should retry. It takes about a second to notice that an instance is back, or to elect a
-/// leader.
+/// The `Retry-After` time. Detecting that an instance is back, or electing a leader, takes about a second.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// Timeout of a call that the front door makes for itself, such as one of the audit.
+/// The timeout for the front door's own calls, such as the audit's.
 const OWN_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A service with its instances, or the lock cluster with its members.
 pub(crate) struct Upstream {
     pub(crate) name: &'static str,
-    /// Knows the instances. It also sends the calls that the front door makes for itself, and parses their
-    /// answers.
+    /// Tracks the instances, and sends the front door's own calls.
     pub(crate) peer: Peer,
-    /// Read it with [`Self::backends`], which brings it up to date.
+    /// Access this through [`Self::backends`], which refreshes it.
     backends: Mutex<Vec<Arc<Backend>>>,
     http: reqwest::Client,
     authorization: Option<HeaderValue>,
-    /// How long a client's request waits for the response of an instance.
+    /// How long a client's request waits for an instance's response.
     timeout: Duration,
 }
 
 impl Upstream {
-    /// A service with instances at these URLs. All requests carry `authorization`.
+    /// Creates a service with instances at these URLs. All requests carry `authorization`.
     pub(crate) fn new(
         http: &reqwest::Client,
         name: &'static str,
@@ -71,8 +68,8 @@ impl Upstream {
         Ok(Self { name, peer, backends: Mutex::default(), http: http.clone(), authorization, timeout })
     }
 
-    /// Returns a backend for each instance that is known now. Instances that are found by DNS come and go: a
-    /// new one gets a new backend, and the backend of one that has gone is dropped.
+    /// Returns a backend for each current instance. With DNS discovery, instances come and go, so this adds
+    /// and drops backends as needed.
     pub(crate) fn backends(&self) -> Vec<Arc<Backend>> {
         let mut backends = self.backends.lock();
         let earlier = std::mem::take(&mut *backends);
@@ -86,12 +83,12 @@ impl Upstream {
         backends.clone()
     }
 
-    /// Asks all instances whether they are ready.
+    /// Runs a readiness check on all instances.
     pub(crate) async fn check(&self) {
         self.peer.instances().check(&self.http).await;
     }
 
-    /// The service as the topology shows it.
+    /// Returns the service's entry in the topology.
     pub(crate) fn view(&self) -> ServiceView {
         ServiceView {
             name: self.name.to_owned(),
@@ -103,26 +100,26 @@ impl Upstream {
     /// Sends a client's request to the service, and returns its response.
     pub(crate) async fn forward(&self, request: Request) -> Result<Response, Problem> {
         let request = copy(request).await?;
-        // After a lost response, only a request that changes nothing may be sent again.
+        // After a lost response, only a read-only request may be retried.
         self.send(&request, request.method.is_safe()).await
     }
 
     /// Sends a request to the best instance, then to the others as long as that is safe: always if nothing
     /// was executed, and after a lost response only if the request is `repeatable`.
     pub(crate) async fn send(&self, request: &Outgoing, repeatable: bool) -> Result<Response, Problem> {
-        // Right after the start, the search by DNS may not have found an instance yet.
+        // Right after startup, DNS discovery may not have found an instance yet.
         self.peer.instances().wait_for_search().await;
         self.peer.instances().identify_once(&self.http).await;
         let mut why_not_sent = self.peer.instances().why_none().unwrap_or_default();
         let mut why_no_response = None;
         let mut shutdown_rejection = None;
         let mut tried = Vec::new();
-        // A request can be queued for long, so each attempt chooses among the instances of that moment.
+        // A request can be queued for a long time, so each attempt chooses among the current instances.
         while let Some(backend) = self.best_except(&tried) {
             tried.push(backend.clone());
             match backend.send(request, self.timeout).await {
                 Ok(response) if is_shutdown_rejection(&response) => shutdown_rejection = Some(response),
-                // "Nothing was done" holds only for this copy. The first one may still be executed.
+                // This 503 applies only to the retry. The first attempt may still be executed.
                 Ok(response)
                     if response.status() == StatusCode::SERVICE_UNAVAILABLE
                         && why_no_response.is_some()
@@ -166,9 +163,9 @@ impl Upstream {
         Err(Problem::busy(format!("{name}-unavailable"), RETRY_AFTER).detail(detail))
     }
 
-    /// Chooses by health, then by the fewest waiting requests, then at random.
+    /// Chooses by health, then by the fewest in-flight requests, then at random.
     ///
-    /// An instance that is down is the last choice, because it may be back.
+    /// An instance that is down is still tried last, because it may have recovered.
     fn best_except(&self, tried: &[Arc<Backend>]) -> Option<Arc<Backend>> {
         self.backends()
             .into_iter()

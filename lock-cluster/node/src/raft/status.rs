@@ -8,8 +8,8 @@ use lock_api::{ClusterStatus, MemberStatus, Replication, Role};
 use openraft::async_runtime::WatchReceiver;
 use openraft::{RaftMetrics, ServerState};
 
-use super::consensus::Consensus;
 use super::address_book::members_of;
+use super::consensus::Consensus;
 use super::membership::cluster_of;
 use super::types::{Cfg, PeerNode};
 use crate::replica::Replica;

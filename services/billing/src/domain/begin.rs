@@ -1,9 +1,8 @@
 //! Begins a payment: the critical section of billing.
 //!
-//! A request is delivered twice, and the copies arrive at two instances. Both read "this payment
-//! does not exist", both save it, and both charge the card. The section is the same under every
-//! charge strategy. What differs is the lock around it, and what the write checks:
-//! `libs/guard/src/fence.rs` has the SQL.
+//! A request is delivered twice, and the copies arrive at two instances. Both read "this payment does not
+//! exist", both save it, and both charge the card. The section is the same under every charge strategy. Only
+//! the lock around it and the write's check differ: `libs/guard/src/fence.rs` has the SQL.
 //!
 //! You can skip the calls of `observer`. They measure, and let a demonstration stop or disturb the request.
 
@@ -22,7 +21,7 @@ const SECTION: ObservedSection = ObservedSection {
 
 /// How the critical section has ended.
 pub(super) enum Begun {
-    /// This request has saved the payment, and must now send it to the card gateway.
+    /// This request has saved the payment, and must now send it to the payment gateway.
     Saved(Payment),
     /// The read has found an earlier payment with this id.
     IdInUse,
@@ -42,7 +41,7 @@ impl Payments {
         let strategy = terms.charge_strategy;
         let mut observer = Observer::new(SECTION, &self.faults, &terms.context, id.as_str());
 
-        // 1. Lock the payment. The lock ends with this function, so a slow card gateway holds no lock.
+        // 1. Lock the payment. The lock is released on return, so it is never held during a gateway call.
         let lock = self.guards.enter_charge(strategy, format!("payment/{id}"), self.lock_wait);
         let mut entry = client.waits_for(lock).await?;
         observer.after_lock(&mut entry).await;
@@ -59,8 +58,8 @@ impl Payments {
 
         // The race is here: without a lock, another request may have saved the payment since step 2.
 
-        // 4. Write. If this process was paused and the next holder of the lock has read, `raft`
-        //    refuses the write by its token.
+        // 4. Write. If this process was paused and the next lock holder has read, `raft` rejects the write by
+        //    its fencing token.
         let payment = payment.claimed();
         let write = self.store.insert(entry.rule, &payment).await?;
         observer.after_write(&mut entry, &write).await;

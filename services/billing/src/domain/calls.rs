@@ -1,11 +1,12 @@
-//! Makes the call to the card gateway that a payment's status names, and records the answer in its row.
+//! Idempotent calls to the payment gateway: makes the call that a payment's status requires, and records the
+//! result in its row.
 //!
-//! The gateway tells a retry from a second charge by the idempotency key alone. A *stable* key is
-//! derived from the payment's id, so a retry gets the first answer. A *fresh* key is new for each
-//! try, so a retry charges again: a common bug of retry loops.
+//! Only the idempotency key lets the gateway tell a retry from a second charge. A *stable* key is derived
+//! from the payment's id, so a retry gets the first response. A *fresh* key is new for each attempt, so a
+//! retry charges again, which is a common bug in retry loops.
 //!
-//! An error that is not listed here leaves the outcome unknown. The row then keeps its status, so
-//! the call is repeated later.
+//! Any error that is not handled here leaves the outcome unknown. The row then keeps its status, so the call
+//! is retried later.
 
 use std::slice;
 
@@ -22,13 +23,13 @@ use super::payments::{Executed, Request};
 use super::{AFTER_AUTHORIZE, AFTER_CAPTURE};
 
 impl Request {
-    /// Makes the call for a row that this request has claimed.
+    /// Makes the pending call for a row whose lease (claim) this request holds.
     pub(super) async fn call_gateway(&self, row: Payment) -> Result<Executed, PaymentError> {
         let recorded = match (row.status, row.request()) {
             (Status::Authorizing, Some(request)) => self.send_authorize(row, request).await?,
             (Status::Capturing, Some(_)) => self.send_capture(row).await?,
             (Status::Voiding, _) => self.send_void(row).await?,
-            // No other status names a call.
+            // No other status has a pending call.
             _ => return Ok(Executed::Before(row)),
         };
         Ok(Executed::Now(recorded))
@@ -47,8 +48,8 @@ impl Request {
             Err(Failure::Declined) => {
                 self.record_failure(row, Status::Declined, PaymentError::Declined).await
             }
-            // A race has left two rows for this payment. The other was authorized with another
-            // body, so this one never will be.
+            // A race condition has left two rows for this payment. The other was authorized with a different
+            // request body, so the gateway will never authorize this one.
             Err(Failure::KeyReused) => {
                 self.record_failure(row, Status::Declined, PaymentError::Mismatch).await
             }
@@ -57,7 +58,7 @@ impl Request {
             }
             Err(other) => self.record_failure(row, Status::Authorizing, other.undecided(&self.id)).await,
         };
-        // An injected error replaces only the answer: the record stays.
+        // An injected error replaces only the response. The recorded result stays.
         injected?;
         recorded
     }
@@ -74,8 +75,8 @@ impl Request {
             Err(Failure::AuthorizationVoided) => {
                 self.record_failure(row, Status::Voided, PaymentError::Voided).await
             }
-            // Also if the gateway does not find the authorization. Its database may only be behind, and
-            // giving up would revoke sold tickets.
+            // Retry even if the gateway does not find the authorization. Its database may only be lagging,
+            // and giving up would revoke sold tickets.
             Err(other) => self.record_failure(row, Status::Capturing, other.undecided(&self.id)).await,
         };
         injected?;
@@ -88,12 +89,12 @@ impl Request {
         match answer {
             Ok(_) => self.record(row, Status::Voided).await,
             Err(Failure::AlreadyCaptured) => {
-                // A race has left several rows, and another request has captured the money. That
-                // request may have crashed before it could record the capture. The status `Capturing`
-                // makes `workers/settle.rs` repeat and record it. A row without an authorization has
-                // nothing to capture, so it ends as voided.
+                // A race condition has left several rows, and another request has captured the money. That
+                // request may have crashed before it could record the capture. The status `Capturing` makes
+                // `workers/settle.rs` repeat and record it. A row without an authorization has nothing to
+                // capture, so it ends as voided.
                 let status = if row.authorization_id.is_some() { Status::Capturing } else { Status::Voided };
-                // `update` and not `record`: the answer must be `Captured` even if the row has changed.
+                // Use `update`, not `record`: the result must be `Captured` even if the row has changed.
                 self.payments.store.update(Payment { status, claimed_until: None, ..row }).await?;
                 Err(PaymentError::Captured)
             }
@@ -101,12 +102,12 @@ impl Request {
         }
     }
 
-    /// Writes the status, and ends the claim.
+    /// Writes the status, and releases the lease.
     async fn record(&self, row: Payment, status: Status) -> Result<Payment, PaymentError> {
         self.update_row(Payment { status, claimed_until: None, ..row }).await
     }
 
-    /// Writes the status, ends the claim, and fails with `error`.
+    /// Writes the status, releases the lease, and fails with `error`.
     async fn record_failure(
         &self,
         row: Payment,
@@ -117,7 +118,7 @@ impl Request {
         Err(error)
     }
 
-    /// Posts with retries. `body` runs for each try, so each try can have a fresh key.
+    /// Posts with retries. `body` runs once per attempt, so that each attempt can have a fresh key.
     async fn post<B: Serialize>(&self, path: &str, body: impl Fn() -> B) -> Result<LedgerEntry, Failure> {
         self.payments.post(path, &self.terms.context, slice::from_ref(&self.id), body).await
     }

@@ -1,6 +1,6 @@
-//! Purchases: describes the public routes of checkout, and passes their requests on.
+//! The public purchase routes: documents them for OpenAPI, and proxies their requests to checkout.
 //!
-//! Each sale is also reported to the stage, which is what the presenter's page shows.
+//! Each sale is also reported to the stage, which holds the state of the presenter's page.
 
 use axum::body::{Bytes, to_bytes};
 use axum::extract::{Request, State};
@@ -18,7 +18,7 @@ use crate::stage::{Stage, room_strategies};
 use crate::state::AppState;
 use crate::{example, upstream};
 
-/// Longest response to a purchase.
+/// The size limit for a purchase response.
 const SALE_LEN_MAX: usize = 1024 * 1024;
 
 /// Buy all tickets of a cart, or none.
@@ -46,10 +46,10 @@ pub(super) async fn buy(
     let mut request = upstream::copy(request).await?;
     let key = key_of(&request.headers);
 
-    // 1. Refuse an event that the presenter is selling step by step. Create an example event if the cart
-    //    names one, and add the strategies of a room (the sale for phones). An invalid request is sent as it
-    //    is, and checkout explains the error. Unknown fields, such as a misspelled one, are no error:
-    //    `ignored` collects them, and step 2 names them to the buyer in the response header `Ignored-Input`.
+    // 1. Prepare the request. Reject an event that the presenter is selling step by step, create an example
+    //    event if the cart names one, and add the strategies of a room (the sale for phones). An invalid
+    //    request is forwarded unchanged, so that checkout explains the error. Unknown fields are not errors:
+    //    `ignored` collects them for the response header `Ignored-Input`.
     let mut ignored = Ignored::default();
     let mut forwarded = None;
     if let Ok(Parsed::<BuyTickets>(order, unknown_fields)) = extract::parse(&request.body) {
@@ -64,8 +64,8 @@ pub(super) async fn buy(
         ignored = unknown_fields;
     }
 
-    // 2. Send the request to checkout. If its event is sold out, it first waits for a permit. It may be sent
-    //    twice only with a key, by which checkout recognizes the copy.
+    // 2. Forward the request to checkout. If its event is sold out, it first waits for a permit. It may be
+    //    retried only if it has an idempotency key, by which checkout deduplicates it.
     let is_repeatable = request.headers.contains_key(IDEMPOTENCY_KEY);
     let admitted = match forwarded {
         Some(purchase) => state.shedder.admit(purchase).await,
@@ -77,13 +77,13 @@ pub(super) async fn buy(
     };
     let (head, body) = read(ignored.attach_to(response)).await?;
 
-    // 3. Show a new sale on the pages. The stored answer to a retry is not a new sale.
+    // 3. Show a new sale on the pages. A replayed response is not a new sale.
     let is_new_sale = head.status == StatusCode::CREATED && !head.headers.contains_key(IDEMPOTENT_REPLAYED);
     if is_new_sale && let Ok(purchase) = serde_json::from_slice(&body) {
         stage.show_sale(&purchase, key.as_ref());
     }
 
-    // 4. Note whether its queue is full or its event is sold out, which affects its next buyers.
+    // 4. Record whether the event's queue is full or the event is sold out, for load shedding.
     if let Some(purchase) = forwarded {
         state.shedder.learn(purchase, &head, &body);
     }
@@ -133,7 +133,7 @@ pub(super) async fn show(State(state): State<AppState>, request: Request) -> Res
     )
 )]
 pub(super) async fn cancel(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
-    // A second cancellation of a purchase changes nothing.
+    // Cancelling is idempotent.
     let is_repeatable = true;
     state.checkout().send(&upstream::copy(request).await?, is_repeatable).await
 }

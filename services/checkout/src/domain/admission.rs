@@ -50,12 +50,12 @@ struct Shared {
     shutdown: CancellationToken,
 }
 
-/// What an admitted purchase gets.
+/// The result of a successful admission.
 #[derive(Debug)]
 pub(super) struct Admitted {
-    /// For the purchase's task, which outlives a disconnect.
+    /// Held by the purchase's task, which outlives a disconnect.
     pub(super) permits: Permits,
-    /// For the request, which is dropped at a disconnect.
+    /// Held by the request, which is dropped on a disconnect.
     pub(super) response: PendingResponse,
     pub(super) waited: Duration,
 }

@@ -1,9 +1,9 @@
 //! Begins a purchase: the critical section of checkout.
 //!
-//! A buyer clicks twice, and two requests with the same key arrive at two instances. Both read "no
-//! purchase has this key", both save a purchase, and the buyer pays twice. The section is the same
-//! under every charge strategy. What differs is the lock around it, and what the write checks:
-//! `libs/guard/src/fence.rs` has the SQL.
+//! A buyer clicks twice, and two requests with the same idempotency key arrive at two instances. Both read
+//! "no purchase has this key", both save a purchase, and the buyer pays twice. The section is the same under
+//! every charge strategy. Only the lock around it and the write's check differ: `libs/guard/src/fence.rs` has
+//! the SQL.
 //!
 //! You can skip the calls of `observer`. They measure, and let a demonstration stop or disturb the request.
 
@@ -45,7 +45,7 @@ impl Checkout {
         let strategy = purchase.terms.charge_strategy;
         let mut observer = Observer::new(SECTION, &self.faults, context, order.buyer.as_str());
 
-        // 1. Lock the buyer's key. The lock ends with this function, before any other service is called.
+        // 1. Lock the buyer's key. The lock is released on return, before any other service is called.
         let lock = self.guards.enter_charge(strategy, order.lock_name(), self.lock_wait);
         let mut entry = client.waits_for(lock).await?;
         observer.after_lock(&mut entry).await;
@@ -62,8 +62,8 @@ impl Checkout {
 
         // The race is here: without a lock, another request may have used the key since step 2.
 
-        // 4. Write. If this process was paused and the next holder of the lock has read, `raft`
-        //    refuses the write by its token.
+        // 4. Write. If this process was paused and the next lock holder has read, `raft` rejects the write by
+        //    its fencing token.
         let write = self.store.write_purchase(entry.rule, purchase).await?;
         observer.after_write(&mut entry, &write).await;
 

@@ -1,11 +1,11 @@
-//! Executes a request to buy: begins its purchase, starts a driver, and returns what the buyer gets.
+//! The idempotent purchase request: starts a new purchase's saga, or replays an earlier purchase's response.
 //!
-//! Each request has an *idempotency key*, which the buyer sends again with each retry. The first
-//! request with a key begins a purchase, and the later ones get the answer of that purchase.
+//! Each request has an *idempotency key*, which the buyer sends again with each retry. The first request with
+//! a key begins a purchase, and later ones get that purchase's stored response.
 //!
-//! A request first passes admission control (`admission.rs`). Then its purchase runs in its own task, and the
-//! request only waits for that task. So a purchase is not left half done if the buyer disconnects, or if the
-//! request must answer "still in progress".
+//! A request first passes admission control (`admission.rs`). Its purchase then runs in a separate task,
+//! which the request only awaits. So the purchase continues if the buyer disconnects, or if the request must
+//! respond "still in progress".
 
 use std::time::Instant;
 
@@ -26,46 +26,46 @@ use super::saga::{Rejection, State};
 use super::{Checkout, handover, stepping};
 use crate::store::Batching;
 
-/// How often a request enters the critical section, if it loses its lock each time.
-const TRIES_MAX: u32 = 3;
+/// The most attempts at the critical section, for a request that keeps losing its lock.
+const ATTEMPTS_MAX: u32 = 3;
 
-/// What the buyer gets.
+/// The result of a purchase request.
 #[derive(Debug)]
 pub enum Bought {
-    /// The stored answer of a purchase that has ended. `replayed` says that this request is a retry.
+    /// The purchase has a stored response. `replayed` is true if this request is a retry.
     Ended { purchase: Box<Purchase>, replayed: bool },
-    /// The purchase continues.
+    /// The purchase is still running.
     InProgress(Box<PurchaseView>),
 }
 
-/// What admission control has decided about a request.
+/// Admission control's decision about a request.
 enum Arrival {
     Admitted(Admitted),
     /// A step-by-step purchase skips the queue, because it would hold its permits for minutes.
     StepByStep,
-    /// The key is, or may be, in use. The buyer gets this error if no purchase has it after all.
+    /// The key is or may be in use. The buyer gets this error if no purchase has the key after all.
     Retry(CheckoutError),
     Rejected(CheckoutError),
 }
 
-/// What one try to save a new purchase has done.
-enum Tried {
+/// The result of one attempt to save a new purchase.
+enum BeginAttempt {
     Saved,
     /// The key is in use, or this request has lost its lock.
     NotSaved,
-    /// Nothing was saved. The buyer gets this error, unless her request is a retry.
-    Refused(CheckoutError),
+    /// Nothing was saved. The buyer gets this error, unless the request turns out to be a retry.
+    Rejected(CheckoutError),
 }
 
 impl Checkout {
-    /// Buys, or returns the answer of an earlier request with the same key.
+    /// Buys, or returns the response of an earlier request with the same key.
     pub async fn buy(&self, order: Order, context: CallContext) -> Result<Bought, CheckoutError> {
         let mut terms = Terms::of(&context, self.settings.default_strategy);
         terms.charge_strategy = self.guards.charge_strategy(terms.charge_strategy);
         let mut purchase = Purchase::new(order, terms);
         tracing::Span::current().record("strategy", purchase.terms.strategy.name());
 
-        // The later parts are boxed, so that a queued request needs little memory.
+        // The later futures are boxed, so that a queued request needs little memory.
         match self.wait_for_admission(&purchase, &context).await {
             Arrival::Admitted(Admitted { permits, response, waited }) => {
                 purchase.timings.admission_wait_ms = Some(waited.as_secs_f64() * 1000.0);
@@ -74,7 +74,7 @@ impl Checkout {
                 bought
             }
             Arrival::StepByStep => Box::pin(self.run_in_task(purchase, context, Permits::default())).await,
-            Arrival::Retry(otherwise) => Box::pin(self.answer_retry_or(otherwise, &purchase.order)).await,
+            Arrival::Retry(otherwise) => Box::pin(self.replay_or(otherwise, &purchase.order)).await,
             Arrival::Rejected(error) => Err(error),
         }
     }
@@ -92,11 +92,11 @@ impl Checkout {
                 Some(true) | None => Arrival::Retry(CheckoutError::SoldOut(why)),
             };
         }
-        // A retry must get its stored answer, also if the queue is full or stands still. So the key is read
-        // during the wait. A request that is admitted at once never starts this read.
+        // A retry must get its stored response even if the queue is full or stuck, so look up the key while
+        // waiting. A request that is admitted at once skips this lookup.
         let is_retry =
             || async { self.store.is_key_in_use(&purchase.order, Batching::Delayed).await == Some(true) };
-        // If inventory was busy, the earlier purchase may be deleted before it is read.
+        // If inventory was busy, the earlier purchase may be deleted before this request reads it.
         let retry = || Arrival::Retry(key_is_busy());
         let admitted = tokio::select! {
             biased;
@@ -105,7 +105,7 @@ impl Checkout {
         };
         match admitted {
             Ok(admitted) => Arrival::Admitted(admitted),
-            // A copy of this request may also have bought during the wait.
+            // A duplicate of this request may have bought during the wait.
             Err(NotAdmitted::QueueFull | NotAdmitted::WaitedTooLong) if is_retry().await => retry(),
             Err(why) => Arrival::Rejected(self.overloaded(why)),
         }
@@ -121,7 +121,7 @@ impl Checkout {
         CheckoutError::Busy(problem.into())
     }
 
-    /// Starts the task of a purchase, and waits for it until the budget of the request is used up.
+    /// Spawns the purchase's task, and waits for it until the request's time budget is used up.
     async fn run_in_task(
         &self,
         purchase: Purchase,
@@ -131,12 +131,13 @@ impl Checkout {
         let id = purchase.id.clone();
         let mut this = self.clone();
         let _patience = context.is_step_by_step().then(|| stepping::be_patient(&mut this, &id));
-        // The time in the queue does not count. A request that ended before inventory's lock wait would
-        // get 202, and a lock wait timeout could then no longer free its key for a retry.
+        // The budget excludes the time in the queue. Otherwise the request could end before inventory's lock
+        // wait does. The buyer would get 202, and a lock wait timeout could no longer free the key for a
+        // retry.
         let deadline = Instant::now() + this.settings.budget;
 
-        // `client` tells the task if the buyer disconnects. The task then stops only if it still waits
-        // for its first lock, and so has done nothing.
+        // `client` signals a disconnect to the task. The task then stops only if it is still waiting for its
+        // first lock, and so has done nothing.
         let client = ClientConnection::default();
         let task = self.tasks.finish({
             let client = client.clone();
@@ -144,7 +145,7 @@ impl Checkout {
         });
         match client.watch_during(timeout_at(deadline.into(), task)).await {
             Ok(bought) => bought,
-            Err(_elapsed) => self.answer_as_saved(&id).await,
+            Err(_elapsed) => self.saved_result(&id).await,
         }
     }
 
@@ -157,14 +158,14 @@ impl Checkout {
         deadline: Instant,
     ) -> Result<Bought, CheckoutError> {
         if let Some(earlier) = self.begin_or_find(&purchase, &context, client).await? {
-            return self.answer_retry(earlier, &purchase.order).await;
+            return self.replay(earlier, &purchase.order).await;
         }
         let mut driver = Driver::new(self, purchase, context, deadline);
         driver.event_permit = permits.event.take();
         let stop = handover::drive(&mut driver).await;
         let purchase = driver.purchase;
         match (stop, purchase.saga.state(), purchase.saga.rejection()) {
-            (Stop::Unfinished, ..) => self.answer_as_saved(&purchase.id).await,
+            (Stop::Unfinished, ..) => self.saved_result(&purchase.id).await,
             // Inventory was busy. The purchase is deleted, so the buyer can retry.
             (_, State::Busy, Some(why)) => Err(CheckoutError::Busy(why.clone())),
             _ => Ok(Bought::Ended { purchase: Box::new(purchase), replayed: false }),
@@ -178,20 +179,20 @@ impl Checkout {
         context: &CallContext,
         client: &ClientConnection,
     ) -> Result<Option<Purchase>, CheckoutError> {
-        for _ in 0..TRIES_MAX {
-            let tried = self.try_to_begin(purchase, context, client).await?;
-            if let Tried::Saved = tried {
+        for _ in 0..ATTEMPTS_MAX {
+            let attempt = self.try_to_begin(purchase, context, client).await?;
+            if let BeginAttempt::Saved = attempt {
                 return Ok(None);
             }
-            // Only this read shows that nothing was done with the key. And a retry must get its stored
-            // answer, also if the event is sold out or the lock cluster is down.
+            // Only this read can prove that the key is unused. It also lets a retry get its stored response
+            // when the event is sold out or the lock cluster is down.
             if let Some(earlier) = self.store.find(&purchase.order).await? {
                 return Ok(Some(earlier));
             }
-            if let Tried::Refused(refusal) = tried {
-                return Err(refusal);
+            if let BeginAttempt::Rejected(rejection) = attempt {
+                return Err(rejection);
             }
-            // This request had lost its lock, or the earlier purchase was just deleted.
+            // Try again: this request lost its lock, or the earlier purchase was just deleted.
         }
         Err(key_is_busy())
     }
@@ -202,69 +203,69 @@ impl Checkout {
         purchase: &Purchase,
         context: &CallContext,
         client: &ClientConnection,
-    ) -> sqlx::Result<Tried> {
-        // Most buyers of a burst end here, because the event has sold out while they waited.
+    ) -> sqlx::Result<BeginAttempt> {
+        // Under overload, most buyers end here, because the event sold out while they were queued.
         if let Some(why) = self.sold_out.refusal_of(purchase) {
-            return Ok(Tried::Refused(CheckoutError::SoldOut(why)));
+            return Ok(BeginAttempt::Rejected(CheckoutError::SoldOut(why)));
         }
         let error = match self.begin(purchase, context, client).await {
-            Ok(Begun::Saved) => return Ok(Tried::Saved),
-            Ok(Begun::KeyInUse | Begun::WriteRefused) => return Ok(Tried::NotSaved),
+            Ok(Begun::Saved) => return Ok(BeginAttempt::Saved),
+            Ok(Begun::KeyInUse | Begun::WriteRefused) => return Ok(BeginAttempt::NotSaved),
             Err(error) => error,
         };
-        self.clean_up_after(&error, purchase).await;
-        let CheckoutError::Unknown(Some(database_error)) = error else { return Ok(Tried::Refused(error)) };
-        // The commit got no answer. It may still succeed, even if a read does not find the purchase yet.
+        if let CheckoutError::Injected(_) = error {
+            // The fault came after the read, which stored a fencing token in the table `fence`.
+            fence::delete_unused(&self.store.db, &purchase.order.fence_name()).await;
+        }
+        let database_error = match error.into_database_after_effect() {
+            Ok(database_error) => database_error,
+            Err(other) => return Ok(BeginAttempt::Rejected(other)),
+        };
+        self.clean_up_later(purchase);
+        // The commit got no response. It may still succeed, even if a read does not find the purchase yet.
         if is_outcome_unknown(&database_error) {
             return Err(database_error);
         }
-        Ok(Tried::Refused(CheckoutError::Database(database_error)))
+        Ok(BeginAttempt::Rejected(CheckoutError::Database(database_error)))
     }
 
-    /// Removes what a failed begin has left.
-    async fn clean_up_after(&self, error: &CheckoutError, purchase: &Purchase) {
-        // When `begin` reads the key, it stores its fencing token in a row of the table `fence`.
+    /// Cleans up after a database error in `begin`. Runs in the background, because the database may be down.
+    fn clean_up_later(&self, purchase: &Purchase) {
+        let this = self.clone();
+        let purchase = purchase.clone();
         let name = purchase.order.fence_name();
-        match error {
-            CheckoutError::Injected(_) => fence::delete_unused(&self.store.db, &name).await,
-            // In the background, because the database may be down. If the purchase was saved, the first
-            // step leaves it to the recovery worker. If not, the second one deletes the row.
-            CheckoutError::Unknown(Some(_database_error)) => {
-                let this = self.clone();
-                let purchase = purchase.clone();
-                self.tasks.spawn(async move {
-                    Driver::new(&this, purchase, CallContext::default(), Instant::now()).give_up().await;
-                    fence::delete_unused(&this.store.db, &name).await;
-                });
-            }
-            _ => {}
-        }
+        self.tasks.spawn(async move {
+            // If the purchase was saved after all, leave it to the recovery worker.
+            Driver::new(&this, purchase, CallContext::default(), Instant::now()).give_up().await;
+            // If not, delete the row of the table `fence` in which `begin` stored its fencing token.
+            fence::delete_unused(&this.store.db, &name).await;
+        });
     }
 
-    /// Answers a request that begins nothing. It gets the refusal, unless an earlier purchase has its key.
-    async fn answer_retry_or(&self, refusal: CheckoutError, order: &Order) -> Result<Bought, CheckoutError> {
-        let earlier = self.store.find(order).await?.ok_or(refusal)?;
-        self.answer_retry(earlier, order).await
+    /// Handles a request that begins no purchase: returns `rejection`, unless an earlier purchase has its key.
+    async fn replay_or(&self, rejection: CheckoutError, order: &Order) -> Result<Bought, CheckoutError> {
+        let earlier = self.store.find(order).await?.ok_or(rejection)?;
+        self.replay(earlier, order).await
     }
 
-    /// Answers a request whose key an earlier purchase has.
-    async fn answer_retry(&self, earlier: Purchase, order: &Order) -> Result<Bought, CheckoutError> {
+    /// Handles a request whose key belongs to an earlier purchase.
+    async fn replay(&self, earlier: Purchase, order: &Order) -> Result<Bought, CheckoutError> {
         // The fingerprint is a hash of the buyer, the cart and the card. A true retry has the same one.
         if earlier.order.fingerprint != order.fingerprint {
             return Err(CheckoutError::KeyReused);
         }
-        // The stored answer decides, not the status: a purchase that is being refunded is pending
-        // again, and keeps its first answer.
+        // Check the stored response, not the status: a purchase that is being refunded is pending again, but
+        // keeps its original response.
         match earlier.answer_status {
             Some(_) => Ok(Bought::Ended { purchase: Box::new(earlier), replayed: true }),
             None => Err(CheckoutError::InProgress(self.announce(earlier).await?.id)),
         }
     }
 
-    /// Answers a request that has not finished its purchase. Uses the saved state, because an
-    /// unsaved decision may still change.
-    async fn answer_as_saved(&self, id: &PurchaseId) -> Result<Bought, CheckoutError> {
-        // A purchase that is missing may still be inserted.
+    /// Responds for a purchase that this request has not finished. Uses the saved state, because an unsaved
+    /// decision may still change.
+    async fn saved_result(&self, id: &PurchaseId) -> Result<Bought, CheckoutError> {
+        // A missing row proves nothing, because its insert may still be in flight.
         let purchase = self.store.get(id).await?.ok_or_else(CheckoutError::purchase_missing)?;
         Ok(match purchase.answer_status {
             Some(_) => Bought::Ended { purchase: Box::new(purchase), replayed: false },
@@ -272,7 +273,7 @@ impl Checkout {
         })
     }
 
-    /// Returns the newest purchases, of one buyer or of all. Leaves out one that was deleted meanwhile.
+    /// Returns the newest purchases of one buyer, or of all. Skips any that were deleted meanwhile.
     pub(crate) async fn list(&self, buyer: Option<&Buyer>, limit: u32) -> sqlx::Result<Vec<Purchase>> {
         let listed = self.store.list(buyer, limit).await?.into_iter().map(|purchase| async {
             let stays = purchase.answer_status.is_some() || self.keep(&purchase).await?;
@@ -281,12 +282,12 @@ impl Checkout {
         Ok(try_join_all(listed).await?.into_iter().flatten().collect())
     }
 
-    /// Keeps an unfinished purchase, before the buyer gets its id.
+    /// Protects an unfinished purchase from deletion, before the buyer learns its id.
     async fn announce(&self, purchase: Purchase) -> Result<Purchase, CheckoutError> {
         if self.keep(&purchase).await? { Ok(purchase) } else { Err(CheckoutError::purchase_missing()) }
     }
 
-    /// Makes sure that an unfinished purchase is never deleted. Returns `false` if it is already gone.
+    /// Ensures that an unfinished purchase is never deleted. Returns `false` if it is already gone.
     async fn keep(&self, purchase: &Purchase) -> sqlx::Result<bool> {
         Ok(purchase.was_taken_over() || self.store.announce(&purchase.id).await?)
     }

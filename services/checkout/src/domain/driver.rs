@@ -1,18 +1,18 @@
-//! [`Driver`]: runs one purchase, from its saved order to its answer and its end.
+//! The saga orchestrator, called the [`Driver`]: executes one purchase's steps, and saves their results.
 //!
-//! The order is saved before a driver starts. A usual purchase then holds the seats, authorizes the
-//! payment and confirms the hold, without a write in between. The second write has its tickets and
-//! its answer. The third follows the capture of the money, which `handover.rs` usually leaves to a
-//! worker. A purchase that is refused or cancelled is saved before it is undone, and at its end.
+//! The order is saved before a driver starts. A typical purchase then holds the seats, authorizes the payment
+//! and confirms the hold, with no write in between. The second write saves the tickets and the response. The
+//! third follows the payment's capture, which `handover.rs` usually delegates to a worker. A rejected or
+//! cancelled purchase is saved before its compensation, and again at its end.
 //!
-//! The first driver is the buyer's request. It has a *claim*: a note in the purchase's row that says
-//! who works on it, and until when. The process renews its claims. After a crash they run out
-//! within 5 seconds by default, and the recovery worker of any instance starts a new driver from
-//! the last save. A request to cancel takes the claim at once.
+//! The first driver runs for the buyer's request. It holds a *claim*: a lease on the purchase, stored in its
+//! row, which the process renews. After a crash, the lease expires within 5 seconds by default, and any
+//! instance's recovery worker starts a new driver from the last saved state. A cancellation takes over the
+//! lease at once.
 //!
-//! A new driver repeats the steps since that save, and an old one may still be running them. That is
-//! harmless: each call has the id of the purchase, by which inventory and billing recognize a retry.
-//! Only the driver with the newest claim can write.
+//! A new driver repeats the steps since that state, while the old one may still be running them. That is safe
+//! because the steps are idempotent: inventory and billing deduplicate them by the purchase's id. Only the
+//! driver with the newest claim can write the purchase's row.
 
 use std::time::Instant;
 
@@ -29,38 +29,38 @@ pub use super::steps::{AFTER_AUTHORIZE, AFTER_CAPTURE, AFTER_CONFIRM, AFTER_HOLD
 use super::{Checkout, steps};
 use crate::store::PurchaseWrite;
 
-/// Up to this age, a purchase retries a step whose lock is not available.
+/// The age up to which a purchase retries a step whose lock is unavailable.
 const LOCK_RETRIES_WITHIN: TimeDelta = TimeDelta::seconds(30);
 
-/// A purchase, and the claim to work on it.
+/// The orchestrator of one purchase, which holds its lease.
 #[derive(Debug)]
 pub struct Driver<'a> {
     pub(super) checkout: &'a Checkout,
     pub purchase: Purchase,
     pub(super) context: CallContext,
-    /// Until when a step that fails is repeated.
+    /// A failed step is retried until this time.
     deadline: Instant,
-    /// Only a new purchase has one, from admission control.
+    /// The permit from admission control. Only a new purchase has one.
     pub(super) event_permit: Option<EventPermit>,
 }
 
-/// Where a driver has stopped.
+/// The point at which a driver has stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Stop {
-    /// The tickets and the answer are saved. Run the driver again to capture the money.
+    /// The tickets and the response are saved. Run the driver again to capture the payment.
     Sold,
-    /// The end and the answer are saved.
+    /// The final state and the response are saved.
     Ended,
-    /// Another driver must continue the purchase, or already does. Only its row says how far it is.
+    /// Another driver must continue the purchase, or already does. Only the saved row shows its progress.
     Unfinished,
 }
 
-/// Why a driver runs no further step for now.
+/// Why a driver has stopped running steps.
 #[derive(PartialEq)]
 enum PauseReason {
     MustBeSaved,
-    /// A step has no result at the deadline, or at the shutdown.
+    /// A step still has no result at the deadline or at shutdown.
     Stuck,
 }
 
@@ -71,13 +71,13 @@ impl<'a> Driver<'a> {
         Self { checkout, context: purchase.terms.apply(context), purchase, deadline, event_permit: None }
     }
 
-    /// Goes from one saved state of the purchase to the next.
+    /// Advances the purchase from one saved state to the next, until it reaches a [`Stop`].
     pub async fn run(&mut self) -> Stop {
         loop {
-            // 1. If the buyer has cancelled, turn around. Otherwise run steps, until one has a
-            //    result that must be saved.
-            let turns_around = self.purchase.cancel_requested && self.purchase.saga.cancel();
-            if !turns_around && self.run_steps().await == PauseReason::Stuck {
+            // 1. If the buyer has cancelled, start compensating. Otherwise run steps until one has a result
+            //    that must be saved.
+            let is_cancelling = self.purchase.cancel_requested && self.purchase.saga.cancel();
+            if !is_cancelling && self.run_steps().await == PauseReason::Stuck {
                 return self.give_up().await;
             }
 
@@ -91,10 +91,10 @@ impl<'a> Driver<'a> {
                 }
             }
 
-            // 3. Stop, if the buyer has an answer now.
+            // 3. Stop if the purchase now has a response.
             match self.purchase.saga.state() {
                 State::Capturing => return Stop::Sold,
-                // Its money had to be captured first. The next pass refunds it.
+                // The payment had to be captured before the cancellation. The next pass refunds it.
                 State::Completed if self.purchase.cancel_requested => {}
                 _ if self.purchase.saga.is_over() => return Stop::Ended,
                 _ => {}
@@ -102,7 +102,7 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Runs the steps that the saga names.
+    /// Runs the steps that the saga selects.
     async fn run_steps(&mut self) -> PauseReason {
         let mut attempts = self.attempts();
         while !self.purchase.saga.is_over() {
@@ -129,7 +129,7 @@ impl<'a> Driver<'a> {
     /// Executes the next step once.
     async fn try_step(&mut self) -> Outcome {
         let outcome = steps::try_next(self.checkout, &mut self.purchase, &self.context).await;
-        // The first step is the hold. After it, the next buyer of the event can begin.
+        // The first step is the hold. After it, admit the event's next buyer.
         self.event_permit = None;
         match steps::pass_fault_point(self.checkout, &self.purchase, &self.context, outcome).await {
             Outcome::Busy(why) if self.is_lock_service_gone(&why) => Outcome::Rejected(why),
@@ -137,10 +137,10 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Saves the purchase, and keeps the claim.
+    /// Saves the purchase, and keeps the lease.
     ///
-    /// One statement writes the steps and the answer that follows from them. So a purchase cannot be
-    /// sold, or end, without its answer.
+    /// One statement writes both the saga's state and the resulting response. So a purchase is never sold or
+    /// finished without a stored response.
     pub async fn write(&mut self) -> sqlx::Result<PurchaseWrite> {
         let at = now();
         self.purchase.set_answer(self.checkout.answer_of, at);
@@ -154,14 +154,14 @@ impl<'a> Driver<'a> {
             }
         };
         match write().await {
-            // The same write again changes nothing if the first one was committed.
+            // Retry once. The write is idempotent, so it changes nothing if the first attempt was committed.
             Err(error) if is_outcome_unknown(&error) => write().await,
             written => written,
         }
     }
 
-    /// Saves the purchase with the same statement, but ends the claim, so that the recovery worker
-    /// continues it. Changes nothing if another driver has taken it over.
+    /// Saves the purchase and releases the lease, so that the recovery worker continues it. Changes nothing
+    /// if another driver has taken over.
     pub(crate) async fn give_up(&mut self) -> Stop {
         self.purchase.set_answer(self.checkout.answer_of, now());
         self.checkout.store.give_up(&self.purchase).await;
@@ -172,15 +172,15 @@ impl<'a> Driver<'a> {
         Attempts::within(self.deadline.saturating_duration_since(Instant::now()))
     }
 
-    /// Whether a step that was "busy" counts as refused, so that the purchase is undone. Otherwise the
-    /// recovery worker would wait forever for a lock service that is gone. Undoing needs no lock.
+    /// Whether to treat a "busy" step as rejected, and compensate. Otherwise the recovery worker would wait
+    /// forever for a lock service that is gone. Compensation needs no lock.
     fn is_lock_service_gone(&self, why: &Rejection) -> bool {
-        // The buyer's own request does not decide this. It answers "busy" or "in progress".
-        let may_undo = self.purchase.was_taken_over() && self.purchase.saga.goes_forward();
+        // Only a later driver decides this. The buyer's own request responds "busy" or "in progress".
+        let may_compensate = self.purchase.was_taken_over() && self.purchase.saga.goes_forward();
         let needs_other_settings = matches!(why.failure, Failure::Permanent(_));
         // The age is negative if the clock was set back.
         let has_failed_too_long = (now() - self.purchase.created_at).abs() > LOCK_RETRIES_WITHIN;
-        may_undo
+        may_compensate
             && GuardError::SLUGS.contains(&why.slug.as_str())
             && (needs_other_settings || has_failed_too_long)
     }

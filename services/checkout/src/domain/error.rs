@@ -45,6 +45,14 @@ impl CheckoutError {
     pub fn purchase_missing() -> Self {
         Self::Unknown(None)
     }
+
+    /// Returns the database's error if this is a [`Self::database_after_effect`], and otherwise `self`.
+    pub(super) fn into_database_after_effect(self) -> Result<sqlx::Error, Self> {
+        match self {
+            Self::Unknown(Some(error)) => Ok(error),
+            other => Err(other),
+        }
+    }
 }
 
 /// `?` uses this, so "nothing was done" is never said by accident.

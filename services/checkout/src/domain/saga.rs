@@ -1,46 +1,48 @@
-//! The purchase saga: a purchase from the request to the tickets, as a pure state machine without
-//! clock and I/O. [`Saga::state`] says which step comes next, [`Saga::record`] takes its outcome.
-//! The task that executes the steps is called the *driver* (`driver.rs`).
+//! The purchase saga: a sequence of steps in two services, with a *compensation* that undoes each step if a
+//! later one is rejected.
+//!
+//! This is a pure state machine, without clock or I/O. [`Saga::state`] names the next step, and
+//! [`Saga::record`] takes its outcome. The saga orchestrator in `driver.rs` executes the steps.
 //!
 //! # Steps
 //!
-//! | step | undone by | service | can be refused |
+//! | step | compensation | service | can be rejected |
 //! |---|---|---|---|
 //! | place hold | release hold | inventory | sold out, limit, unknown event, … |
 //! | authorize | void payment | billing | declined |
-//! | **confirm hold** (the pivot) | nothing | inventory | only if the hold has expired, was released or is missing |
-//! | capture | refund, if the buyer cancels | billing | only if the card gateway has ended the authorization |
+//! | **confirm hold** (the pivot) | none | inventory | only if the hold has expired, was released or is missing |
+//! | capture | refund, if the buyer cancels | billing | only if the payment gateway has ended the authorization |
 //!
-//! The buyer gets the answer after the pivot. The money is reserved by then, and is captured soon afterwards.
+//! The *pivot* is the step that commits the sale, so the buyer gets the response after it. The money is
+//! reserved by then, and is captured soon afterwards.
 //!
 //! ```text
-//! a sale:            place hold ─▶ authorize ─▶ confirm hold ─▶ capture ─▶ completed
-//! a step is refused: release hold ─▶ void payment ─▶ rejected
-//! a sale is undone:  refund ─▶ cancelled
+//! a sale:             place hold ─▶ authorize ─▶ confirm hold ─▶ capture ─▶ completed
+//! a rejected step:    release hold ─▶ void payment ─▶ rejected
+//! a cancelled sale:   refund ─▶ cancelled
 //! ```
 //!
-//! The release and the void are skipped if it is certain that they have nothing to undo.
+//! The release and the void are skipped if they certainly have nothing to compensate.
 //!
-//! Before the pivot everything can be undone. After it the tickets exist, and can only be made
-//! invalid. If the capture is refused, the tickets are revoked, and the purchase ends as cancelled.
+//! Every step before the pivot can be compensated. After it, the tickets exist, and can only be invalidated.
+//! If the capture is rejected, the tickets are revoked, and the purchase ends as cancelled.
 //!
 //! # Rules
 //!
-//! 1. **A timeout is [`Outcome::Unknown`], never "failed".** The step is repeated with the same id
-//!    until there is an answer.
-//! 2. **The hold decides.** A hold is confirmed or released, never both. So undoing begins with the
-//!    release: afterwards no driver can sell the seats, and the payment can be voided. If the
-//!    release is refused because the hold is confirmed, the purchase is completed. This is true
-//!    also while two drivers work on one purchase.
-//! 3. **What may have been done is undone, too.** The services then refuse its id, so a delayed
-//!    request has no effect.
-//! 4. **Going forward is not saved.** The services give the same answer to a repeated step, so
-//!    after a crash a purchase repeats its steps since the last save. Only the pivot, the decision
-//!    to undo or to revoke, and the end must be saved ([`Saga::must_be_saved`]). A driver that gives
-//!    up also saves its progress.
+//! 1. **A timeout is [`Outcome::Unknown`], never a failure.** The step is retried with the same id until its
+//!    outcome is known.
+//! 2. **The hold's status decides the sale.** A hold is confirmed or released, never both. So compensation
+//!    starts with the release: afterwards no driver can sell the seats, and the payment can be voided. If the
+//!    release is rejected because the hold is confirmed, the purchase is completed instead. This also holds
+//!    while two drivers work on one purchase.
+//! 3. **Steps with an unknown outcome are also compensated.** The services then reject the purchase's id, so
+//!    a delayed request has no effect.
+//! 4. **Forward progress need not be saved.** The steps are idempotent, so after a crash a purchase repeats
+//!    those since its last save. Only the pivot, the decision to compensate or revoke, and the final state
+//!    must be saved ([`Saga::must_be_saved`]). A driver that gives up also saves its progress.
 //!
-//! The tests drive the machine through a simulated world: they fail, repeat and crash at every
-//! step, and let an old driver continue beside the new one.
+//! The tests run the state machine in a simulated world. They inject a failure, a duplicate and a crash at
+//! every step, and let an old driver continue beside the new one.
 
 #[cfg(test)]
 mod tests;
@@ -53,30 +55,31 @@ use ticketing_types::{Money, ProblemKind, inventory::Ticket};
 
 pub use super::rejection::Rejection;
 
-/// How far a purchase has come. Stored as JSON in the purchase's row.
+/// A purchase's progress, stored as JSON in its row.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Saga {
     state: State,
     /// The price, known once the seats are held.
     amount: Option<Money>,
     tickets: Vec<Ticket>,
-    /// Why the purchase is rejected, or is being undone.
+    /// Why the purchase is rejected, or is being compensated.
     why: Option<Rejection>,
-    /// The services may have done more than this saga knows: a call had no answer, or another driver
-    /// has worked on the purchase. A later success does not clear this, because the unanswered call
-    /// may still arrive, and the other driver may have been several steps ahead.
+    /// Whether the services may have done more than this saga knows, because a call got no response or
+    /// another driver has worked on the purchase. A later success does not clear this: the lost call may
+    /// still arrive, and the other driver may have been several steps ahead.
     #[serde(rename = "maybe_done")]
     may_have_unseen_effects: bool,
-    /// While the purchase is undone: whether "void payment" follows "release hold". It does whenever
-    /// money may be reserved. Voiding a payment that does not exist is harmless.
+    /// During compensation, whether "void payment" must follow "release hold". It must whenever money may be
+    /// reserved. Voiding a payment that does not exist is harmless.
     #[serde(rename = "authorized")]
     must_void: bool,
-    /// Why a service refuses the next step, which must succeed. Retries continue, but a person must act.
+    /// Why a service rejects the next step, which must succeed. Retries continue, but an operator must
+    /// intervene.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     obstacle: Option<String>,
 }
 
-/// The step that comes next, or the end.
+/// The next step, or a final state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum State {
@@ -108,14 +111,14 @@ impl State {
 /// The outcome of a step.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Outcome {
-    /// Done, now or by an earlier try. Holding seats returns their price, confirming them the
-    /// tickets and the price.
+    /// The step succeeded, now or in an earlier attempt. Placing the hold returns the price, and confirming
+    /// it returns the tickets and the price.
     Done { amount: Option<Money>, tickets: Vec<Ticket> },
-    /// Refused. A retry would be refused again.
+    /// The step was rejected, and a retry would be rejected too.
     Rejected(Rejection),
-    /// Not done this time. A retry may succeed.
+    /// This attempt had no effect, but a retry may succeed.
     Busy(Rejection),
-    /// No answer: the step may have been executed.
+    /// There was no response, so the step may have been executed.
     Unknown,
 }
 
@@ -140,8 +143,7 @@ impl Saga {
         }
     }
 
-    /// Whether the purchase is still on its way to the pivot: it is not sold, is not being undone,
-    /// and has not ended.
+    /// Whether the purchase is before the pivot: not sold, not compensating and not finished.
     pub fn goes_forward(&self) -> bool {
         self.state.is_before_pivot()
     }
@@ -151,15 +153,15 @@ impl Saga {
         // Inventory may sell the seats of revoked tickets again. From then on, the buyer must not
         // see them as valid.
         let begins_to_revoke = (before, self.state) == (State::Capturing, State::RevokingTickets);
-        let is_sold_or_begins_to_undo = before.is_before_pivot() && !self.state.is_before_pivot();
-        is_sold_or_begins_to_undo || begins_to_revoke || self.is_over()
+        let is_sold_or_compensating = before.is_before_pivot() && !self.state.is_before_pivot();
+        is_sold_or_compensating || begins_to_revoke || self.is_over()
     }
 
     pub fn is_over(&self) -> bool {
         matches!(self.state, State::Completed | State::Rejected | State::Busy | State::Cancelled)
     }
 
-    /// Takes the outcome of the step that [`Saga::state`] names.
+    /// Records the outcome of the step that [`Saga::state`] names, and moves to the next state.
     pub fn record(&mut self, outcome: Outcome) {
         if matches!(outcome, Outcome::Done { .. } | Outcome::Rejected(_)) {
             self.obstacle = None;
@@ -170,15 +172,16 @@ impl Saga {
                 self.tickets.extend(tickets);
                 self.state = self.state_after_success();
             }
-            Outcome::Rejected(why) => self.record_refusal(why),
+            Outcome::Rejected(why) => self.record_rejection(why),
             Outcome::Busy(why) if self.has_done_nothing() => self.change_course(State::Busy, why),
-            // In both cases the state stays, so the step is repeated.
+            // In both cases the state is unchanged, so the step is retried.
             Outcome::Busy(_) => {}
             Outcome::Unknown => self.may_have_unseen_effects = true,
         }
     }
 
-    /// Notes why the next step cannot succeed until a person acts. The note ends when that step is decided.
+    /// Records why the next step needs manual intervention. The note is cleared once that step succeeds or is
+    /// rejected.
     pub(super) fn record_obstacle(&mut self, why: String) {
         self.obstacle = Some(why);
     }
@@ -200,10 +203,10 @@ impl Saga {
         }
     }
 
-    fn record_refusal(&mut self, why: Rejection) {
+    fn record_rejection(&mut self, why: Rejection) {
         match self.state {
             State::PlacingHold if self.has_done_nothing() => self.change_course(State::Rejected, why),
-            // Undo all that was done, or may have been done (rule 3).
+            // Compensate every step that was or may have been executed (rule 3).
             State::PlacingHold | State::Authorizing | State::ConfirmingHold => {
                 let is_authorized = self.state == State::ConfirmingHold;
                 self.must_void = is_authorized || self.may_have_unseen_effects;
@@ -216,18 +219,18 @@ impl Saga {
                 self.why = None;
             }
             State::Capturing => self.change_course(State::RevokingTickets, why),
-            // Voiding, refunding and revoking must succeed in the end, so the step is repeated.
+            // Voiding, refunding and revoking must eventually succeed, so the step is retried.
             _ => {}
         }
     }
 
-    /// Whether it is certain that there is nothing to undo.
+    /// Whether there is certainly nothing to compensate.
     fn has_done_nothing(&self) -> bool {
         self.state == State::PlacingHold && !self.may_have_unseen_effects
     }
 
-    /// Cancels. Returns whether that changes the course: before the pivot the purchase is undone, a
-    /// completed one is refunded. In between it must first be completed; cancel again then.
+    /// Cancels the purchase, and returns whether its state changed. Before the pivot it is compensated, and
+    /// once completed it is refunded. In between, it must first be completed, and then cancelled again.
     pub fn cancel(&mut self) -> bool {
         match self.state {
             State::PlacingHold | State::Authorizing | State::ConfirmingHold => {
@@ -277,7 +280,7 @@ impl Saga {
         matches!(self.state, State::Refunding | State::RevokingTickets | State::Cancelled)
     }
 
-    /// Why the purchase is rejected, or is being undone.
+    /// Why the purchase is rejected, or is being compensated.
     pub fn rejection(&self) -> Option<&Rejection> {
         self.why.as_ref()
     }

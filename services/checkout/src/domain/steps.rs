@@ -1,8 +1,8 @@
-//! Executes a step of the saga as a call to inventory or billing, and turns the answer into an [`Outcome`].
+//! Executes one saga step as a call to inventory or billing, and classifies the response as an [`Outcome`].
 //!
-//! A failed call was refused, was not executed, or may have been executed: [`CallError`] says which.
-//! The driver repeats the step if necessary. Only one case is repeated here, without a pause: a hold
-//! for which inventory had lost its lock.
+//! A failed call was rejected, was not executed, or may have been executed: [`CallError`] says which. The
+//! driver handles retries. The one exception is a hold for which inventory lost its lock, which is retried
+//! here without a delay.
 
 use std::time::Instant;
 
@@ -18,7 +18,7 @@ use super::saga::{Outcome, Rejection, State};
 use super::stepping::breakpoint_before_charge;
 use crate::upstream::{Refusal, Upstream};
 
-/// The points at which an experiment can inject a fault: a step is done, and not saved yet.
+/// The fault points after a step has succeeded, but before its result is saved.
 pub const AFTER_HOLD: &str = "checkout.after-hold";
 pub const AFTER_AUTHORIZE: &str = "checkout.after-authorize";
 pub const AFTER_CONFIRM: &str = "checkout.after-confirm";
@@ -27,7 +27,7 @@ pub const AFTER_CAPTURE: &str = "checkout.after-capture";
 /// as a proxy that retries would.
 pub const PAYMENT_REQUEST: &str = "checkout.payment-request";
 
-/// Retries of a hold whose lock was lost each time.
+/// The most retries of a hold for which inventory keeps losing its lock.
 const LOST_LOCK_RETRIES_MAX: u32 = 2;
 
 type Called = Result<Outcome, CallError>;
@@ -49,7 +49,7 @@ pub(super) async fn try_next(checkout: &Checkout, purchase: &mut Purchase, conte
     call(checkout, purchase, context).instrument(span).await
 }
 
-/// Passes the fault point after a step that is done, and not recorded yet.
+/// Runs the fault point that follows a successful step, before its outcome is recorded.
 pub(super) async fn pass_fault_point(
     checkout: &Checkout,
     purchase: &Purchase,
@@ -63,7 +63,7 @@ pub(super) async fn pass_fault_point(
         (Outcome::Done { .. }, State::Capturing) => AFTER_CAPTURE,
         _ => return outcome,
     };
-    // An injected error stands for an answer that did not arrive.
+    // An injected error simulates a lost response.
     let injected = checkout.faults.at(point, context).scope(purchase.id.as_str()).hit().await;
     if injected.is_ok() { outcome } else { Outcome::Unknown }
 }
@@ -126,7 +126,7 @@ async fn authorize(checkout: &Checkout, upstream: &Upstream<'_>, purchase: &Purc
     let request = AuthorizePayment { buyer: purchase.order.buyer.clone(), amount, card: purchase.order.card };
     let send = || async { upstream.authorize(&purchase.id, &request).await.map(|_| done(None)) };
     match checkout.faults.at(PAYMENT_REQUEST, upstream.context).scope(purchase.id.as_str()).hit().await {
-        // The healthy instances take turns, so the copy goes to another one.
+        // Calls use round-robin, so the duplicate goes to another instance if one is healthy.
         Ok(Some(Effect::Duplicate)) => {
             let (first, copy) = tokio::join!(send(), send());
             first.or(copy)
@@ -149,17 +149,17 @@ async fn confirm(upstream: &Upstream<'_>, purchase: &Purchase) -> Called {
 
 async fn refund(upstream: &Upstream<'_>, id: &PurchaseId) -> Called {
     upstream.cancel_tickets(id).await?;
-    // Without an amount all that is left is refunded. The id makes a retry the same refund.
+    // Without an amount, the whole remainder is refunded. The fixed id makes the refund idempotent.
     let refund_id = RefundId::parse(format!("cancel-{id}")).expect("a UUID and 7 characters are an id");
     upstream.refund(id, &RefundPayment { id: refund_id, amount: None }).await.map(|_| done(None))
 }
 
-/// Returns the outcome of a step that has succeeded and made no tickets.
+/// Returns the outcome of a successful step that produces no tickets.
 pub(crate) fn done(amount: Option<Money>) -> Outcome {
     Outcome::Done { amount, tickets: Vec::new() }
 }
 
-/// Returns what a failed call means for the step.
+/// Classifies a failed call as an outcome of the current step.
 fn failed(purchase: &mut Purchase, error: CallError) -> Outcome {
     tracing::debug!(%error, "a step failed");
     match (purchase.saga.state(), Refusal::of(&error)) {
@@ -171,7 +171,7 @@ fn failed(purchase: &mut Purchase, error: CallError) -> Outcome {
             ProblemKind::LockUnavailable,
             "the lock was lost during each try; no seats were held",
         )),
-        // Nothing was done, and it is not the buyer's fault. The next try can go to another instance.
+        // Nothing was done, and the buyer is not at fault. The next attempt can go to another instance.
         (State::PlacingHold | State::Authorizing, Some(Refusal::Misrouted)) => {
             tracing::warn!(%error, "a URL does not lead to its service");
             let kind = match purchase.saga.state() {
@@ -180,15 +180,15 @@ fn failed(purchase: &mut Purchase, error: CallError) -> Outcome {
             };
             Outcome::Busy(Rejection::for_now(kind, &error.to_string()))
         }
-        // These are decisions of the service about this step, which the saga must follow.
+        // These rejections are the service's decision about this step, which the saga must follow.
         (State::PlacingHold | State::Authorizing, Some(refusal)) if refusal != Refusal::ByGateway => {
             Outcome::Rejected(rejection(error))
         }
         (State::ConfirmingHold, Some(Refusal::HoldEnded))
         | (State::ReleasingHold, Some(Refusal::HoldConfirmed))
         | (State::Capturing, Some(Refusal::PaymentVoided)) => Outcome::Rejected(rejection(error)),
-        // Any other one, such as a 404 from a wrong URL, does not say whether an earlier try has
-        // succeeded. Undoing the purchase could then be wrong, so the step is repeated.
+        // Any other rejection, such as a 404 from a wrong URL, does not reveal whether an earlier attempt
+        // succeeded. Compensating could then be wrong, so the step is retried.
         (step, Some(_)) => {
             tracing::error!(
                 %error,

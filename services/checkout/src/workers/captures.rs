@@ -1,7 +1,8 @@
-//! Captures the money of purchases that are sold: one call to billing for all that wait.
+//! Batched capture: a background worker that captures the payments of sold purchases, many per call to
+//! billing.
 //!
-//! Their buyers have their answers already. A purchase that this worker cannot finish is left to
-//! the recovery worker, which repeats the capture alone.
+//! The buyers already have their responses. If a capture fails here, the recovery worker retries it on its
+//! own.
 
 use std::time::Duration;
 
@@ -16,23 +17,24 @@ use crate::domain::driver::Driver;
 use crate::domain::purchase::Purchase;
 use crate::domain::{Checkout, steps};
 
-/// Purchases that wait. Beyond that, each request captures its own.
+/// The queue's capacity. If the queue is full, each request captures its own payment.
 pub const QUEUE_MAX: usize = 1000;
 
-/// Purchases in one call.
+/// The most purchases in one batch.
 const BATCH_MAX: usize = 100;
 
-/// Calls at the same time. With only one, a rush would fill the queue, and single captures cost far more.
+/// The most concurrent calls. With only one, overload would fill the queue, and single captures cost far
+/// more.
 const CALLS_MAX: usize = 4;
 
-/// The shortest wait for more purchases, if a call is not full.
+/// The minimum wait for more purchases when a batch is not full.
 const BATCHING_DELAY: Duration = Duration::from_millis(20);
 
-/// The time from one call to the next, unless the next one is full. A call costs five statements,
-/// however few purchases it has.
+/// The interval between calls, unless the next batch is full. A call costs five SQL statements, however small
+/// its batch.
 const CALL_EVERY: Duration = Duration::from_millis(100);
 
-/// Works until the shutdown, and then captures what is left.
+/// Runs until shutdown, and then drains the queue.
 pub async fn run(checkout: Checkout, mut sold: mpsc::Receiver<Purchase>) {
     let mut batch = Vec::new();
     let mut calls = JoinSet::new();
@@ -40,7 +42,7 @@ pub async fn run(checkout: Checkout, mut sold: mpsc::Receiver<Purchase>) {
     loop {
         let received = tokio::select! {
             count = sold.recv_many(&mut batch, BATCH_MAX) => count,
-            // A closed queue accepts no more purchases, and still returns those that it has.
+            // A closed queue accepts no more purchases, but still yields those that it has.
             () = checkout.shutdown.cancelled(), if !sold.is_closed() => {
                 sold.close();
                 continue;
@@ -59,7 +61,7 @@ pub async fn run(checkout: Checkout, mut sold: mpsc::Receiver<Purchase>) {
         {
             batch.push(purchase);
         }
-        // If the next call is full already, this worker is falling behind the sales, and does not wait.
+        // If the next batch is already full, this worker is falling behind, so it does not await this call.
         let may_stay_open = if sold.len() >= BATCH_MAX { CALLS_MAX - 1 } else { 0 };
         calls.spawn(capture_batch(checkout.clone(), std::mem::take(&mut batch)));
         while calls.len() > may_stay_open {
@@ -73,14 +75,14 @@ pub async fn run(checkout: Checkout, mut sold: mpsc::Receiver<Purchase>) {
 }
 
 async fn capture_batch(checkout: Checkout, mut batch: Vec<Purchase>) {
-    // One call has one `Payment-Key` header.
+    // A call has only one `Payment-Key` header, so split the batch by that setting.
     for &payment_key in PaymentKey::ALL {
         let these = batch.extract_if(.., |purchase| purchase.terms.payment_key == payment_key).collect();
         capture(&checkout, payment_key, these).await;
     }
 }
 
-/// Captures the money of these purchases with one call. Leaves the others to the recovery worker.
+/// Captures these purchases' payments in one call. Leaves any that fail to the recovery worker.
 async fn capture(checkout: &Checkout, payment_key: PaymentKey, purchases: Vec<Purchase>) {
     if purchases.is_empty() {
         return;

@@ -1,9 +1,10 @@
-//! Decides on a call: a new ledger line, or a refusal. Pure: no clock, no database, no network.
+//! The payment gateway's rules, including deduplication by idempotency key. They are pure functions that turn
+//! a call into a new ledger line, a replay or a rejection.
 //!
-//! A card gateway does not know purchases, only keys. A call with a known key is a retry and gets the same
-//! line. A call with a new key moves money again, even if everything else is the same. So two captures of one
-//! authorization with two keys charge the buyer twice. Many real card gateways allow that, and this project
-//! counts it.
+//! A gateway knows keys, not purchases. A call with a known key is a retry, and gets the existing line. A
+//! call with a new key moves money again, even if everything else is the same. So capturing one authorization
+//! with two keys charges the buyer twice. Many real gateways allow that, and the audit counts it as a double
+//! charge.
 
 use ticketing_types::billing::Card;
 use ticketing_types::gateway::{Authorize, Capture, EntryKind, Refund, Void};
@@ -12,8 +13,7 @@ use ticketing_types::{Currency, Money, PaymentId};
 use super::card::{self, Manner, OnAuthorize};
 use super::history::{History, Line};
 
-/// A call of a merchant. Its *key* is the idempotency key, and its *reference* is the merchant's id of the
-/// payment.
+/// A merchant's call. Its *key* is the idempotency key, and its *reference* is the merchant's payment id.
 #[derive(Debug, Clone)]
 pub(crate) enum Call {
     Authorize(Authorize),
@@ -41,7 +41,8 @@ impl Call {
         }
     }
 
-    /// Whether this call has written `line` before. The amount of a void is computed, so it is not compared.
+    /// Whether `line` is the result of an earlier attempt of this call. A void's amount is computed, so it is
+    /// not compared.
     fn wrote(&self, line: &Line) -> bool {
         if self.reference() != &line.reference {
             return false;
@@ -60,7 +61,7 @@ impl Call {
     }
 }
 
-/// Why a call is refused.
+/// Why a call is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refusal {
     #[error("this key was used for another call")]
@@ -137,7 +138,8 @@ fn authorize(call: &Authorize, history: &History) -> Result<NewLine, Refusal> {
 }
 
 fn capture(call: &Capture, history: &History) -> Result<NewLine, Refusal> {
-    // First, so that a void of the whole reference also ends an authorization that the gateway has lost.
+    // Check this first, so that voiding a whole reference also ends an authorization that the gateway has
+    // lost.
     if history.is_voided(&call.authorization_id) {
         return Err(Refusal::AuthorizationVoided);
     }

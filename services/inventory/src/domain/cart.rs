@@ -1,14 +1,14 @@
-//! Decides whether a cart can be held, and adds up its price.
+//! Decides whether a cart can be held, and computes its price: step 3 of the critical section
+//! (`last_ticket_race.rs`).
 //!
-//! This is step 3 of the critical section (`last_ticket_race.rs`). It is pure: it uses only what the section
-//! has read.
+//! These functions are pure: they use only what step 2 has read.
 
 use ticketing_types::inventory::ShortLine;
 use ticketing_types::{EventId, Money};
 
 use super::error::InventoryError;
 
-/// What the critical section reads of an event.
+/// The state of an event, as the critical section reads it.
 #[derive(Debug, Clone, Copy, PartialEq, sqlx::FromRow)]
 pub(crate) struct Stock {
     #[sqlx(flatten)]
@@ -34,7 +34,7 @@ impl Stock {
     }
 }
 
-/// An event of a cart: what the buyer wants, and what the section has read.
+/// One event of a cart: the quantity that the buyer wants, and the stock that was read.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct CartEvent<'a> {
     pub(crate) id: &'a EventId,
@@ -46,14 +46,14 @@ pub(crate) struct CartEvent<'a> {
 pub(crate) fn price_if_available(cart: &[CartEvent<'_>]) -> Result<Money, InventoryError> {
     let short = short_lines(cart);
 
-    // 1. If all events are sold out forever, no other reason counts. Checkout remembers such events
-    //    and answers "sold out" itself, without knowing prices or limits (its
-    //    `domain/sold_out.rs`). Both services must give the same answer.
+    // 1. If all events are permanently sold out, that reason takes precedence. Checkout caches such events
+    //    and responds "sold out" itself, without knowing prices or limits (its `domain/sold_out.rs`). Both
+    //    services must give the same response.
     if cart.iter().all(|event| event.stock.is_sold_out_forever()) {
         return Err(InventoryError::SoldOut(short));
     }
 
-    // 2. The price and the limit per buyer come before missing seats, because waiting for seats
+    // 2. Price errors and the per-buyer limit take precedence over missing seats, because waiting for seats
     //    would not help this buyer.
     let price = total(cart.iter().map(|event| (event.stock.price, event.quantity)))?;
     cart.iter().try_for_each(check_limit)?;

@@ -1,14 +1,14 @@
 //! Reserves seats of an event, such as a concert, while the buyer pays. Such a reservation is a *hold*.
 //!
 //! Two buyers want the last seat. Both read "1 seat is free", both write "0 seats are free", and both get a
-//! ticket. That is the race.
+//! ticket. That is the race condition, also called a *lost update*.
 //!
 //! The code below is the *critical section*, with four steps: lock, read, decide and write. A *strategy*
 //! chooses the lock, and what the write checks (`store/section.rs` has that SQL). With `none`, step 1 takes
 //! no lock, and step 4 checks nothing. With `raft`, the lock comes from the lock cluster.
 //!
-//! A process that is paused for too long loses its lock. So each lock comes with a *token*, a number that
-//! grows, and the database can refuse a write with an old token.
+//! A process that is paused for too long loses its lock. So each lock comes with a *fencing token*, a number
+//! that grows, and the database can reject a write with an old token.
 //!
 //! You can skip the calls of `observer`. They measure, and let a demonstration stop or disturb the request.
 

@@ -1,7 +1,7 @@
 //! Reads the stock of a cart's events: step 2 of the critical section (`last_ticket_race.rs`).
 //!
-//! Each read also finds out whether the id of the hold is in use. Suppose that a request got the last
-//! seat, and its answer was lost. Its retry must get that hold, and not the answer "sold out".
+//! Each read also checks whether the hold's id is in use, which makes placing a hold idempotent. If a request
+//! got the last seat and its response was lost, its retry must get that hold, not "sold out".
 
 use guard::{Attempts, Entry};
 use service_db::{Tx, is_serialization_failure};
@@ -45,7 +45,7 @@ impl Inventory {
         let mut cart = Vec::new();
         for (id, quantity) in request.body.items.by_event() {
             let stock = self.read_event(request, id, quantity, tx.as_deref_mut()).await?;
-            // Other requests need not wait for the lock of an event that has no seats (`waiting.rs`).
+            // Wake the requests that wait for this event's lock, because it has no seats left (`waiting.rs`).
             if stock.available <= 0 {
                 self.waiters.notify_sold_out(id);
             }

@@ -1,8 +1,8 @@
-//! Waits for the locks of a cart's events: step 1 of the critical section (`last_ticket_race.rs`).
+//! Acquires the locks of a cart's events: step 1 of the critical section (`last_ticket_race.rs`).
 //!
-//! If 1,000 buyers want 100 seats, 900 of them will be refused. A refusal writes nothing, so it needs
-//! no lock. A request therefore looks at the stock before it joins the queue of a lock, and it leaves
-//! the queue when another request of this instance has seen that no seat is left.
+//! If 1,000 buyers want 100 seats, 900 of them will be rejected. A rejection writes nothing, so it needs no
+//! lock. A request therefore checks the stock before it queues for a lock, and leaves the queue when another
+//! request on this instance finds the event sold out.
 
 use std::time::Instant;
 
@@ -20,15 +20,16 @@ pub(crate) fn lock_name(id: &EventId) -> String {
 }
 
 impl Inventory {
-    /// Returns the permission to enter the critical section. Its fencing token, if any, is not outdated.
+    /// Returns the entry to the critical section. Its fencing token, if any, is not below the tokens that
+    /// were stored before the wait.
     pub(super) async fn lock(&self, request: &HoldRequest, deadline: Instant) -> Result<Entry, NotPlaced> {
         if !request.strategy.takes_lock() {
-            // There is no queue, so this returns at once.
+            // A strategy without a lock has no queue, so this returns at once.
             return Ok(self.enter(request, deadline).await?);
         }
-        // This loop repeats only if the lock cluster has lost its data. Its tokens then begin again
-        // below those in our database, which would refuse the write. `learn_token` notices that, and
-        // makes the token of the next lock high enough.
+        // This loop repeats only if the lock cluster has lost its data. Its tokens then restart below those
+        // in our database, which would reject the write. `learn_token` detects that, and raises the token for
+        // the next acquire.
         loop {
             let (mut entry, cart) = self.enter_unless_sold_out(request, deadline).await?;
             let is_token_too_low = entry.learn_token(highest_stored_token(&cart));
@@ -41,22 +42,23 @@ impl Inventory {
         }
     }
 
-    /// Waits for the locks as long as the seats are free. Also returns what it read before the wait.
+    /// Waits for the locks while seats remain. Also returns the stock as it was before the wait.
     async fn enter_unless_sold_out<'a>(
         &self,
         request: &'a HoldRequest,
         deadline: Instant,
     ) -> Result<(Entry, Vec<CartEvent<'a>>), NotPlaced> {
         loop {
-            // Before the read, or an event could sell out unnoticed while the others are read.
+            // Subscribe before reading, or one event could sell out unnoticed while the others are read.
             let sold_out = self.waiters.sold_out(&request.body.items);
 
-            // 1. Refuse a cart that cannot be held. This read has no lock, so the section reads again.
+            // 1. Reject a cart that cannot be held. This read takes no lock, so the critical section reads
+            //    again.
             let cart = self.read_cart(request, None).await?;
             cart::price_if_available(&cart)?;
 
-            // 2. Wait. If an event sells out meanwhile, go back to step 1. It refuses the request, or
-            //    finds that an earlier copy of this request got the seats.
+            // 2. Wait. If an event sells out meanwhile, return to step 1, which rejects the request or finds
+            //    that a duplicate of it got the seats.
             let entry = tokio::select! {
                 biased;
                 () = sold_out => continue,
@@ -66,14 +68,14 @@ impl Inventory {
         }
     }
 
-    /// Waits in the queue of each event of the cart.
+    /// Waits for the lock of each event in the cart.
     async fn enter(&self, request: &HoldRequest, deadline: Instant) -> Result<Entry, GuardError> {
         let names: Vec<_> = request.body.items.by_event().into_keys().map(lock_name).collect();
         let wait = deadline.saturating_duration_since(Instant::now());
         tokio::select! {
             biased;
             entry = self.guards.enter(request.strategy, &names, wait) => entry,
-            // Only during a demonstration, in which a lock can be held for minutes (`observing.rs`).
+            // This happens only during a demonstration, which can hold a lock for minutes (`observing.rs`).
             () = self.must_give_way_to_presenter(&request.context, &names) => Err(GuardError::WaitTimeout),
         }
     }

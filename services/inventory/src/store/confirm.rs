@@ -1,10 +1,11 @@
-//! Confirms holds: gives each the status `confirmed`, and inserts one ticket for each of its seats.
+//! Confirms holds, which is the saga's pivot: sets each hold's status to `confirmed`, and inserts one ticket
+//! per seat.
 //!
-//! Only a hold that is `placed` can be confirmed, released or expire. So if two transactions end
-//! the same hold, the second one finds another status and changes nothing. The stock does not
-//! change here: the hold has already taken the seats.
+//! A conditional update lets a hold leave the status `placed` only once. So if a confirmation races with a
+//! release or an expiry, the second transaction changes nothing. The stock does not change here, because the
+//! hold has already taken the seats.
 //!
-//! Holds that are confirmed at the same moment are written as one batch, with one round trip and one commit.
+//! Concurrent confirmations are batched, so they share one round trip and one commit.
 
 use std::collections::BTreeMap;
 
@@ -16,11 +17,10 @@ use uuid::Uuid;
 
 use super::{PerEngine, now};
 
-/// Confirms the holds in `$1` that are placed and whose time is not over at `$2`. Returns their tickets.
+/// Confirms the holds in `$1` that are placed and not expired at time `$2`. Returns their tickets.
 ///
-/// `$1` is a JSON object: each `key` is the id of a hold, and its `value` is how the ids of its
-/// tickets begin. A line of a cart has at most ten seats, so the join with the numbers 1 to 10
-/// makes one row for each seat.
+/// `$1` is a JSON object that maps each hold's id to the prefix of its ticket ids. A cart line has at most
+/// ten seats, so joining the numbers 1 to 10 produces one row per seat.
 const CONFIRM: PerEngine = PerEngine {
     // The insert sees only the holds that the update has changed.
     postgres: "
@@ -36,9 +36,9 @@ const CONFIRM: PerEngine = PerEngine {
         join hold_item i on i.hold_id = confirmed.hold_id
         join (values (1), (2), (3), (4), (5), (6), (7), (8), (9), (10)) as seat on seat.column1 <= i.quantity
         returning hold_id, ticket_id, event_id",
-    // SQLite has no `update` inside `with`. It has only one writer, so two statements with the same
-    // condition find the same holds. `cross join` makes it begin with the batch, and not with all
-    // holds.
+    // SQLite does not allow `update` inside `with`. But it has only one writer, so two statements with the
+    // same condition match the same holds. `cross join` makes the query planner start from the batch instead
+    // of scanning all holds.
     sqlite: "
         insert into ticket (ticket_id, event_id, hold_id, created_at)
         select batch.value || '-' || i.line || '-' || seat.column1, i.event_id, i.hold_id, $2
@@ -53,14 +53,14 @@ const CONFIRM: PerEngine = PerEngine {
         where hold_id in (select key from json_each($1)) and status = 'placed' and expires_at > $2",
 };
 
-/// Confirms a batch of holds. Returns the tickets of each, in the order of `ids`. A hold that has
-/// ended before, or whose time is over, gets no tickets.
+/// Confirms a batch of holds, and returns each one's tickets in the order of `ids`. A hold that has already
+/// ended or expired gets none.
 pub(super) async fn confirm(db: &Db, ids: &[HoldId]) -> sqlx::Result<Vec<Vec<Ticket>>> {
     let ticket_prefixes: &BTreeMap<_, _> = &ids.iter().map(|id| (id, Uuid::now_v7())).collect();
     let mut rows: Vec<(HoldId, TicketId, EventId)> = with_writer!(db, c => {
         sqlx::query_as(CONFIRM.of(db)).bind(Json(ticket_prefixes)).bind(now()).fetch_all(c).await
     })?;
-    // A retry reads the tickets in the order of their ids, and must get the same answer.
+    // Sort, because a retry reads the tickets in id order and must get the same response.
     rows.sort_unstable();
     let mut tickets: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (hold_id, id, event_id) in rows {

@@ -1,11 +1,11 @@
-//! The write of the critical section: takes the seats from the stock, and inserts the hold.
+//! The critical section's write: subtracts the seats from the stock, and inserts the hold.
 //!
-//! One `update` decides whether a buyer gets the seats. There are four of them, one for each
-//! [`WriteRule`]. If it changes the event's row, the hold is inserted in the same transaction.
-//! `stock.rs` has the read that comes before.
+//! A single `update` decides whether a buyer gets the seats. Each [`WriteRule`] has its own statement. If the
+//! statement changes the event's row, the hold is inserted in the same transaction. `stock.rs` has the
+//! preceding read.
 //!
-//! Every write adds one to the row's `version`. So the correct strategies notice each other's
-//! writes, and can sell the same event at the same time (decision 0013).
+//! Every write increments the row's `version`. So the correct strategies detect each other's writes, and can
+//! sell the same event concurrently (decision 0013).
 //!
 //! The rare writes that need several statements are in `section/transaction.rs`.
 
@@ -20,28 +20,28 @@ use super::{Store, now};
 use crate::domain::cart::CartEvent;
 use crate::domain::request::HoldRequest;
 
-/// `none`, and each other strategy that checks nothing: trusts the read. If another request has
-/// sold a seat since, this overwrites that sale, and the seat is sold again.
-/// `serializable` sends the same statement, but at its isolation level PostgreSQL refuses that.
+/// An unchecked write, for `none` and the other strategies that trust their read. If another request has sold
+/// a seat since, this overwrites that sale (a lost update), and the seat is sold again. `serializable` sends
+/// the same statement, but at that isolation level PostgreSQL aborts it.
 const PLAIN: &str = "
     update event set available = $available_read - $quantity, version = version + 1
     where event_id = $event_id";
 
-/// `raft`. The token refuses a paused holder that writes *after* its successor. The version covers
-/// the other order: the paused holder writes *first*, while its token is still the newest, and the
-/// successor must read again. It also notices the writes that take no lock, such as a released
-/// hold.
+/// A fenced write, for `raft`. The fencing token rejects a paused holder that writes *after* its successor.
+/// The version check covers the other order: the paused holder writes *first*, while its token is still the
+/// newest, and the successor must read again. The version also detects writes that take no lock, such as
+/// releasing a hold.
 const FENCED: &str = "
     update event set available = $available_read - $quantity, version = version + 1, fencing_token = $token
     where event_id = $event_id and fencing_token <= $token and version = $version_read";
 
-/// `optimistic`, and most strategies with a lock: the read is still true if no request has written
-/// since.
+/// A version check (optimistic locking), for `optimistic` and most strategies with a lock. It succeeds only
+/// if no request has written since the read.
 const COMPARE_VERSION: &str = "
     update event set available = $available_read - $quantity, version = version + 1
     where event_id = $event_id and version = $version_read";
 
-/// `atomic`: does not use the read. The database compares and subtracts in one step.
+/// A conditional update, for `atomic`. It ignores the read: the database compares and subtracts atomically.
 const CONDITIONAL: &str = "
     update event set available = available - $quantity, version = version + 1
     where event_id = $event_id and available >= $quantity";
@@ -53,13 +53,14 @@ pub(crate) enum HoldWrite {
     Written,
     /// The hold's id is in use: the same request was sent twice at the same time.
     IdInUse,
-    /// A later holder of the lock has written this event: its row has a newer fencing token.
+    /// A later lock holder has written this event, so its row has a newer fencing token.
     StaleToken(EventId),
-    /// Another request has changed the stock since the read. With `serializable`: it may have.
+    /// Another request has changed the stock since the read. With `serializable`, this can be a false
+    /// positive.
     StockChanged,
 }
 
-/// A hold to insert, the request for it, and what its write must check.
+/// A hold to insert, with its request and the check that its write must make.
 #[derive(Clone, Copy)]
 struct NewHold<'a> {
     rule: WriteRule,
@@ -67,17 +68,17 @@ struct NewHold<'a> {
     hold: &'a HoldView,
 }
 
-/// What the `update`s of a cart have done.
+/// The result of a cart's `update` statements.
 enum Seats<'a> {
     Taken,
-    /// The write of this event was refused, so nothing was written.
+    /// This event's `update` changed no row, so nothing was written.
     Refused(&'a EventId),
 }
 
 impl Store {
-    /// Takes the seats of every event of the cart and inserts the hold: all of it, or nothing.
+    /// Atomically takes the seats of every event in the cart, and inserts the hold.
     ///
-    /// `open` is the transaction of the read, if the strategy has one.
+    /// `open` is the read's transaction, if the strategy uses one.
     pub(crate) async fn write_hold(
         &self,
         rule: WriteRule,
@@ -88,7 +89,8 @@ impl Store {
     ) -> sqlx::Result<HoldWrite> {
         let new = NewHold { rule, request, hold };
         let seats = match cart {
-            // The usual case: one event, and one statement. It saves the round trips of `begin` and `commit`.
+            // Fast path: one event needs only one statement, which saves the round trips of `begin` and
+            // `commit`.
             [event] if open.is_none() && limit_to_recheck(rule, event).is_none() => {
                 self.write_in_one_statement(new, event).await
             }
@@ -113,7 +115,7 @@ impl Store {
         Ok(if is_written { Seats::Taken } else { Seats::Refused(event.id) })
     }
 
-    /// Finds out which condition has refused a write. The `update` only reports that it has changed no row.
+    /// Determines which condition rejected a write. The `update` reports only that it changed no row.
     async fn why_refused(&self, rule: WriteRule, event_id: &EventId) -> sqlx::Result<HoldWrite> {
         const NEWEST_TOKEN: &str = "select fencing_token from event where event_id = $1";
         let Some(token) = rule.fencing_token() else { return Ok(HoldWrite::StockChanged) };
@@ -122,7 +124,7 @@ impl Store {
         Ok(if newest > token { HoldWrite::StaleToken(event_id.clone()) } else { HoldWrite::StockChanged })
     }
 
-    /// Counts a write that came too late, after its transaction was rolled back.
+    /// Counts a write with a stale fencing token, after its transaction was rolled back.
     pub(crate) async fn count_refused_token(&self, event_id: &EventId) -> sqlx::Result<()> {
         const COUNT: &str = "insert into refused_token (event_id, refused) values ($1, 1)
             on conflict (event_id) do update set refused = refused_token.refused + 1";
@@ -130,7 +132,7 @@ impl Store {
     }
 }
 
-/// Returns the `update` that decides under this rule.
+/// Returns the `update` statement for this rule.
 pub(crate) fn statement(rule: WriteRule) -> &'static str {
     match rule {
         WriteRule::Plain => PLAIN,
