@@ -109,6 +109,9 @@ pub struct PurchaseView {
     pub charge_strategy: Option<ChargeStrategy>,
     #[serde(default)]
     pub timings: PurchaseTimings,
+    /// When checkout received the order. Only `GET /v1/purchases/{id}` includes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created_at: Option<DateTime<Utc>>,
 }
 
 /// The `reason` of a purchase that cannot continue until a person acts.

@@ -6,10 +6,9 @@ use futures::future::join_all;
 use service_db::{Db, with_reader, with_writer};
 use sqlx::{Connection as _, Executor as _};
 use sqlx_postgres::PgConnection;
-use testkit::{DEADLINE, eventually};
+use testkit::{Cut, DEADLINE, Relay, eventually};
 use tokio::time::timeout;
 
-use crate::relay::{Cut, Relay};
 use crate::support::{address_of, ask, connect};
 
 /// Much shorter than the `lock_timeout` of a session, so a statement still waits when its caller gives up.

@@ -9,7 +9,6 @@ mod names;
 mod outages;
 mod passwords;
 mod recipes;
-mod relay;
 mod servers;
 mod settings;
 mod support;

@@ -6,10 +6,9 @@ use futures::future::join_all;
 use service_db::{Db, Migrations, problem, with_reader, with_writer};
 use sqlx::SqlSafeStr as _;
 use sqlx::migrate::{Migration, MigrationType, Migrator};
-use testkit::{DEADLINE, eventually};
+use testkit::{Cut, DEADLINE, Relay, eventually};
 use tokio::sync::Barrier;
 
-use crate::relay::{Cut, Relay};
 use crate::support::{MIGRATIONS, New, address_of, ask, connect, owners, refusal, run};
 
 /// A statement that commits by itself.

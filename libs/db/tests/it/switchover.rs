@@ -1,10 +1,9 @@
 //! A standby is promoted, and the old primary stays up with data that is out of date.
 
 use service_db::{Db, is_retryable, with_tx, with_writer};
-use testkit::{DEADLINE, eventually};
+use testkit::{DEADLINE, Relay, eventually};
 use tokio::sync::Barrier;
 
-use crate::relay::Relay;
 use crate::support::{New, address_of, ask, connect, owners};
 
 #[thorough::only]

@@ -6,10 +6,9 @@ use std::os::unix::fs::MetadataExt as _;
 use futures::{StreamExt as _, stream};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use service_db::{per_service_url, with_reader};
-use testkit::{DEADLINE, TestDb, eventually, free_ports, repeat_until};
+use testkit::{DEADLINE, Relay, TestDb, eventually, free_ports, repeat_until};
 use tokio::net::TcpListener;
 
-use crate::relay::Relay;
 use crate::support::{address_of, ask, connect, try_connect};
 
 const SESSION: &str = "select concat_ws(' | ', current_user, current_database(), inet_server_port(),

@@ -12,6 +12,7 @@
 //! * [`check_flags`] checks that every flag has an environment variable and a help text.
 //! * [`cut_after`] cancels a future at one of its await points.
 //! * [`LockServer`] starts Redis, etcd or Consul.
+//! * [`Relay`] is a proxy that closes or silently drops its connections.
 //! * [`command()`] starts a program without the variables of the shell, and [`parse_flags`] reads flags
 //!   without them.
 //! * [`Program`] waits for a real program, and stops or kills it.
@@ -32,6 +33,7 @@ mod flags;
 mod lock_server;
 mod outputs;
 mod program;
+mod relay;
 mod reply;
 mod retry;
 mod sample;
@@ -50,6 +52,7 @@ pub use flags::{check_flags, parse_flags, try_parse_flags};
 pub use lock_server::LockServer;
 pub use outputs::{closed_pipe, end_of, full_disk, full_pipe};
 pub use program::{Program, free_ports};
+pub use relay::{Cut, Relay};
 pub use reply::{Reply, http_client, send, try_send};
 pub use retry::{RETRY_AFTER, Retries, repeat_until, retry_provoked, send_retrying, send_with_retries};
 pub use sample::sample;

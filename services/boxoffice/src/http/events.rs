@@ -48,7 +48,12 @@ pub(super) async fn list(State(state): State<AppState>, request: Request) -> Res
     post, path = "/v1/events", tag = "events", operation_id = "create_event",
     request_body(content = CreateEvent, example = json!(example::gala())),
     responses(
-        (status = 201, body = EventView, description = "Created"),
+        (
+            status = 201,
+            body = EventView,
+            description = "Created",
+            headers(("Location" = String, description = "The path of the new event"))
+        ),
         (status = 200, body = EventView, description = "Created by the same request before"),
         (status = 409, description = "`event-exists`: another event has this id"),
     )

@@ -24,7 +24,7 @@ use axum::{Json, Router};
 use serde::Deserialize;
 use service_kit::{ApiQuery, Secret};
 use utoipa::{IntoParams, OpenApi};
-use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouterExt as _};
 use utoipa_axum::routes;
 
 pub(crate) use self::ignored::KnownInput;
@@ -68,7 +68,7 @@ pub(crate) fn router(
     let (router, document) = OpenApiRouter::with_openapi(openapi::Outline::openapi())
         .routes(routes!(events::list, events::create))
         .routes(routes!(events::show))
-        .routes(routes!(purchases::buy))
+        .routes(routes!(purchases::buy).map(|route| route.fallback(purchases::method_not_allowed)))
         .routes(routes!(purchases::show))
         .routes(routes!(purchases::cancel))
         .routes(routes!(locks::cluster))

@@ -21,16 +21,18 @@ const PRESENTER: &str = "presenter";
 #[openapi(
     info(
         title = "Last Ticket",
-        description = "The front door of the shop. Execute the examples from the top: create the event, buy \
-            a ticket, then read the audit. If the shop has a presenter's token, enter it under **Authorize** \
-            first.\n\n\
-            If a request has a query parameter, a field or a header that the shop ignores, the response \
-            names it in the header `Ignored-Input`, as in `?cursor, lock-strategy, /items/0/seat`. `body` \
-            means that the route takes no body. Of the headers, it names only those that begin like the \
-            headers of a purchase, also after `X-`, conditions such as `If-Match`, and \
-            `Prefer`. It has up to 10 percent-encoded names of up to 64 bytes, and `...` for the rest. \
-            It may lack fields if the body is invalid or has not reached its service. Only a new event or \
-            purchase may have unknown fields; other routes refuse them with 400.\n\n\
+        description = "A ticket shop. Run the examples from the top: create the event, buy a ticket, then \
+            read the audit. If the shop has a presenter's token, enter it under **Authorize** first.\n\n\
+            **Buying.** `POST /v1/purchases` buys all tickets of a cart, or none. A 201 response has the \
+            tickets. A 202 means that the purchase is still running: poll its `Location`.\n\n\
+            **Idempotency.** Send a new `Idempotency-Key` with each order, and the same key with each \
+            retry. After a timeout the outcome is unknown, so retry. With the default settings, that never \
+            charges twice: the retry of a finished purchase gets its stored response, marked \
+            `Idempotent-Replayed: true`.\n\n\
+            **Errors** are JSON problem details (RFC 9457). Their `type`, such as `/problems/sold-out`, is \
+            also the URL of an explanation. After a 503 or `purchase-in-progress`, wait for `Retry-After`, \
+            and retry with the same key. Most rejections are stored under their key, so use a new key after \
+            fixing the cause. The response header `Ignored-Input` lists any input that had no effect.\n\n\
             The services behind the front door have [their own documents](/docs/services/)."
     ),
     tags(

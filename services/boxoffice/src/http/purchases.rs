@@ -90,6 +90,16 @@ pub(super) async fn buy(
     Ok(Response::from_parts(head, body.into()))
 }
 
+/// Handles the other methods of `/v1/purchases`. A newcomer expects `GET` to list the purchases.
+pub(super) async fn method_not_allowed(request: Request) -> Problem {
+    Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed").detail(format!(
+        "{} is not possible at /v1/purchases. There is no public list, because anyone who knows a purchase's \
+         id can read and cancel it. To read your own purchase, GET the `Location` of its response, or send \
+         the same POST again with the same Idempotency-Key",
+        request.method()
+    ))
+}
+
 /// Show a purchase.
 #[utoipa::path(
     get, path = "/v1/purchases/{id}", tag = "purchases", operation_id = "show_purchase",

@@ -174,6 +174,7 @@ impl Purchase {
             detail: self.saga.obstacle().map(str::to_owned),
             charge_strategy: Some(self.terms.charge_strategy),
             timings: self.timings,
+            created_at: None,
         }
     }
 }

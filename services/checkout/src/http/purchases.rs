@@ -98,7 +98,8 @@ pub(super) async fn get(
     ApiPath(id): ApiPath<PurchaseId>,
 ) -> Result<Json<PurchaseView>, Problem> {
     let purchase = checkout.store.get(&id).await.map_err(CheckoutError::Database)?;
-    Ok(Json(purchase.ok_or(CheckoutError::NotFound)?.view()))
+    let purchase = purchase.ok_or(CheckoutError::NotFound)?;
+    Ok(Json(PurchaseView { created_at: Some(purchase.created_at), ..purchase.view() }))
 }
 
 /// Cancel a purchase.

@@ -26,7 +26,11 @@ for_each_engine! {
         assert!(body["timings"]["payment_ms"].as_f64().unwrap() > 0.0);
         assert!(body["timings"]["total_ms"].as_f64().unwrap() > 0.0);
 
-        assert_eq!(shop.get(&format!("/v1/purchases/{id}")).await.body, body);
+        let mut shown = shop.get(&format!("/v1/purchases/{id}")).await.body;
+        let created_at = shown.as_object_mut().unwrap().remove("created_at").expect("a time");
+        assert_eq!(shown, body, "the stored response has no time, and is otherwise the same");
+        let records = shop.get("/v1/audit-records/gala").await.body;
+        assert_eq!(created_at, records["purchases"][0]["created_at"]);
         shop.rest().await;
         assert_eq!((shop.world.sold(), shop.world.captures()), (2, 1));
         let list = shop.get("/v1/purchases?buyer=ann&limit=5").await.body;

@@ -2,7 +2,8 @@
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
 use serde::Deserialize;
 use service_kit::{ApiJson, ApiPath, ApiQuery, Problem};
 use ticketing_types::EventId;
@@ -44,7 +45,12 @@ fn id_unless_empty<'de, D: serde::Deserializer<'de>>(query: D) -> Result<Option<
 #[utoipa::path(
     post, path = "/v1/events", tag = "inventory", request_body = CreateEvent,
     responses(
-        (status = 201, body = EventView, description = "Created"),
+        (
+            status = 201,
+            body = EventView,
+            description = "Created",
+            headers(("Location" = String, description = "The path of the new event"))
+        ),
         (status = 200, body = EventView, description = "Created by the same request before"),
         (status = 400, description = "`invalid-request`"),
         (status = 409, description = "`event-exists`: another event has this id"),
@@ -53,7 +59,7 @@ fn id_unless_empty<'de, D: serde::Deserializer<'de>>(query: D) -> Result<Option<
 pub(super) async fn create(
     State(state): State<AppState>,
     ApiJson(request): ApiJson<CreateEvent>,
-) -> Result<(StatusCode, Json<EventView>), Problem> {
+) -> Result<Response, Problem> {
     let store = &state.inventory.store;
     let created = store.insert_event(&request, store::now()).await.map_err(InventoryError::from)?;
     let event = store
@@ -62,14 +68,15 @@ pub(super) async fn create(
         .map_err(|error| service_db::problem_after_effect(&error))?
         .ok_or(InventoryError::EventExists)?;
     if created {
-        return Ok((StatusCode::CREATED, Json(event)));
+        let location = [(header::LOCATION, format!("/v1/events/{}", event.id))];
+        return Ok((StatusCode::CREATED, location, Json(event)).into_response());
     }
     let is_same = event.name == request.name.as_str()
         && event.capacity == i64::from(request.capacity.get())
         && event.price == request.price
         && event.resell_cancelled == request.resell_cancelled
         && event.max_per_buyer == request.max_per_buyer.map(|limit| i64::from(limit.get()));
-    if is_same { Ok((StatusCode::OK, Json(event))) } else { Err(InventoryError::EventExists.into()) }
+    if is_same { Ok(Json(event).into_response()) } else { Err(InventoryError::EventExists.into()) }
 }
 
 /// List events in pages, the newest first.

@@ -6,12 +6,14 @@
 //! | [`bad_input`] | invalid requests |
 //! | [`typed_input`] | requests as people write them |
 //! | [`ignored`] | parameters and fields that the shop does not know |
+//! | [`conventions`] | `Location`, and the list that does not exist |
 //! | [`keys`] | the `Idempotency-Key` |
 //! | [`carts`] | carts with the same events in opposite orders |
 //! | [`limit`] | one buyer, many purchases, a limit |
 
 mod bad_input;
 mod carts;
+mod conventions;
 mod ignored;
 mod keys;
 mod limit;
