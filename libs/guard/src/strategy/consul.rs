@@ -28,7 +28,7 @@ use ticketing_types::Strategy;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
-use super::session::{Answer, LockServer};
+use super::session::{Answer, CALL_MAX, LockServer};
 
 /// Calls in progress. Each needs a connection, and Consul accepts 200 from one machine, which may run several
 /// instances.
@@ -37,10 +37,12 @@ const CALLS_MAX: usize = 40;
 /// connection.
 const WATCHES_MAX: usize = 16;
 const PAUSE: Duration = Duration::from_millis(20);
+/// How long one call waits for a key to change.
+const WATCH_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(crate) struct Consul {
-    http: reqwest::Client,
+    http: Mutex<reqwest::Client>,
     url: String,
     token: Mutex<Option<Secret>>,
     ttl: Duration,
@@ -51,7 +53,7 @@ pub(crate) struct Consul {
 impl Consul {
     pub(crate) fn new(url: &str, ttl: Duration) -> anyhow::Result<Self> {
         Ok(Self {
-            http: service_kit::http_client_builder().pool_max_idle_per_host(CALLS_MAX).build()?,
+            http: Mutex::new(http_client()?),
             url: input::http_url(url).map_err(anyhow::Error::msg)? + "/v1",
             token: Mutex::new(read_token()?),
             ttl: ttl.max(Duration::from_secs(10)), // Consul accepts no less
@@ -91,7 +93,7 @@ impl Consul {
         body: &Value,
         token: Option<&Secret>,
     ) -> Answer<Response> {
-        let mut request = self.http.request(method.clone(), format!("{}/{path}", self.url));
+        let mut request = self.http.lock().request(method.clone(), format!("{}/{path}", self.url));
         // With a body that it does not read, Consul would not notice that a waiting client has disconnected.
         if !body.is_null() {
             request = request.json(body);
@@ -124,7 +126,7 @@ impl Consul {
             let watch = self.watches.try_acquire();
             let path = if watch.is_ok() {
                 // Answers when the key has changed since that index.
-                format!("kv/{key}?index={index}&wait=2s")
+                format!("kv/{key}?index={index}&wait={}s", WATCH_MAX.as_secs())
             } else {
                 sleep(PAUSE).await;
                 format!("kv/{key}")
@@ -133,6 +135,12 @@ impl Consul {
         }
         Ok(())
     }
+}
+
+/// Without its timeout, a lock request on a dead connection would wait while the keep-alives use another one.
+fn http_client() -> reqwest::Result<reqwest::Client> {
+    let builder = service_kit::http_client_builder().pool_max_idle_per_host(CALLS_MAX);
+    builder.timeout(WATCH_MAX + CALL_MAX).build()
 }
 
 /// Takes the ACL token from the same variables as Consul's own programs.
@@ -147,6 +155,13 @@ impl LockServer for Consul {
 
     fn ttl(&self) -> Duration {
         self.ttl
+    }
+
+    /// Empties the connection pool. Calls in progress continue.
+    fn reconnect(&self) {
+        if let Ok(new) = http_client() {
+            *self.http.lock() = new;
+        }
     }
 
     async fn open(&self) -> Answer<String> {

@@ -121,6 +121,10 @@ impl LockServer for Etcd {
         self.ttl
     }
 
+    fn reconnect(&self) {
+        self.members.drop_connections();
+    }
+
     fn repeated_calls(&self) -> usize {
         self.members.failures()
     }

@@ -20,6 +20,7 @@
 //! Martin Kleppmann,
 //! [How to do distributed locking](https://martin.kleppmann.com/2016/02/08/how-to-do-distributed-locking.html)
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -62,7 +63,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(10);
 
 pub(crate) struct Redis {
     client: Client,
-    connection: Mutex<ConnectionManager>,
+    connection: Arc<Mutex<ConnectionManager>>,
     ttl: Duration,
 }
 
@@ -70,7 +71,7 @@ impl Redis {
     /// Connects when it is used first.
     pub(crate) fn new(url: &str, ttl: Duration) -> RedisResult<Self> {
         let client = Client::open(with_scheme("redis", url))?;
-        let connection = Mutex::new(connect_later(&client)?);
+        let connection = Arc::new(Mutex::new(connect_later(&client)?));
         Ok(Self { client, connection, ttl })
     }
 
@@ -108,6 +109,10 @@ fn connect_later(client: &Client) -> RedisResult<ConnectionManager> {
     ConnectionManager::new_lazy_with_config(client.clone(), config)
 }
 
+async fn ping(mut connection: ConnectionManager) -> RedisResult<()> {
+    redis::cmd("PING").exec_async(&mut connection).await
+}
+
 impl std::fmt::Debug for Redis {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Redis").finish_non_exhaustive()
@@ -120,6 +125,22 @@ impl LockServer for Redis {
 
     fn ttl(&self) -> Duration {
         self.ttl
+    }
+
+    /// The redis crate keeps its connection after a timeout. It is replaced only if a new one responds first.
+    /// If Redis is merely slow, the old one must stay, because it keeps each unlock behind its lock.
+    fn reconnect(&self) {
+        let Ok(new) = connect_later(&self.client) else { return };
+        let connection = self.connection.clone();
+        let old = connection.lock().clone();
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                Ok(()) = ping(old) => {}
+                Ok(()) = ping(new.clone()) => *connection.lock() = new,
+                else => {}
+            }
+        });
     }
 
     /// Redis has no sessions. The id is the random value of the keys.

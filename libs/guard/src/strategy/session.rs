@@ -23,6 +23,10 @@ pub(crate) const CALL_MAX: Duration = Duration::from_secs(2);
 /// seconds.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
+/// The shortest time between two reconnects. It exceeds [`CALL_MAX`], so that calls which were still using the
+/// old connections do not cause another one.
+const RECONNECT_EVERY: Duration = Duration::from_secs(3);
+
 /// An answer of a server, or the reason why there is none, for the log.
 pub(crate) type Answer<T> = Result<T, String>;
 
@@ -40,6 +44,10 @@ pub(crate) trait LockServer: Debug + Send + Sync + 'static {
     fn repeated_calls(&self) -> usize {
         0
     }
+
+    /// Replaces connections that may be dead. After a failover, a proxy or firewall can drop their packets
+    /// without closing them, so only a failed call reveals it.
+    fn reconnect(&self);
 
     /// Opens a session and returns its id.
     fn open(&self) -> impl Future<Output = Answer<String>> + Send;
@@ -62,6 +70,7 @@ pub(crate) trait LockServer: Debug + Send + Sync + 'static {
 pub(crate) struct Sessions<S> {
     server: S,
     idle: Mutex<Vec<Arc<Session>>>,
+    reconnected_at: Mutex<Option<tokio::time::Instant>>,
 }
 
 #[derive(Debug)]
@@ -97,7 +106,7 @@ impl<S: LockServer> LockService for Sessions<S> {
 
 impl<S: LockServer> Sessions<S> {
     pub(crate) fn new(server: S) -> Arc<Self> {
-        Arc::new(Self { server, idle: Mutex::default() })
+        Arc::new(Self { server, idle: Mutex::default(), reconnected_at: Mutex::default() })
     }
 
     async fn lock(
@@ -115,7 +124,8 @@ impl<S: LockServer> Sessions<S> {
         let left = wait.saturating_sub(called.elapsed());
         lock.token = tokio::select! {
             locked = timeout(left, self.server.lock(&place.session.id, names)) => {
-                locked.map_err(|_| GuardError::WaitTimeout)?.map_err(unavailable)?
+                let locked = locked.map_err(|_| GuardError::WaitTimeout)?;
+                locked.inspect_err(|_| self.reconnect()).map_err(unavailable)?
             }
             why = self.keep_alive(&place.session, &[], CHECK_EVERY) => return Err(unavailable(why)),
         };
@@ -145,7 +155,7 @@ impl<S: LockServer> Sessions<S> {
             return Ok(session);
         }
         let alive_until = Instant::now() + self.server.ttl();
-        let id = answered(self.server.open()).await?;
+        let id = self.call(self.server.open()).await?;
         let repeated_calls = self.server.repeated_calls();
         Ok(Arc::new(Session {
             id,
@@ -163,7 +173,7 @@ impl<S: LockServer> Sessions<S> {
                 continue;
             }
             let sent = Instant::now();
-            match answered(self.server.keep_alive(&session.id, held)).await {
+            match self.call(self.server.keep_alive(&session.id, held)).await {
                 Ok(true) => session.set_alive_until(sent + self.server.ttl()),
                 Ok(false) => {
                     session.set_alive_until(sent);
@@ -173,10 +183,22 @@ impl<S: LockServer> Sessions<S> {
             }
         }
     }
-}
 
-async fn answered<T>(call: impl Future<Output = Answer<T>>) -> Answer<T> {
-    timeout(CALL_MAX, call).await.unwrap_or_else(|_| Err(format!("no answer within {CALL_MAX:?}")))
+    /// Waits at most [`CALL_MAX`] for a call, and reconnects if it fails.
+    async fn call<T>(&self, call: impl Future<Output = Answer<T>>) -> Answer<T> {
+        let answer = timeout(CALL_MAX, call).await;
+        let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {CALL_MAX:?}")));
+        answer.inspect_err(|_| self.reconnect())
+    }
+
+    /// Reconnects, unless that was done recently: a slow server must not get a flood of new connections.
+    fn reconnect(&self) {
+        let mut reconnected_at = self.reconnected_at.lock();
+        if reconnected_at.is_none_or(|at| at.elapsed() >= RECONNECT_EVERY) {
+            *reconnected_at = Some(tokio::time::Instant::now());
+            self.server.reconnect();
+        }
+    }
 }
 
 /// What a request has at the server: locks, or a place in their queues.
@@ -193,11 +215,11 @@ impl<S: LockServer> Place<S> {
         let Self { sessions, session, names, is_held } = self;
         let server = &sessions.server;
         if is_held
-            && answered(server.unlock(&session.id, &names)).await.is_ok()
+            && sessions.call(server.unlock(&session.id, &names)).await.is_ok()
             && session.repeated_calls == server.repeated_calls()
         {
             sessions.idle.lock().push(session);
-        } else if let Err(why) = answered(server.end(&session.id, &names)).await {
+        } else if let Err(why) = sessions.call(server.end(&session.id, &names)).await {
             tracing::warn!(strategy = %S::STRATEGY, why, "a session was not ended; it will expire");
         }
     }

@@ -6,6 +6,7 @@ mod contract;
 mod fence;
 mod local;
 mod logins;
+mod reconnecting;
 mod servers;
 mod stalls;
 mod unavailable;

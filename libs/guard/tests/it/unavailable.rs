@@ -11,11 +11,11 @@ use tokio::net::TcpListener;
 
 use crate::stalls::enter_retrying;
 
-const RIVALS: [Strategy; 3] = [Strategy::Redis, Strategy::Etcd, Strategy::Consul];
+pub(crate) const RIVALS: [Strategy; 3] = [Strategy::Redis, Strategy::Etcd, Strategy::Consul];
 /// A request that does not notice the failure ends after this time, with another error.
 const WAIT: Duration = Duration::from_secs(30);
 
-fn guards(address: &str) -> Guards {
+pub(crate) fn guards(address: &str) -> Guards {
     let http = format!("http://{address}");
     let rivals = RivalArgs {
         redis_url: Some(format!("redis://{address}")),

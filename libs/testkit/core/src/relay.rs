@@ -1,6 +1,8 @@
 //! A proxy in front of a server, which can close or forget its connections.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
@@ -21,6 +23,7 @@ pub struct Relay {
     pub address: SocketAddr,
     cuts: watch::Sender<Cut>,
     server: watch::Sender<SocketAddr>,
+    accepted: Arc<AtomicUsize>,
 }
 
 impl Relay {
@@ -28,9 +31,16 @@ impl Relay {
     pub async fn start(listen: &str, server: SocketAddr) -> std::io::Result<Self> {
         let (listener, cuts) = (TcpListener::bind(listen).await?, watch::Sender::new(Cut::Close));
         let server = watch::Sender::new(server);
-        let relay = Self { address: listener.local_addr()?, cuts: cuts.clone(), server: server.clone() };
+        let accepted = Arc::new(AtomicUsize::new(0));
+        let relay = Self {
+            address: listener.local_addr()?,
+            cuts: cuts.clone(),
+            server: server.clone(),
+            accepted: accepted.clone(),
+        };
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
+                accepted.fetch_add(1, Relaxed);
                 let server = *server.borrow();
                 tokio::spawn(pass(
                     client,
@@ -40,6 +50,11 @@ impl Relay {
             }
         });
         Ok(relay)
+    }
+
+    /// Returns how many connections it has accepted.
+    pub fn accepted(&self) -> usize {
+        self.accepted.load(Relaxed)
     }
 
     /// Passes new connections to another server.

@@ -7,8 +7,9 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
-use reqwest::{Response, Url, header::AUTHORIZATION};
+use reqwest::{RequestBuilder, Response, Url, header::AUTHORIZATION};
 use serde_json::{Value, json};
 use service_kit::{Secret, input, peer::causes};
 use tokio::time::{sleep, timeout};
@@ -24,7 +25,7 @@ const PAUSE: Duration = Duration::from_millis(25);
 
 #[derive(Debug)]
 pub(super) struct Members {
-    http: reqwest::Client,
+    http: Mutex<reqwest::Client>,
     /// Without user and password.
     urls: Vec<Url>,
     /// Counts the changes of the member, and so selects the current one.
@@ -50,12 +51,17 @@ impl Members {
             urls.push(url);
         }
         Ok(Self {
-            http: service_kit::http_client(),
+            http: Mutex::new(service_kit::http_client()),
             urls,
             changes: AtomicUsize::new(0),
             failures: AtomicUsize::new(0),
             login: login.map(|body| Login::new(body, texts.len())),
         })
+    }
+
+    /// Empties the connection pool. Calls in progress continue.
+    pub(super) fn drop_connections(&self) {
+        *self.http.lock() = service_kit::http_client();
     }
 
     /// How many tries had no answer.
@@ -121,7 +127,7 @@ impl Members {
         path: &str,
         body: &Value,
     ) -> Result<Response, Failure> {
-        let mut request = self.http.post(self.url(member, path)).json(body);
+        let mut request = self.post(member, path).json(body);
         if let Token::Issued(token) = token {
             request = request.header(AUTHORIZATION, token.expose());
         }
@@ -130,7 +136,11 @@ impl Members {
 
     async fn token(&self, member: usize) -> Result<Token, Failure> {
         let Some(login) = &self.login else { return Ok(Token::NotNeeded) };
-        login.token(member, || self.http.post(self.url(member, "auth/authenticate"))).await
+        login.token(member, || self.post(member, "auth/authenticate")).await
+    }
+
+    fn post(&self, member: usize, path: &str) -> RequestBuilder {
+        self.http.lock().post(self.url(member, path))
     }
 
     fn url(&self, member: usize, path: &str) -> String {

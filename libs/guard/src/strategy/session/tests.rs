@@ -14,6 +14,7 @@ struct Noting {
     /// The locks that each keep-alive has named.
     kept_alive: Mutex<Vec<Vec<String>>>,
     repeated_calls: AtomicUsize,
+    reconnects: AtomicUsize,
     has_lost_sessions: AtomicBool,
     is_lock_taken: AtomicBool,
     does_unlock_fail: AtomicBool,
@@ -29,6 +30,10 @@ impl LockServer for Noting {
 
     fn repeated_calls(&self) -> usize {
         self.repeated_calls.load(Relaxed)
+    }
+
+    fn reconnect(&self) {
+        self.reconnects.fetch_add(1, Relaxed);
     }
 
     async fn open(&self) -> Answer<String> {
@@ -131,4 +136,20 @@ async fn a_session_is_ended_after_a_repeated_call_a_failed_release_or_a_wait_wit
     // The paused clock moves only when the background tasks have nothing left to do.
     sleep(CALL_MAX).await;
     assert_eq!(*server.ended.lock(), ["0", "1", "2"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_failed_call_reconnects_and_not_again_within_the_interval() {
+    let sessions = Sessions::new(Noting::default());
+    let reconnects_after_a_release = async || {
+        lock(&sessions).await.unwrap().release().await;
+        sessions.server.reconnects.load(Relaxed)
+    };
+    assert_eq!(reconnects_after_a_release().await, 0);
+    sessions.server.does_unlock_fail.store(true, Relaxed);
+    assert_eq!(reconnects_after_a_release().await, 1);
+    sleep(RECONNECT_EVERY / 2).await;
+    assert_eq!(reconnects_after_a_release().await, 1);
+    sleep(RECONNECT_EVERY / 2).await;
+    assert_eq!(reconnects_after_a_release().await, 2);
 }
