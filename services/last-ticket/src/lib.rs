@@ -11,6 +11,7 @@
 //! | [`lab`] | starts a shop for a lab of the workshop |
 //! | `resources` | takes the data folder and the ports, and replaces default ports that are taken |
 //! | `lock_folders` | refuses lock folders that do not belong together |
+//! | `lost_database` | warns if one SQLite file is missing or empty beside filled ones |
 //! | `embedded` | a member of the lock cluster inside a single service |
 //! | `own_thread` | a thread for a part that must not wait for the others |
 //! | `public_url` | reads the value of `--public-url` |
@@ -24,6 +25,7 @@ pub mod config;
 mod embedded;
 pub mod lab;
 mod lock_folders;
+mod lost_database;
 mod own_thread;
 mod public_url;
 pub mod ready;
@@ -90,6 +92,7 @@ impl Shop {
             let secret = secret::peer_secret(&config.data_dir)?;
             let nodes = [1, 2, 3].map(|id| config.lock_node(id, &secret));
             check_stores(&config, &nodes).await?;
+            lost_database::warn(&config).await;
             let mut shop =
                 Self { shutdown, nodes: Vec::new(), services: Vec::new(), threads: Vec::new(), resources };
             let Err(error) = shop.start_parts(&config, &nodes).await else { return Ok(shop) };

@@ -9,6 +9,7 @@
 //! sqlx has no migration lock for SQLite, so a lock on a file next to the database stands in for it.
 
 mod agreement;
+mod contents;
 pub(crate) mod files;
 mod path;
 mod room;
@@ -27,6 +28,7 @@ use sqlx_sqlite::{SqliteConnectOptions, SqliteConnection, SqliteJournalMode, Sql
 use tokio::time::timeout;
 
 pub(crate) use self::agreement::FileLocks;
+pub use self::contents::SqliteContents;
 use self::files::{FileId, Files, id_of};
 pub use self::path::sqlite_url;
 use self::path::{has_unused_query, path_of, uri_of, with_suffix};

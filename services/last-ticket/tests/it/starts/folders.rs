@@ -11,6 +11,7 @@ use ticketing_types::EventId;
 use super::{buy, refusal};
 use crate::support::door::assert_kept;
 use crate::support::program::{self};
+use crate::support::started::Started;
 use crate::support::{Door, free_ports};
 
 async fn shell(script: &str, dir: &Path) {
@@ -44,6 +45,36 @@ async fn follow_advice(error: &str, dir: &Path, ports: &Ports) {
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.charged), (2, 2));
     shop.kill().await;
+}
+
+/// Starts a shop, and returns the files that it reports as missing or empty.
+async fn lost_databases(dir: &Path, ports: &Ports) -> Vec<String> {
+    // The shop logs its warnings before it starts a member.
+    let mut command = program::command(dir, ports);
+    let mut shop = Started::as_it_is(command.env("RUST_LOG", "warn,lock_node::node=info")).await;
+    let log = shop.warnings_until("member of the lock cluster started").await;
+    shop.kill().await;
+    let named = log.lines().filter_map(|line| line.split_once(" is missing or empty"));
+    named
+        .map(|(before, advice)| {
+            assert!(advice.contains("GET /v1/audit"), "{advice}");
+            before.rsplit('/').next().unwrap().to_owned()
+        })
+        .collect()
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lost_database_is_named_only_if_another_one_has_sales() {
+    let (temp, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let dir = temp.path();
+    assert_eq!(lost_databases(dir, &ports).await, [""; 0], "a new folder");
+    shell("rm checkout.db*", dir).await;
+    assert_eq!(lost_databases(dir, &ports).await, [""; 0], "nothing was sold");
+    sell_one(dir, &ports).await;
+    assert_eq!(lost_databases(dir, &ports).await, [""; 0], "nothing is lost");
+    shell("rm checkout.db* billing.db*; touch checkout.db", dir).await;
+    assert_eq!(lost_databases(dir, &ports).await, ["billing.db", "checkout.db"]);
 }
 
 #[thorough::only]

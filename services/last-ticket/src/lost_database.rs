@@ -1,0 +1,42 @@
+//! Warns if one of the shop's SQLite files is missing or empty, although the others have sales.
+//!
+//! This happens after an incomplete restore. The shop would create the missing database and run normally, but
+//! without checkout's idempotency keys, for example, it would charge a retry again.
+
+use service_db::SqliteContents;
+
+use crate::ShopConfig;
+
+/// Logs a warning for each such file. Must run before the services create their schemas.
+pub(crate) async fn warn(config: &ShopConfig) {
+    let mut without_schema = Vec::new();
+    let mut has_sales = false;
+    for (service, table_of_sales) in [
+        (config.gateway().service, "entry"),
+        (config.inventory(0).service, "hold"),
+        (config.billing(0).service, "payment"),
+        (config.checkout(0).service, "purchase"),
+    ] {
+        let url = service.database_url.trim();
+        if !url.starts_with("sqlite:") {
+            return;
+        }
+        match SqliteContents::of(url, table_of_sales).await {
+            Ok(SqliteContents::NoSchema(file)) => without_schema.push(file),
+            Ok(SqliteContents::Rows) => has_sales = true,
+            // The service itself reports a file that it cannot read.
+            _ => {}
+        }
+    }
+    if !has_sales {
+        return;
+    }
+    for file in without_schema {
+        tracing::warn!(
+            "{} is missing or empty, but the shop's other databases have sales. It starts as a new \
+             database, so a retry can be charged again, or a seat sold again. If you have restored a backup, \
+             stop the shop and restore all four files. Otherwise run the full audit: GET /v1/audit",
+            file.display()
+        );
+    }
+}
