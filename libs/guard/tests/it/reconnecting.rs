@@ -26,7 +26,7 @@ async fn open_connections(guards: &Guards, strategy: Strategy) {
     let names = Vec::from_iter((0..20).map(name));
     let entering = names.iter().map(|names| enter_retrying(guards, strategy, names, DEADLINE));
     for entry in join_all(entering).await {
-        entry.expect("the lock");
+        drop(entry.expect("the lock"));
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde_json::json;
 use service_db::interception::{Decide, WriteFault, intercept_writes};
 use testkit::{DEADLINE, TestDb, for_each_engine, send};
@@ -48,6 +49,37 @@ for_each_engine! {
         assert_eq!(shop.world.captures(), 30);
         let (calls, took) = (shop.world.capture_calls(), began.elapsed());
         assert!((1..=took.as_millis() / 100 + 1).contains(&calls), "{calls} calls in {took:?}");
+    }
+
+    async fn a_payment_that_its_batch_has_not_captured_does_not_count_as_captured(db: TestDb) {
+        let shop = Shop::open_with(db, 10, 1, |config| config.call_timeout = LONG_LIMIT).await;
+        // While the first batch is stuck, the next two purchases wait for the same one.
+        shop.world.next(Call::Capture, Trouble::Stuck);
+        shop.buy_retrying("first", &order("ann", 1)).await.is(201);
+        let is_stuck = async || (shop.world.calls(Call::Capture) == 1).then_some(());
+        testkit::eventually(DEADLINE, "a capture that is stuck", is_stuck).await;
+        let paid = shop.buy_retrying("paid", &order("ann", 1)).await.is(201).id();
+        let unpaid = shop.buy_retrying("unpaid", &order("ann", 1)).await.is(201).id();
+        shop.world.expire_payment(&unpaid);
+        shop.world.go_on();
+
+        shop.rest().await;
+        assert_eq!(shop.status(&paid).await, "completed");
+        assert_eq!(shop.status(&unpaid).await, "cancelled");
+    }
+
+    async fn an_insert_without_a_response_is_reported_as_unknown_and_its_retry_buys_once(db: TestDb) {
+        // The first insert commits without a response, and its repetition fails.
+        let faults = Mutex::new(vec![WriteFault::Before, WriteFault::After]);
+        let is_insert = |writer: &str| writer.contains("ConditionalWrite");
+        let decide: Arc<Decide> = Arc::new(move |writer| is_insert(writer).then(|| faults.lock().pop())?);
+        intercept_writes(db.url(), &decide);
+        let shop = Shop::open(db, 10).await;
+        assert_eq!(shop.buy_retrying("k-1", &order("ann", 1)).await.outcome(), (503, "outcome-unknown"));
+
+        shop.rest().await;
+        assert!(shop.buy_retrying("k-1", &order("ann", 1)).await.is(201).replayed());
+        assert_eq!((shop.world.sold(), shop.world.captures()), (1, 1));
     }
 
     async fn a_declined_card_gives_the_seats_back(db: TestDb) {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::future::{join, join_all};
+use serde_json::json;
 use testkit::{TestDb, break_commits, eventually, mend_commits};
 use ticketing_types::Strategy;
 
@@ -43,6 +44,21 @@ testkit::for_each_engine! {
         shop.release(0, "h").await.problem(409, "hold-confirmed");
         let stock = shop.stock("a").await;
         assert_eq!((stock.available, stock.held, stock.sold), (2, 0, 3));
+        shop.close().await;
+    }
+
+    async fn a_repeated_cancellation_returns_its_seats_once(db: TestDb) {
+        let shop = Shop::open(&db, 1).await;
+        shop.event_with(json!({ "id": "a", "capacity": 5, "resell_cancelled": true })).await;
+        // The second sale keeps a doubled return below the capacity.
+        for id in ["cancelled", "kept"] {
+            shop.place(0, id, &cart("ann", &[("a", 2)]), Strategy::Atomic).await.is(201);
+            shop.confirm(0, id).await.is(200);
+        }
+        for _ in 0..2 {
+            assert!(shop.cancel(0, "cancelled").await.is_success());
+            assert_eq!(shop.stock("a").await.available, 3);
+        }
         shop.close().await;
     }
 

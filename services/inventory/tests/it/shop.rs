@@ -118,6 +118,10 @@ impl Shop {
         self.send_retrying(at, Method::POST, &format!("/v1/holds/{id}/confirm"), &[], None).await
     }
 
+    pub(crate) async fn cancel(&self, at: usize, id: &str) -> Reply {
+        self.send_retrying(at, Method::POST, &format!("/v1/holds/{id}/cancel"), &[], None).await
+    }
+
     pub(crate) async fn release(&self, at: usize, id: &str) -> Reply {
         self.send_retrying(at, Method::DELETE, &format!("/v1/holds/{id}"), &[], None).await
     }

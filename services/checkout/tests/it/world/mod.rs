@@ -166,6 +166,11 @@ impl World {
         self.book().payments.get(id).map(|payment| payment.state)
     }
 
+    /// Ends an authorization, as the payment gateway does when it expires.
+    pub(crate) fn expire_payment(&self, id: &str) {
+        self.book().payments.get_mut(id).expect("a payment").state = PaymentState::Voided;
+    }
+
     /// What the buyer of this purchase has paid.
     pub(crate) fn paid_minor(&self, id: &str) -> i64 {
         self.book()

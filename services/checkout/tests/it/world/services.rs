@@ -119,6 +119,7 @@ pub(super) async fn capture(State(world): State<World>, Path(id): Path<String>) 
             view(&id, "captured", payment)
         }
         Some(payment) if payment.state == PaymentState::Captured => view(&id, "captured", payment),
+        Some(payment) if payment.state == PaymentState::Voided => problem(409, "payment-voided", json!({})),
         _ => problem(409, "payment-not-authorized", json!({})),
     }
 }

@@ -1,6 +1,6 @@
 //! Buyers who buy at the same time, one task each.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -136,9 +136,11 @@ pub(crate) fn outcomes(records: &[Record]) -> BTreeMap<String, usize> {
 /// Fails if a buyer had to retry, unless the machine has stalled, or the test has `provoked` that answer.
 #[track_caller]
 pub(crate) fn assert_retries_are_excused(records: &[Record], provoked: &[&str], watch: &StallWatch) {
-    let mut retried = records.iter().filter(|record| !record.answer.is_final());
-    if retried.any(|record| !provoked.contains(&record.answer.label().as_str())) {
-        let failure = format!("buyers had to retry: {:?}", outcomes(records));
+    let retried = records.iter().map(|record| &record.answer).filter(|answer| !answer.is_final());
+    let unprovoked = retried.filter(|answer| !provoked.contains(&answer.label().as_str()));
+    let details = BTreeSet::from_iter(unprovoked.map(|answer| answer.detail.as_deref().unwrap_or_default()));
+    if !details.is_empty() {
+        let failure = format!("buyers had to retry: {:?}, with the details {details:?}", outcomes(records));
         assert!(watch.excuses(&failure), "{failure}");
     }
 }
