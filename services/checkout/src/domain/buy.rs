@@ -242,7 +242,8 @@ impl Checkout {
         });
     }
 
-    /// Handles a request that begins no purchase: returns `rejection`, unless an earlier purchase has its key.
+    /// Handles a request that begins no purchase: returns `rejection`, unless an earlier purchase has its
+    /// key.
     async fn replay_or(&self, rejection: CheckoutError, order: &Order) -> Result<Bought, CheckoutError> {
         let earlier = self.store.find(order).await?.ok_or(rejection)?;
         self.replay(earlier, order).await

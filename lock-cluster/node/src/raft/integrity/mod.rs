@@ -1,7 +1,7 @@
 //! Checks that stop a member whose data is lost, stale or diverged (decision 0016).
 //!
-//! Raft assumes that a member never loses a vote or an entry that it has acknowledged. Deleting or restoring a
-//! data directory breaks that assumption, and could lead to two holders of one lock. These checks catch the
+//! Raft assumes that a member never loses a vote or an entry that it has acknowledged. Deleting or restoring
+//! a data directory breaks that assumption, and could lead to two holders of one lock. These checks catch the
 //! cases that leave evidence. They cannot detect a stale copy if no running member has seen the newer data.
 //!
 //! | what happened | detected by |

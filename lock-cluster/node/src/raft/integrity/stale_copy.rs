@@ -2,7 +2,7 @@
 //! was restored.
 //!
 //! Such a copy has the right disk id, but lacks votes and entries that the cluster relies on (decision 0016).
-//! So each member tracks its peers' durable progress, and tells them in each handshake. A member whose disk
+//! So each member tracks its peers' durable progress, and reports it in each handshake. A member whose disk
 //! is behind what a peer has observed must halt, and `stale_marker.rs` blocks its restart.
 //!
 //! A member checks only itself, and only against progress that was durable. It reads its own progress after

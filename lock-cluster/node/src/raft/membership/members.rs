@@ -76,8 +76,9 @@ impl<R: ServiceRt> Consensus<R> {
         cluster_of(&self.raft.metrics().borrow_watched())
     }
 
-    /// The disk that a member must show. `None` if this member has no record of it, or an outdated one: because
-    /// the member knows a newer membership, or because this member was removed and receives no changes.
+    /// The disk that a member must show. `None` if this member has no record of it, or an outdated one:
+    /// because the member knows a newer membership, or because this member was removed and receives no
+    /// changes.
     pub(crate) fn recorded_disk(&self, member: u64, its_membership: Option<Position>) -> Option<DiskId> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();

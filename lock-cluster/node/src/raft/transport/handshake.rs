@@ -1,4 +1,4 @@
-//! The handshake: checks who is at the other end of a connection, and whether it belongs to this cluster.
+//! The handshake: identifies the process at the other end, and checks that it belongs to this cluster.
 //!
 //! It follows authentication (`channel.rs`). The initiator sends a [`HandshakeRequest`], and the acceptor a
 //! [`HandshakeResponse`]. The handshake is rejected if:

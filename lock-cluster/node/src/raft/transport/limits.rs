@@ -13,8 +13,8 @@ pub const CONNECT_DEADLINE: Duration = Duration::from_secs(5);
 pub const SPARES: usize = 2;
 /// How often the prober measures the round trip to each peer, and replaces used spares.
 pub const MEASURE_EVERY: Duration = Duration::from_secs(1);
-/// The delay before reconnecting to a follower. It is short, so that a restarted member hears from the leader
-/// before it starts an election.
+/// The delay before reconnecting to a follower. It is short, so that the leader reaches a restarted member
+/// before that member starts an election.
 pub const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 /// How long a connection with pending writes or responses may make no progress.
 pub const STALL_DEADLINE: Duration = Duration::from_secs(2);

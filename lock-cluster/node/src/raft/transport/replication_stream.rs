@@ -1,6 +1,6 @@
 //! The replication stream: pipelines `AppendEntries` requests to one follower over one connection.
 //!
-//! It has no task of its own, so dropping it leaves nothing to abort. openraft polls it for responses, and
+//! It has no background task, so dropping it leaves nothing to abort. openraft polls it for responses, and
 //! each step receives a response, writes pending bytes or takes openraft's next request, in that order of
 //! priority. A slow follower therefore causes backpressure instead of filling memory. Every branch of the
 //! `select!` is cancel-safe.
