@@ -206,6 +206,7 @@ impl Strategy {
     }
 
     /// Whether [`Strategy::default_charge_strategy`] allows only one purchase per key and one payment per id.
+    /// Despite the name, `raft` achieves that with its fenced write.
     pub fn has_unique_index(self) -> bool {
         self.default_charge_strategy().never_charges_twice()
     }

@@ -32,8 +32,8 @@
 //!   member, until the caller's deadline. The cluster deduplicates these retries.
 //! * **Requests are hedged.** While the client tries other members, it still accepts a slow one's response.
 //!   So a distant cluster needs no tuning, only enough time: see [`ClientConfig::ttl`].
-//! * **Acquires are cancel-safe.** An acquire that is dropped or times out is released in the background, and
-//!   so is a dropped [`Grant`].
+//! * **Release on drop.** An acquire that is dropped or times out is released in the background, and so is a
+//!   dropped [`Grant`].
 //! * **Calls are multiplexed.** All of a client's calls share one connection to the leader (the *pipe*, see
 //!   [`lock_api`]).
 //!
@@ -42,7 +42,8 @@
 //! # What a lock cannot do
 //!
 //! A process can pause between checking [`Grant::is_lost`] and writing. Only storage that rejects a stale
-//! [`Grant::fencing_token`] is protected against that late write.
+//! [`Grant::fencing_token`] is protected against that late write. That method explains the check for a
+//! read-modify-write.
 
 mod client;
 mod clock;

@@ -41,9 +41,10 @@
 //!    hold one lock while they wait for another can, until a wait times out. A lock can be free and still
 //!    have waiters, if the first of them also needs another lock. Locks are not reentrant.
 //! 4. **Acquires are idempotent.** The state keeps the outcome of each [`AcquireId`] until the client
-//!    acknowledges it or the session ends. A retry returns that outcome, and never causes a second grant.
-//! 5. **A release can overtake its acquire.** It then leaves a tombstone for that id, so the late acquire
-//!    gets no lock.
+//!    acknowledges it or the session ends. A retry returns the acquire's current state (waiting, granted or
+//!    ended), and never causes a second grant.
+//! 5. **A release can overtake its acquire.** If the release succeeds, it leaves a tombstone for that id, so
+//!    the late acquire gets no lock.
 //! 6. **Fencing tokens increase monotonically.** One counter issues the tokens for all locks. It can be
 //!    raised, but never reset.
 //! 7. **The state is [bounded](limits).** A lock without a holder or waiters uses no memory.

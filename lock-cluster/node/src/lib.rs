@@ -26,10 +26,10 @@
 //!   requests cannot deadlock each other. A client that holds one lock while it waits for another still can.
 //! * **A session is a lease that never expires early.** It lasts for at least its TTL after its last
 //!   successful keep-alive was *sent*, through elections and wall clock changes, assuming that monotonic
-//!   clocks run at nearly the same rate. With a working quorum, it expires at most a second and an election
-//!   later.
-//! * **No orphaned locks.** A dropped acquire is abandoned. A vanished client's other locks are released when
-//!   its session expires.
+//!   clocks run at nearly the same rate. It expires within a second after that, plus the delay of that
+//!   keep-alive and the time without a working leader.
+//! * **Locks end with their session,** so a vanished client's locks are released when its session expires. A
+//!   dropped acquire is usually abandoned at once.
 //! * **Linearizable reads** of locks (ReadIndex): the leader first confirms its leadership with a quorum. A
 //!   member's status is local, and may be stale.
 //!
@@ -38,7 +38,8 @@
 //! * **A lock alone does not protect a database: check the fencing token.** A holder can pause for longer
 //!   than its TTL between checking its lock and writing. By then, another session may hold the lock. The
 //!   database must reject a [fencing token](lock_core::FencingToken) that is lower than the highest it has
-//!   seen.
+//!   seen. For a read-modify-write, it must also store the token before the read, or check a version at the
+//!   write.
 //! * Without a quorum, nothing is granted and no session expires.
 //! * A member that has lost its disk is rejected until it is removed and added again, or joins under a new
 //!   id.

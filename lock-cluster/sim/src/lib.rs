@@ -21,9 +21,9 @@
 //!
 //! A [run](run()) has two phases. The first injects faults, during which a working quorum must still commit
 //! entries (liveness, in `progress`). The second heals all faults, and the cluster must recover in bounded
-//! time. The safety checks are in `history` (what clients observed, including linearizability) and
-//! `cluster/agreement` (all replicas are equal). Tests plant bugs ([`Plant`]) to prove that the checks find
-//! them.
+//! time. The safety checks are in `history` (what clients observed, including a bounded search for
+//! linearizability violations) and `cluster/agreement` (all replicas are equal). Tests plant bugs ([`Plant`])
+//! to prove that the checks find them.
 
 mod admin;
 mod client;

@@ -1,9 +1,11 @@
-//! Billing: idempotently authorizes, captures, voids and refunds payments.
+//! Billing: authorizes, captures, voids and refunds payments.
 //!
-//! It charges once by combining retries with deduplication. Two things could still charge a buyer twice:
+//! By default it charges once, by combining retries with deduplication. That must prevent two causes of a
+//! double charge:
 //!
-//! 1. **Concurrent duplicates.** Two requests both read, find no payment, and charge. The payment's lock and
-//!    fenced write prevent that (`domain/begin.rs`). `Charge-Strategy: none` shows what happens without them.
+//! 1. **Concurrent duplicates.** Two requests both read, find no payment, and charge. A lock with a fenced
+//!    write prevents that, and so does a unique constraint (`domain/begin.rs`). `Charge-Strategy: none` shows
+//!    what happens without them.
 //! 2. **A lost response.** The request is retried. The payment gateway deduplicates it only if both attempts
 //!    have the same idempotency key (`domain/calls.rs`). `Payment-Key: fresh` shows what happens otherwise.
 //!

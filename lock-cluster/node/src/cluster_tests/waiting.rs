@@ -116,5 +116,5 @@ fn a_new_leader_abandons_an_earlier_waiter_also_if_its_first_entry_grants_the_lo
     replica.end_waits_before(2);
     apply(2, vec![Command::Release { session_id, acquire_id: AcquireId::new(1) }, acquire(3)]);
     let abandon = Command::Abandon { session_id, acquire_id: AcquireId::new(2), delivery: Delivery::new(2) };
-    assert_eq!(replica.unattended(), [abandon]);
+    assert_eq!(replica.orphan_cleanup(), [abandon]);
 }

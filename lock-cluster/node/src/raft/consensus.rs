@@ -135,9 +135,10 @@ impl<R: ServiceRt> Consensus<R> {
 
     /// Whether this member leads, but has long been without a quorum's acknowledgement of its heartbeats or
     /// entries.
-    pub(crate) fn has_lost_quorum(&self) -> bool {
+    pub(crate) fn cannot_commit(&self) -> bool {
         let answered = self.raft.as_leader().ok().and_then(|leader| leader.last_quorum_acked());
-        // Unlike `is_stalled`, this is also true right after a pause of the process.
+        // The timers do not count a pause of the process, so `is_stalled` misses a leader that has just
+        // resumed. The age of the last acknowledgement reveals that case.
         let is_unanswered = answered.is_some_and(|at| R::since(at) > self.timing.scale(CONTACT_TIMEOUT));
         self.is_stalled.load(Ordering::Relaxed) || (is_unanswered && self.has_other_voters())
     }
@@ -185,7 +186,7 @@ impl<R: ServiceRt> Consensus<R> {
     /// after a pause of the process.
     pub(crate) async fn read_index(&self) -> Result<(), Problem> {
         // ReadIndex sends heartbeats, which would prevent the followers from replacing a stalled leader.
-        if self.has_lost_quorum() {
+        if self.cannot_commit() {
             return Err(Reason::NoLeader.into());
         }
         let deadline = self.timing.scale(READ_DEADLINE);

@@ -22,8 +22,8 @@ pub(crate) fn settings(snapshot_every: u64, timing: Timing) -> Config {
         heartbeat_interval: timeout_ms - 2,
         // How long the target of a leadership transfer waits for the leader's last entries.
         election_timeout_min: timeout_ms - 1,
-        // For this long after a heartbeat, the leader accepts commands, and its followers reject other
-        // candidates.
+        // openraft's leader lease: for this long after a heartbeat, the leader accepts commands, and its
+        // followers reject other candidates. Reads do not rely on it.
         election_timeout_max: timeout_ms,
         // Restoring leadership is unsafe with asynchronous flushes. A leader that crashed before its fsync
         // would resume the same term, and write a different entry under a log id that its followers already

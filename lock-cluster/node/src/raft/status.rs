@@ -29,7 +29,7 @@ impl<R: ServiceRt> Consensus<R> {
             // openraft keeps naming the last leader, even if it is silent, has handed over,
             // or has lost its majority.
             leader: metrics.current_leader.filter(|id| match *id == self.id {
-                true => metrics.state == ServerState::Leader && !self.has_lost_quorum(),
+                true => metrics.state == ServerState::Leader && !self.cannot_commit(),
                 false => metrics.state != ServerState::Shutdown && !self.is_leader_silent(),
             }),
             last_log_index: metrics.last_log_index,

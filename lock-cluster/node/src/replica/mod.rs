@@ -56,8 +56,8 @@ struct Inner {
     state: LockState,
     waiters: Waiters,
     recent: Recent,
-    /// See [`Replica::unattended`].
-    unattended: Vec<Command>,
+    /// See [`Replica::orphan_cleanup`].
+    orphan_cleanup: Vec<Command>,
 }
 
 impl Replica {
@@ -152,11 +152,11 @@ impl Replica {
         self.lock().waiters.forget((session_id, acquire_id), delivery);
     }
 
-    /// Returns commands that abandon the acquires that were queued when the newest term began, for its leader
-    /// to propose. A client that retries in time gets a new delivery id, and so keeps its position or its
-    /// locks.
-    pub(crate) fn unattended(&self) -> Vec<Command> {
-        self.lock().unattended.clone()
+    /// Returns an `Abandon` command for each acquire that was waiting when the newest term began. The new
+    /// leader proposes them after the retry window. A client that retries in time gets a new delivery id, and
+    /// so keeps its position or its locks.
+    pub(crate) fn orphan_cleanup(&self) -> Vec<Command> {
+        self.lock().orphan_cleanup.clone()
     }
 
     /// Ends the waits that began before `term` (see `waiters.rs`). This runs before that term's first entry
@@ -166,7 +166,7 @@ impl Replica {
         inner.waiters.end_before(term);
         let abandon =
             |(session_id, acquire_id, delivery)| Command::Abandon { session_id, acquire_id, delivery };
-        inner.unattended = inner.state.waiting_deliveries().map(abandon).collect();
+        inner.orphan_cleanup = inner.state.waiting_deliveries().map(abandon).collect();
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {

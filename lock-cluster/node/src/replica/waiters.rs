@@ -4,9 +4,9 @@
 //! key is `(session id, acquire id)`, which the state machine's events carry. A client that retries over a
 //! second connection has two requests with one key, and both are woken.
 //!
-//! **Only a term's leader delivers that term's grants.** The first entry of a new term ends all earlier
-//! waits. Their clients retry at the new leader, which thus learns which acquires still have a client. It
-//! abandons the others (`service/expiry.rs`).
+//! **A waiting request is woken only in the term in which it arrived.** The first entry of a new term ends
+//! all earlier waits. Their clients retry at the new leader, which thus learns which acquires still have a
+//! client. It abandons the others (`service/expiry.rs`).
 
 use std::collections::BTreeMap;
 

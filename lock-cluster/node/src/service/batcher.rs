@@ -30,12 +30,12 @@ use crate::runtime::ServiceRt;
 const SLOTS: usize = 2;
 /// The longest time that an entry holds its slot. Nearby members commit sooner.
 const SLOT_TIME_MAX: Duration = Duration::from_millis(8);
-/// Extra slots, usable while some entry is slower than [`SLOT_TIME_MAX`], so that commands rarely wait for a
-/// slot.
+/// Extra slots while commits take longer than [`SLOT_TIME_MAX`]. Each entry then holds its slot for that
+/// whole time, so with only two, commands would often wait for one.
 const EXTRA_SLOTS: usize = 3;
 /// The limit on commands in all in-flight entries. Further commands wait in the queue, which is bounded too.
 const COMMANDS_IN_PROGRESS_MAX: usize = 2 * BATCH_COMMANDS_MAX;
-/// An entry that is not applied within this time has an unknown outcome. An election takes less time.
+/// An entry that is not applied within this time has an unknown outcome. A typical election takes less time.
 const COMMIT_DEADLINE: Duration = Duration::from_secs(5);
 
 /// The task that drains the queue.

@@ -69,7 +69,7 @@ impl<R: ServiceRt> Expiry<R> {
         let Some(now) = self.clock.now(term) else { return };
         if self.led.replace(term) != Some(term) {
             let within = self.consensus.timing.scale(REPEAT_WITHIN);
-            drop(R::spawn(abandon_unattended::<R>(self.replica.clone(), self.queue.clone(), within)));
+            drop(R::spawn(abandon_orphans::<R>(self.replica.clone(), self.queue.clone(), within)));
         }
         let needed = self.replica.look(|state| {
             let due = state.next_deadline().is_some_and(|deadline| deadline <= now);
@@ -90,10 +90,10 @@ impl<R: ServiceRt> Expiry<R> {
 
 /// Runs on a new leader: abandons the acquires of earlier leaders' clients that are not repeated here in
 /// time.
-async fn abandon_unattended<R: ServiceRt>(replica: Arc<Replica>, queue: Arc<Queue>, within: Duration) {
-    let unattended = replica.unattended();
+async fn abandon_orphans<R: ServiceRt>(replica: Arc<Replica>, queue: Arc<Queue>, within: Duration) {
+    let cleanup = replica.orphan_cleanup();
     R::sleep(within).await;
-    for commands in unattended.chunks(BATCH) {
+    for commands in cleanup.chunks(BATCH) {
         // Without effect if this member does not lead any more: the next leader does the same.
         for abandon in commands {
             queue.tell(abandon.clone());

@@ -11,9 +11,10 @@
 //! ```
 //!
 //! * **Only the state machine decides** who gets a lock and which session has expired, so all members agree.
-//! * **A timeout is an unknown outcome.** A command that may be in the log is never reported as failed.
-//! * **An acquire is cancel-safe.** Dropping it leaves the wait queue, or releases a grant that its caller
-//!   has not received.
+//! * **A timeout is an unknown outcome.** So is a leader change during a lock wait, although its error only
+//!   redirects the client: the acquire is in the log, and the client must retry or release it.
+//! * **A dropped acquire is abandoned in the background.** It leaves the wait queue, or releases a grant that
+//!   its caller has not received. This is best effort, and the end of the session is the fallback.
 //!
 //! The service is generic over the runtime, so that the simulation runs the same code (see [`ServiceRt`]).
 
@@ -50,10 +51,10 @@ use crate::runtime::{ServiceRt, Tokio};
 
 /// The timeout for one command, including its time in the queue.
 const PROPOSE_DEADLINE: Duration = Duration::from_secs(10);
-/// The grace period for applying a wait's timeout, after which the outcome is reported as unknown. An
+/// The grace period for applying a wait's timeout, after which the outcome is reported as unknown. A typical
 /// election takes less time.
 const WAIT_GRACE: Duration = Duration::from_secs(5);
-/// How often a waiting request checks that this member still has a quorum.
+/// How often a waiting request checks that this member can still commit.
 const CONTACT_CHECK: Duration = Duration::from_secs(1);
 /// How long a client has to retry an acquire after an unknown outcome or a leader change. The Rust client
 /// needs two seconds at most.
@@ -96,7 +97,8 @@ impl<R: ServiceRt> LockService<R> {
         Self { inner: Arc::new(Inner { consensus, replica, queue, stopped }) }
     }
 
-    /// Stops the tasks. Waiting and later requests fail.
+    /// Stops the tasks. Waiting and later requests get an error, but commands that were already proposed can
+    /// still be committed.
     pub fn stop(&self) {
         self.inner.stopped.cancel();
         self.inner.replica.end_waits_before(u64::MAX);
@@ -131,7 +133,8 @@ impl<R: ServiceRt> LockService<R> {
             Reply::SessionOpened { ttl, created } => Ok(Done::Opened(Opened { ttl_ms: ttl, created })),
             Reply::KeptAlive { ttl, broken } => Ok(Done::KeptAlive(KeptAlive { ttl_ms: ttl, broken })),
             Reply::SessionClosed => Ok(Done::Closed),
-            // A client that has acknowledged an id holds nothing under it, so that release succeeds too.
+            // `Acknowledged` means that the client had already finished with this id, so there is nothing
+            // left to release.
             Reply::Released | Reply::Refused(Refusal::Acknowledged) => Ok(Done::Released),
             reply => Err(refused(reply)),
         }
@@ -212,7 +215,7 @@ impl<R: ServiceRt> LockService<R> {
         match &acquired {
             // A stopping member cannot propose, so the next leader must abandon the acquire.
             Err(error) if error.reason == Reason::ShuttingDown => abandon.disarm(),
-            Err(error) if error.reason.outcome_unknown() => abandon.later(consensus.clone()),
+            Err(error) if error.reason.outcome_unknown() => abandon.after_retry_window(consensus.clone()),
             _ => abandon.disarm(),
         }
         if let Ok(AcquireAnswer::Granted { fencing_token, .. }) = &acquired {
@@ -240,7 +243,7 @@ impl<R: ServiceRt> LockService<R> {
                     let elsewhere = self.inner.consensus.leader_term().err();
                     return Err(elsewhere.unwrap_or_else(|| Reason::OutcomeUnknown.into()));
                 }
-                Err(_) if R::since(began) > wait_max || self.inner.consensus.has_lost_quorum() => {
+                Err(_) if R::since(began) > wait_max || self.inner.consensus.cannot_commit() => {
                     return Err(Reason::OutcomeUnknown.into());
                 }
                 Err(_) => {}
@@ -286,9 +289,9 @@ impl AbandonOnDrop {
         self.armed = false;
     }
 
-    /// Abandons the delivery only after the client has had time to retry an unknown outcome. That time
-    /// restarts while this leader has no quorum, because it would reject the retry.
-    fn later<R: ServiceRt>(&mut self, consensus: Consensus<R>) {
+    /// After an unknown outcome, gives the client [`REPEAT_WITHIN`] to retry, and then abandons the delivery.
+    /// The window restarts while this leader cannot commit, because the retry would be rejected.
+    fn after_retry_window<R: ServiceRt>(&mut self, consensus: Consensus<R>) {
         self.armed = false;
         let queue = self.queue.clone();
         let abandon = self.command();
@@ -296,7 +299,7 @@ impl AbandonOnDrop {
             let mut began = R::now();
             while R::since(began) < consensus.timing.scale(REPEAT_WITHIN) {
                 R::sleep(CONTACT_CHECK).await;
-                if consensus.has_lost_quorum() {
+                if consensus.cannot_commit() {
                     began = R::now();
                 }
             }

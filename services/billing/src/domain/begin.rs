@@ -41,7 +41,7 @@ impl Payments {
         let strategy = terms.charge_strategy;
         let mut observer = Observer::new(SECTION, &self.faults, &terms.context, id.as_str());
 
-        // 1. Lock the payment. The lock is released on return, so it is never held during a gateway call.
+        // 1. Lock the payment. Its release starts on return, so a slow gateway does not keep it locked.
         let lock = self.guards.enter_charge(strategy, format!("payment/{id}"), self.lock_wait);
         let mut entry = client.waits_for(lock).await?;
         observer.after_lock(&mut entry).await;

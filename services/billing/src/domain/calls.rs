@@ -1,5 +1,5 @@
-//! Idempotent calls to the payment gateway: makes the call that a payment's status requires, and records the
-//! result in its row.
+//! Calls the payment gateway with an idempotency key, as a payment's status requires, and records the result
+//! in its row.
 //!
 //! Only the idempotency key lets the gateway tell a retry from a second charge. A *stable* key is derived
 //! from the payment's id, so a retry gets the first response. A *fresh* key is new for each attempt, so a

@@ -45,7 +45,7 @@ impl Checkout {
         let strategy = purchase.terms.charge_strategy;
         let mut observer = Observer::new(SECTION, &self.faults, context, order.buyer.as_str());
 
-        // 1. Lock the buyer's key. The lock is released on return, before any other service is called.
+        // 1. Lock the buyer's key. Its release starts on return, before any other service is called.
         let lock = self.guards.enter_charge(strategy, order.lock_name(), self.lock_wait);
         let mut entry = client.waits_for(lock).await?;
         observer.after_lock(&mut entry).await;

@@ -132,8 +132,8 @@ impl Checkout {
         let mut this = self.clone();
         let _patience = context.is_step_by_step().then(|| stepping::be_patient(&mut this, &id));
         // The budget excludes the time in the queue. Otherwise the request could end before inventory's lock
-        // wait does. The buyer would get 202, and a lock wait timeout could no longer free the key for a
-        // retry.
+        // wait does. The buyer would get 202 with the purchase's id, after which the purchase must never be
+        // deleted. A lock wait timeout could then no longer delete it to free the key.
         let deadline = Instant::now() + this.settings.budget;
 
         // `client` signals a disconnect to the task. The task then stops only if it is still waiting for its
@@ -217,7 +217,7 @@ impl Checkout {
             // The fault came after the read, which stored a fencing token in the table `fence`.
             fence::delete_unused(&self.store.db, &purchase.order.fence_name()).await;
         }
-        let database_error = match error.into_database_after_effect() {
+        let database_error = match error.into_database_error() {
             Ok(database_error) => database_error,
             Err(other) => return Ok(BeginAttempt::Rejected(other)),
         };
@@ -288,7 +288,8 @@ impl Checkout {
         if self.keep(&purchase).await? { Ok(purchase) } else { Err(CheckoutError::purchase_missing()) }
     }
 
-    /// Ensures that an unfinished purchase is never deleted. Returns `false` if it is already gone.
+    /// Ensures that an unfinished purchase is never deleted. Returns `false` if it is already gone. Only its
+    /// first driver can delete a purchase, so one that was taken over is already safe.
     async fn keep(&self, purchase: &Purchase) -> sqlx::Result<bool> {
         Ok(purchase.was_taken_over() || self.store.announce(&purchase.id).await?)
     }

@@ -7,12 +7,12 @@
 //!
 //! The first driver runs for the buyer's request. It holds a *claim*: a lease on the purchase, stored in its
 //! row, which the process renews. After a crash, the lease expires within 5 seconds by default, and any
-//! instance's recovery worker starts a new driver from the last saved state. A cancellation takes over the
-//! lease at once.
+//! instance's recovery worker starts a new driver from the last saved state. The first request to cancel
+//! takes over the lease at once.
 //!
 //! A new driver repeats the steps since that state, while the old one may still be running them. That is safe
 //! because the steps are idempotent: inventory and billing deduplicate them by the purchase's id. Only the
-//! driver with the newest claim can write the purchase's row.
+//! driver with the newest claim can save the saga's state.
 
 use std::time::Instant;
 

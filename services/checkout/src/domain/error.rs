@@ -47,7 +47,7 @@ impl CheckoutError {
     }
 
     /// Returns the database's error if this is a [`Self::database_after_effect`], and otherwise `self`.
-    pub(super) fn into_database_after_effect(self) -> Result<sqlx::Error, Self> {
+    pub(super) fn into_database_error(self) -> Result<sqlx::Error, Self> {
         match self {
             Self::Unknown(Some(error)) => Ok(error),
             other => Err(other),

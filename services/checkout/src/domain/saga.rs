@@ -1,5 +1,5 @@
-//! The purchase saga: a sequence of steps in two services, with a *compensation* that undoes each step if a
-//! later one is rejected.
+//! The purchase saga: a sequence of steps in two services. If a step is rejected before the sale is
+//! committed, *compensations* undo the earlier ones.
 //!
 //! This is a pure state machine, without clock or I/O. [`Saga::state`] names the next step, and
 //! [`Saga::record`] takes its outcome. The saga orchestrator in `driver.rs` executes the steps.
@@ -11,7 +11,7 @@
 //! | place hold | release hold | inventory | sold out, limit, unknown event, … |
 //! | authorize | void payment | billing | declined |
 //! | **confirm hold** (the pivot) | none | inventory | only if the hold has expired, was released or is missing |
-//! | capture | refund, if the buyer cancels | billing | only if the payment gateway has ended the authorization |
+//! | capture | none; a cancellation refunds it | billing | only if the payment gateway has ended the authorization |
 //!
 //! The *pivot* is the step that commits the sale, so the buyer gets the response after it. The money is
 //! reserved by then, and is captured soon afterwards.

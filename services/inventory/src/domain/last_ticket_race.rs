@@ -7,8 +7,8 @@
 //! chooses the lock, and what the write checks (`store/section.rs` has that SQL). With `none`, step 1 takes
 //! no lock, and step 4 checks nothing. With `raft`, the lock comes from the lock cluster.
 //!
-//! A process that is paused for too long loses its lock. So each lock comes with a *fencing token*, a number
-//! that grows, and the database can reject a write with an old token.
+//! A process that is paused for too long loses such a lock. So with `raft`, each lock comes with a *fencing
+//! token*, a number that grows, and the database can reject a write with an old token.
 //!
 //! You can skip the calls of `observer`. They measure, and let a demonstration stop or disturb the request.
 

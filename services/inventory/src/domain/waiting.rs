@@ -20,8 +20,7 @@ pub(crate) fn lock_name(id: &EventId) -> String {
 }
 
 impl Inventory {
-    /// Returns the entry to the critical section. Its fencing token, if any, is not below the tokens that
-    /// were stored before the wait.
+    /// Acquires the locks, and returns the entry to the critical section.
     pub(super) async fn lock(&self, request: &HoldRequest, deadline: Instant) -> Result<Entry, NotPlaced> {
         if !request.strategy.takes_lock() {
             // A strategy without a lock has no queue, so this returns at once.

@@ -179,7 +179,7 @@ impl<R: ServiceRt> Consensus<R> {
                     R::sleep(CHECK_EVERY).await
                 }
                 // Such a leader pauses its heartbeats, so it does not know which members run.
-                Err(_) if self.has_lost_quorum() => {
+                Err(_) if self.cannot_commit() => {
                     let why = "no majority of the voters answers in time, and a change of members needs one";
                     return Err(refused(format!("{why}. Start the voters that are down")));
                 }

@@ -1,6 +1,6 @@
 //! The write-ahead log: implements openraft's `RaftLogStorage` on a [`LogDevice`].
 //!
-//! Raft's safety depends on three properties:
+//! openraft requires three properties:
 //!
 //! 1. An entry is readable when `append` returns, but is reported as flushed only after its fsync, in log
 //!    order. Until then, this member does not count towards the entry's quorum.
