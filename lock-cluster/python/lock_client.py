@@ -26,6 +26,7 @@ import inspect
 import io
 import ipaddress
 import json
+import logging
 import math
 import os
 import random
@@ -67,6 +68,7 @@ ADDRESS_TIME = 5.0  # how long the addresses of a host name are reused
 CHECK_EVERY = 0.1
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
+_log = logging.getLogger(__name__)
 
 
 # Part 1: what you call.
@@ -147,8 +149,12 @@ class LockClient:
         during the wait, and a cancelled task leaves the queue or releases the locks. The blocking forms raise
         a RuntimeError there, because they would also stop the task that holds the lock.
 
-        The decorator refuses a function with `yield`, whose body runs after the call. Take the lock inside
-        such a function.
+        Fencing needs the `with` or `async with` form, because a decorated function cannot see its grant. The
+        decorator refuses a function with `yield`, whose body runs after the call. Take the lock inside such a
+        function.
+
+        If the locks are lost, as `Grant.is_lost` defines it, the end of the block or call logs one warning
+        with this module's logger. It raises no exception.
         """
         return Lock(self, names, wait)
 
@@ -182,7 +188,7 @@ class Lock:
             raise
 
     def __exit__(self, *_: object) -> None:
-        closed = self._request.release()
+        closed = self._request.end_block()
         if closed and not _callers_loop():
             concurrent.futures.wait([closed], ELECTION_TIME)
 
@@ -199,7 +205,7 @@ class Lock:
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
         # The release begins before the first `await`, so a further cancellation only ends the wait for its
         # confirmation.
-        closed = self._request.release()
+        closed = self._request.end_block(is_destroyed=kind is GeneratorExit)
         if closed and kind is not GeneratorExit:  # a coroutine that is being destroyed cannot wait
             await _wait_for_future(
                 closed, LAST_ANSWER_TIME if kind is asyncio.CancelledError else ELECTION_TIME
@@ -340,6 +346,31 @@ class _Request:
         self._background.finish_before_exit(self._closed)
         self._background.loop().call_soon_threadsafe(self._wake)
         return self._closed
+
+    def end_block(self, is_destroyed: bool = False) -> Future[None] | None:
+        """Does the same as `release`, and logs a warning if the locks were lost before.
+
+        Runs on the caller's thread, because a slow log handler on the background thread would delay all
+        keep-alives.
+        """
+        # A grant also counts as lost after its release, and once its coroutine or generator is dropped. No
+        # code runs without the locks in these cases.
+        is_dropped = self._owner() is None or (is_destroyed and self.is_abandoned())
+        is_running = self._released_at == math.inf and not is_dropped
+        was_lost = is_running and self._session and self._session.has_ended()
+        closed = self.release()
+        # A forked child has nothing to close, and has lost nothing.
+        if closed and was_lost and self.grant.done():
+            _log.warning(
+                "the lock on %s (fencing token %d) was lost before its release, so another holder may have "
+                "run at the same time. Possible causes: a pause or an outage that outlasted the session "
+                "(ttl=%g), or an administrator's break. To protect your data, write `with locks.lock(...) as "
+                "grant`, and let the database check `grant.fencing_token`",
+                ", ".join(self.names),
+                self.grant.result().fencing_token,
+                self.client._ttl,
+            )
+        return closed
 
     def is_abandoned(self) -> bool:
         """Is true after the block, and if the end of the block will never run or belongs to the parent
