@@ -81,7 +81,9 @@ class LockError(Exception):
 
 
 class LockTimeout(LockError):
-    """Other clients, threads or tasks held the lock, or were ahead in the queue, for the whole wait."""
+    """The lock was held, or others were ahead in its queue, for the whole wait. The message names the holder
+    if it is in this process. That can be the caller itself, because locks are not reentrant.
+    """
 
 
 class LockUnavailable(LockError):
@@ -326,6 +328,12 @@ class _Request:
         self.grant: Future[Grant] = Future()
         self._owner = weakref.ref(owner)
         self._owners_loop = _callers_loop()
+        # Weak references, so that a dropped task still releases its locks.
+        thread = threading.current_thread()
+        task = asyncio.current_task() if self._owners_loop else None
+        self._thread = weakref.ref(thread)
+        self._caller = weakref.ref(task or thread)
+        self._caller_name = f"task {task.get_name()!r}" if task else f"thread {thread.name!r}"
         self._background = _background()
         self._released_at = math.inf
         self._has_turn: asyncio.Event | None = None
@@ -385,6 +393,41 @@ class _Request:
         grace = max(LAST_ANSWER_TIME, 4 * self.client._cluster.measured_time)
         return _now() > min(self.retry_until, self._released_at) + grace
 
+    def timeout(self) -> LockTimeout:
+        """Explains a wait that has ended. The cluster does not name the holder, but this process knows its
+        own.
+
+        A nested block is not refused earlier, because another thread or task may still end the outer one.
+        """
+        callers = (self._caller, self._thread)
+        names = set(self.names)
+        holders = [
+            holder
+            for holder in self._background.holders
+            if (holder._caller in callers or not names.isdisjoint(holder.names))
+            and holder.client._cluster.shares_a_member_with(self.client._cluster)
+            and holder._session
+            and not holder._session.has_ended()
+        ]
+        own = [holder for holder in holders if holder._caller in callers]
+        blocking = [holder for holder in own + holders if not names.isdisjoint(holder.names)]
+        reason = "another client, thread or task is the holder, or is ahead in the queue"
+        if blocking:
+            holder = blocking[0]
+            held = ", ".join(name for name in holder.names if name in names)
+            if holder in own:
+                return LockTimeout(
+                    f"the calling {holder._caller_name} has already acquired {held}, and has not released "
+                    "it; locks are not reentrant, so do not nest blocks or decorated calls with the same name"
+                )
+            reason = f"the {holder._caller_name} of this process has acquired {held}, and has not released it"
+        if own:
+            reason += (
+                f"; the caller holds {', '.join(own[0].names)}, and nested blocks can deadlock, so pass all "
+                "names to one `locks.lock(...)`"
+            )
+        return LockTimeout(f"the wait for {', '.join(self.names)} timed out: {reason}")
+
     def _wake(self) -> None:
         if self._has_turn:
             self._has_turn.set()
@@ -403,8 +446,10 @@ class _Request:
                     try:
                         if (token := await session.acquire()) is not None:
                             self.grant.set_result(Grant(token, session))
+                            self._background.holders.add(self)
                             await session.ended.wait()
                     finally:
+                        self._background.holders.discard(self)
                         session.end()
         except Exception as error:
             self.grant.set_exception(error)
@@ -428,7 +473,7 @@ class _Request:
             ):
                 if failure := self.client._cluster.failure:
                     raise _no_leader(failure)
-                raise LockTimeout(f"other threads or tasks hold {', '.join(self.names)}, or wait for it")
+                raise self.timeout()
             yield
         finally:
             queue.remove(self._has_turn)
@@ -474,7 +519,6 @@ class _Session:
         wait = max(0.0, request.wait_until - asked_at)
         body = {"acquire_id": 1, "names": request.names, "wait_ms": round(wait * 1000)}
         path = f"{self._path}/acquisitions"
-        held = f"another client holds {', '.join(request.names)}"
         try:
             answer = await self._cluster.call(
                 _Call(
@@ -492,13 +536,13 @@ class _Session:
             # A new leader counts the wait from the beginning, so it answers too late. The keep-alives show
             # that it works.
             if self._renewed_at > asked_at and not self._cluster.failure:
-                raise LockTimeout(held) from None
+                raise request.timeout() from None
             raise
         if answer.status == 201:
             self._was_granted = True
             return None if self.has_ended() else int(answer.body["fencing_token"])
         if answer.reason in ("lock-held", "lock-wait-timeout"):
-            raise LockTimeout(held)
+            raise request.timeout()
         # A member releases an acquire whose connection has closed, and tells that to the retry.
         if answer.reason in ("already-released", "session-expired"):
             return None
@@ -729,6 +773,9 @@ class _Cluster:
         self._token = token
         self._tls = tls
         self._answer_time = answer_time
+
+    def shares_a_member_with(self, other: _Cluster) -> bool:
+        return any(node in other._nodes for node in self._nodes)
 
     async def call(self, call: _Call) -> _Answer:
         """Sends the same request to one member after the other, until the leader answers it."""
@@ -1027,6 +1074,7 @@ class _Background:
     def __init__(self) -> None:
         self.mutex = threading.RLock()
         self.queues: dict[tuple[LockClient, frozenset[str]], list[asyncio.Event]] = {}
+        self.holders: set[_Request] = set()
         self.closing: set[Future[None]] = set()
         self.connections: weakref.WeakKeyDictionary[_Cluster, _Connections] = weakref.WeakKeyDictionary()
         self._conditions: dict[asyncio.Event, Callable[[], bool]] = {}

@@ -1,0 +1,96 @@
+"""What the client says about the ordinary mistakes of its callers."""
+
+import asyncio
+import threading
+from unittest.mock import patch
+
+from clients import WithClients
+from servers import PATIENCE
+
+# `servers` puts its folder on the path.
+from lock_client import LockClient, LockTimeout
+
+NESTED = "the calling thread 'MainThread' has already acquired door, .* not reentrant"
+UNKNOWN = "another client, thread or task is the holder, or is ahead in the queue"
+
+
+@patch("lock_client.LAST_ANSWER_TIME", PATIENCE)  # so that a slow answer is no LockUnavailable
+@patch("lock_client.ANSWER_TIME", PATIENCE)
+class MisuseTests(WithClients):
+    MEMBERS = (1,)
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.shared = self.client(ttl=300)
+
+    def timeout_of(self, client: LockClient, *names: str) -> str:
+        with self.assertRaises(LockTimeout) as raised, client.lock(*names, wait=0.1):
+            self.fail("granted")
+        return str(raised.exception)
+
+    def test_a_nested_block_is_told_that_its_thread_holds_the_lock(self) -> None:
+        with self.shared.lock("roof", "door", wait=PATIENCE):
+            self.assertRegex(self.timeout_of(self.shared, "door", "window"), NESTED)
+            self.assertRegex(self.timeout_of(self.client(ttl=300), "door"), NESTED)
+
+    def test_a_nested_block_behind_another_waiter_is_told_the_same(self) -> None:
+        with self.shared.lock("door", wait=PATIENCE):
+            waiter = self.threads.submit(self.take, self.shared)
+            self.wait_for_a_waiter()
+            self.assertRegex(self.timeout_of(self.shared, "door"), NESTED)
+        waiter.result()
+
+    def test_a_recursive_call_is_told_the_same(self) -> None:
+        @self.shared.lock("door", wait=0.1)
+        def recurse() -> None:
+            recurse()
+
+        self.assertRaisesRegex(LockTimeout, NESTED, recurse)
+
+    def test_a_timeout_names_the_other_thread_that_holds_the_lock(self) -> None:
+        with self.shared.lock("door", wait=PATIENCE):
+            message = self.threads.submit(self.timeout_of, self.shared, "door").result()
+        self.assertIn("the thread 'MainThread' of this process has acquired door", message)
+
+    def test_a_timeout_tells_the_tasks_of_one_thread_apart(self) -> None:
+        @self.shared.lock("door", wait=0.1)
+        async def inner() -> None:
+            self.fail("granted")
+
+        async def outer() -> None:
+            asyncio.current_task().set_name("outer")
+            async with self.shared.lock("door", wait=PATIENCE):
+                with self.assertRaisesRegex(LockTimeout, "the calling task 'outer' has already acquired"):
+                    await inner()
+                with self.assertRaisesRegex(LockTimeout, "the task 'outer' of this process"):
+                    await asyncio.create_task(inner())
+
+        asyncio.run(outer())
+        with self.shared.lock("door", wait=PATIENCE):
+            self.assertRaisesRegex(LockTimeout, NESTED, asyncio.run, inner())
+
+    def test_a_timeout_blames_no_holder_in_this_process_without_evidence(self) -> None:
+        # With another URL, this could be a client of another cluster.
+        stranger = self.client([self.proxy(loses_reply=lambda _: False)[0]], ttl=300)
+        self.take(self.shared)
+        with stranger.lock("door", wait=PATIENCE):
+            self.assertEqual(self.timeout_of(self.shared, "door"), f"the wait for door timed out: {UNKNOWN}")
+
+    def test_a_timeout_of_a_nested_block_with_another_name_warns_of_a_deadlock(self) -> None:
+        with self.shared.lock("door", wait=PATIENCE):
+            waiter = self.threads.submit(self.shared.lock("door", "window", wait=PATIENCE)(lambda: None))
+            self.wait_for_a_waiter()
+            message = self.timeout_of(self.shared, "window")
+        waiter.result()
+        self.assertIn(f"{UNKNOWN}; the caller holds door, and nested blocks can deadlock", message)
+
+    def test_a_thread_can_wait_for_its_own_lock_until_another_thread_releases_it(self) -> None:
+        first = self.shared.lock("door", wait=PATIENCE)
+        token = first.__enter__().fencing_token
+
+        def release() -> None:
+            self.wait_for_a_waiter()
+            first.__exit__()
+
+        threading.Thread(target=release).start()
+        self.assertGreater(self.take(self.shared), token)
