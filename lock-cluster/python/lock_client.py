@@ -42,7 +42,7 @@ from collections.abc import AsyncIterator, Callable
 from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, suppress
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, TypeVar, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, TypeVar, cast
 from urllib.parse import urlsplit
 
 __version__ = "0.10.0"
@@ -140,7 +140,7 @@ class LockClient:
 
     def lock(self, *names: str, wait: float = 10.0) -> "Lock":
         """Holds all of `names` during a `with` block, an `async with` block, or each call of a decorated
-        function.
+        function. This call alone acquires nothing.
 
         Waits up to `wait` seconds for them, at most 60, or raises a LockError. Choose 5 seconds or more to
         outlast the election of a new leader. If the members do not answer, the error can come about half a
@@ -158,7 +158,8 @@ class LockClient:
         If the locks are lost, as `Grant.is_lost` defines it, the end of the block or call logs one warning
         with this module's logger. It raises no exception.
         """
-        return Lock(self, names, wait)
+        kind = _BareDecorator if names and inspect.isroutine(names[0]) else Lock
+        return kind(self, names, wait)
 
     def raise_token_floor(self, token: int) -> None:
         """Makes later tokens higher than the one that your database has stored, also if the cluster has lost
@@ -237,6 +238,10 @@ class Lock:
                 result, (AbstractContextManager, AbstractAsyncContextManager)
             ):
                 raise TypeError(too_late)
+            # Another decorator has hidden a `yield`. Only a warning, because programs rely on such a call.
+            if inspect.isgenerator(result) and _has_yield(original := inspect.unwrap(function)):
+                if result.gi_code is getattr(original, "__code__", None):
+                    _log.warning("%s: %s", result.gi_code.co_name, too_late)
             return result
 
         return cast(
@@ -244,16 +249,36 @@ class Lock:
             functools.wraps(function)(locked_async if inspect.iscoroutinefunction(function) else locked),
         )
 
+    if not TYPE_CHECKING:  # a type checker would otherwise accept every attribute
+
+        def __getattr__(self, name: str) -> NoReturn:
+            raise AttributeError(
+                f"the result of `locks.lock(...)` has no attribute {name!r}; write `with locks.lock(...) as "
+                "grant:`, which acquires the locks, returns the grant, and releases them after the block"
+            )
+
     def _new_request(self) -> "_Request":
+        if self._wait is None:
+            raise TypeError(f"the wait must be 0 to {WAIT_MAX:g} seconds, not None; to wait longer, retry")
         if not 0 <= self._wait <= WAIT_MAX:
             raise ValueError(f"the wait must be 0 to {WAIT_MAX:g} seconds, not {self._wait}")
         if not all(isinstance(name, str) for name in self._names):
-            raise TypeError('give each name as its own argument, as in lock("a", "b")')
+            given = ", ".join(map(repr, self._names))
+            raise TypeError(f'give each name as its own string, as in lock("a", "b", wait=10); got {given}')
         if not self._used.acquire(blocking=False):
             raise RuntimeError(
                 "this result of `locks.lock(...)` was used before; call it again for each block"
             )
         return _Request(self._client, self._names, self._wait, owner=self)
+
+
+class _BareDecorator(Lock):
+    """Takes the place of a function under `@locks.lock` without names. A `Lock` would decorate the first
+    argument of each call, and never run the function.
+    """
+
+    def __call__(self, *_: object, **__: object) -> NoReturn:
+        raise TypeError('`@locks.lock` needs the name of a lock, as in `@locks.lock("stock")`')
 
 
 class Grant:

@@ -1,7 +1,9 @@
 """What the client says about the ordinary mistakes of its callers."""
 
 import asyncio
+import functools
 import threading
+from collections.abc import Iterator
 from unittest.mock import patch
 
 from clients import WithClients
@@ -94,3 +96,32 @@ class MisuseTests(WithClients):
 
         threading.Thread(target=release).start()
         self.assertGreater(self.take(self.shared), token)
+
+    def test_a_lock_without_a_block_says_what_to_write(self) -> None:
+        lock = self.shared.lock("door")
+        for mistake in (lambda: lock.acquire(), lambda: lock.fencing_token, lock.__exit__):
+            self.assertRaisesRegex(AttributeError, "write `with locks.lock", mistake)
+
+    def test_a_decorator_without_names_refuses_each_call(self) -> None:
+        @self.shared.lock
+        def sell(*_: object) -> None:
+            pass
+
+        for arguments in ([], ["buyer"], ["buyer", "key"]):
+            self.assertRaisesRegex(TypeError, "needs the name of a lock", sell, *arguments)
+
+    def test_a_wrong_argument_is_named(self) -> None:
+        self.assertRaisesRegex(TypeError, r"wait=10\); got 'door', 5", self.shared.lock("door", 5).__enter__)
+        self.assertRaisesRegex(TypeError, "seconds, not None", self.shared.lock("door", wait=None).__enter__)
+
+    def test_a_generator_that_another_decorator_hides_logs_a_warning(self) -> None:
+        def seats() -> Iterator[int]:
+            yield 1
+
+        locked = self.shared.lock("door", wait=PATIENCE)
+        lazy = locked(functools.wraps(seats)(lambda: seats()))
+        eager = locked(functools.wraps(seats)(lambda: (seat for seat in list(seats()))))
+        with self.assertLogs("lock_client") as log:
+            self.assertEqual([*lazy(), *eager()], [1, 1])
+        (message,) = log.output
+        self.assertRegex(message, "seats: .* would protect nothing")
