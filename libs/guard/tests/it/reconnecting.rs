@@ -11,8 +11,8 @@ use crate::stalls::enter_retrying;
 use crate::unavailable::{RIVALS, guards};
 
 async fn behind_relay(server: &LockServer) -> (Relay, Guards) {
-    let address = server.url().split_once("//").unwrap().1.parse().unwrap();
-    let relay = Relay::start("127.0.0.1:0", address).await.unwrap();
+    let address = server.url().split_once("//").expect("a URL").1.parse().expect("an address");
+    let relay = Relay::start("127.0.0.1:0", address).await.expect("a port");
     let guards = guards(&relay.address.to_string());
     (relay, guards)
 }
