@@ -1,5 +1,5 @@
-// The view "Log" and its picture: first with the real lock cluster, then with reports that it gives only
-// rarely.
+// The view "Raft log" and its picture: first with the real lock cluster, then with reports that it gives
+// only rarely.
 
 import assert from "node:assert/strict";
 import test from "node:test";
@@ -27,7 +27,7 @@ function noteContradictions() {
 test("the log", (t) =>
   withShop(async ({ shop, visit, present }) => {
     const page = await present();
-    await openTab(page, "Log");
+    await openTab(page, "Raft log");
     const spanish = await visit("/explore?lang=es#log", { colorScheme: "dark" });
     let order;
 
@@ -130,7 +130,7 @@ test("the log", (t) =>
     );
 
     await t.test("Clear reconnects the nodes, and removes the story", async () => {
-      await openTab(page, "Log");
+      await openTab(page, "Raft log");
       await shows(page, "#majority", "majority: 3 of 3");
       await page.click(
         `#log [value="raft.peer/${await page.locator("[data-role=follower]").first().getAttribute("data-node")}"]`,

@@ -12,7 +12,7 @@ import { play, pressKey, settled } from "./talk.mjs";
 
 const GALA = "example-gala";
 const AGAIN = "Buy again, as a new order";
-const TABS = ["Seats", "Money", "Log", "Step by step", "Buy", "Locks", "Audit"];
+const TABS = ["Seats", "Money", "Raft log", "Step by step", "Buy", "Locks", "Audit"];
 const OPENED = "#audited [aria-pressed=true] b";
 const BOTH_SIDES = ["Without the lock", "fail", "With the lock", "pass"];
 /** As under `cargo run`. */
@@ -216,8 +216,8 @@ test("a visitor's clicks in Explore", (t) =>
       await shows(page, "#ticket, #answers li", []);
     });
 
-    await t.test("Log does not isolate a second leader, and its sale hides no damage", async () => {
-      await openTab(page, "Log");
+    await t.test("Raft log does not isolate a second leader, and its sale hides no damage", async () => {
+      await openTab(page, "Raft log");
       await shows(page, "#majority", "majority: 3 of 3");
       await sendBuyers(page, "Isolate the leader during the sale");
       await sendBuyers(page, "Isolate the leader during the sale");

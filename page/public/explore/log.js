@@ -1,5 +1,5 @@
-// The view "Log": the picture of the lock cluster, two sales to watch in it, and a button that isolates each
-// node.
+// The view "Raft log": the picture of the lock cluster, two sales to watch in it, and a button that isolates
+// each node.
 //
 // Only the logs are polled. The topology and the faults are those of the whole page, so the picture and the
 // footer always agree.

@@ -116,7 +116,7 @@ Object.assign(SPANISH, {
   "Two clicks became two purchases.": "Dos clics se volvieron dos compras.",
   "Every buyer pays once.": "Cada comprador paga una vez.",
   // the other views
-  "Log": "Registro",
+  "Raft log": "Registro Raft",
   "Step by step": "Paso a paso",
   // phones
   "Show a large code": "Mostrar un código grande",
@@ -293,7 +293,7 @@ Object.assign(SPANISH, {
   "Write a whole number of {0} or more.": "Escribe un número entero de {0} o más.",
   "An id has 1 to 64 characters: a to z, digits and dashes.":
     "Un id tiene de 1 a 64 caracteres: de la a a la z, dígitos y guiones.",
-  // the view "Log"
+  // the view "Raft log"
   "One buyer": "Un comprador",
   "Isolate the leader during the sale": "Aislar al líder durante la venta",
   "An entry counts when a majority of the members has it.":

@@ -1,5 +1,5 @@
 // Reads the logs of the lock nodes, and describes the cluster for `pictures/raft.js`. The talk and the view
-// "Log" use it.
+// "Raft log" use it.
 //
 // It remembers what one reading cannot say: which buyer an entry belongs to, and which entry was stuck before
 // it was replaced. It needs no element of a page, and no stream.
