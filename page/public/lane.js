@@ -11,6 +11,7 @@ const isStill = matchMedia("(prefers-reduced-motion: reduce)");
 /** More seats or sales than these take too long to draw in each frame. */
 const ANIMATED_MAX = 200;
 const HEIGHT_MIN = 330;
+const TITLES = { none: "Without a lock", raft: "With the lock" };
 
 export class Lane {
   eventId = null;
@@ -104,7 +105,7 @@ export class Lane {
   draw(size) {
     const planned = byId("send").elements.capacity;
     const capacity = this.capacity || (planned.validity.valid ? Number(planned.value) : 0);
-    const title = t(capacity === 1 ? "Tickets for 1 seat" : "Tickets for {0} seats", capacity || "?");
+    const title = t(TITLES[this.strategy] ?? "With “{0}”", this.strategy);
     // The result waits until the last buyer is in the picture.
     const result = this.shown === this.sales.size && { sold: this.round?.result?.sold, look: lookOfRound(this.round) };
     // The answers count buyers only if each buyer clicks once.

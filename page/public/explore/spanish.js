@@ -21,8 +21,8 @@ Object.assign(SPANISH, {
   "This sale has ended.": "Esta venta terminó.",
   "Strategy": "Estrategia",
   "Switch between light and dark": "Cambiar entre claro y oscuro",
-  "Tickets for 1 seat": "Boletos para 1 asiento",
-  "Tickets for {0} seats": "Boletos para {0} asientos",
+  "Without a lock": "Sin bloqueo",
+  "With “{0}”": "Con «{0}»",
   "The cleared round is still running. You can send buyers again when it has ended.":
     "La ronda que limpiaste sigue en curso. Podrás enviar compradores cuando termine.",
   "Views": "Vistas",
