@@ -49,6 +49,8 @@ async function readRounds() {
   // After a restart, the front door does not know its old rounds. A round that was interrupted has no result.
   for (const { id } of running) if (!body.rounds.some((round) => round.id === id)) rounds.delete(id);
   body.rounds.forEach(remember);
+  // Without a result, the visitor needs the button that sends the buyers.
+  if (location.hash === "#race" && !aboutSeats().length) location.replace("#seats");
   showRounds();
 }
 
@@ -70,6 +72,7 @@ function showRounds() {
   lanes.forEach((lane, at) => showLane(lane, shown[at], shown[1 - at]));
   const isLeftOver = [...rounds.values()].some((round) => isRunning(round) && !onStage([round]).length);
   say(byId("left-over"), isLeftOver ? t("The cleared round is still running. You can send buyers again when it has ended.") : "");
+  showGuess();
   showNextStep();
   showScores();
   showTimeline();
@@ -90,6 +93,13 @@ function showLane(lane, round, other) {
   // The phones are offered only the newest room.
   if (rooms.has(round.id)) say(lane.status, t(onStage(rooms.values()).at(-1) === round ? "The room buys." : "This sale has ended."));
   else lane.report(round, lane === lanes[0] && byId("send").elements.guess.value);
+}
+
+/** Asks for a guess only while the left hall does not show the answer. A guess that was made stays. */
+function showGuess() {
+  const form = byId("send").elements;
+  const isAnswered = ["capacity", "buyers"].every((name) => lanes[0].round?.request[name] === Number(form[name].value));
+  byId("guess").hidden = isAnswered && !form.guess.value;
 }
 
 /** Sums up an oversold hall, and offers what to see next. */
@@ -217,6 +227,7 @@ export function start() {
   byId("lanes").addEventListener("change", showRounds);
   byId("lanes").append(...lanes.map((lane) => lane.card));
   byId("send").elements.capacity.addEventListener("input", () => lanes.forEach((lane) => lane.move()));
+  for (const name of ["capacity", "buyers"]) byId("send").elements[name].addEventListener("input", showGuess);
   byId("send").addEventListener("submit", (event) => { event.preventDefault(); run(lanes); });
   byId("slowly").addEventListener("click", () => lanes.forEach((_, at) => timeline.playSlowly(byId(`race-${at}`))));
   for (const button of document.querySelectorAll("#phones [value]")) button.addEventListener("click", () => sellToRoom(button.value));

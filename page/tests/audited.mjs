@@ -34,7 +34,7 @@ export async function checkLane(shop, page, strategy) {
 /** Presses the button of the first slide, and checks both halls. Returns the audit of the left one. */
 export async function showRace(shop, page, click = () => page.click("#show-race")) {
   await click();
-  await page.waitForURL(/\/explore.*#seats$/);
+  await page.waitForURL(/\/explore.*#race$/);
   await shows(page, ".lane[aria-label=raft] [data-look=good] [data-audit=sold]", 10);
   await checkLane(shop, page, "raft");
   return checkLane(shop, page, "none");

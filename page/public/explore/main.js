@@ -31,6 +31,8 @@ function showView() {
       link.ariaCurrent = String(link === chosen);
     }
   }
+  // "Show me the race" leads to the view "Seats" without its controls.
+  document.body.classList.toggle("result-only", hash === "#race");
   // The view "Locks" is the panel "Lock cluster" in full size.
   find(hash === "#lock" ? "#lock .halves" : "#cluster").append(find("#members"), find("#queues"));
   if (showsFaults()) faults.refresh();

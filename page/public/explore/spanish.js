@@ -25,6 +25,7 @@ Object.assign(SPANISH, {
   "With “{0}”": "Con «{0}»",
   "The cleared round is still running. You can send buyers again when it has ended.":
     "La ronda que limpiaste sigue en curso. Podrás enviar compradores cuando termine.",
+  "Settings": "Ajustes",
   "Views": "Vistas",
   "Panels": "Paneles",
   "Close": "Cerrar",

@@ -7,5 +7,5 @@ export async function showRace(shop) {
   // A fault that is left over would change the result.
   await shop.call("DELETE", "/v1/stage");
   await shop.startRound({ strategy: "none", then: { strategy: "raft" }, capacity: 10, buyers: 100 });
-  if (!shop.isLeft) location.assign(`/explore${location.search}#seats`);
+  if (!shop.isLeft) location.assign(`/explore${location.search}#race`);
 }
