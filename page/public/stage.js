@@ -28,12 +28,14 @@ const rounds = new Map();
 /** The sales to the phones, in the shape of rounds. */
 const rooms = new Map();
 const sales = new Map();
+/** The ids of the rounds that `restoreResult` has brought back. */
+const restored = new Set();
 let clearedAt;
 
 /** Returns those that began after the stage was cleared, the oldest first. A round in progress outlasts "Clear". */
 function onStage(all) {
   const began = (round) => Date.parse(round.started_at);
-  return [...all].filter((round) => !clearedAt || began(round) >= Date.parse(clearedAt)).sort((a, b) => began(a) - began(b));
+  return [...all].filter((round) => !clearedAt || began(round) >= Date.parse(clearedAt) || restored.has(round.id)).sort((a, b) => began(a) - began(b));
 }
 const aboutSeats = () => onStage(rounds.values()).filter((round) => !money.isDoubleClick(round));
 const sideOf = ({ strategy }) => (WEAK.includes(strategy) ? 0 : 1);
@@ -144,6 +146,8 @@ function receiveCleared(at) {
   // A front door that has restarted does not know the time.
   clearedAt = at ?? clearedAt ?? null;
   if (!isNew) return showRounds();
+  restored.clear();
+  history.replaceState(null, "");
   for (const kept of [rounds, rooms]) {
     const staying = onStage(kept.values());
     for (const [id, round] of kept) if (!staying.includes(round) && !isRunning(round)) kept.delete(id);
@@ -158,6 +162,21 @@ function receiveCleared(at) {
   faults.refresh();
   showRounds();
   readRounds();
+}
+
+/** The talk clears the stage, and the front door then forgets its rounds. So the browser's history keeps the result for the Back button. */
+function saveResult() {
+  const finished = lanes.filter((lane) => lane.round?.result);
+  history.replaceState({ rounds: finished.map((lane) => lane.round), sales: finished.flatMap((lane) => [...lane.sales.values()]) }, "");
+}
+
+function restoreResult() {
+  if (!history.state) return;
+  for (const round of history.state.rounds) {
+    restored.add(round.id);
+    remember(round);
+  }
+  addSales(history.state.sales);
 }
 
 // --- sales ---
@@ -231,6 +250,8 @@ export function start() {
   byId("send").addEventListener("submit", (event) => { event.preventDefault(); run(lanes); });
   byId("slowly").addEventListener("click", () => lanes.forEach((_, at) => timeline.playSlowly(byId(`race-${at}`))));
   for (const button of document.querySelectorAll("#phones [value]")) button.addEventListener("click", () => sellToRoom(button.value));
+  for (const link of document.querySelectorAll("a[href^='/#']")) link.addEventListener("click", saveResult);
+  restoreResult();
   followInvitation(showInvitation);
   addEventListener("resize", showTimeline);
   listen({ open: readRounds, cleared: receiveCleared, lab: receiveLab, round: receiveRound, sales: addSales });
