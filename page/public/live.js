@@ -33,7 +33,10 @@ function deliver({ name, data }) {
 /** Starts to receive messages. */
 export function start() {
   if ("SharedWorker" in window) {
-    new BroadcastChannel(PAGE).addEventListener("message", ({ data }) => deliver(data));
+    const channel = new BroadcastChannel(PAGE);
+    channel.addEventListener("message", ({ data }) => deliver(data));
+    // After Back, a kept page would get the messages that it has missed, and act on them before its reload.
+    addEventListener("pagehide", () => channel.close());
     new SharedWorker("/assets/stream.js", { type: "module", name: PAGE }).addEventListener("error", () =>
       connect(PAGE, deliver),
     );

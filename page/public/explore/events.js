@@ -67,7 +67,7 @@ export function keepChoice(id = menu.value) {
 function writeAddress() {
   const address = new URL(location.href);
   address.searchParams.set("event", chosen);
-  history.replaceState(null, "", address);
+  history.replaceState(history.state, "", address);
 }
 
 /** Reads the newest events. Shows the event of the address, or else suggests one. */
