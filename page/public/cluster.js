@@ -20,6 +20,8 @@ let wasWell = false;
 /** Returns the nodes that another view has found silent. */
 let silent = () => [];
 let onChange = () => {};
+let wasQuorumLost = false;
+let onQuorumChange = () => {};
 
 /** Returns the lock cluster and the verdict on it, which all views share. Returns nothing while the stream is lost. */
 export function current() {
@@ -30,6 +32,14 @@ export function current() {
 /** Lets a view add the nodes that do not answer it, and calls `draw` whenever the verdict may have changed. */
 export function share(silentNodes, draw) {
   [silent, onChange] = [silentNodes, draw];
+}
+
+/** Whether the lock cluster is known to have no quorum. An election or a lost stream does not count. */
+export const isQuorumLost = () => current()?.majority.state === "lost";
+
+/** Calls `draw` whenever `isQuorumLost` has a new answer. */
+export function followQuorum(draw) {
+  onQuorumChange = draw;
 }
 
 /** Returns the CSS class of a node, and its role in words. */
@@ -49,6 +59,8 @@ export function describeMajority({ cluster, majority: { state, count } }) {
 /** Shows the nodes and services, and their summary in the line of states. */
 export function show() {
   onChange();
+  if (wasQuorumLost !== isQuorumLost()) onQuorumChange();
+  wasQuorumLost = isQuorumLost();
   const now = current();
   if (!now) return;
   const { services, cluster: { leader, term, nodes } } = topology;

@@ -3,7 +3,7 @@
 import { byId, make, say } from "./dom.js";
 import { easel } from "./explore/easel.js";
 import { drawHall, seatBuyers } from "./pictures/hall.js";
-import { describe, lookOfRound } from "./explore/rounds.js";
+import { describe, lookOfRound, whyUnknown } from "./explore/rounds.js";
 import { STRATEGIES } from "./strategy-list.js";
 import { t } from "./words.js";
 
@@ -83,8 +83,9 @@ export class Lane {
 
   /** Shows the progress of a round, or its result. */
   report(round, guess) {
-    if (round === this.round && guess === this.guess) return;
-    Object.assign(this, { round, guess });
+    const cause = whyUnknown(round);
+    if (round === this.round && guess === this.guess && cause === this.cause) return;
+    Object.assign(this, { round, guess, cause });
     this.move();
   }
 
@@ -107,7 +108,7 @@ export class Lane {
     const capacity = this.capacity || (planned.validity.valid ? Number(planned.value) : 0);
     const title = t(TITLES[this.strategy] ?? "With “{0}”", this.strategy);
     // The result waits until the last buyer is in the picture.
-    const result = this.shown === this.sales.size && { sold: this.round?.result?.sold, look: lookOfRound(this.round) };
+    const result = this.shown === this.sales.size && { sold: this.round?.result?.sold, look: lookOfRound(this.round), cause: this.cause };
     // The answers count buyers only if each buyer clicks once.
     const soldOut = this.round?.request.clicks === 1 ? this.round.progress.outcomes["409 sold-out"] : 0;
     const sales = [...this.sales.values()].slice(0, this.shown);

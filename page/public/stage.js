@@ -1,7 +1,7 @@
 // The stage: sends buyers without and with a lock, and shows each sale of the shop: to this page, to a shell or to a phone.
 
 import { ask, freshKey } from "./api.js";
-import { listen } from "./cluster.js";
+import { followQuorum, listen } from "./cluster.js";
 import { byId, make, say } from "./dom.js";
 import * as faults from "./faults.js";
 import { followInvitation, invitation } from "./invitation.js";
@@ -252,6 +252,7 @@ export function start() {
   for (const button of document.querySelectorAll("#phones [value]")) button.addEventListener("click", () => sellToRoom(button.value));
   for (const link of document.querySelectorAll("a[href^='/#']")) link.addEventListener("click", saveResult);
   restoreResult();
+  followQuorum(showRounds);
   followInvitation(showInvitation);
   addEventListener("resize", showTimeline);
   listen({ open: readRounds, cleared: receiveCleared, lab: receiveLab, round: receiveRound, sales: addSales });

@@ -7,6 +7,8 @@ import { button, openTab, press, sendBuyers, shows, withShop } from "./browser.m
 import { checkLayout } from "./layout.mjs";
 import { eventually } from "./shop.mjs";
 
+const NO_QUORUM = "The lock cluster has no quorum";
+
 const isLive = (page) =>
   page.locator("#chips:has(#chip-stream.good) #chip-leader.good").waitFor({ state: "attached" });
 
@@ -63,7 +65,7 @@ test("Explore", (t) =>
     });
 
     await t.test(
-      "a leader without followers has no majority, and the result of a round is unknown",
+      "a leader without followers has no majority, and an unknown result says so while that lasts",
       async () => {
         await openTab(page, "Lock cluster");
         const followers = await page
@@ -72,16 +74,36 @@ test("Explore", (t) =>
         for (const follower of followers) await page.click(follower);
         await shows(page, "#chip-leader.bad", "no majority: 1 of 3");
         await checkLayout(page, "cluster");
+        const readCauses = () =>
+          page.evaluate(async () => {
+            const { whyUnknown } = await import("/assets/explore/rounds.js");
+            return ["503 lock-unavailable", "503 overloaded"].map((answer) =>
+              whyUnknown({ progress: { outcomes: { [answer]: 1 } } }),
+            );
+          });
+        // Only buyers who got no lock are evidence.
+        await eventually(async () => assert.deepEqual(await readCauses(), [NO_QUORUM, undefined]));
         await openTab(page, "Scores");
         await page.locator(".lane select").last().selectOption("raft");
         await sendBuyers(page.locator(".lane").last(), "Only this one");
-        await shows(page, ".lane[aria-label=raft] [data-look=unsure] .finding", "The result is unknown");
+        await shows(page, ".lane[aria-label=raft] [data-look=unsure] .finding", NO_QUORUM);
         await shows(page, "#score-rows tr:first-child td", [10, 10, 0, 0, "unknown"]);
         await checkLayout(page, "unknown");
         await openTab(page, "Money");
         const clicks = { capacity: 32, buyers: 16, clicks: 2, retry_storm: false, probe: false };
         await shop.call("POST", "/v1/rounds", { strategy: "raft", charge_strategy: "raft", ...clicks });
+        await shows(page, ".side [data-look=unsure] :is(.finding, .count)", [NO_QUORUM, "?"]);
+        const spanish = await visit("/explore?lang=es");
+        await shows(spanish, ".lane [data-look=unsure] .finding", "El clúster no tiene quórum");
+        await checkLayout(spanish, "unknown-es");
+        await spanish.close();
+
+        await openTab(page, "Locks");
+        await page.click(followers[0]);
+        await openTab(page, "Money");
         await shows(page, ".side [data-look=unsure] :is(.finding, .count)", ["The result is unknown", "?"]);
+        await openTab(page, "Seats");
+        await shows(page, ".lane[aria-label=raft] [data-look=unsure] .finding", "The result is unknown");
         await press(page, "Clear");
         await page.locator("footer").waitFor({ state: "hidden" });
       },

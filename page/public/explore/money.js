@@ -5,7 +5,7 @@ import { say } from "../dom.js";
 import { easel } from "./easel.js";
 import { drawCards } from "../pictures/cards.js";
 import { HALF } from "../pictures/half.js";
-import { describe, lookOfRound, play } from "./rounds.js";
+import { describe, lookOfRound, play, whyUnknown } from "./rounds.js";
 import { sideBySide } from "../verdicts.js";
 import { enable, find, onPress, whileShown } from "../view.js";
 import { t } from "../words.js";
@@ -42,6 +42,7 @@ class Side {
         statements,
         doubleCharged,
         look: lookOfRound(round),
+        cause: whyUnknown(round),
         size,
       });
     });

@@ -2,6 +2,7 @@
 // not decide it.
 
 import { ask, slug } from "../api.js";
+import { isQuorumLost } from "../cluster.js";
 import { lookOf } from "../verdicts.js";
 import { sleep } from "../view.js";
 import { ifEnglish, t } from "../words.js";
@@ -68,6 +69,16 @@ export async function play(request) {
  */
 export const lookOfRound = (round) =>
   !round || round.status === "running" ? "" : lookOf(round.result) || "unsure";
+
+/**
+ * Says why a result is unknown, if there is evidence: the round's buyers got no lock, and the cluster has no
+ * quorum now. Either fact alone is not enough. A lock also fails in an election, and `atomic` needs none.
+ * @param {Round} [round]
+ */
+export const whyUnknown = (round) =>
+  round?.progress.outcomes["503 lock-unavailable"] && isQuorumLost()
+    ? t("The lock cluster has no quorum")
+    : undefined;
 
 /**
  * Describes a round in a sentence.

@@ -44,6 +44,7 @@ Object.assign(SPANISH, {
   "The audit has found a broken promise.": "La auditoría encontró una promesa rota.",
   "The audit has no verdict.": "La auditoría no tiene veredicto.",
   "Buyers without a ticket or a refusal: {0}.": "Compradores sin boleto ni rechazo: {0}.",
+  "The lock cluster has no quorum": "El clúster no tiene quórum",
   "From an earlier round.": "De una ronda anterior.",
   "This strategy is not available.": "Esta estrategia no está disponible.",
   "Without a lock, the shop sold {0} tickets instead of {1}.":

@@ -18,6 +18,7 @@ import { drawHalf } from "./half.js";
  * @property {Statement[]} [statements] missing if they are not known
  * @property {number} [doubleCharged] the audit's number
  * @property {import("./half.js").Look} [look]
+ * @property {string} [cause] why the result is unknown
  * @property {import("./half.js").Size} [size]
  */
 
@@ -26,26 +27,24 @@ const ROWS = 4;
 const GAP = 8;
 
 /** @type {(cards: Cards) => SVGElement} */
-export function drawCards({ title, eventId, buyers, statements, doubleCharged, look = "", size }) {
+export function drawCards({ title, eventId, buyers, statements, doubleCharged, look = "", cause, size }) {
   const charges = new Map(statements?.map(({ buyer, charges }) => [nameOf(buyer), charges]));
   const names = Array.from({ length: Math.min(buyers, COLUMNS * ROWS) }, (_, at) => nameOf(`burst-${at}-`));
   const nothing = !eventId || !look ? "" : statements ? t("no charge") : "?";
   // If buyers could not pay, a 0 does not show that they would pay once.
   const count = look === "unsure" ? undefined : doubleCharged;
-  return drawHalf(
-    { title, eventId, look, finding: findingOf(look, buyers, count), count, field: "double_charged", size },
-    (room) => {
-      const width = (room.width + GAP) / COLUMNS - GAP;
-      const height = (room.height + GAP) / ROWS - GAP;
-      return names.map((name, at) =>
-        moved(
-          (at % COLUMNS) * (width + GAP),
-          Math.floor(at / COLUMNS) * (height + GAP),
-          drawCard(name, charges.get(name) ?? [], { width, height, nothing, isKept: look === "good" }),
-        ),
-      );
-    },
-  );
+  const finding = findingOf(look, buyers, count);
+  return drawHalf({ title, eventId, look, finding, cause, count, field: "double_charged", size }, (room) => {
+    const width = (room.width + GAP) / COLUMNS - GAP;
+    const height = (room.height + GAP) / ROWS - GAP;
+    return names.map((name, at) =>
+      moved(
+        (at % COLUMNS) * (width + GAP),
+        Math.floor(at / COLUMNS) * (height + GAP),
+        drawCard(name, charges.get(name) ?? [], { width, height, nothing, isKept: look === "good" }),
+      ),
+    );
+  });
 }
 
 /** @type {(look: string, buyers: number, twice?: number) => string} */

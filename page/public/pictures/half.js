@@ -14,6 +14,7 @@ import { fitted } from "./fit.js";
  * @property {string} [eventId] without it, the frame is dashed: nothing has run yet
  * @property {Look} look
  * @property {string} finding the verdict in words
+ * @property {string} [cause] why the result is unknown
  * @property {number} [count] the large number, if it is known
  * @property {string} [field] the field of the audit, if the number is from there
  * @property {Size} [size]
@@ -33,7 +34,7 @@ const COLOURS = { "": "soft", "good": "good", "unsure": "ochre", "bad": "bad" };
  * @returns {SVGElement}
  */
 export function drawHalf(
-  { title, eventId, look, finding, count, field, size: { width, height } = HALF },
+  { title, eventId, look, finding, cause, count, field, size: { width, height } = HALF },
   drawContent,
 ) {
   const digits = String(count ?? "?");
@@ -41,7 +42,11 @@ export function drawHalf(
   const number = text(width - 28, 88, `count ${large} ${COLOURS[look]}`, digits);
   const free = width - 76 - widthOf(digits, large);
   const indent = look ? 28 : 0;
-  const words = !eventId ? t("Not run yet") : look === "unsure" ? t("The result is unknown") : finding;
+  const words = !eventId
+    ? t("Not run yet")
+    : look === "unsure"
+      ? (cause ?? t("The result is unknown"))
+      : finding;
   return shape(
     "g",
     { "class": "half", "data-look": look },

@@ -24,6 +24,7 @@ import { LARGE_SEATS_MAX, drawCrowd, drawGrid, drawNames, drawPiles } from "./ha
  * @property {number} [sold] the audit's number; without it, the sales are counted
  * @property {number} [soldOut] the buyers who were told "sold out"
  * @property {import("./half.js").Look} [look]
+ * @property {string} [cause] why the result is unknown
  * @property {Size} [size]
  */
 
@@ -41,6 +42,7 @@ export function drawHall({
   sold,
   soldOut = 0,
   look: verdict = "",
+  cause,
   size,
 }) {
   const seen = sales.reduce((sum, { tickets }) => sum + tickets, 0);
@@ -73,7 +75,15 @@ export function drawHall({
   const isCounted = eventId && (sold !== undefined || look !== "unsure");
   const number = { count: isCounted ? count : undefined, field: sold === undefined ? undefined : "sold" };
   return drawHalf(
-    { title, eventId, look, finding: findingOf(look, count, capacity, shared.length), ...number, size },
+    {
+      title,
+      eventId,
+      look,
+      finding: findingOf(look, count, capacity, shared.length),
+      cause,
+      ...number,
+      size,
+    },
     ({ width, height }) => {
       // Piles and names need the height more than a crowd does.
       const share =
