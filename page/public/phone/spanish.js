@@ -2,6 +2,7 @@
 
 /** @type {Record<string, string>} */
 export default {
+  "Back to the talk": "Volver a la charla",
   // the lobby
   "Connecting…": "Conectando…",
   "You have joined": "Ya estás dentro",
