@@ -1,0 +1,154 @@
+// "Show me the race", and where a visitor goes from there: on a laptop in English, and on a phone in Spanish.
+
+import assert from "node:assert/strict";
+import test from "node:test";
+import { checkEmpty, checkLane, showRace } from "./audited.mjs";
+import { PHONE, openTab, press, shows, withShop } from "./browser.mjs";
+import { checkSpanish } from "./english.mjs";
+import { checkAccessibility, checkLayout } from "./layout.mjs";
+import { play as playSteps } from "./scene.mjs";
+import { eventually, whileSlow } from "./shop.mjs";
+import { play, settled } from "./talk.mjs";
+
+const LAPTOP = { width: 1366, height: 768 };
+const CONTROLS = ":is(a, button, input, select):not(.sr)";
+const NEXT_STEPS = ["Why does it happen?", "The same race about money"];
+
+/** Waits until each of these elements is wholly on the screen. */
+const isInSight = (locator, count) =>
+  eventually(async () => {
+    const seen = await locator.evaluateAll((all) =>
+      all
+        .map((element) => element.getBoundingClientRect())
+        .map(
+          ({ left, top, right, bottom }) =>
+            left >= 0 && top >= 0 && right <= innerWidth && bottom <= innerHeight,
+        ),
+    );
+    assert.deepEqual(seen, Array(count).fill(true));
+  });
+
+/**
+ * Imitates the back/forward cache, which Playwright turns off: a page that was left still gets the message
+ * that the stage was cleared, and is then reloaded.
+ */
+async function returnFromCache(page) {
+  await page.evaluate(async () => {
+    const { PAGE } = await import("/assets/live.js");
+    dispatchEvent(new Event("pagehide"));
+    // The newest channel gets a message last.
+    const channel = new BroadcastChannel(PAGE);
+    await new Promise((resolve) => {
+      channel.onmessage = ({ data }) => data.name === "cleared" && resolve();
+      fetch("/v1/stage", { method: "DELETE" });
+    });
+  });
+  await page.reload();
+}
+
+test("the first click", (t) =>
+  withShop(
+    async ({ shop, visit }) => {
+      const page = await visit("/explore#race", { viewport: LAPTOP });
+      const phone = await visit("/explore?lang=es#race", { viewport: PHONE });
+      const fits = (screen, name) => eventually(() => checkLayout(screen, name, [screen.viewportSize()]));
+      const checkBothHalls = () => Promise.all(["none", "raft"].map((name) => checkLane(shop, page, name)));
+
+      await t.test("without a result, the address of the result offers to send the buyers", async () => {
+        for (const screen of [page, phone]) await screen.locator("#send-both").waitFor();
+        await checkEmpty(page);
+      });
+
+      await t.test("the button leads to the two halls, the sentence and the next steps", async () => {
+        await page.goto("/");
+        await whileSlow(shop, "inventory", "300ms", () => showRace(shop, page));
+        await shows(page, "#damage", /^Without a lock, the shop sold \d+ tickets instead of 10/);
+        await shows(page, CONTROLS, ["Settings", "Talk", "API", "ES", "◐", ...NEXT_STEPS]);
+        await fits(page, "result");
+        await checkAccessibility(page);
+
+        await phone.goto("/explore?lang=es#race");
+        await shows(phone, "#damage", /^Sin bloqueo, se vendieron/);
+        await isInSight(phone.locator(".lane .picture, #next-step, #settings"), 4);
+        await checkSpanish(phone);
+        await fits(phone, "result-es");
+      });
+
+      await t.test("each hall has its own title", async () => {
+        await shows(page, ".lane .title", ["Without a lock", "With the lock"]);
+        await shows(phone, ".lane .title", ["Sin bloqueo", "Con el bloqueo"]);
+        await phone.goto("/explore?lang=es#seats");
+        await phone.locator(".lane select").first().selectOption("raft-unfenced");
+        await shows(phone, ".lane .title", ["Con «raft-unfenced»", "Con el bloqueo"]);
+      });
+
+      await t.test(
+        "the settings are one click away, and ask for a guess only without its answer",
+        async () => {
+          await openTab(page, "Settings");
+          await shows(page, "#views [aria-current=true], #send label", ["Seats", "Seats ", "Buyers "]);
+          await checkBothHalls();
+          await fits(page, "settings");
+          await page.getByRole("spinbutton", { name: "Buyers" }).fill("50");
+          await page.getByLabel("Your guess").waitFor();
+          await page.goBack();
+        },
+      );
+
+      await t.test("the result outlasts its explanation and a reload, but not Clear", async () => {
+        const readHalls = () => page.locator(".lane .picture, .lane .status, #damage").allTextContents();
+        await checkBothHalls();
+        const before = await readHalls();
+        // "Buy" puts its event into the address, which must not remove the result.
+        await page.evaluate(() => location.assign("#sale"));
+        await shows(page, "#events", /^Opening gala/);
+        await press(page, "Buy");
+        await shows(page, "#answers li", /^20/);
+        await page.goBack();
+
+        await openTab(page, "Why does it happen?");
+        await settled(page);
+        await page.getByRole("button", { name: "Let Ana read" }).click();
+        await page.locator("#slide[data-frame='1']").waitFor();
+        assert.deepEqual(await shop.rounds(), []);
+        for (const load of [() => page.goBack(), () => page.reload(), () => returnFromCache(page)]) {
+          await load();
+          await page.locator("#chip-leader").waitFor({ state: "attached" });
+          await eventually(async () => assert.deepEqual(await readHalls(), before));
+          await shows(page, "#next-step a", NEXT_STEPS);
+        }
+        await openTab(page, "Settings");
+        await press(page, "Clear");
+        await checkEmpty(page);
+      });
+
+      await t.test("the tab “Raft log” keeps its address, and fits a small phone", async () => {
+        await page.goto("/#log");
+        await shows(page, "#views [aria-current=true]", "Raft log");
+        await phone.goto("/explore?lang=es#log");
+        await shows(phone, "#views [aria-current=true]", "Registro Raft");
+        await phone.setViewportSize({ width: 320, height: 568 });
+        await isInSight(phone.locator("#views a:visible"), 7);
+        await phone.setViewportSize(PHONE);
+      });
+
+      await t.test("on a phone, Step by step shows both buyers and their buttons", async () => {
+        await phone.goto("/explore?lang=es#steps");
+        await playSteps(phone, "AABBBBBAAA");
+        await phone.locator("#steps .outcome").waitFor();
+        await isInSight(phone.locator("#steps :is(.picture, .actor button)"), 3);
+        await fits(phone, "steps-es");
+      });
+
+      await t.test("Play along has a way back to the same slide", async () => {
+        await phone.goto("/");
+        await play(phone, "mutex");
+        await openTab(phone, "Participa");
+        await phone.waitForURL("**/buy");
+        await fits(phone, "play-along-es");
+        await openTab(phone, "Volver a la charla");
+        assert.equal((await settled(phone)).beat, "mutex");
+      });
+    },
+    { makesToken: true },
+  ));
