@@ -126,6 +126,24 @@ test("buying by hand, the locks and the audit", (t) =>
       await shows(page, "#stock dd", [2, 0, 6, 0]);
     });
 
+    await t.test("an answer names its wait in the admission queue, from one millisecond on", async () => {
+      for (const [waitMs, words] of [
+        [12.34, /€100\.00 · 12\.3 ms in the admission queue · [\d.]+ ms waiting for locks/],
+        [0.4, /€100\.00 · [\d.]+ ms waiting for locks/],
+      ]) {
+        // The shop repeats its stored answer, so nothing is bought.
+        const addWait = async (route) => {
+          const response = await route.fetch();
+          const json = await response.json();
+          json.timings.admission_wait_ms = waitMs;
+          await route.fulfill({ response, json });
+        };
+        await page.route("**/v1/purchases", addWait, { times: 1 });
+        await press(page, "Buy");
+        await shows(page, "#answers li:first-child p", words);
+      }
+    });
+
     await t.test("a visitor buys and audits, and needs the token for the rest", async () => {
       const visitor = await visit("/workbench");
       await shows(visitor, "#stock-sold", 2);
