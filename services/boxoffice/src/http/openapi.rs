@@ -31,8 +31,9 @@ const PRESENTER: &str = "presenter";
             `Idempotent-Replayed: true`.\n\n\
             **Errors** are JSON problem details (RFC 9457). Their `type`, such as `/problems/sold-out`, is \
             also the URL of an explanation. After a 503 or `purchase-in-progress`, wait for `Retry-After`, \
-            and retry with the same key. Most rejections are stored under their key, so use a new key after \
-            fixing the cause. The response header `Ignored-Input` lists any input that had no effect.\n\n\
+            and retry with the same key, unless the error is marked `permanent`. Most rejections are stored \
+            under their key, so use a new key after fixing the cause. The response header `Ignored-Input` \
+            lists unknown parameters and fields.\n\n\
             The services behind the front door have [their own documents](/docs/services/)."
     ),
     tags(
