@@ -31,9 +31,11 @@ TABLES = """
 
 
 # en: Returns the ticket's id, or None for "sold out". Many buyers run this at once, each with its own
-# en: connection. `db.execute("update ...").rowcount` is the number of rows that an update has changed.
+# en: connection. The shop commits after `buy` has returned, so other buyers see its changes only then.
+# en: `db.execute("update ...").rowcount` is the number of rows that an update has changed.
 # es: Devuelve el id del boleto, o None si se agotaron. Muchos compradores lo ejecutan a la vez, cada uno con
-# es: su conexión. `db.execute("update ...").rowcount` es el número de filas que cambió un update.
+# es: su conexión. La tienda hace commit cuando `buy` termina, y solo entonces los demás ven sus cambios.
+# es: `db.execute("update ...").rowcount` es el número de filas que cambió un update.
 def buy(db: sqlite3.Connection, buyer: str) -> int | None:
     seats = db.execute("select seats from stock where id = 1").fetchone()[0]
     if seats < 1:
@@ -132,8 +134,14 @@ def run_instance(database: str, parent: Connection) -> None:
         server.database, server.purchases = database, []
         threading.Thread(target=server.serve_forever, daemon=True).start()
         parent.send(f"http://127.0.0.1:{server.server_address[1]}")
-        parent.recv()
-        parent.send(server.purchases)
+        while parent.recv():
+            parent.send(server.purchases)
+
+
+def ask_for_purchases(pipes: list[Connection]) -> list[Purchase]:
+    for pipe in pipes:
+        pipe.send("purchases")
+    return [purchase for pipe in pipes for purchase in pipe.recv()]
 
 
 def sell_in_two_processes(database: str, test: list[str]) -> tuple[list[Purchase], int, str]:
@@ -149,10 +157,18 @@ def sell_in_two_processes(database: str, test: list[str]) -> tuple[list[Purchase
     flags = ["--seats", str(SEATS), "--twice", "0", "--count", f"{one}/sold"]
     command = [*test, f"{one}/buy", f"{two}/buy", *flags]
     print("$", *command, flush=True)
-    run = subprocess.run(command, stdout=subprocess.PIPE, encoding="utf-8")
-    for pipe in pipes:
-        pipe.send("stop")
-    return [purchase for pipe in pipes for purchase in pipe.recv()], run.returncode, run.stdout
+    with subprocess.Popen(command, stdout=subprocess.PIPE, encoding="utf-8") as run:
+        before: list[Purchase] = []
+        while True:
+            with suppress(subprocess.TimeoutExpired):
+                report, _ = run.communicate(timeout=DEADLINE_S)
+                return ask_for_purchases(pipes), run.returncode, report
+            purchases = ask_for_purchases(pipes)
+            is_stuck = purchases == before and not all(it.has_ended for it in purchases)
+            if is_stuck:
+                run.terminate()
+                return purchases, UNKNOWN, ""
+            before = purchases
 
 
 def sell_in_one_process(database: str, buyers: list[str]) -> list[Purchase]:
@@ -261,11 +277,13 @@ def find_cause(purchases: list[Purchase], tickets: int, seats: int, is_safe_alon
         """
     if tickets + seats > SEATS:
         return f"""
-            en: The stock fell by only {SEATS - seats}. Several buyers read the same number of seats, and then
-            en: overwrote each other's result: these are lost updates. Subtract from the stored value instead.
-            es: El inventario solo bajó en {SEATS - seats}. Varios compradores leyeron el mismo número de
-            es: asientos, y luego cada uno sobrescribió el resultado de otro: son actualizaciones perdidas.
-            es: Resta del valor guardado.
+            en: The stock fell by only {SEATS - seats}, so some sales did not lower it. Usually these are lost
+            en: updates: buyers read the same number of seats, and overwrite each other's result. The update
+            en: must subtract from the stored value, and its `where` must require a free seat.
+            es: El inventario solo bajó en {SEATS - seats}, así que hubo ventas que no lo redujeron. Suelen
+            es: ser actualizaciones perdidas: varios compradores leen el mismo número de asientos, y cada uno
+            es: sobrescribe el resultado de otro. El update debe restar del valor guardado, y su `where` debe
+            es: exigir un asiento libre.
         """
     if tickets + seats < SEATS:
         return """
@@ -280,6 +298,11 @@ def find_cause(purchases: list[Purchase], tickets: int, seats: int, is_safe_alon
             en: and not because another buyer was faster.
             es: Pero `buy` dijo «agotado» cuando aún había asientos libres. Devuelve None solo si no queda
             es: ninguno, y no porque otro comprador fue más rápido.
+        """
+    if len({it.ticket for it in sales}) < len(sales):
+        return """
+            en: But several buyers got the same ticket id. Return the `lastrowid` of the insert.
+            es: Pero varios compradores recibieron el mismo id de boleto. Devuelve el `lastrowid` del insert.
         """
     return ""
 

@@ -190,6 +190,7 @@ async fn a_repair_that_does_other_damage_is_refused_with_its_cause() {
         (edit(&repaired, "seats >= 1\"", "seats = %d\" % seats"), NOT_REPAIRED, "seats were still free"),
         (edit(&repaired, refusal, "== 0:\n        return 'no'"), NOT_REPAIRED, "It must return None"),
         (edit(&repaired, refusal, "== 0:\n        return none"), NOT_REPAIRED, "return none NameError"),
+        (edit(&repaired, ".lastrowid", ".rowcount"), NOT_REPAIRED, "the same ticket id"),
         (edit(&ignores_the_count, EARLY_REFUSAL, ""), OVERSOLD, "check the update's `rowcount`"),
     ];
     join_all(repairs.iter().map(|(code, verdict, text)| assert_verdict(&command, code, *verdict, text)))
@@ -203,6 +204,10 @@ async fn without_evidence_the_verdict_is_unknown() {
     let hangs = edit(&repaired, "    meet(buyer)", "    threading.Event().wait()");
     let hangs = edit(&hangs, "DEADLINE_S = 180", "DEADLINE_S = 0");
     assert_verdict(&command, &hangs, UNKNOWN, "did not end in time").await;
+    // Only the buyers of the load test have numbers.
+    let hangs_later = edit(&repaired, "    meet(buyer)", "    buyer.isdigit() and threading.Event().wait()");
+    let hangs_later = edit(&hangs_later, "communicate(timeout=DEADLINE_S)", "communicate(timeout=0.5)");
+    assert_verdict(&command, &hangs_later, UNKNOWN, "did not end in time").await;
     let succeeds_without_buyers = "python3 sql-shop.py python3 -c pass race";
     assert_verdict(succeeds_without_buyers, &repaired, UNKNOWN, "did not confirm").await;
 }
