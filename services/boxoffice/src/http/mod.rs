@@ -24,7 +24,7 @@ use axum::{Json, Router};
 use serde::Deserialize;
 use service_kit::{ApiQuery, Secret};
 use utoipa::{IntoParams, OpenApi};
-use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouterExt as _};
+use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 pub(crate) use self::ignored::KnownInput;
@@ -68,7 +68,7 @@ pub(crate) fn router(
     let (router, document) = OpenApiRouter::with_openapi(openapi::Outline::openapi())
         .routes(routes!(events::list, events::create))
         .routes(routes!(events::show))
-        .routes(routes!(purchases::buy).map(|route| route.fallback(purchases::method_not_allowed)))
+        .routes(routes!(purchases::buy))
         .routes(routes!(purchases::show))
         .routes(routes!(purchases::cancel))
         .routes(routes!(locks::cluster))
@@ -93,7 +93,7 @@ pub(crate) fn router(
     let page = page::routes(files, app.public_url.clone());
     let router = router.with_state(Shared { app, stage }).merge(docs::pages()).merge(page);
     let guarded = router.layer(from_fn_with_state(token, presenter::admit));
-    (guarded.merge(page::typed_addresses()), document)
+    (guarded.merge(page::typed_addresses()).merge(purchases::other_methods()), document)
 }
 
 #[derive(Deserialize, IntoParams)]

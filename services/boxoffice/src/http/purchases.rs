@@ -2,11 +2,13 @@
 //!
 //! Each sale is also reported to the stage, which holds the state of the presenter's page.
 
+use axum::Router;
 use axum::body::{Bytes, to_bytes};
 use axum::extract::{Request, State};
 use axum::http::response::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use axum::routing::MethodRouter;
 use service_kit::{Problem, extract};
 use ticketing_types::checkout::{BuyTickets, PurchaseView};
 use ticketing_types::header::{CHARGE_STRATEGY, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, LOCK_STRATEGY};
@@ -90,8 +92,13 @@ pub(super) async fn buy(
     Ok(Response::from_parts(head, body.into()))
 }
 
-/// Handles the other methods of `/v1/purchases`. A newcomer expects `GET` to list the purchases.
-pub(super) async fn method_not_allowed(request: Request) -> Problem {
+/// Handles the other methods of `/v1/purchases`, for guests too. A newcomer expects `GET` to list the
+/// purchases.
+pub(super) fn other_methods() -> Router {
+    Router::new().route("/v1/purchases", MethodRouter::new().fallback(method_not_allowed))
+}
+
+async fn method_not_allowed(request: Request) -> Problem {
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed").detail(format!(
         "{} is not possible at /v1/purchases. There is no public list, because anyone who knows a purchase's \
          id can read and cancel it. To read your own purchase, GET the `Location` of its response, or send \
