@@ -356,9 +356,15 @@ def main(test: list[str]) -> None:
         sys.exit(f"Not found / No se encontró: {test[0]}")
     if "--help" in test or "-h" in test:
         sys.exit(subprocess.call(test))
-    with tempfile.TemporaryDirectory() as folder, suppress(KeyboardInterrupt):
+    folder = tempfile.mkdtemp()
+    try:
         judge(folder, test)
-    sys.exit(130)
+    except KeyboardInterrupt:
+        sys.exit(130)
+    finally:
+        # en: A purchase that has not ended can still create files there.
+        # es: Una compra que no terminó todavía puede crear archivos ahí.
+        shutil.rmtree(folder, ignore_errors=True)
 
 
 if __name__ == "__main__":
