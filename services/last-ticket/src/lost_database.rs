@@ -35,7 +35,8 @@ pub(crate) async fn warn(config: &ShopConfig) {
         tracing::warn!(
             "{} is missing or empty, but the shop's other databases have sales. It starts as a new \
              database, so a retry can be charged again, or a seat sold again. If you have restored a backup, \
-             stop the shop and restore all four files. Otherwise run the full audit: GET /v1/audit",
+             stop the shop and restore all four files into an empty data folder. Otherwise run the full \
+             audit: GET /v1/audit",
             file.display()
         );
     }

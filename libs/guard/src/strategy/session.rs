@@ -23,8 +23,8 @@ pub(crate) const CALL_MAX: Duration = Duration::from_secs(2);
 /// seconds.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
-/// The shortest time between two reconnects. It exceeds [`CALL_MAX`], so that calls which were still using
-/// the old connections do not cause another one.
+/// The shortest time between two reconnects. It exceeds [`CALL_MAX`], so most calls that were still using the
+/// old connections have failed by then.
 const RECONNECT_EVERY: Duration = Duration::from_secs(3);
 
 /// An answer of a server, or the reason why there is none, for the log.
