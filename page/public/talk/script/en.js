@@ -44,7 +44,7 @@ export default {
         poll: "100 buyers, 10 seats, no lock. How many tickets will be sold?",
         options: ["10 at most", "11 to 20", "Over 20"],
         notes:
-          "The code looks right. It reads how many seats are free. If there is one, it writes one less and gives out a ticket. Now 100 buyers run this code at the same moment.",
+          "The code looks right. It reads how many seats are free. If there is one, it writes one less and gives out a ticket. Now 100 buyers click at the same moment.",
       },
     ],
   },
@@ -64,12 +64,12 @@ export default {
         key: "Turn the lock on",
         meanwhile: "The same buyers come again.",
         notes:
-          "Each red figure has paid for a seat that another buyer also has, while other seats may stay empty. It is called a race because the result depends on which request is faster. Next we add a lock: only its holder may read and write the seats.",
+          "Each red figure has paid for a seat that another buyer also has, while other seats may stay empty. Each checkout instance let up to 32 of these buyers race at once. It is called a race because the result depends on which request is faster. Next we add a lock: only its holder may take a seat.",
       },
       {
         line: "Same code, but the lock makes buyers take turns.",
         notes:
-          "With the lock, each buyer waits until the one before has finished. Ten get a ticket, and the others are told “sold out”. But what exactly went wrong without the lock?",
+          "With the lock, buyers take turns to read and write the seats. Their payments still overlap. Ten get a ticket, and the others are told “sold out”, which needs no lock. But what exactly went wrong without the lock?",
       },
     ],
   },
@@ -141,7 +141,7 @@ export default {
       {
         line: "With the lock, one seat has one buyer.",
         notes:
-          "The first purchase held the lock from its read to its write. Each later one read that no seat is free, and paid nothing.",
+          "The first purchase held the lock from its read to its write. Once the seat was gone, the others stopped waiting for the lock, and paid nothing.",
       },
     ],
   },
@@ -249,7 +249,7 @@ export default {
       {
         line: "Two things stop it: one key, and a lock on that key.",
         notes:
-          "It is the same race as for the seats: read, decide, write. But this is another lock, named after the purchase key. The second click waits for it, and then finds the first purchase. That works only because both clicks carry one key. With a new key for each click, Ana would pay twice under any lock.",
+          "It is the same race as for the seats, but this lock is named after the purchase key. The second click waits for it, and then finds the first purchase. With a new key for each click, Ana would pay twice under any lock. A unique index on the key could replace the lock. We leave it out so that the lock's effect shows.",
       },
     ],
   },
@@ -291,11 +291,11 @@ export default {
     minutes: 4,
     frames: [
       {
-        line: "Each turn with the lock has a number.",
+        line: "Each grant of the lock has a number.",
         key: "Pause Ana again",
         meanwhile: "Ana is paused until her lock expires…",
         notes:
-          "Each holder of the lock gets a higher number than the one before. Now each write carries this number, and the row remembers the highest one that it has seen.",
+          "Each time the lock is granted, it comes with a higher number. To save time, an instance may hand the seat lock to its next buyers, who then share that number. Now each write carries this number, and the row remembers the highest one that it has seen.",
       },
       {
         line: "Will the database stop Ana’s write?",
@@ -323,7 +323,7 @@ export default {
         question: "And if the late write comes first?",
         line: "A version check stops it: this is optimistic locking.",
         notes:
-          "Each write raises the row's version by one. Ben's write demands the version that he has read, so it is refused. For the seats, the version alone would stop both orders. Then why a token? It helps where a write compares no version. Checkout and billing create new rows, so each holder there stores its token when it reads.",
+          "Each write raises the row's version by one. Ben's write demands the version that he has read, so it is refused. For the seats, the version alone would stop both orders. Then why a token? It helps where a write can check nothing else. We use one for new purchases and payments, but a unique index would be enough.",
       },
     ],
   },
@@ -376,7 +376,7 @@ export default {
         line: "To the bank, a new key is a new payment.",
         key: "Keep the key",
         notes:
-          "Ana paid twice, although there was no race: one call came after the other. Without a reply, billing cannot know whether the first call worked. Only the bank knows that.",
+          "Ana paid twice, although there was no race: one call came after the other. Without a reply, billing cannot know whether the first call worked. Only the bank knows that. The payment lock does not even cover this call: billing releases it first.",
       },
       {
         line: "No lock helps. Retry with the same idempotency key.",
@@ -411,7 +411,7 @@ export default {
           ],
         ],
         notes:
-          "Every shop needs number 1. Subtract from the stored value, and never write back a number that you have read. Numbers 2 and 3 add to this, and do not replace it. A lock does not make two writes in different places atomic. That needs a saga: steps that can be undone, as in our checkout.",
+          "Every shop needs number 1. Subtract from the stored value, and never write back a number that you have read. Numbers 2 and 3 add to this. A shop with one database and a payment API needs no distributed lock. No lock makes writes in two places atomic. Use a saga: steps that can be undone, as in our checkout.",
       },
       {
         question: "Where to go next",

@@ -44,7 +44,7 @@ export default {
         poll: "100 compradores, 10 asientos, sin bloqueo. ¿Cuántos boletos se venderán?",
         options: ["Hasta 10", "De 11 a 20", "Más de 20"],
         notes:
-          "El código parece correcto. Lee cuántos asientos quedan libres. Si queda alguno, escribe uno menos y entrega un boleto. Ahora 100 compradores ejecutan este código al mismo tiempo.",
+          "El código parece correcto. Lee cuántos asientos quedan libres. Si queda alguno, escribe uno menos y entrega un boleto. Ahora 100 compradores hacen clic al mismo tiempo.",
       },
     ],
   },
@@ -64,12 +64,12 @@ export default {
         key: "Activar el bloqueo",
         meanwhile: "Vuelven los mismos compradores.",
         notes:
-          "Cada figura roja pagó por un asiento que también tiene otra persona, y otros asientos pueden quedar vacíos. Se llama carrera porque el resultado depende de qué petición es más rápida. Ahora añadimos un bloqueo: solo su dueño puede leer y escribir los asientos.",
+          "Cada figura roja pagó por un asiento que también tiene otra persona, y otros asientos pueden quedar vacíos. Cada instancia de caja dejó competir hasta 32 compras a la vez. Se llama carrera porque el resultado depende de qué petición es más rápida. Ahora añadimos un bloqueo: solo su dueño puede tomar un asiento.",
       },
       {
         line: "El mismo código, pero el bloqueo impone turnos.",
         notes:
-          "Con el bloqueo, cada comprador espera a que termine el anterior. Diez reciben un boleto, y a los demás se les dice «agotado». Pero ¿qué salió mal exactamente sin el bloqueo?",
+          "Con el bloqueo, los compradores se turnan para leer y escribir los asientos, aunque pagan en paralelo. Diez reciben un boleto, y a los demás se les dice «agotado», lo cual no requiere bloqueo. Pero ¿qué salió mal exactamente sin el bloqueo?",
       },
     ],
   },
@@ -141,7 +141,7 @@ export default {
       {
         line: "Con el bloqueo, un asiento tiene un comprador.",
         notes:
-          "La primera compra tuvo el bloqueo desde que leyó hasta que escribió. Las siguientes leyeron que no quedaba asiento, y no pagaron nada.",
+          "La primera compra tuvo el bloqueo desde que leyó hasta que escribió. Al agotarse el asiento, las demás dejaron de esperar el bloqueo, y no pagaron nada.",
       },
     ],
   },
@@ -249,7 +249,7 @@ export default {
       {
         line: "Lo evitan dos cosas: una sola clave y su bloqueo.",
         notes:
-          "Es la misma carrera de los asientos: leer, decidir, escribir. Pero este es otro bloqueo, el de la clave de compra. El segundo clic lo espera, y después encuentra la primera compra. Solo funciona porque ambos clics llevan la misma clave. Con una clave nueva por clic, Ana pagaría dos veces con cualquier bloqueo.",
+          "Es la misma carrera de los asientos, pero aquí se bloquea la clave de compra. El segundo clic espera, y después encuentra la primera compra. Con una clave nueva por clic, Ana pagaría dos veces con cualquier bloqueo. Bastaría un índice único sobre la clave: lo omitimos para que se vea el efecto del bloqueo.",
       },
     ],
   },
@@ -291,11 +291,11 @@ export default {
     minutes: 4,
     frames: [
       {
-        line: "Cada turno con el bloqueo tiene un número.",
+        line: "Cada concesión del bloqueo tiene un número.",
         key: "Pausar a Ana",
         meanwhile: "Ana está en pausa hasta que caduque su bloqueo…",
         notes:
-          "Cada dueño del bloqueo recibe un número mayor que el anterior. Ahora cada escritura lleva ese número, y la fila recuerda el mayor que ha visto.",
+          "Cada vez que se concede el bloqueo, su número aumenta. Para ahorrar tiempo, una instancia puede pasar el bloqueo de los asientos a sus siguientes compradores, que comparten el número. Ahora cada escritura lleva ese número, y la fila recuerda el mayor que ha visto.",
       },
       {
         line: "¿Detendrá la base de datos la escritura de Ana?",
@@ -323,7 +323,7 @@ export default {
         question: "¿Y si la escritura tardía llega primero?",
         line: "Lo detiene la versión. Se llama bloqueo optimista.",
         notes:
-          "Cada escritura sube la versión de la fila. La de Ben exige la versión que él leyó, y se rechaza. Para los asientos bastaría la versión, en ambos órdenes. ¿Y el token? Ayuda donde una escritura no compara versiones. Caja y cobros crean filas nuevas, así que allí cada dueño del bloqueo guarda su token al leer.",
+          "Cada escritura sube la versión de la fila. La de Ben exige la versión que él leyó, y se rechaza. Para los asientos bastaría la versión, en ambos órdenes. ¿Y el token? Ayuda donde una escritura no puede comprobar nada más. Lo usamos al crear compras y pagos, aunque allí bastaría un índice único.",
       },
     ],
   },
@@ -376,7 +376,7 @@ export default {
         line: "Para el banco, una clave nueva es un pago nuevo.",
         key: "Conservar la clave",
         notes:
-          "Ana pagó dos veces, aunque no hubo carrera: una llamada vino después de la otra. Sin respuesta, cobros no puede saber si la primera funcionó. Solo el banco lo sabe.",
+          "Ana pagó dos veces, aunque no hubo carrera: una llamada vino después de la otra. Sin respuesta, cobros no puede saber si la primera funcionó. Solo el banco lo sabe. El bloqueo del pago ni siquiera cubre esta llamada: cobros lo libera antes.",
       },
       {
         line: "Bloquear no ayuda. Repite la clave de idempotencia.",
@@ -411,7 +411,7 @@ export default {
           ],
         ],
         notes:
-          "Toda tienda necesita el punto 1. Resta del valor guardado, y nunca escribas un número que leíste antes. Los puntos 2 y 3 se añaden, y no lo sustituyen. Un bloqueo no vuelve atómicas dos escrituras en lugares distintos. Eso exige una saga: pasos que se pueden deshacer, como en nuestra caja.",
+          "Toda tienda necesita el punto 1. Resta del valor guardado, y nunca escribas un número ya leído. El 2 y el 3 se añaden. Con una base de datos y una API de pagos, no hace falta un bloqueo distribuido. Ningún bloqueo vuelve atómicas las escrituras en dos lugares. Usa una saga: pasos reversibles, como en nuestra caja.",
       },
       {
         question: "Por dónde seguir",
