@@ -4,6 +4,7 @@ import { byId, make, say } from "./dom.js";
 import { easel } from "./explore/easel.js";
 import { drawHall, seatBuyers } from "./pictures/hall.js";
 import { describe, lookOfRound, whyUnknown } from "./explore/rounds.js";
+import { LOCK_ALONE, halfOf, isSafe } from "./strategies.js";
 import { STRATEGIES } from "./strategy-list.js";
 import { t } from "./words.js";
 
@@ -11,7 +12,7 @@ const isStill = matchMedia("(prefers-reduced-motion: reduce)");
 /** More seats or sales than these take too long to draw in each frame. */
 const ANIMATED_MAX = 200;
 const HEIGHT_MIN = 330;
-const TITLES = { none: "Without a lock", raft: "With the lock" };
+const TITLES = { none: "Without a lock", [LOCK_ALONE]: "With the lock", raft: "With lock and check" };
 
 export class Lane {
   eventId = null;
@@ -26,11 +27,12 @@ export class Lane {
   shown = 0;
   isMoving = false;
 
-  /** The user can choose one of the safe strategies, or one of the others. `run(lane)` is called to start a round with this strategy alone. */
-  constructor(isSafe, run) {
-    this.isSafe = isSafe;
-    const options = STRATEGIES.filter((strategy) => strategy.isSafe === isSafe);
+  /** The menu offers the strategies of the same half as `preset`. `run(lane)` starts only this lane. */
+  constructor(preset, run) {
+    this.preset = preset;
+    const options = STRATEGIES.filter(({ name }) => halfOf(name) === halfOf(preset));
     this.select = make("select", { class: "strategies", "aria-label": t("Strategy") }, ...options.map(({ name, label }) => make("option", { value: name }, t(label))));
+    this.select.value = preset;
     this.select.translate = false;
     // The result of one strategy must not stand under the name of another.
     this.select.addEventListener("change", () => this.clear());
@@ -112,7 +114,9 @@ export class Lane {
     // The answers count buyers only if each buyer clicks once.
     const soldOut = this.round?.request.clicks === 1 ? this.round.progress.outcomes["409 sold-out"] : 0;
     const sales = [...this.sales.values()].slice(0, this.shown);
-    return drawHall({ title, capacity, eventId: this.eventId, sales, isSafe: this.isSafe, soldOut, size, ...result });
+    const unit = t((result.sold ?? this.shown) === 1 ? "ticket sold" : "tickets sold");
+    const hall = { title, unit, capacity, eventId: this.eventId, size };
+    return drawHall({ ...hall, sales, isSafe: isSafe(this.strategy), soldOut, ...result });
   }
 
   show() {
@@ -120,7 +124,7 @@ export class Lane {
     this.card.classList.toggle("in-progress", this.round?.status === "running");
     if (!this.round) return;
     const { result } = this.round;
-    const seats = seatBuyers(this.capacity, [...this.sales.values()], this.isSafe);
+    const seats = seatBuyers(this.capacity, [...this.sales.values()], isSafe(this.strategy));
     const isShared = seats.some((buyers) => buyers.length > 1);
     const staysEmpty = isShared && seats.some((buyers) => !buyers.length) && result?.sold >= this.capacity && result.sold === this.sales.size;
     const broken = result?.oversold ? t("More tickets than seats.") : isShared ? t("Some buyers got the same seat.") : "";

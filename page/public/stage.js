@@ -12,18 +12,16 @@ import * as distance from "./explore/distance.js";
 import * as log from "./explore/log.js";
 import * as money from "./explore/money.js";
 import { dismiss, succeeded } from "./explore/notice.js";
-import { play } from "./explore/rounds.js";
+import { play, verdictOf } from "./explore/rounds.js";
 import * as steps from "./explore/steps.js";
-import { STRATEGIES } from "./strategy-list.js";
+import { LOCK_ALONE, forSeats, halfOf } from "./strategies.js";
 import * as timeline from "./timeline.js";
 import { lookOf, sideBySide } from "./verdicts.js";
 import { fill } from "./view.js";
 import { t } from "./words.js";
 
-/** These strategies can sell a seat twice. Their rounds are on the left. */
-const WEAK = STRATEGIES.filter(({ isSafe }) => !isSafe).map(({ name }) => name);
 const KEPT_EVENTS = 40;
-const lanes = [false, true].map((isSafe) => new Lane(isSafe, (lane) => run([lane])));
+const lanes = ["none", LOCK_ALONE].map((preset) => new Lane(preset, (lane) => run([lane])));
 const rounds = new Map();
 /** The sales to the phones, in the shape of rounds. */
 const rooms = new Map();
@@ -38,7 +36,7 @@ function onStage(all) {
   return [...all].filter((round) => !clearedAt || began(round) >= Date.parse(clearedAt) || restored.has(round.id)).sort((a, b) => began(a) - began(b));
 }
 const aboutSeats = () => onStage(rounds.values()).filter((round) => !money.isDoubleClick(round));
-const sideOf = ({ strategy }) => (WEAK.includes(strategy) ? 0 : 1);
+const sideOf = ({ strategy }) => halfOf(strategy);
 const isRunning = (round) => round?.status === "running";
 
 // --- rounds ---
@@ -116,7 +114,7 @@ function showScores() {
   const rows = aboutSeats().filter(({ status }) => status !== "skipped").reverse().map(({ request, event_id: event, status, result }) => {
     const { strategy, buyers, capacity } = request;
     const numbers = result ? [result.sold, result.oversold] : [t(status), ""];
-    const audit = make("a", { href: `/explore?event=${event}#audit` }, t(lookOf(result) === "unsure" ? "unknown" : (result?.verdict ?? "Audit")));
+    const audit = make("a", { href: `/explore?event=${event}#audit` }, t(verdictOf({ request, result }) ?? "Audit"));
     const cells = [buyers, capacity, ...numbers, audit].map((value) => make("td", {}, value));
     return make("tr", { "data-look": lookOf(result) }, make("th", { scope: "row" }, strategy), ...cells);
   });
@@ -129,7 +127,7 @@ async function run(which) {
   const form = byId("send").elements;
   if (!byId("send").reportValidity()) return;
   setBusy(true);
-  const [first, then] = which.map(({ strategy }) => ({ strategy }));
+  const [first, then] = which.map(({ strategy }) => forSeats(strategy));
   // The old results stay until the new round replaces them, because the shop may refuse it.
   await play({ ...first, then, capacity: Number(form.capacity.value), buyers: Number(form.buyers.value) });
   await readRounds();
@@ -152,10 +150,7 @@ function receiveCleared(at) {
     const staying = onStage(kept.values());
     for (const [id, round] of kept) if (!staying.includes(round) && !isRunning(round)) kept.delete(id);
   }
-  for (const lane of lanes) {
-    lane.select.selectedIndex = 0;
-    lane.empty(lane.strategy, 0);
-  }
+  for (const lane of lanes) lane.empty(lane.preset, 0);
   byId("send").reset();
   for (const view of [buy, distance, log, steps]) view.clear();
   dismiss();
@@ -168,6 +163,17 @@ function receiveCleared(at) {
 function saveResult() {
   const finished = lanes.filter((lane) => lane.round?.result);
   history.replaceState({ rounds: finished.map((lane) => lane.round), sales: finished.flatMap((lane) => [...lane.sales.values()]) }, "");
+}
+
+/**
+ * After "Show me the race", → starts the tour, as it does on the first slide.
+ * @param {KeyboardEvent} event
+ */
+function startTourOnArrow({ key, altKey, ctrlKey, metaKey, shiftKey, repeat }) {
+  if (location.hash !== "#race" || key !== "ArrowRight") return;
+  if (altKey || ctrlKey || metaKey || shiftKey || repeat) return;
+  saveResult();
+  location.assign(`/${location.search}#purchase`);
 }
 
 function restoreResult() {
@@ -251,6 +257,7 @@ export function start() {
   byId("slowly").addEventListener("click", () => lanes.forEach((_, at) => timeline.playSlowly(byId(`race-${at}`))));
   for (const button of document.querySelectorAll("#phones [value]")) button.addEventListener("click", () => sellToRoom(button.value));
   for (const link of document.querySelectorAll("a[href^='/#']")) link.addEventListener("click", saveResult);
+  addEventListener("keydown", startTourOnArrow);
   restoreResult();
   followQuorum(showRounds);
   followInvitation(showInvitation);

@@ -1,8 +1,35 @@
-// Offers only the strategies for which this shop has a server.
+// Which strategies this shop offers, and how the page compares them.
 
 import { ask } from "./api.js";
+import { STRATEGIES } from "./strategy-list.js";
 
-/** @returns {Promise<string[] | undefined>} their names, if the shop answers */
+/** @typedef {import("./verdicts.js").Protection} Protection */
+
+/** What "With the lock" runs. `raft` also checks the write, which would hide a broken lock. */
+export const LOCK_ALONE = "raft-unfenced";
+
+/**
+ * Returns the settings for a round about seats. By default, the lock alone would also protect the money,
+ * and so differ from `none` in more than the seat lock.
+ * @type {(strategy: string) => Protection}
+ */
+export const forSeats = (strategy) =>
+  strategy === LOCK_ALONE ? { strategy, charge_strategy: "none" } : { strategy };
+
+/**
+ * Returns the strategy that a round tests: with double clicks, that of the money.
+ * @param {Protection & { clicks?: number }} request
+ */
+export const testedIn = ({ clicks = 1, strategy, charge_strategy: ofMoney }) =>
+  (clicks > 1 && ofMoney) || strategy;
+
+/** @type {(strategy: string) => boolean} Whether damage is ruled out even if a lock holder is paused. */
+export const isSafe = (strategy) => !STRATEGIES.some((it) => it.name === strategy && !it.isSafe);
+
+/** @type {(strategy: string) => number} The left half (0) shows the race, and the right half its fix. */
+export const halfOf = (strategy) => (isSafe(strategy) || strategy === LOCK_ALONE ? 1 : 0);
+
+/** @returns {Promise<string[] | undefined>} the strategies that have a server, if the shop answers */
 export async function offeredStrategies() {
   const { ok, body } = await ask("GET", "/v1/strategies");
   return ok ? body.strategies : undefined;

@@ -35,8 +35,8 @@ export async function checkLane(shop, page, strategy) {
 export async function showRace(shop, page, click = () => page.click("#show-race")) {
   await click();
   await page.waitForURL(/\/explore.*#race$/);
-  await shows(page, ".lane[aria-label=raft] [data-look=good] [data-audit=sold]", 10);
-  await checkLane(shop, page, "raft");
+  await shows(page, ".lane[aria-label=raft-unfenced] [data-look=good] [data-audit=sold]", 10);
+  await checkLane(shop, page, "raft-unfenced");
   return checkLane(shop, page, "none");
 }
 

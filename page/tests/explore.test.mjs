@@ -25,7 +25,7 @@ test("Explore", (t) =>
           .evaluateAll((options) => options.map(({ value }) => value));
       await eventually(async () => assert.deepEqual((await offered()).sort(), strategies.sort()));
       // A strategy that is added to the server does not change the order of these.
-      const always = "none process raft-unfenced raft-early raft atomic optimistic raft-global".split(" ");
+      const always = "none process raft-early raft raft-unfenced atomic optimistic raft-global".split(" ");
       const withServer = ["row", "advisory", "transaction", "serializable", "redis", "etcd", "consul"];
       assert.deepEqual(
         (await offered()).filter((name) => [...always, ...withServer].includes(name)),
@@ -44,7 +44,7 @@ test("Explore", (t) =>
         await sendBuyers(page);
         const { oversold, verdict } = await checkLane(shop, page, "none");
         if (box === boxes[0]) assert.deepEqual([oversold, verdict], [0, "fail"]);
-        assert.equal((await checkLane(shop, page, "raft")).verdict, "pass");
+        assert.equal((await checkLane(shop, page, "raft-unfenced")).verdict, "pass");
         await box.uncheck();
         await isArmed([]);
       }
@@ -93,6 +93,7 @@ test("Explore", (t) =>
         const clicks = { capacity: 32, buyers: 16, clicks: 2, retry_storm: false, probe: false };
         await shop.call("POST", "/v1/rounds", { strategy: "raft", charge_strategy: "raft", ...clicks });
         await shows(page, ".side [data-look=unsure] :is(.finding, .count)", [NO_QUORUM, "?"]);
+        await shows(page, ".side .title", ["Without the lock", "With lock and check"]);
         const spanish = await visit("/explore?lang=es");
         await shows(spanish, ".lane [data-look=unsure] .finding", "El clúster no tiene quórum");
         await checkLayout(spanish, "unknown-es");
@@ -131,7 +132,7 @@ test("Explore", (t) =>
       }
       await page.getByRole("spinbutton", { name: "Buyers" }).fill("3");
       await sendBuyers(page);
-      for (const tab of [page, tabs[0]]) await checkLane(shop, tab, "raft");
+      for (const tab of [page, tabs[0]]) await checkLane(shop, tab, "raft-unfenced");
       for (const tab of tabs) await tab.close();
     });
 

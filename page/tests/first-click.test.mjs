@@ -52,7 +52,8 @@ test("the first click", (t) =>
       const page = await visit("/explore#race", { viewport: LAPTOP });
       const phone = await visit("/explore?lang=es#race", { viewport: PHONE });
       const fits = (screen, name) => eventually(() => checkLayout(screen, name, [screen.viewportSize()]));
-      const checkBothHalls = () => Promise.all(["none", "raft"].map((name) => checkLane(shop, page, name)));
+      const checkBothHalls = () =>
+        Promise.all(["none", "raft-unfenced"].map((name) => checkLane(shop, page, name)));
 
       await t.test("without a result, the address of the result offers to send the buyers", async () => {
         for (const screen of [page, phone]) await screen.locator("#send-both").waitFor();
@@ -74,12 +75,55 @@ test("the first click", (t) =>
         await fits(phone, "result-es");
       });
 
-      await t.test("each hall has its own title", async () => {
+      await t.test("only the seat lock protects the right hall, and gets the credit", async () => {
+        const [{ request }] = await shop.rounds();
+        assert.equal(request.strategy, "raft-unfenced");
+        assert.equal(request.charge_strategy, "none");
+        await shows(page, ".lane:last-child .status", "Every ticket has its own seat.");
+      });
+
+      await t.test("a lock that lets buyers share seats gets no credit", async () => {
+        // The page restores a result from its history. This one is the left hall's, under the lock's name.
+        const screen = await visit("/explore#seats");
+        await checkLane(shop, screen, "none");
+        await screen.evaluate(() => {
+          addEventListener("click", (click) => click.preventDefault());
+          document.querySelector("a[href='/#race']").click();
+          const { rounds, sales } = history.state;
+          const broken = {
+            ...rounds[0],
+            id: "broken",
+            request: rounds[1].request,
+            started_at: new Date().toISOString(),
+          };
+          history.replaceState({ rounds: [broken], sales }, "");
+        });
+        await screen.reload();
+        await checkLane(shop, screen, "none");
+        const damage = "[data-look=bad] text:not(.title)";
+        const expected = await screen.locator(`.lane:first-child ${damage}`).allTextContents();
+        await shows(screen, `.lane[aria-label=raft-unfenced] ${damage}`, expected);
+        await shows(screen, ".lane:last-child .status", /^More tickets than seats|^Seats stay empty/);
+        assert.equal(await screen.locator("#score-rows a").first().textContent(), "race reproduced");
+        await screen.close();
+      });
+
+      await t.test("→ starts the tour, and the Back button returns to the result", async () => {
+        await page.keyboard.press("ArrowRight");
+        assert.equal((await settled(page)).beat, "purchase");
+        await page.goBack();
+        await checkBothHalls();
+      });
+
+      await t.test("each hall has its own title, and says what its number counts", async () => {
+        await shows(page, ".lane .unit", ["tickets sold", "tickets sold"]);
+        await shows(phone, ".lane .unit", ["vendidos", "vendidos"]);
         await shows(page, ".lane .title", ["Without a lock", "With the lock"]);
         await shows(phone, ".lane .title", ["Sin bloqueo", "Con el bloqueo"]);
         await phone.goto("/explore?lang=es#seats");
-        await phone.locator(".lane select").first().selectOption("raft-unfenced");
-        await shows(phone, ".lane .title", ["Con «raft-unfenced»", "Con el bloqueo"]);
+        await phone.locator(".lane select").first().selectOption("process");
+        await phone.locator(".lane select").last().selectOption("raft");
+        await shows(phone, ".lane .title", ["Con «process»", "Con bloqueo y control"]);
       });
 
       await t.test(
@@ -89,6 +133,8 @@ test("the first click", (t) =>
           await shows(page, "#views [aria-current=true], #send label", ["Seats", "Seats ", "Buyers "]);
           await checkBothHalls();
           await fits(page, "settings");
+          // Here → only moves the cursor.
+          await page.getByRole("spinbutton", { name: "Buyers" }).press("ArrowRight");
           await page.getByRole("spinbutton", { name: "Buyers" }).fill("50");
           await page.getByLabel("Your guess").waitFor();
           await page.goBack();
@@ -120,6 +166,7 @@ test("the first click", (t) =>
         await openTab(page, "Settings");
         await press(page, "Clear");
         await checkEmpty(page);
+        await shows(page, ".lane .title", ["Without a lock", "With the lock"]);
       });
 
       await t.test("the tab “Raft log” keeps its address, and fits a small phone", async () => {

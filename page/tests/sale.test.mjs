@@ -63,8 +63,8 @@ test("seats and money", (t) =>
       await page.getByLabel("Your guess").fill("12");
       await sendBuyers(page);
       assert((await checkLane(shop, page, "none")).oversold > 0);
-      assert.equal((await checkLane(shop, page, "raft")).sold, 10);
-      await shows(page, ".lane[aria-label=raft] .standing", /^90 are told/);
+      assert.equal((await checkLane(shop, page, "raft-unfenced")).sold, 10);
+      await shows(page, ".lane[aria-label=raft-unfenced] .standing", /^90 are told/);
       await shows(page, ".lane .status", /Your guess: 12/);
       assert(
         !(await shop.get("/v1/events")).events.some(({ id }) => id.startsWith("probe")),
@@ -92,8 +92,9 @@ test("seats and money", (t) =>
         await sendBuyers(page.locator(".lane").nth(at), "Only this one");
         await checkLane(shop, page, strategy);
       }
-      await shows(page, "#score-rows th", ["atomic", "process", "raft", "none"]);
+      await shows(page, "#score-rows th", ["atomic", "process", "raft-unfenced", "none"]);
       await shows(page, "#score-rows tr:first-child td", [100, 10, 10, 0, "pass"]);
+      await shows(page, "#score-rows tr:nth-child(3) a", "pass");
       await checkScreens("scores");
       await checkAccessibility(page);
     });
@@ -101,7 +102,7 @@ test("seats and money", (t) =>
     await t.test("a sale to the room shows whole names, as text", async () => {
       await openTab(page, "Phones");
       await sellToRoom("none", "Sell to the room without a lock");
-      assert.equal(await sellToRoom("raft", "Sell to the room with the lock"), 2);
+      assert.equal(await sellToRoom("raft-unfenced", "Sell to the room with the lock"), 2);
       await shows(page, ".lane[aria-label=none] .status", "This sale has ended.");
       await checkScreens("room");
       await openTab(page, "Time line");
@@ -122,6 +123,10 @@ test("seats and money", (t) =>
         assert.equal(await page.locator(`${side} .bank-card`).count(), request.buyers);
         assert.equal(await page.locator(`${side} .twice`).count(), audit.double_charged);
       }
+      await shows(page, ".side[data-strategy=raft-unfenced] :is(.title, .status)", [
+        "With the lock",
+        "Every buyer pays once. Tickets sold: 16.",
+      ]);
       await checkScreens("money");
       await press(page, "Clear");
       await eventually(async () => assert.deepEqual([await shop.armed(), await shop.rounds()], [[], []]));

@@ -38,8 +38,8 @@ test("what the page claims", (t) =>
         await press(page, "Send the buyers");
         await shows(page, ".lane .status", /requests have an answer/);
         await page.reload();
-        await shows(page, "#score-rows th", ["none", "raft", "none"]);
-        await shows(page, ".lane[aria-label=raft] :is(.count, .status)", [
+        await shows(page, "#score-rows th", ["none", "raft-unfenced", "none"]);
+        await shows(page, ".lane[aria-label=raft-unfenced] :is(.count, .status)", [
           "?",
           "Waiting for the other round…",
         ]);
@@ -59,7 +59,7 @@ test("what the page claims", (t) =>
             Array(moneyRounds + 4).fill("done"),
           ),
         );
-        for (const strategy of ["none", "raft"]) await checkLane(shop, page, strategy);
+        for (const strategy of ["none", "raft-unfenced"]) await checkLane(shop, page, strategy);
         await shows(page, ".earlier", "");
       },
     );

@@ -3,7 +3,7 @@
 // Each experiment creates its own events, and only their ids and names say so.
 
 import { ask } from "../api.js";
-import { STRATEGIES } from "../strategy-list.js";
+import { LOCK_ALONE, halfOf, testedIn } from "../strategies.js";
 import { sideBySide } from "../verdicts.js";
 import { LANGUAGE, t } from "../words.js";
 
@@ -45,7 +45,8 @@ const EXPERIMENTS = [
 /** @type {Record<string, string[] | undefined>} For rounds in which each buyer clicks once, or twice. */
 const SIDES = {
   none: ["Without the lock", "Double clicks without the lock"],
-  raft: ["With the lock", "Double clicks with the lock"],
+  [LOCK_ALONE]: ["With the lock", "Double clicks with the lock"],
+  raft: ["With lock and check", "Double clicks with lock and check"],
 };
 
 /** @param {Event} event */
@@ -138,18 +139,9 @@ export function lastExperiments(newestFirst, rounds) {
 function lastSides(events, roundOf) {
   const [last, before] = events;
   if (roundOf(last)) {
-    const sides = sideBySide(events.flatMap((event) => roundOf(event) ?? []).reverse(), sideOf);
+    const rounds = events.flatMap((event) => roundOf(event) ?? []).reverse();
+    const sides = sideBySide(rounds, (request) => halfOf(testedIn(request)));
     return sides.flatMap((side) => events.filter(({ id }) => id === side?.event_id));
   }
   return before?.capacity === last.capacity ? [before, last] : [last];
 }
-
-/**
- * Returns the strategy that a round tests: with double clicks, that of the money.
- * @param {import("../verdicts.js").Protection & { clicks?: number }} request
- */
-const testedIn = ({ clicks = 1, strategy, charge_strategy: ofMoney }) => (clicks > 1 && ofMoney) || strategy;
-
-/** @type {(request: import("../verdicts.js").Protection) => number} Unsafe strategies are on the left. */
-const sideOf = (request) =>
-  STRATEGIES.some(({ name, isSafe }) => name === testedIn(request) && !isSafe) ? 0 : 1;

@@ -6,6 +6,7 @@ import { easel } from "./easel.js";
 import { drawCards } from "../pictures/cards.js";
 import { HALF } from "../pictures/half.js";
 import { describe, lookOfRound, play, whyUnknown } from "./rounds.js";
+import { LOCK_ALONE, halfOf, testedIn } from "../strategies.js";
 import { sideBySide } from "../verdicts.js";
 import { enable, find, onPress, whileShown } from "../view.js";
 import { t } from "../words.js";
@@ -14,8 +15,10 @@ import { t } from "../words.js";
 
 const BUYERS = 16;
 const REFRESH_MS = 300;
+/** @type {Record<string, string>} By charge strategy. A round with `raft` can come from a shell. */
+const TITLES = { none: "Without the lock", [LOCK_ALONE]: "With the lock", raft: "With lock and check" };
 
-/** One half of the view: the newest round with one charge strategy. */
+/** One half of the view: the newest round without a lock, or with one. */
 class Side {
   /** @type {Round | undefined} */
   round;
@@ -24,11 +27,8 @@ class Side {
   /** @type {import("../pictures/cards.js").Statement[] | undefined} */
   statements;
 
-  /**
-   * @param {string} strategy
-   * @param {string} title
-   */
-  constructor(strategy, title) {
+  /** @param {string} strategy the charge strategy that the button runs */
+  constructor(strategy) {
     this.strategy = strategy;
     this.card = find(`#money [data-strategy=${strategy}]`);
     this.showCards = easel(find(".easel", this.card), HALF.height, (size) => {
@@ -36,7 +36,7 @@ class Side {
       const eventId = round?.event_id;
       const doubleCharged = round?.result?.double_charged;
       return drawCards({
-        title,
+        title: t(TITLES[round?.request.charge_strategy ?? strategy]),
         eventId,
         buyers: BUYERS,
         statements,
@@ -74,25 +74,19 @@ class Side {
   }
 }
 
-const sides = [new Side("none", t("Without the lock")), new Side("raft", t("With the lock"))];
+const sides = [new Side("none"), new Side(LOCK_ALONE)];
 
 /**
  * Whether a round belongs to this view.
  * @param {Round} round
  */
 export function isDoubleClick({ request }) {
-  return (
-    request.clicks === 2 &&
-    request.buyers === BUYERS &&
-    sides.some(({ strategy }) => strategy === request.charge_strategy)
-  );
+  return request.clicks === 2 && request.buyers === BUYERS && (request.charge_strategy ?? "") in TITLES;
 }
 
 /** @param {Round[]} rounds the oldest first */
 export function show(rounds) {
-  const shown = sideBySide(rounds.filter(isDoubleClick), (request) =>
-    sides.findIndex(({ strategy }) => strategy === request.charge_strategy),
-  );
+  const shown = sideBySide(rounds.filter(isDoubleClick), (request) => halfOf(testedIn(request)));
   sides.forEach((side, at) => side.show(shown[at]));
 }
 

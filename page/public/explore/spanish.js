@@ -22,6 +22,9 @@ Object.assign(SPANISH, {
   "Strategy": "Estrategia",
   "Switch between light and dark": "Cambiar entre claro y oscuro",
   "Without a lock": "Sin bloqueo",
+  "With lock and check": "Con bloqueo y control",
+  "ticket sold": "vendido",
+  "tickets sold": "vendidos",
   "With “{0}”": "Con «{0}»",
   "The cleared round is still running. You can send buyers again when it has ended.":
     "La ronda que limpiaste sigue en curso. Podrás enviar compradores cuando termine.",
@@ -132,8 +135,8 @@ Object.assign(SPANISH, {
   "Skip the menu": "Saltar el menú",
   "What does the shop answer to a purchase?": "¿Qué responde la tienda a una compra?",
   "Who holds a lock, and who waits?": "¿Quién tiene un bloqueo y quién espera?",
-  "A lock has one holder at a time. Each new holder gets a higher token.":
-    "Un bloqueo tiene un solo dueño a la vez. Cada nuevo dueño recibe un token mayor.",
+  "Each grant has a higher token. An instance may reuse a seat lock’s grant for its next buyers.":
+    "Cada concesión tiene un token mayor. En los asientos, una instancia puede reutilizarla.",
   "Has the shop kept its promises?": "¿Cumplió la tienda sus promesas?",
   "The audit compares the records of all services. Open a promise to see its numbers.":
     "La auditoría compara los registros de los servicios. Abre una promesa para ver sus cifras.",
@@ -267,6 +270,7 @@ Object.assign(SPANISH, {
   "A sale of a lab": "Una venta de un laboratorio",
   "Double clicks without the lock": "Dobles clics sin bloqueo",
   "Double clicks with the lock": "Dobles clics con bloqueo",
+  "Double clicks with lock and check": "Dobles clics con bloqueo y control",
   "1 seat": "1 asiento",
   // strategies
   "none: no protection": "none: sin protección",
@@ -316,7 +320,7 @@ Object.assign(SPANISH, {
   "Sell the seat twice": "Vende el asiento dos veces",
   "Make Ana pay twice": "Haz que Ana pague doble",
   "Protection": "Protección",
-  "raft: a lock and fencing": "raft: bloqueo y fencing",
+  "raft: lock and check": "raft: bloqueo y control",
   "database: a conditional write": "database: con condición",
   "Payment key": "Clave de pago",
   "stable payment key": "clave de pago estable",
@@ -350,7 +354,6 @@ Object.assign(SPANISH, {
   "One region": "Una región",
   "Two continents": "Dos continentes",
   "round trip: +{0}": "ida y vuelta: +{0}",
-  "raft: three locks": "raft: tres bloqueos",
   "atomic: no lock": "atomic: sin bloqueo",
   "Measured round trip to the nearest member: {0}": "Ida y vuelta medida al miembro más cercano: {0}",
   "This shop cannot delay the messages.": "Esta tienda no puede retrasar los mensajes.",

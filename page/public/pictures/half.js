@@ -16,6 +16,7 @@ import { fitted } from "./fit.js";
  * @property {string} finding the verdict in words
  * @property {string} [cause] why the result is unknown
  * @property {number} [count] the large number, if it is known
+ * @property {string} [unit] what it counts, where no heading says so
  * @property {string} [field] the field of the audit, if the number is from there
  * @property {Size} [size]
  */
@@ -34,13 +35,13 @@ const COLOURS = { "": "soft", "good": "good", "unsure": "ochre", "bad": "bad" };
  * @returns {SVGElement}
  */
 export function drawHalf(
-  { title, eventId, look, finding, cause, count, field, size: { width, height } = HALF },
+  { title, eventId, look, finding, cause, count, unit, field, size: { width, height } = HALF },
   drawContent,
 ) {
   const digits = String(count ?? "?");
   const large = `${digits.length > 3 ? "t64" : "t88"} bold end`;
-  const number = text(width - 28, 88, `count ${large} ${COLOURS[look]}`, digits);
-  const free = width - 76 - widthOf(digits, large);
+  const number = text(width - 28, unit ? 76 : 88, `count ${large} ${COLOURS[look]}`, digits);
+  const free = width - 76 - Math.max(widthOf(digits, large), widthOf(unit ?? "", "t20"));
   const indent = look ? 28 : 0;
   const words = !eventId
     ? t("Not run yet")
@@ -60,14 +61,15 @@ export function drawHalf(
       fitted(32 + indent, 86, free - indent, 24, "finding bold", words),
     ),
     eventId && field && count !== undefined ? audited(eventId, field, number) : number,
+    unit && text(width - 28, 99, "unit t20 end soft", unit),
     moved(MARGIN, HEAD, ...drawContent({ width: width - 2 * MARGIN, height: height - HEAD - FOOT })),
   );
 }
 
 /** @type {(half: SVGElement) => string} Says what a drawn half shows, for a screen reader. */
 export function describeHalf(half) {
-  const [title, count, finding] = [".title", ".count", ".finding"].map(
+  const [title, count, unit, finding] = [".title", ".count", ".unit", ".finding"].map(
     (part) => half.querySelector(part)?.textContent,
   );
-  return `${title}: ${count}. ${finding}.`;
+  return `${title}: ${unit ? `${count} ${unit}` : count}. ${finding}.`;
 }

@@ -17,6 +17,7 @@ import { LARGE_SEATS_MAX, drawCrowd, drawGrid, drawNames, drawPiles } from "./ha
  *
  * @typedef {object} Hall
  * @property {string} title
+ * @property {string} [unit] labels the large number
  * @property {number} capacity at most 1000
  * @property {string} [eventId]
  * @property {Sale[]} [sales] of this event, without repeats
@@ -35,6 +36,7 @@ const CROWD_HEIGHT_MIN = 60;
 /** @type {(hall: Hall) => SVGElement} */
 export function drawHall({
   title,
+  unit,
   capacity,
   eventId,
   sales = [],
@@ -77,6 +79,7 @@ export function drawHall({
   return drawHalf(
     {
       title,
+      unit,
       eventId,
       look,
       finding: findingOf(look, count, capacity, shared.length),

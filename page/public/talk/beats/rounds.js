@@ -5,6 +5,7 @@ import { drawCards } from "../../pictures/cards.js";
 import { drawGuess, drawMutexes } from "../../pictures/crowd.js";
 import { drawPair } from "../../pictures/pair.js";
 import { drawHall } from "../../pictures/hall.js";
+import { LOCK_ALONE } from "../../strategies.js";
 import { lookOf } from "../../verdicts.js";
 import { t } from "../../words.js";
 import { feed } from "../feed.js";
@@ -21,11 +22,6 @@ import { expect } from "../shop.js";
  * @typedef {{ weak?: Side, safe?: Side }} Facts
  */
 
-/**
- * Only the lock differs between two halves. The strategy `raft` would also change the write, which comes
- * later in the talk.
- */
-const LOCK_ALONE = "raft-unfenced";
 const SALE = { capacity: 10, buyers: 100, charge_strategy: "none" };
 /** There is a seat for every click, so that "sold out" prevents no charge. */
 const CLICKS = { strategy: "raft", buyers: 16, clicks: 2, capacity: 32 };
