@@ -65,8 +65,8 @@ macro_rules! release {
     };
 }
 
-// The quick run compares the routes and flags of the last two releases, which include those of all others.
-// The recording of 0.9.0 lacks the flags that its `workshop --help` hides.
+// The quick run compares the routes and flags of the newest release and of 0.8.0, which include those of all
+// others. The recordings after 0.8.0 lack the flags that `workshop --help` hides.
 release!(format_1_v0_1_0, "format-1-v0.1.0", interface: #[thorough::only]);
 release!(format_2_v0_1_0, "format-2-v0.1.0", interface: #[thorough::only]);
 release!(format_3_v0_2_0, "format-3-v0.2.0", interface: #[thorough::only]);
@@ -76,4 +76,5 @@ release!(format_6_v0_5_0, "format-6-v0.5.0", interface: #[thorough::only]);
 release!(format_7_v0_6_0, "format-7-v0.6.0", interface: #[thorough::only]);
 release!(format_8_v0_7_0, "format-8-v0.7.0", interface: #[thorough::only]);
 release!(format_9_v0_8_0, "format-9-v0.8.0");
-release!(format_10_v0_9_0, "format-10-v0.9.0");
+release!(format_10_v0_9_0, "format-10-v0.9.0", interface: #[thorough::only]);
+release!(format_11_v0_10_0, "format-11-v0.10.0");
