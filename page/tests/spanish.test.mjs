@@ -130,7 +130,7 @@ test("the Spanish page", (t) =>
           );
         const [none, raft, risky, sound] = [
           "none: sin protección",
-          "raft: el clúster de bloqueo",
+          "raft: bloqueo y control",
           ...added.map(({ label }) => label),
         ];
         await visitor.goto("/explore");
