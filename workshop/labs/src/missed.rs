@@ -6,6 +6,10 @@ use crate::words::{Word, words};
 
 /// Returns the text that takes the place of the right answer.
 pub(crate) fn explain(reason: Word, lang: Lang) -> String {
+    // Another run cannot disprove this failure.
+    if reason == LOCK_LOST {
+        return reason[lang as usize].to_owned();
+    }
     let reason = reason[lang as usize];
     tr!(
         lang,
@@ -30,6 +34,11 @@ words! {
          number.",
         "La venta protegida debía terminar con exactamente 10 asientos ocupados, y la tabla muestra otro \
          número.";
+    LOCK_FAILED:
+        "The lock did not prevent the race: the last row has too many tickets. Either the lock expired \
+         while its holder was stalled, or it is broken.",
+        "El bloqueo no evitó la carrera: la última fila tiene boletos de más. O el bloqueo caducó mientras \
+         su titular estaba detenido, o no funciona.";
     NO_TICKET:
         "Each buyer should have got a ticket, but at least one did not. On a busy computer, a purchase can \
          time out.",
@@ -50,6 +59,11 @@ words! {
     NO_NEW_LEADER:
         "The other two members did not elect a new leader in time.",
         "Los otros dos miembros no eligieron a tiempo un líder nuevo.";
+    LOCK_LOST:
+        "The Raft lock failed: the new leader granted it to Ben while Ana still held it. Her lock had not \
+         expired, so this is a bug.",
+        "El bloqueo de Raft falló: el líder nuevo se lo concedió a Ben mientras Ana aún lo tenía. Su \
+         bloqueo no había caducado, así que es un error del programa.";
     OTHER_FAILOVER:
         "Only Redis with a lost link should have granted the lock twice, and sold two tickets if it had no \
          check. A row of the table differs from that, or is unknown.",

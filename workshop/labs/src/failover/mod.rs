@@ -1,8 +1,9 @@
 //! The second half of lab 4: the same failover with Redis and with Raft.
 //!
 //! A Redis primary grants a lock before its replica has a copy, so a failover can lose the lock. A Raft
-//! leader grants it only when a majority has it. With a check in the write, even a lost lock sells the seat
-//! once. `sale` has the steps; `redis_pair` and `shop` start the servers that they need.
+//! leader grants it only when a majority has it, so the next leader knows its holder. With a check in the
+//! write, even a lost lock sells the seat once. `sale` has the steps; `redis_pair` and `shop` start the
+//! servers that they need.
 
 mod redis_pair;
 mod sale;
@@ -31,16 +32,17 @@ use crate::words::{TICKETS, UNKNOWN, Word};
 const LOCK_TTL: Duration = Duration::from_secs(300);
 const SALE_MAX: Duration = Duration::from_secs(100);
 
-/// The sales, and the results that the explanation describes. The first one is the control.
-const SALES: [(Word, Sale); 4] = [
+/// The sales, and the results that the explanation describes.
+const SALES: [(Word, Sale); 5] = [
     (REDIS_INTACT, Sale { ana: Lock::Granted, ben: Lock::Taken, tickets: Some(1) }),
     (REDIS_CUT, Sale { ana: Lock::Granted, ben: Lock::Granted, tickets: Some(2) }),
+    (RAFT_INTACT, Sale { ana: Lock::Granted, ben: Lock::Taken, tickets: Some(1) }),
     (RAFT_CUT, Sale { ana: Lock::NotGranted, ben: Lock::Granted, tickets: Some(1) }),
     (REDIS_CHECKED, Sale { ana: Lock::Granted, ben: Lock::Granted, tickets: Some(1) }),
 ];
 
 enum Run {
-    Sold([Sale; 4]),
+    Sold([Sale; 5]),
     RedisDoesNotStart(anyhow::Error),
 }
 
@@ -54,7 +56,7 @@ pub(crate) async fn redis_or_raft(bench: &Bench) -> anyhow::Result<Effect> {
     // On a busy computer, a request can time out. A result that is known is never repeated.
     for _ in 1..TRIES {
         match &run {
-            Ok(Run::Sold(sales)) if sales.iter().all(Sale::is_known) => break,
+            Ok(Run::Sold(sales)) if is_final(sales) => break,
             Ok(Run::RedisDoesNotStart(_)) => break,
             _ => run = sell_all(bench, &program).await,
         }
@@ -68,17 +70,29 @@ pub(crate) async fn redis_or_raft(bench: &Bench) -> anyhow::Result<Effect> {
     report(bench, &sales).await
 }
 
+/// Whether the sales need no retry. A retry of an unknown sale must not hide that Raft has lost a lock.
+fn is_final(sales: &[Sale; 5]) -> bool {
+    sales.iter().all(Sale::is_known) || judge(sales) == Err(missed::LOCK_LOST)
+}
+
+fn judge(sales: &[Sale; 5]) -> Result<(), Word> {
+    let [_, _, raft_intact, ..] = sales;
+    missed::unless(!raft_intact.has_two_holders(), missed::LOCK_LOST)?;
+    missed::unless(*sales == SALES.map(|(_, sale)| sale), missed::OTHER_FAILOVER)
+}
+
 /// Prints the sales without a check, and then the one with it.
-async fn report(bench: &Bench, sales: &[Sale; 4]) -> anyhow::Result<Effect> {
+async fn report(bench: &Bench, sales: &[Sale; 5]) -> anyhow::Result<Effect> {
     let mut rows = rows(sales, |word| bench.say(word));
-    if *sales != SALES.map(|(_, sale)| sale) {
+    if let Err(reason) = judge(sales) {
         bench.table(&rows).await?;
-        return not_seen(bench, missed::OTHER_FAILOVER).await;
+        return not_seen(bench, reason).await;
     }
     let checked = rows.remove(SALES.len());
     bench.pager.pause(TO_RESULT).await?;
     bench.table(&rows).await?;
     bench.tell(WHY).await?;
+    bench.tell(WHY_RAFT).await?;
     bench.tell(WHY_ERROR).await?;
 
     bench.pager.pause(TO_CHECK).await?;
@@ -108,11 +122,19 @@ async fn sell_all(bench: &Bench, program: &Path) -> anyhow::Result<Run> {
         let checked = with_redis(RedisPair::start(&setup).await?, Strategy::RedisChecked, true).await?;
         anyhow::Ok([intact, cut, checked])
     };
-    // The sales with Redis need no lock cluster, so they run while Ana waits for Raft's answer.
-    let raft = async { sell(&shop, Service::Raft { leader: shop.leader(None).await? }).await };
-    let ([intact, cut, checked], raft) = tokio::try_join!(Box::pin(redis), Box::pin(raft))?;
+    // The sales with Redis need no lock cluster, so they run during its election.
+    let (redis, raft_intact) = tokio::join!(Box::pin(redis), Box::pin(sell(&shop, Service::RaftIntact)));
+    let raft_intact = raft_intact?;
+    let raft_cut = async { sell(&shop, Service::RaftCut { leader: shop.leader(None).await? }).await };
+    let raft_cut = Box::pin(raft_cut).await;
     shop.stop().await?;
-    Ok(Run::Sold([intact, cut, raft, checked]))
+    // An error causes a retry, which would discard the evidence of a lost lock.
+    let ([intact, cut, checked], raft_cut) = if raft_intact.has_two_holders() {
+        (redis.unwrap_or_default(), raft_cut.unwrap_or_default())
+    } else {
+        (redis?, raft_cut?)
+    };
+    Ok(Run::Sold([intact, cut, raft_intact, raft_cut, checked]))
 }
 
 async fn leave_out(bench: &Bench, reason: &str) -> anyhow::Result<Effect> {
@@ -142,6 +164,32 @@ mod tests {
     #[test]
     fn a_sale_without_evidence_is_unknown() {
         assert_eq!(rows(&[Sale::default()], |word| word[0].into())[1][1..], ["unknown"; 3]);
+    }
+
+    fn with_raft_intact(sale: Sale) -> [Sale; 5] {
+        SALES.map(|(name, expected)| if name == RAFT_INTACT { sale } else { expected })
+    }
+
+    #[test]
+    fn two_holders_of_the_raft_lock_are_a_failure_that_is_never_retried() {
+        for tickets in [Some(2), Some(1), None] {
+            let sales = with_raft_intact(Sale { ana: Lock::Granted, ben: Lock::Granted, tickets });
+            assert_eq!(judge(&sales), Err(missed::LOCK_LOST));
+            assert!(is_final(&sales));
+        }
+    }
+
+    #[test]
+    fn the_lock_is_neither_blamed_nor_credited_if_ana_may_no_longer_hold_it() {
+        for (ana, ben, tickets) in [
+            (Lock::Unknown, Lock::Granted, Some(2)),
+            (Lock::Unknown, Lock::Taken, Some(1)),
+            (Lock::Granted, Lock::Unknown, Some(2)),
+        ] {
+            let sales = with_raft_intact(Sale { ana, ben, tickets });
+            assert_eq!(judge(&sales), Err(missed::OTHER_FAILOVER));
+            assert!(!is_final(&sales));
+        }
     }
 
     #[test]

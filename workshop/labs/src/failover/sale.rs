@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use buyers::held_lock::{GrantHistory, grant_history};
 use service_kit::CallError;
 use ticketing_types::{ProblemKind, Strategy};
 
@@ -35,6 +36,10 @@ pub(super) struct Sale {
 }
 
 impl Sale {
+    pub(super) fn has_two_holders(&self) -> bool {
+        self.ana == Lock::Granted && self.ben == Lock::Granted
+    }
+
     pub(super) fn is_known(&self) -> bool {
         self.ana != Lock::Unknown && self.ben != Lock::Unknown && self.tickets.is_some()
     }
@@ -43,7 +48,8 @@ impl Sale {
 /// The lock service of a sale.
 pub(super) enum Service<'a> {
     Redis { pair: &'a mut RedisPair, strategy: Strategy, loses_link: bool },
-    Raft { leader: u64 },
+    RaftIntact,
+    RaftCut { leader: u64 },
 }
 
 /// Runs a sale. Its result is unknown if it takes longer than [`SALE_MAX`].
@@ -55,33 +61,36 @@ async fn steps(shop: &SeparateShop, mut service: Service<'_>) -> anyhow::Result<
     let plan = shop.last_seat(service.strategy()).await?;
     let lock = format!("event/{}", plan.event_id(0));
 
-    // 1. The leader loses its link to the followers.
+    // 1. In some sales, the leader loses its link to the followers.
     service.cut_link(shop).await?;
 
     // 2. Ana asks for the lock, once. If she gets it, she reads the stock and waits.
     let ana = shop.ask(&plan, 0, Duration::ZERO).await?;
     ana.wait(REST).await?;
     let ana_has_ended = ana.has_ended();
-    let holder = service.lasting_holder(&lock).await?;
+    let holder = service.lasting_holder(shop, &lock).await?;
 
     // 3. A follower takes over.
     service.fail_over(shop).await?;
 
     // 4. Ben asks. His instance may need a retry to find the new leader.
     let ben = shop.ask(&plan, 1, SALE_MAX).await?;
-    let is_taken = async || service.has_kept(&lock, holder.as_deref()).await;
+    let is_taken = async || service.has_kept(shop, &lock, holder.as_deref()).await;
     wait_until(async || Ok(has_lock(&ben).await? || ben.has_ended() || is_taken().await?)).await?;
     let ben_outcome = match (has_lock(&ben).await?, is_taken().await?) {
-        (true, false) => Lock::Granted,
+        (true, false) if !service.may_have_ended(shop, &lock, holder.as_deref()).await? => Lock::Granted,
         (false, true) => Lock::Taken,
         _ => Lock::Unknown,
     };
+    // Checked after Ben, because a stall can end her breakpoint, and then she releases the lock.
     let ana_has_lock = has_lock(&ana).await? && holder.is_some();
 
     // 5. Each buyer who has the lock writes.
     let answers = [ana.finish().await?, ben.finish().await?];
     let ana_outcome = match &answers[0] {
         _ if ana_has_lock => Lock::Granted,
+        // A stall can make her request fail even with intact links, and then no lock was tested.
+        _ if matches!(service, Service::RaftIntact) => Lock::Unknown,
         Err(error) if ana_has_ended && error.slug() == ProblemKind::LockUnavailable.slug() => {
             Lock::NotGranted
         }
@@ -106,17 +115,17 @@ impl Service<'_> {
     fn strategy(&self) -> Strategy {
         match self {
             Self::Redis { strategy, .. } => *strategy,
-            Self::Raft { .. } => Strategy::RaftUnfenced,
+            Self::RaftIntact | Self::RaftCut { .. } => Strategy::RaftUnfenced,
         }
     }
 
     async fn cut_link(&mut self, shop: &SeparateShop) -> anyhow::Result<()> {
         match self {
-            Self::Redis { loses_link: false, .. } => {}
+            Self::Redis { loses_link: false, .. } | Self::RaftIntact => {}
             Self::Redis { pair, .. } => pair.cut_link().await,
             // The followers are also cut off from each other. Otherwise they could elect a leader before Ana
             // asks.
-            Self::Raft { .. } => {
+            Self::RaftCut { .. } => {
                 for node in 1..=3 {
                     shop.door.cut_off(node, None).await?;
                 }
@@ -133,7 +142,12 @@ impl Service<'_> {
                 }
                 pair.fail_over().await
             }
-            Self::Raft { leader } => {
+            Self::RaftIntact => {
+                let leader = shop.leader(None).await?;
+                shop.door.cut_off(leader, None).await?;
+                shop.leader(Some(leader)).await.map(drop)
+            }
+            Self::RaftCut { leader } => {
                 for follower in (1..=3).filter(|node| node != leader) {
                     shop.door.reconnect(follower).await?;
                 }
@@ -143,18 +157,38 @@ impl Service<'_> {
     }
 
     /// Returns the holder that the old leader names, if its lock cannot expire during this sale.
-    async fn lasting_holder(&self, lock: &str) -> anyhow::Result<Option<String>> {
+    async fn lasting_holder(&self, shop: &SeparateShop, lock: &str) -> anyhow::Result<Option<String>> {
         match self {
             Self::Redis { pair, .. } => pair.holder_for(lock, SALE_MAX).await,
+            Self::RaftIntact => Ok(shop.raft_lock(lock).await?.token),
             // Without a majority, a member does not even answer a read.
-            Self::Raft { .. } => Ok(None),
+            Self::RaftCut { .. } => Ok(None),
         }
     }
 
-    /// Whether the new leader has refused a request because this holder has the lock.
-    async fn has_kept(&self, lock: &str, holder: Option<&str>) -> anyhow::Result<bool> {
+    /// Whether this holder's Raft lock may have expired or been released before the next grant, which would
+    /// then be correct.
+    async fn may_have_ended(
+        &self,
+        shop: &SeparateShop,
+        lock: &str,
+        holder: Option<&str>,
+    ) -> anyhow::Result<bool> {
+        let (Self::RaftIntact, Some(token)) = (self, holder) else { return Ok(false) };
+        let token = token.parse()?;
+        let logs = shop.door.raft_logs().await?;
+        let mut histories = logs.iter().map(|log| grant_history(&log.entries, lock, token));
+        Ok(!histories.any(|history| matches!(history, GrantHistory::GrantedTwice(_))))
+    }
+
+    /// Whether the new leader has refused or queued a request because this holder has the lock.
+    async fn has_kept(&self, shop: &SeparateShop, lock: &str, holder: Option<&str>) -> anyhow::Result<bool> {
         match (self, holder) {
             (Self::Redis { pair, .. }, Some(holder)) => pair.has_kept(lock, holder).await,
+            (Self::RaftIntact, Some(_)) => {
+                let lock = shop.raft_lock(lock).await?;
+                Ok(lock.has_waiter && lock.token.as_deref() == holder)
+            }
             _ => Ok(false),
         }
     }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use buyers::{Plan, RunId, Shop, Stepper, Stop, Tether};
 use reqwest::header::HeaderMap;
+use serde_json::Value;
 use service_kit::{CallError, Peer, http_client};
 use ticketing_types::inventory::{ConfirmedHold, HoldView, PlaceHold};
 use ticketing_types::stepping::Step;
@@ -82,16 +83,34 @@ impl SeparateShop {
         Ok(Stepper::start(&instance, Stop::KeepingLock("read"), request).await?)
     }
 
+    /// Reads a lock from the lock cluster. The read is linearizable, so a deposed leader cannot answer it.
+    pub(super) async fn raft_lock(&self, name: &str) -> anyhow::Result<RaftLock> {
+        let lock: Value = self.door.get("reading a lock", &format!("/v1/locks/{name}")).await?;
+        let token = lock["holder"]["fencing_token"].as_u64();
+        Ok(RaftLock {
+            token: token.map(|token| token.to_string()),
+            has_waiter: lock["waiters"][0].is_object(),
+        })
+    }
+
     /// Waits until the lock cluster has a leader other than `old`, and returns it.
     pub(super) async fn leader(&self, old: Option<u64>) -> anyhow::Result<u64> {
         let found = std::sync::OnceLock::new();
         let look = async || {
-            let leader = self.door.leader().await?;
+            // A cached topology could name the leader from before Ana's grant.
+            let topology: Value = self.door.get("reading the leader", "/v1/topology?fresh=true").await?;
+            let leader = topology["cluster"]["leader"].as_u64();
             Ok(leader.is_some_and(|id| leader != old && found.set(id).is_ok()))
         };
         wait_until(look).await?;
         found.into_inner().context("the lock cluster has elected no leader")
     }
+}
+
+pub(super) struct RaftLock {
+    /// The holder's fencing token, which identifies its grant.
+    pub(super) token: Option<String>,
+    pub(super) has_waiter: bool,
 }
 
 /// A request for the seat. With the lock, it reads the stock, and then waits at a breakpoint before it

@@ -7,24 +7,25 @@ words! {
     STEPS:
         "Many teams keep their locks in the data store Redis. Its leader copies each lock to a follower. One \
          seat is left, and Redis and Raft get these steps:\n\
-         1. All links between the lock servers are cut.\n\
+         1. In some sales, all links between the lock servers are cut.\n\
          2. Ana asks for the lock, once.\n\
-         3. When she has her answer, the lab lets a follower become the leader. With Raft, it reconnects the \
-         followers.\n\
+         3. When she has her answer, the leader fails, and a follower takes over. Raft's followers can now \
+         reach each other.\n\
          4. Ben asks for the lock, before Ana has written. Then each holder who saw the seat free writes.\n\
-         The first sale leaves out step 1. Please wait …",
+         The database accepts every write. Please wait …",
         "Muchos equipos guardan sus bloqueos en el almacén de datos Redis. Su líder copia cada bloqueo a un \
          seguidor. Queda un asiento, y Redis y Raft pasan por estos pasos:\n\
-         1. Se cortan todos los enlaces entre los servidores de bloqueo.\n\
+         1. En algunas ventas, se cortan todos los enlaces entre los servidores de bloqueo.\n\
          2. Ana pide el bloqueo, una sola vez.\n\
-         3. Cuando tiene su respuesta, el laboratorio deja que un seguidor sea el líder. Con Raft, reconecta \
-         a los seguidores.\n\
+         3. Cuando tiene su respuesta, el líder falla y un seguidor lo sustituye. Los seguidores de Raft \
+         ya pueden comunicarse.\n\
          4. Ben pide el bloqueo antes de que Ana escriba. Después escribe cada titular que vio el asiento \
          libre.\n\
-         La primera venta omite el paso 1. Espera …";
+         La base de datos acepta toda escritura. Espera …";
     TO_RESULT: "Press Enter to see the result.", "Pulsa Enter para ver el resultado.";
     REDIS_INTACT: "Redis, link intact", "Redis, con enlace";
     REDIS_CUT: "Redis, link cut", "Redis, sin enlace";
+    RAFT_INTACT: "Raft, links intact", "Raft, con enlaces";
     RAFT_CUT: "Raft, all links cut", "Raft, sin ningún enlace";
     REDIS_CHECKED: "Redis, link cut, checked write", "Redis, sin enlace, con control";
     GRANTED: "gets the lock", "recibe el bloqueo";
@@ -35,12 +36,14 @@ words! {
         "Redis concede el bloqueo primero y lo copia después. Con el enlace, la copia llegó a tiempo, y \
          Ben tuvo que esperar. Sin él, el líder nuevo no conocía el bloqueo de Ana, y lo concedió otra \
          vez.";
-    WHY_ERROR: "Raft grants a lock only when a majority has it. Unlike in the first half, no two members \
-         could elect a leader while Ana waited, so her request gave up after 4 seconds. Ben was then the \
-         only holder.",
-        "Raft solo lo concede cuando lo tiene la mayoría. A diferencia de la primera parte, no había dos \
-         miembros que pudieran elegir un líder mientras Ana esperaba, y su petición se rindió a los 4 \
-         segundos. Después, Ben fue el único titular.";
+    WHY_RAFT: "Raft grants a lock only when a majority has it, and only a member that has it can win the \
+         election. So the new leader knew Ana's lock, and Ben had to wait.",
+        "Raft solo concede un bloqueo cuando lo tiene la mayoría, y solo un miembro que lo tiene puede ganar \
+         la elección. Por eso, el líder nuevo conocía el de Ana, y Ben tuvo que esperar.";
+    WHY_ERROR: "With all links cut, there was no majority, so Ana's request gave up after 4 seconds. Ben was \
+         then the only holder.",
+        "Sin ningún enlace no había mayoría, así que la petición de Ana se rindió a los 4 segundos. Después, \
+         Ben fue el único titular.";
     TO_CHECK: "Press Enter to repair the sale with Redis.", "Pulsa Enter para reparar la venta con Redis.";
     CHECK: "Now the database checks each write, and refuses it if the seat has changed since the read.",
         "Ahora la base de datos controla cada escritura, y la rechaza si el asiento cambió desde la \
@@ -50,10 +53,10 @@ words! {
         "Los dos recibieron el bloqueo, pero la base de datos rechazó la escritura de Ben. Raft también \
          necesita este control, porque un bloqueo puede caducar.";
     LEFT_OUT:
-        "Left out: the second half, in which Redis loses its leader, too, and a seat is sold twice. Its page \
-         is workshop/labs/en/lab-04.md.",
-        "Se omitió la segunda parte, en la que Redis también pierde a su líder y un asiento se vende dos \
-         veces. Su página es workshop/labs/es/lab-04.md.";
+        "Left out: the second half, in which Raft and Redis lose their leaders while a buyer holds a lock. \
+         Its page is workshop/labs/en/lab-04.md.",
+        "Se omitió la segunda parte, en la que Raft y Redis pierden a su líder mientras alguien tiene un \
+         bloqueo. Su página es workshop/labs/es/lab-04.md.";
     GET_REDIS:
         "To run it, install redis-server (`apt install redis-server` or `brew install redis`), or take the \
          workshop with Docker.",

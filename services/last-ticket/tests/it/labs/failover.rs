@@ -53,6 +53,7 @@ async fn only_redis_without_its_link_and_a_check_sells_twice_and_the_redis_of_th
 
     assert!(said.contains("Redis, link intact gets the lock must wait 1"));
     assert!(said.contains("Redis, link cut gets the lock gets the lock 2"));
+    assert!(said.contains("Raft, links intact gets the lock must wait 1"));
     assert!(said.contains("Raft, all links cut gets an error gets the lock 1"));
     assert!(said.contains("Redis, link cut, checked write gets the lock gets the lock 1"));
     assert!(!said.contains("row lock") && !said.contains("serializable"), "the lab does not explain these");
