@@ -67,12 +67,12 @@ pub(crate) static BY_EXERCISE: [[Text; HINTS]; EXERCISES.len()] = [
              llegó después?",
         ],
         [
-            "`lock` returns a fencing token, a number that grows with each holder. Send it with `write`. \
+            "`lock` returns a fencing token, a number that grows with each grant. Send it with `write`. \
              If the shop refuses the write, begin again with `lock`. The next exercise shows why the token \
              alone is not enough.",
-            "`lock` devuelve un fencing token, un número que crece con cada titular. Envíalo con `write`. Si \
-             la tienda rechaza la escritura, empieza otra vez con `lock`. El siguiente ejercicio muestra por \
-             qué el token solo no basta.",
+            "`lock` devuelve un fencing token, un número que crece con cada concesión. Envíalo con `write`. \
+             Si la tienda rechaza la escritura, empieza otra vez con `lock`. El siguiente ejercicio muestra \
+             por qué el token solo no basta.",
         ],
     ],
     // 4. The paused holder who writes first

@@ -67,7 +67,10 @@ impl Quiz<'_> {
     pub(crate) async fn explain(&self, right: RightGuess) -> anyhow::Result<Effect> {
         let verdict = verdict(&self.page, self.guess, right, self.bench.lang);
         self.bench.pager.print(&style(paragraph(&verdict)).bold().to_string()).await?;
-        self.bench.pager.print_above(&paragraph(&self.page.why), LAST_ROWS).await?;
+        // The explanation describes a lock that works.
+        if right != Err(missed::LOCK_FAILED) {
+            self.bench.pager.print_above(&paragraph(&self.page.why), LAST_ROWS).await?;
+        }
         Ok(if right.is_ok() { Effect::Seen } else { Effect::NotSeen })
     }
 }

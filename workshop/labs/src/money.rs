@@ -23,7 +23,8 @@ use crate::words::*;
 pub(crate) async fn double_click(bench: &Bench) -> anyhow::Result<RightGuess> {
     let mut rows = vec![vec![String::new(), bench.say(CHARGES), bench.say(TICKETS)]];
     let mut results = Vec::new();
-    for (name, strategy) in [(NO_LOCK, ChargeStrategy::None), (KEY_LOCK, ChargeStrategy::Raft)] {
+    // The database's check in the charge strategy `raft` would hide a broken lock.
+    for (name, strategy) in [(NO_LOCK, ChargeStrategy::None), (KEY_LOCK, ChargeStrategy::RaftUnfenced)] {
         let plan = bench.sale(Strategy::Raft, 10).await?;
         // Both sides wait between the read and the write, so that one buyer is enough to show the race.
         let slow = fault("checkout.critical-section", "delay=1s")?;
@@ -34,7 +35,11 @@ pub(crate) async fn double_click(bench: &Bench) -> anyhow::Result<RightGuess> {
         results.push((charges(&audit), audit.sold));
     }
     bench.table(&rows).await?;
-    Ok((results == [(2, 2), (1, 1)]).then_some(2).ok_or(missed::OTHER_CHARGES))
+    Ok(match results[..] {
+        [(2, 2), (1, 1)] => Ok(2),
+        [_, (_, 2..)] => Err(missed::LOCK_FAILED),
+        _ => Err(missed::OTHER_CHARGES),
+    })
 }
 
 /// Lab 6: the card is charged and the reply is lost. Only the idempotency key prevents a second charge.

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use buyers::Plan;
 use buyers::stats::median;
+use buyers::{Plan, RoundReport};
 use exercises::{layout, tr};
 use futures::future::join_all;
 use service_kit::{CallError, Peer, http_client};
@@ -21,13 +21,17 @@ use crate::words::*;
 
 /// The buyers of lab 3 who come one after the other.
 const SINGLE_BUYERS: u32 = 9;
+/// A broken lock can pass one round by chance, so the lock must pass this many. The first failure counts.
+const LOCKED_ROUNDS: u32 = 3;
 
 /// Lab 1: without a lock, several buyers get the same seat.
 ///
 /// It has no round with a lock, because that result would answer the question of lab 3.
 pub(crate) async fn no_lock(bench: &Bench, quiz: &Quiz<'_>) -> anyhow::Result<Effect> {
-    let sold = compare(bench, &[(NO_LOCK, Strategy::None)]).await?;
-    let effect = quiz.answer(sold.map(guess_for_sold)).await?;
+    let round = provoke_race(bench, Strategy::None).await?;
+    print_rounds(bench, &[(NO_LOCK, &round)]).await?;
+    let seen = missed::unless(round.oversold > 0, missed::NO_RACE);
+    let effect = quiz.answer(seen.map(|()| guess_for_sold(round.sold))).await?;
 
     bench.pager.pause(MORE).await?;
     let mut introduction = bench.say(ALL_ORDERS);
@@ -94,7 +98,7 @@ async fn reserve(bench: &Bench, instances: usize) -> anyhow::Result<usize> {
 /// Lab 3: a lock that all instances share, and its price.
 pub(crate) async fn distributed_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
     bench.tell(CROWD).await?;
-    let sold = compare(bench, &[(NO_LOCK, Strategy::None), (LOCK, Strategy::Raft)]).await?;
+    let sold = compare_with_lock(bench, Strategy::None, [NO_LOCK, LOCK]).await?;
     let wait = median_wait(bench).await?;
     let took = time(wait);
     let result = tr!(
@@ -120,7 +124,7 @@ async fn median_wait(bench: &Bench) -> anyhow::Result<Duration> {
 
 /// Lab 8: a lock that is released before the write protects nothing.
 pub(crate) async fn released_early(bench: &Bench) -> anyhow::Result<RightGuess> {
-    let sold = compare(bench, &[(EARLY, Strategy::RaftEarly), (IN_TIME, Strategy::Raft)]).await?;
+    let sold = compare_with_lock(bench, Strategy::RaftEarly, [EARLY, IN_TIME]).await?;
     Ok(sold.map(guess_for_sold))
 }
 
@@ -133,24 +137,42 @@ fn guess_for_sold(sold: i64) -> usize {
     }
 }
 
-/// Runs a round with each strategy and prints the results. Returns the tickets of the first round, if the
-/// strategies that promise nothing have oversold, and the others have sold each seat once.
-async fn compare(bench: &Bench, rounds: &[(Word, Strategy)]) -> anyhow::Result<Result<i64, Word>> {
-    let mut rows = vec![vec![String::new(), bench.say(SEATS), bench.say(SOLD), bench.say(OVERSOLD)]];
-    let mut seen = Ok(());
-    let mut sold = Vec::new();
-    for &(name, strategy) in rounds {
-        let mut round = bench.round(strategy).await?;
-        for _ in 1..TRIES {
-            if round.oversold == 0 && !strategy.never_oversells() {
-                round = bench.round(strategy).await?;
-            }
+/// Sells with the `racy` strategy and with the lock alone, and prints one round of each under these names.
+/// Returns the tickets of the first round, if it has oversold and the second has sold each seat once.
+async fn compare_with_lock(
+    bench: &Bench,
+    racy: Strategy,
+    names: [Word; 2],
+) -> anyhow::Result<Result<i64, Word>> {
+    let raced = provoke_race(bench, racy).await?;
+    // The database's check in `raft` would hide a broken lock.
+    let mut locked = bench.round(Strategy::RaftUnfenced).await?;
+    for _ in 1..LOCKED_ROUNDS {
+        if locked.sold == 10 {
+            locked = bench.round(Strategy::RaftUnfenced).await?;
         }
-        seen = seen.and(match strategy.never_oversells() {
-            true => missed::unless(round.oversold == 0 && round.sold == 10, missed::NOT_TEN),
-            false => missed::unless(round.oversold > 0, missed::NO_RACE),
-        });
-        sold.push(round.sold);
+    }
+    print_rounds(bench, &[(names[0], &raced), (names[1], &locked)]).await?;
+    Ok(missed::unless(locked.oversold == 0, missed::LOCK_FAILED)
+        .and(missed::unless(locked.sold == 10, missed::NOT_TEN))
+        .and(missed::unless(raced.oversold > 0, missed::NO_RACE))
+        .map(|()| raced.sold))
+}
+
+/// Runs up to [`TRIES`] rounds until one oversells, and returns the last one.
+async fn provoke_race(bench: &Bench, strategy: Strategy) -> anyhow::Result<RoundReport> {
+    let mut round = bench.round(strategy).await?;
+    for _ in 1..TRIES {
+        if round.oversold == 0 {
+            round = bench.round(strategy).await?;
+        }
+    }
+    Ok(round)
+}
+
+async fn print_rounds(bench: &Bench, rounds: &[(Word, &RoundReport)]) -> anyhow::Result<()> {
+    let mut rows = vec![vec![String::new(), bench.say(SEATS), bench.say(SOLD), bench.say(OVERSOLD)]];
+    for &(name, round) in rounds {
         rows.push(vec![
             bench.say(name),
             round.capacity.to_string(),
@@ -158,6 +180,5 @@ async fn compare(bench: &Bench, rounds: &[(Word, Strategy)]) -> anyhow::Result<R
             round.oversold.to_string(),
         ]);
     }
-    bench.table(&rows).await?;
-    Ok(seen.map(|()| sold[0]))
+    bench.table(&rows).await
 }

@@ -29,9 +29,9 @@ const SALES: [(Word, Strategy, u32); 3] = [
 words! {
     TITLE: "Second half: when is a lock worth it?", "Segunda parte: ¿cuándo vale la pena un bloqueo?";
     CALLS: "paid calls", "llamadas";
-    WITH_LOCK: "lock, all at once", "con bloqueo, todos a la vez";
-    WITH_RETRY: "no lock, all at once", "sin bloqueo, todos a la vez";
-    ONE_BY_ONE: "no lock, one by one", "sin bloqueo, uno por uno";
+    WITH_LOCK: "lock and check, all at once", "bloqueo y control, todos a la vez";
+    WITH_RETRY: "check only, all at once", "solo control, todos a la vez";
+    ONE_BY_ONE: "check only, one by one", "solo control, uno por uno";
     TO_ADVICE: "Press Enter for the advice for your own service.",
         "Pulsa Enter para ver el consejo para tu servicio.";
     ALWAYS: "In your own service:\n\
@@ -77,9 +77,10 @@ pub(crate) async fn lock_saves_calls(bench: &Bench) -> anyhow::Result<Effect> {
     for (name, strategy, at_once) in SALES {
         let repeats_calls = !strategy.takes_lock() && at_once > 1;
         let mut sale = sell(bench, strategy, at_once).await?;
-        // On a busy computer, a lock can expire during the call.
+        // On a busy computer, a request can time out. Extra calls are never retried, because that could
+        // hide a broken lock.
         for _ in 1..TRIES {
-            if !sale.shows(repeats_calls) {
+            if !sale.shows(repeats_calls) && !sale.shows(true) {
                 sale = sell(bench, strategy, at_once).await?;
             }
         }

@@ -83,7 +83,7 @@ words! {
     FRESH_KEY: "a new payment key for each try", "una clave de pago nueva en cada intento";
     STABLE_KEY: "the same payment key for each try", "la misma clave de pago en cada intento";
     CONDITION: "Ana, with the condition", "Ana, con la condición";
-    BEN_LOCKS: "Ben, with the lock", "Ben, con el bloqueo";
+    BEN_LOCKS: "Ben, with lock and check", "Ben, con bloqueo y control";
     RECONNECTED: "the members reconnect", "los miembros se reconectan";
     BEN_AGAIN: "Ben tries again", "Ben lo intenta otra vez";
     ONE_BY_ONE:

@@ -13,9 +13,18 @@ use crate::support::AllInOne;
 const BLOCKS: &[(usize, &[&str])] = &[
     (1, &["none: sold "]),
     (2, &["instances 1: held 10\n", "instances 2: held "]),
-    (3, &["process: sold ", "raft: sold 10 of 10", "raft-80ms: 201", "atomic-80ms: 201", " per second"]),
-    (8, &["raft-early: sold ", "raft: sold 10 of 10"]),
-    (12, &["none: sold 2, double_charged 1", "raft: sold 1, double_charged 0"]),
+    (
+        3,
+        &[
+            "process: sold ",
+            "raft-unfenced: sold 10 of 10",
+            "raft-80ms: 201",
+            "atomic-80ms: 201",
+            " per second",
+        ],
+    ),
+    (8, &["raft-early: sold ", "raft-unfenced: sold 10 of 10"]),
+    (12, &["none: sold 2, double_charged 1", "raft-unfenced: sold 1, double_charged 0"]),
     (6, &["fresh: sold 1, double_charged 1", "stable: sold 1, double_charged 0"]),
     (9, &["ana A: 201", "ben B: 201", "ana B: 503", "ben A: 503", "raft-global 4: 201"]),
     (10, &["ana: 000", "ana: 201", "total: sold 1, double_charged 0"]),

@@ -1,6 +1,7 @@
 //! The labs of the workshop, as a learner runs them: each must show its effect.
 
 mod answer_first;
+mod broken_lock;
 mod by_hand;
 mod distance;
 mod failover;
@@ -128,7 +129,7 @@ fn lab_1_sells_seats_twice_without_a_lock() {
     let sold = said.split("without a lock 10 ").nth(1).unwrap().split(' ').next().unwrap();
     let right = if sold.parse::<u32>().unwrap() > 20 { "C: more than 20" } else { "B: 11 to 20" };
     assert!(said.contains(&format!("Your guess was wrong. The right answer is {right}.")));
-    assert!(said.contains("If all 100 read"), "the lab explains how each buyer can get a ticket");
+    assert!(said.contains("If 30 requests read"), "the lab explains how each buyer can get a ticket");
     assert!(said.contains("4 of 6 orders sell the seat twice"));
     assert!(!said.contains("distributed lock"), "lab 3 asks what that lock does: {said}");
 }
@@ -241,9 +242,10 @@ fn lab_7_sells_without_a_lock_cluster_and_saves_paid_calls_with_a_lock() {
     assert!(said.contains("no answer 1 the members reconnect 2 Ben tries again ticket 2"));
     assert!(said.contains("The right answer is C: only the one with the condition."));
     assert!(
-        said.contains("paid calls lock, all at once 20 20 ") && said.contains("no lock, one by one 20 20 ")
+        said.contains("paid calls lock and check, all at once 20 20 ")
+            && said.contains("check only, one by one 20 20 ")
     );
-    let calls = said.split("no lock, all at once 20 ").nth(1).unwrap().split(' ').next().unwrap();
+    let calls = said.split("check only, all at once 20 ").nth(1).unwrap().split(' ').next().unwrap();
     let calls: u32 = calls.parse().unwrap();
     assert!(calls > 20);
     let right = if calls > 40 { "C: more than 40" } else { "B: 21 to 40" };

@@ -1,0 +1,74 @@
+//! The labs that credit the lock must show the damage if it is broken.
+//!
+//! A proxy simulates a lock that does not exclude other instances: it replaces `raft-unfenced` with
+//! `process`, a mutex per instance. It leaves `raft` alone, whose check would hide such a bug.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use axum::Router;
+use axum::http::header::{CONTENT_LENGTH, HOST};
+use axum::http::{HeaderMap, HeaderValue, Method, Uri};
+use tokio::net::TcpListener;
+use tokio::process::Command;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{command, shop_with_a_race};
+
+const LOCK: &str = "raft-unfenced";
+const MUTEX: &str = "process";
+
+/// Forwards requests to `shop`, and counts those whose lock it replaces.
+fn proxy(shop: String, replaced: Arc<AtomicUsize>) -> Router {
+    let client = service_kit::http_client();
+    Router::new().fallback(move |method: Method, uri: Uri, mut headers: HeaderMap, body: String| async move {
+        for value in headers.values_mut().filter(|value| **value == LOCK) {
+            *value = HeaderValue::from_static(MUTEX);
+            replaced.fetch_add(1, Relaxed);
+        }
+        replaced.fetch_add(body.matches(LOCK).count(), Relaxed);
+        headers.remove(CONTENT_LENGTH);
+        headers.remove(HOST);
+        let request = client.request(method, format!("{shop}{uri}")).headers(headers);
+        let response = request.body(body.replace(LOCK, MUTEX)).send().await.unwrap();
+        (response.status(), response.headers().clone(), response.bytes().await.unwrap())
+    })
+}
+
+/// Runs a lab whose sale with the lock consists of this many requests.
+async fn assert_reports_the_lock(number: &str, requests: usize) {
+    let (shop, url) = shop_with_a_race().await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let target = listener.local_addr().unwrap().to_string();
+    let replaced = Arc::new(AtomicUsize::new(0));
+    let server = axum::serve(listener, proxy(url, replaced.clone()));
+    let _server = AbortOnDropHandle::new(tokio::spawn(server.into_future()));
+
+    let mut lab = Command::from(command(&[number, "--no-pause", "--target", &target]));
+    let said = testkit::repeat_until("a race between the two instances", async || {
+        let run = lab.output().await.unwrap();
+        eprintln!("{run:?}");
+        assert_eq!(replaced.swap(0, Relaxed), requests, "the sale with the lock alone runs once");
+        let said = String::from_utf8(run.stdout).unwrap();
+        said.contains("The lock did not prevent the race").then(|| {
+            assert_eq!(run.status.code(), Some(1));
+            said
+        })
+    })
+    .await;
+    assert!(!said.contains("The right answer"));
+    assert!(said.contains("Run it again.\n\nBy hand"), "no explanation credits the lock");
+    shop.stop().await;
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn labs_3_and_8_report_a_lock_that_oversells() {
+    assert_reports_the_lock("3", 1).await;
+    assert_reports_the_lock("8", 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lab_12_reports_a_lock_that_lets_both_clicks_buy() {
+    assert_reports_the_lock("12", 2).await;
+}
