@@ -22,7 +22,7 @@ pub enum Experiment {
     LostReply,
     /// A holder of inventory's lock is paused until another buyer has its lock and its seat
     PausedHolder,
-    /// The leader of the lock cluster is cut off while buyers keep arriving
+    /// The lock cluster's leader is cut off during a sale, and again while a buyer holds the lock
     LeaderFails,
     /// Buyers arrive at random times, from 1 to 1000 per second for one event
     Traffic,
@@ -37,7 +37,7 @@ impl Experiment {
             Self::DeliveredTwice => "A payment request that is delivered twice",
             Self::LostReply => "A lost reply",
             Self::PausedHolder => "A paused lock holder",
-            Self::LeaderFails => "The lock's leader fails during the sale",
+            Self::LeaderFails => "The lock's leader fails",
             Self::Traffic => "Everyday traffic",
         }
     }
@@ -50,7 +50,7 @@ impl Experiment {
             Self::DeliveredTwice => "billing's lock",
             Self::LostReply => "the payment key",
             Self::PausedHolder => "the check of inventory's write",
-            Self::LeaderFails => "nothing",
+            Self::LeaderFails => "the workload and the protection",
         }
     }
 

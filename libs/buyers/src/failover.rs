@@ -1,4 +1,4 @@
-//! A round that shows what Raft is for: the leader of the lock cluster is cut off while buyers keep arriving.
+//! A round that shows how soon sales resume: the lock cluster's leader is cut off while buyers keep arriving.
 //!
 //! ```text
 //! buyers     1 2 3 . . . 40 | 41 . . . . . . . 80 | 81 . . . 120      one every 40 ms, for 100 seats
@@ -32,7 +32,7 @@ const ANSWERS_BEFORE_CUT: u64 = 15;
 const BUYERS_PER_STEP: usize = BUYERS as usize / 3;
 /// How long to wait until all members follow one leader.
 const COMPLETE_WITHIN: Duration = Duration::from_secs(30);
-const ELECTION_WITHIN: Duration = Duration::from_secs(60);
+pub(crate) const ELECTION_WITHIN: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// Lets the buyers arrive one after the other.
@@ -73,7 +73,7 @@ pub async fn run<E: From<ShopError>>(
     progress: &Progress,
     send: impl AsyncFnOnce(Arc<Arrivals>) -> Result<Burst, E>,
 ) -> Result<(RoundReport, Failover), E> {
-    check_shop(shop).await.map_err(explain)?;
+    check_shop(shop).await?;
     let owner = shop.cut_owner().await?;
     let arrivals = Arc::new(Arrivals::new());
     let mut seen = Failover::default();
@@ -109,20 +109,19 @@ async fn replace_leader(
     arrivals: &Arrivals,
     seen: &mut Failover,
 ) -> Option<()> {
-    let (old, old_term) = wait_for_leader(shop, ELECTION_WITHIN, is_complete).await?;
+    let (old, old_term) = wait_for_leader(shop, ELECTION_WITHIN, Cluster::is_complete).await?;
     shop.cut_off(old, Some(owner)).await.ok()?;
     seen.cut = Some(Leader { member: old, term: old_term, at_ms: arrivals.now_ms() });
     arrivals.allowed.add_permits(BUYERS_PER_STEP);
 
-    let is_new = |cluster: &Cluster| cluster.term > old_term && cluster.leader != Some(old);
-    let (member, term) = wait_for_leader(shop, ELECTION_WITHIN, is_new).await?;
+    let (member, term) = wait_for_successor(shop, old, old_term).await?;
     seen.elected = Some(Leader { member, term, at_ms: arrivals.now_ms() });
     seen.seats_left = Some(shop.event(&plan.event_id(0)).await.ok()?.available);
     Some(())
 }
 
 /// Returns the leader and its term, as soon as the cluster has one and meets the condition.
-async fn wait_for_leader(
+pub(crate) async fn wait_for_leader(
     shop: &Shop,
     within: Duration,
     is_ready: impl Fn(&Cluster) -> bool,
@@ -138,23 +137,25 @@ async fn wait_for_leader(
     timeout(within, found).await.ok()
 }
 
-fn is_complete(cluster: &Cluster) -> bool {
-    cluster.connected() == cluster.voters
+/// Returns the leader that replaces `old`, and its term.
+pub(crate) async fn wait_for_successor(shop: &Shop, old: u64, old_term: u64) -> Option<(u64, u64)> {
+    let is_new = |cluster: &Cluster| cluster.term > old_term && cluster.leader != Some(old);
+    wait_for_leader(shop, ELECTION_WITHIN, is_new).await
 }
 
 /// Checks that the shop allows the cut, and that its other members can elect a leader.
-async fn check_shop(shop: &Shop) -> Result<(), ShopError> {
+pub(crate) async fn check_shop(shop: &Shop) -> Result<(), ShopError> {
     if shop.ignores_faults().await {
         return Err(unavailable(NO_FAULTS));
     }
-    if let Some(why) = why_unsuitable(&shop.cluster().await?) {
+    if let Some(why) = why_unsuitable(&shop.cluster().await.map_err(explain)?) {
         return Err(unavailable(why));
     }
-    let (leader, _) = wait_for_leader(shop, COMPLETE_WITHIN, is_complete)
+    let (leader, _) = wait_for_leader(shop, COMPLETE_WITHIN, Cluster::is_complete)
         .await
         .ok_or_else(|| unavailable("a member of the lock cluster is already down or cut off"))?;
     // This changes nothing, and needs the same rights as the cut.
-    shop.reconnect(leader).await
+    shop.reconnect(leader).await.map_err(explain)
 }
 
 const NO_FAULTS: &str =
@@ -188,7 +189,7 @@ fn explain(error: ShopError) -> ShopError {
     }
 }
 
-fn unavailable(why: &str) -> ShopError {
+pub(crate) fn unavailable(why: &str) -> ShopError {
     ShopError::StrategyUnavailable { detail: why.to_owned() }
 }
 

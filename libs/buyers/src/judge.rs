@@ -1,11 +1,12 @@
 //! Judges a round. Pure: records and audits in, verdicts and sentences out.
 //!
 //! `checks` says which promises were kept, and `promises` which of them the settings of the round make. For a
-//! round of an experiment, `race` or `election` also checks that the round has tested its protection.
-//! `retries` keeps a lock from being blamed for a charge that no lock can prevent.
+//! round of an experiment, `race`, `election` or `lock_survival` also checks that the round has tested its
+//! protection. `retries` keeps a lock from being blamed for a charge that no lock can prevent.
 
 mod checks;
 mod election;
+mod lock_survival;
 mod promises;
 mod race;
 mod retries;
@@ -14,12 +15,13 @@ mod words;
 use std::collections::BTreeMap;
 
 use ticketing_types::Strategy;
-use ticketing_types::audit::{AuditReport, Invariant};
+use ticketing_types::audit::{AuditReport, Invariant, Verdict};
 
 pub use self::promises::{Promises, Subject};
 pub use self::race::Race;
 use self::words::{reason_of_round, reason_of_strategy};
 use crate::failover::course::Failover;
+use crate::held_lock::observations::Observations;
 use crate::stats::{Percentiles, ServedWithin, mean, median};
 use crate::{
     Account, Answer, Evidence, LockPrice, Medians, Record, RoundReport, StormReport, StrategyReport,
@@ -34,6 +36,8 @@ pub const ONE_ANSWER_PER_KEY: &str = "one_answer_per_key";
 pub const RACE: &str = "race";
 /// The check that the lock's leader has changed during the sale.
 pub const ELECTION: &str = "election";
+/// The check that a held lock has survived a leader election.
+pub const HELD_LOCK: &str = "held_lock";
 /// The check that a round has only if retries with fresh keys have spoiled its test of billing's lock.
 pub const RETRIES: &str = "retries";
 /// The check that a round has only if none of its buyers was served.
@@ -74,6 +78,23 @@ pub fn failover(evidence: &Evidence, seen: &Failover) -> RoundReport {
     let election = election::check(&evidence.burst.records, seen);
     checks.insert(ELECTION.into(), election.map_or_else(|why| checks::unknown(why.into()), checks::pass));
     report(evidence, Promises::of(evidence, true), checks)
+}
+
+/// Judges a round in which the lock alone is held across an election. Without proof that the lock survived or
+/// was granted twice, the round is untested, even if it oversold.
+pub(crate) fn held_lock(evidence: &Evidence, seen: &Observations) -> RoundReport {
+    let mut checks = checks::all(evidence);
+    let survival = lock_survival::check(evidence, seen, &checks);
+    checks.insert(HELD_LOCK.into(), survival.clone());
+    let report = report(evidence, Promises::of(evidence, true), checks);
+    let verdict = match survival.verdict {
+        Verdict::Pass => StrategyVerdict::Pass,
+        Verdict::Fail => StrategyVerdict::Fail,
+        // The guarantees about money do not depend on this lock.
+        Verdict::Unknown if report.verdict == StrategyVerdict::Fail => return report,
+        Verdict::Unknown => StrategyVerdict::RaceNotReproduced,
+    };
+    RoundReport { verdict, reason: survival.detail, ..report }
 }
 
 fn report(evidence: &Evidence, promises: Promises, mut checks: BTreeMap<String, Invariant>) -> RoundReport {

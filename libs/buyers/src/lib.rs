@@ -19,9 +19,9 @@
 //! The same seed creates the same buyers. Which of them wins the race depends on the machine.
 //!
 //! `loadtest` lets goose send the buyers of the burst: it gives [`round::play`] a function for that step.
-//! [`paused`] is a round of two buyers in a fixed order, and [`failover`] one in which the leader of the lock
-//! cluster is cut off. A [`Stepper`] stops a purchase between two of its steps, for [`paused`] and for the
-//! labs.
+//! [`paused`] is a round of two buyers in a fixed order. Two rounds partition the lock cluster's leader:
+//! [`failover`] during a sale, and [`held_lock`] while one buyer holds the lock. A [`Stepper`] stops a
+//! purchase between two of its steps.
 //!
 //! This crate is internal: it is not offered to other programs.
 
@@ -30,6 +30,7 @@ pub mod answer;
 pub mod burst;
 pub mod evidence;
 pub mod failover;
+pub mod held_lock;
 pub mod judge;
 mod lock_price;
 pub mod order;

@@ -89,7 +89,13 @@ impl<'a> Holder<'a> {
 }
 
 /// Sends an order with these further headers until its outcome is known, at most for `timeout`.
-async fn buy(shop: Shop, order: Order, headers: HeaderMap, timeout: Duration, begun: Instant) -> Vec<Record> {
+pub(crate) async fn buy(
+    shop: Shop,
+    order: Order,
+    headers: HeaderMap,
+    timeout: Duration,
+    begun: Instant,
+) -> Vec<Record> {
     let mut records = Vec::new();
     loop {
         let request = shop.purchase(&order, timeout).headers(headers.clone());

@@ -7,7 +7,7 @@ use crate::cli::CommandLine;
 /// The one command to run next.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Next {
-    /// For example: "To see the lock prevent this".
+    /// For example: "To see the lock and check prevent this".
     pub(crate) purpose: String,
     pub(crate) command: String,
 }

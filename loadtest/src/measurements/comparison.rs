@@ -68,6 +68,12 @@ impl ExperimentReport {
         (check.verdict == Verdict::Pass).then_some(&check.detail)
     }
 
+    /// Describes the lock that was held across an election, if it has survived.
+    pub(crate) fn surviving_lock(&self) -> Option<&str> {
+        let check = self.rounds().find_map(|round| round.checks.get(judge::HELD_LOCK))?;
+        (check.verdict == Verdict::Pass).then_some(&check.detail)
+    }
+
     /// A sale that has not continued has no such figure, because its last pause has not ended.
     pub(crate) fn longest_pause_s(&self) -> Option<f64> {
         self.election()?;
@@ -86,7 +92,11 @@ impl ExperimentReport {
             Experiment::LastTickets | Experiment::Traffic if has(Strategy::Raft) => {
                 text + " raft is the lock and a check of the fencing token and the row's version."
             }
-            Experiment::LeaderFails => format!("{}.", self.same),
+            Experiment::LeaderFails => format!(
+                "raft shows how soon sales resume: {}. raft-unfenced shows whether a held lock survives an \
+                 election: 1 seat, charge strategy unique.",
+                self.same
+            ),
             _ => text,
         }
     }

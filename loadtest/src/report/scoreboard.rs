@@ -8,7 +8,6 @@ use buyers::{RoundReport, StrategyVerdict};
 use ticketing_types::plural;
 
 use super::charts::marks::{Marks, Shape};
-use crate::experiment::Experiment;
 use crate::judge::conclusion::{Conclusion, Kind, State};
 use crate::judge::facts::{DOUBLE_CHARGES, LAST_SEAT};
 use crate::measurements::comparison::{ExperimentReport, SideReport};
@@ -82,18 +81,19 @@ impl ExperimentReport {
             self.sides.iter().partition(|side| side.setting == self.name.unprotected());
         let rank = |side: &&SideReport| {
             let has_failed = side.result.verdict == StrategyVerdict::Fail;
-            (!has_failed, side.setting != "raft", !side.result.name.never_oversells())
+            // The check would prevent the damage even with a broken lock, so the lock alone says more.
+            let shows_lock = side.setting == "raft-unfenced" && self.cell(side) == "0";
+            (!has_failed, !shows_lock, side.setting != "raft", !side.result.name.never_oversells())
         };
         let shown = without.into_iter().chain(with.into_iter().min_by_key(rank));
         shown.map(|side| self.card(side)).collect()
     }
 
     fn card(&self, side: &SideReport) -> Card {
-        let title = match (self.name, side.setting) {
-            (_, "none") => "Without the lock".to_owned(),
-            (_, "raft-unfenced") => "With the lock alone".to_owned(),
-            (Experiment::PausedHolder, "raft") => "With the lock and its check".to_owned(),
-            (_, "raft") => "With the lock".to_owned(),
+        let title = match side.setting {
+            "none" => "Without the lock".to_owned(),
+            "raft-unfenced" => "With the lock alone".to_owned(),
+            "raft" => "With the lock and check".to_owned(),
             _ => format!("With {}", side.name()),
         };
         let count = self.cell(side).trim_end_matches(" fail").to_owned();

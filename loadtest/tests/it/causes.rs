@@ -165,7 +165,7 @@ async fn a_shop_without_faults_skips_the_experiments_that_need_one() {
     let shop = Programs::start(|_, _, clusters| format!("--lock-urls {}", clusters[0])).await;
     let (status, text) = shop.compare("--experiments delivered-twice,paused-holder,leader-fails").await;
     let details = text.split_once("The shop cannot run any of these experiments.").unwrap().0;
-    assert_eq!((status, details.matches(": this shop does not allow faults").count()), (Some(3), 6));
+    assert_eq!((status, details.matches(": this shop does not allow faults").count()), (Some(3), 7));
     assert!(has_row(&text, "a lock holder is paused – skipped skipped –"), "{text}");
     assert!(!text.contains("did not answer"), "{text}");
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use testkit::{DEADLINE, end_of, eventually};
 
 use crate::toy::{Defect, ToyShop};
-use crate::{command, has_row, loadtest, report};
+use crate::{command, has_row, loadtest, report, says};
 
 async fn start() -> (Target, String) {
     let target = crate::real_shop().await;
@@ -30,22 +30,48 @@ async fn wait_for_cut(shop: &Shop, is_wanted: bool) {
 
 #[thorough::only]
 #[tokio::test]
-async fn a_sale_continues_under_a_new_leader_and_the_old_one_is_reconnected() {
+async fn a_sale_and_a_held_lock_survive_an_election_and_the_old_leader_is_reconnected() {
     let ((target, words), out) = (start().await, tempfile::tempdir().unwrap());
     // The buyers of this experiment wait on purpose, so the threshold does not apply to them.
-    let (status, text) = loadtest(&format!("{words} --max-p99-ms 1"), out.path()).await;
-    assert_eq!(status, Some(0));
-    assert!(has_row(&text, "the lock's leader fails inventory – – 0") && has_row(&text, "longest pause:"));
+    let text = testkit::repeat_until("the holder's session outlasts the election", async || {
+        let (status, text) = loadtest(&format!("{words} --max-p99-ms 1"), out.path()).await;
+        assert_eq!(status, Some(0));
+        has_row(&text, "pass raft-unfenced").then_some(text)
+    })
+    .await;
+    assert!(has_row(&text, "the lock's leader fails inventory – 0 0"), "{text}");
+    assert!(has_row(&text, "longest pause:"), "{text}");
+    assert!(says(&text, "a held lock kept its holder and token"), "{text}");
     let experiment = &report(out.path())["experiments"][0];
     let (seen, round) = (&experiment["failover"], &experiment["sides"][0]["rounds"][0]);
     assert!(seen["elected"]["term"].as_u64().unwrap() > seen["cut"]["term"].as_u64().unwrap());
     assert!(seen["seats_left"].as_i64() >= Some(20) && round["goose_requests"].as_u64() >= Some(120));
+    let held = &experiment["sides"][1]["rounds"][0];
+    assert_eq!(held["charge_strategy"], "unique");
+    assert_eq!(held["sold"], 1);
+    for instance in ["inventory-1", "inventory-2"] {
+        assert!(held["reason"].as_str().unwrap().contains(instance), "{held}");
+    }
     let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
     for words in ["Yes, after a pause of", "leader cut off", "new leader elected", "seconds since the first"]
     {
         assert!(page.contains(words), "{words}");
     }
+    assert!(page.contains("reported the same holder and token"));
     wait_for_cut(&target.shop, false).await;
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn a_session_that_ends_during_the_election_leaves_the_held_lock_untested() {
+    let mut command = testkit::command(testkit::binary("last-ticket"));
+    command.args(["--session-ttl-ms", "1000"]);
+    let target = Target::start_with(&service_kit::args::defaults(), command).await.unwrap();
+    let out = tempfile::tempdir().unwrap();
+    let words = format!("compare --experiments leader-fails --target {}", target.shop.base());
+    let (status, text) = loadtest(&words, out.path()).await;
+    assert_eq!(status, Some(0));
+    assert!(says(&text, "untested (the lock's leader fails, with lock alone)"), "{text}");
 }
 
 #[thorough::only]

@@ -1,5 +1,6 @@
 mod election;
 mod generated;
+mod lock_survival;
 mod retries;
 mod words;
 

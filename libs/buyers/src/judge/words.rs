@@ -3,6 +3,7 @@
 use ticketing_types::audit::Verdict;
 use ticketing_types::plural;
 
+use super::HELD_LOCK;
 use crate::stats::median;
 use crate::{RoundReport, StormReport, StrategyVerdict};
 
@@ -64,7 +65,9 @@ fn numbers(report: &RoundReport) -> String {
 
 pub(super) fn reason_of_strategy(verdict: StrategyVerdict, rounds: &[RoundReport]) -> String {
     // Medians say nothing about a single round.
-    if let ([round], StrategyVerdict::RaceReproduced) = (rounds, verdict) {
+    if let [round] = rounds
+        && (verdict == StrategyVerdict::RaceReproduced || round.checks.contains_key(HELD_LOCK))
+    {
         return round.reason.clone();
     }
     let n = rounds.len();

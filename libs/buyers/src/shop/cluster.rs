@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use lock_api::LogTail;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
@@ -24,8 +25,9 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    pub(crate) fn connected(&self) -> usize {
-        self.connected_ids.as_ref().map_or(0, Vec::len)
+    /// Whether all voters are connected to the leader.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.connected_ids.as_ref().map_or(0, Vec::len) == self.voters
     }
 }
 
@@ -52,6 +54,15 @@ impl Shop {
     /// Returns the leader, as the front door has last seen it.
     pub async fn leader(&self) -> Result<Option<u64>, ShopError> {
         Ok(self.topology().await?["cluster"]["leader"].as_u64())
+    }
+
+    /// Returns the end of each reachable member's Raft log.
+    pub async fn raft_logs(&self) -> Result<Vec<LogTail>, ShopError> {
+        #[derive(Deserialize)]
+        struct Logs {
+            nodes: Vec<LogTail>,
+        }
+        Ok(self.get::<Logs>("reading the Raft logs", "/v1/cluster/log").await?.nodes)
     }
 
     /// Opens a stream for [`Shop::cut_off`] or [`Shop::delay_members`].

@@ -4,6 +4,8 @@
 //! that each step adds one thing: `none`, the lock alone (`raft-unfenced`), and the lock with the check of
 //! its write (`raft`). The charge strategy switches the locks of checkout and billing together, but each
 //! experiment sends its duplicates to only one of the two.
+//!
+//! The exception is `leader-fails`, whose sides are two separate tests, each with its own election.
 
 use buyers::{Plan, RunId, StormPlan, failover};
 use ticketing_types::billing::Card;
@@ -53,7 +55,18 @@ pub(crate) fn sides(experiment: Experiment, args: &CompareArgs) -> Vec<(&'static
     let with_strategy = |&strategy: &Strategy| (strategy.name(), Plan { strategy, ..plan.clone() });
     match experiment {
         Experiment::LastTickets => args.strategies.iter().map(with_strategy).collect(),
-        Experiment::LeaderFails => vec![with_strategy(&Strategy::Raft)],
+        Experiment::LeaderFails => {
+            let held_lock = Plan {
+                strategy: Strategy::RaftUnfenced,
+                // Other locks would push the holder's grant out of the visible part of the Raft log.
+                charge_strategy: Some(ChargeStrategy::Unique),
+                buyers: 2,
+                capacity: 1,
+                ..plan.clone()
+            };
+            // Programs that read the JSON expect the sale first.
+            vec![with_strategy(&Strategy::Raft), (held_lock.strategy.name(), held_lock)]
+        }
         Experiment::Traffic => [Strategy::None, Strategy::Raft].iter().map(with_strategy).collect(),
         Experiment::PausedHolder => {
             [Strategy::RaftUnfenced, Strategy::Raft].iter().map(with_strategy).collect()
@@ -77,7 +90,7 @@ pub(crate) fn sides(experiment: Experiment, args: &CompareArgs) -> Vec<(&'static
     }
 }
 
-/// Describes the settings that all sides share.
+/// Describes the settings that all sides share. For `leader-fails`, these are the settings of its sale.
 pub(crate) fn same(experiment: Experiment, args: &CompareArgs) -> String {
     let plan = plan(experiment, args);
     let seats = format!("inventory's strategy {}", plan.strategy);
@@ -154,9 +167,10 @@ mod tests {
     fn the_sides_of_an_experiment_differ_in_one_setting() {
         let args = testkit::parse_flags::<CompareArgs>(["compare"]);
         assert_eq!(args.experiments.len(), 6);
-        for &experiment in args.experiments.iter().chain([&Experiment::Traffic]) {
+        let comparisons = args.experiments.iter().filter(|it| **it != Experiment::LeaderFails);
+        for &experiment in comparisons.chain([&Experiment::Traffic]) {
             let sides = sides(experiment, &args);
-            assert_eq!(sides.len() >= 2, experiment != Experiment::LeaderFails);
+            assert!(sides.len() >= 2, "{experiment:?}");
             let first = &sides[0].1;
             for (name, plan) in &sides[1..] {
                 let differs = [

@@ -6,7 +6,8 @@
 use anyhow::bail;
 use buyers::failover::{self, Failover};
 use buyers::{
-    Evidence, Plan, Progress, RoundReport, RunId, Shop, ShopError, StrategyVerdict, judge, paused, round,
+    Evidence, Plan, Progress, RoundReport, RunId, Shop, ShopError, StrategyVerdict, held_lock, judge, paused,
+    round,
 };
 
 use super::progress_meter::Meter;
@@ -51,7 +52,10 @@ impl Rounds<'_> {
         let mut failover = None;
         let mut traffic = None;
         match experiment {
-            Experiment::LeaderFails => failover = self.cut_off_leader(&mut sides[0]).await?,
+            Experiment::LeaderFails => {
+                failover = self.cut_off_leader(&mut sides[0]).await?;
+                self.hold_lock_across_election(&mut sides[1]).await?;
+            }
             Experiment::PausedHolder => self.pause_holders(&mut sides).await?,
             Experiment::Traffic => traffic = self.send_traffic(&mut sides).await?,
             _ => timelines = self.send_bursts(&mut sides).await?,
@@ -152,6 +156,18 @@ impl Rounds<'_> {
         Ok(course)
     }
 
+    async fn hold_lock_across_election(&self, side: &mut Side) -> anyhow::Result<()> {
+        let plan = Plan { run: RunId::fresh(), seed: self.args.seed, ..side.plan.clone() };
+        let progress = Progress::default();
+        let label = "leader-fails, while the lock is held";
+        match self.meter.during(label, &progress, held_lock::run(self.shop, &plan, &progress)).await {
+            Ok(report) => side.rounds.push(report),
+            Err(error) => side.unavailable = Some(why_unavailable(error)?),
+        }
+        self.meter.count("round 1/1", side.setting, side.rounds.first());
+        Ok(())
+    }
+
     async fn pause_holders(&self, sides: &mut [Side]) -> anyhow::Result<()> {
         let plan = |side: &Side| Plan { run: RunId::fresh(), seed: self.args.seed, ..side.plan.clone() };
         let plans: Vec<_> = sides.iter().map(plan).collect();
@@ -187,7 +203,11 @@ pub(super) fn why_unavailable(error: ShopError) -> Result<String, ShopError> {
 
 /// Whether a round had more buyers than seats, but too few of them were served to test the protection.
 fn lacks_answers(round: &RoundReport) -> bool {
-    round.buyers > round.capacity && round.unserved > 0 && round.sold + round.sold_out <= round.capacity
+    // The verdict on a held lock already covers its buyers.
+    !round.checks.contains_key(judge::HELD_LOCK)
+        && round.buyers > round.capacity
+        && round.unserved > 0
+        && round.sold + round.sold_out <= round.capacity
 }
 
 impl Side {

@@ -125,7 +125,7 @@ impl Audited<'_> {
     fn seats_in_words(&self, sold: i64, oversold: i64) -> String {
         let protection = match self.plan.strategy {
             Strategy::None => "Without a lock".to_owned(),
-            Strategy::Raft => "With the lock".to_owned(),
+            Strategy::Raft => "With the lock and check".to_owned(),
             other => format!("With the strategy {other}"),
         };
         let Tickets { seats, sold_but_offered, .. } = *self.tickets;
@@ -250,7 +250,7 @@ impl Audited<'_> {
         if self.plan.charge_strategy.is_some_and(|strategy| !strategy.never_charges_twice()) {
             line = line.with("charge-strategy", ChargeStrategy::Raft);
         }
-        Some(("To see the lock prevent this", line))
+        Some(("To see the lock and check prevent this", line))
     }
 
     fn follow(&self, advice: &Advice, line: CommandLine) -> CommandLine {

@@ -4,7 +4,7 @@
 //! competed, and the side without the protection, if there is one, has done damage. Otherwise a word such as
 //! "untested" takes its place.
 
-use buyers::{RoundReport, StrategyReport, StrategyVerdict};
+use buyers::{RoundReport, StrategyReport, StrategyVerdict, judge};
 use ticketing_types::audit::Verdict;
 
 use crate::experiment::Experiment;
@@ -13,7 +13,10 @@ use crate::measurements::comparison::{ExperimentReport, SideReport};
 
 impl ExperimentReport {
     pub(crate) fn damage(&self, round: &RoundReport) -> i64 {
-        if self.name.is_about_seats() {
+        if is_untested_hold(round) {
+            // Its reason mentions an oversold seat, which is no evidence against the lock.
+            0
+        } else if self.name.is_about_seats() {
             round.oversold
         } else if self.has_only_retries(round) {
             // These charges say nothing about the lock, so they must not stand in its column.
@@ -72,6 +75,7 @@ impl ExperimentReport {
             StrategyVerdict::Unknown => Some(State::Unknown),
             StrategyVerdict::Fail => None,
             _ if self.has_damage(side) => None,
+            _ if side.result.rounds.iter().any(is_untested_hold) => Some(State::Untested),
             _ if !side.result.rounds.iter().all(is_known) => Some(State::Unknown),
             _ => self.why_untested(side).map(|_| State::Untested),
         }
@@ -82,7 +86,10 @@ impl ExperimentReport {
     }
 
     /// Returns why a side without damage has not shown that its protection works.
-    pub(crate) fn why_untested(&self, side: &SideReport) -> Option<&'static str> {
+    pub(crate) fn why_untested<'a>(&self, side: &'a SideReport) -> Option<&'a str> {
+        if side.result.rounds.iter().any(is_untested_hold) {
+            return Some(&side.result.reason);
+        }
         if side.result.rounds.iter().any(|round| self.has_only_retries(round)) {
             return Some("retries have made all its extra charges");
         }
@@ -110,6 +117,11 @@ pub(crate) fn range(values: impl Iterator<Item = i64> + Clone) -> String {
         (min, max) if min == max => min.to_string(),
         (min, max) => format!("{min}–{max}"),
     }
+}
+
+/// Whether a round held a lock across an election, and proved neither that it survived nor that it failed.
+pub(super) fn is_untested_hold(round: &RoundReport) -> bool {
+    round.checks.contains_key(judge::HELD_LOCK) && round.verdict == StrategyVerdict::RaceNotReproduced
 }
 
 fn is_known(round: &RoundReport) -> bool {

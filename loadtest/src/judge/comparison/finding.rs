@@ -35,7 +35,7 @@ impl Experiment {
             Self::DeliveredTwice => "Does a lock stop a repeated payment from being charged twice?",
             Self::LostReply => "What prevents a second charge after a lost reply?",
             Self::PausedHolder => "Is a lock enough if its holder is paused?",
-            Self::LeaderFails => "Does the sale continue when the lock's leader fails?",
+            Self::LeaderFails => "Does the lock still work when its leader fails?",
             Self::Traffic => "Would this happen to my shop?",
         }
     }
@@ -65,9 +65,11 @@ impl Experiment {
                  has expired and another buyer has bought the seat. Then it continues, and writes."
             }
             Self::LeaderFails => {
-                "The locks come from a cluster of servers, and one of them leads. While buyers keep \
-                 arriving, this leader is cut off from the others, which must elect a new one. A buyer who \
-                 gets a ticket or the answer \"sold out\" counts as served."
+                "The locks come from a cluster of servers. Its leader is cut off twice, and each time the \
+                 others must elect a new one. The first time, buyers keep arriving, with the lock and \
+                 check: this shows how soon sales resume. A buyer who gets a ticket or \"sold out\" counts \
+                 as served. The second time, one buyer holds the lock while a rival waits for the same \
+                 seat, and the database checks nothing."
             }
             Self::Traffic => {
                 "Most shops never have a thousand buyers at the same moment. Here they arrive at random \
@@ -122,10 +124,19 @@ impl ExperimentReport {
         Finding { outcome, answer: format!("{sentence} {things} {short}."), short }
     }
 
-    /// Says how long the sales paused when the leader failed, and whether all buyers were served.
-    fn course_of_failover(&self) -> Option<String> {
-        let round = self.sides.first()?.result.rounds.first()?;
-        Some(format!("sales paused for {:.1} s; {}", self.longest_pause_s()?, served(round)))
+    /// Says how long sales paused, whether all buyers were served, and whether a held lock has survived.
+    fn lesson_of_elections(&self) -> Option<(String, String)> {
+        let seconds = self.longest_pause_s()?;
+        let served = served(self.sides.first()?.result.rounds.first()?);
+        let short = format!("sales paused for {seconds:.1} s; {served}");
+        let sale = format!("after a pause of {seconds:.1} seconds. No seat was oversold, and {served}.");
+        Some(match self.surviving_lock() {
+            Some(_) => (
+                format!("{short}; a held lock survived"),
+                format!("Yes, {sale} The held lock kept its holder and token, so the rival had to wait."),
+            ),
+            None => (short, format!("Sales resumed {sale} A held lock was not tested.")),
+        })
     }
 
     /// Returns the short and the long form of the lesson, if this run has shown it.
@@ -136,7 +147,7 @@ impl ExperimentReport {
         } else {
             Strategy::Raft.name()
         };
-        let protected = side(protection).filter(|side| self.cell(side) == "0")?;
+        side(protection).filter(|side| self.cell(side) == "0")?;
         let damage = || {
             let count = self.cell(side(self.name.unprotected()).filter(|side| self.has_damage(side))?);
             let were = if count == "1" { " was" } else { "s were" };
@@ -146,13 +157,17 @@ impl ExperimentReport {
                 format!("{count} extra charge{were} made")
             })
         };
-        let yes = || Some(format!("Yes. Without the lock, {}. With the lock, not one.", damage()?));
+        // The check prevents the damage even if the lock is broken, so only the lock alone earns the credit.
+        let is_lock_enough = side(Strategy::RaftUnfenced.name()).is_some_and(|side| self.cell(side) == "0");
+        let (lock, prevents) =
+            if is_lock_enough { ("lock", "prevents") } else { ("lock and check", "prevent") };
+        let yes = |prevented: &str| {
+            let short = format!("{}'s {lock} {prevents} {prevented}", self.name.service());
+            Some((short, format!("Yes. Without the lock, {}. With the {lock}, not one.", damage()?)))
+        };
         let (short, answer) = match self.name {
-            Experiment::LastTickets | Experiment::Traffic => {
-                ("inventory's lock prevents overselling", yes()?)
-            }
-            Experiment::DoubleClick => ("checkout's lock prevents the second charge", yes()?),
-            Experiment::DeliveredTwice => ("billing's lock prevents the second charge", yes()?),
+            Experiment::LastTickets | Experiment::Traffic => return yes("overselling"),
+            Experiment::DoubleClick | Experiment::DeliveredTwice => return yes("the second charge"),
             Experiment::LostReply => (
                 "no lock helps here; a stable payment key does",
                 format!(
@@ -168,16 +183,7 @@ impl ExperimentReport {
                     damage()?
                 ),
             ),
-            Experiment::LeaderFails => {
-                let seconds = self.longest_pause_s()?;
-                let served = served(protected.result.rounds.first()?);
-                return Some((
-                    self.course_of_failover()?,
-                    format!(
-                        "Yes, after a pause of {seconds:.1} seconds. No seat was oversold, and {served}."
-                    ),
-                ));
-            }
+            Experiment::LeaderFails => return self.lesson_of_elections(),
         };
         Some((short.to_owned(), answer))
     }

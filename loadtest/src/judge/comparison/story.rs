@@ -52,10 +52,7 @@ impl Comparison {
             why.extend(lessons(&others, facts));
         }
         let mut course = Vec::from_iter(served_in_words(facts));
-        let pauses = others.iter().filter_map(|it| it.longest_pause_s());
-        course.extend(
-            pauses.map(|seconds| format!("When the leader failed, sales paused for {seconds:.1} s.")),
-        );
+        course.extend(others.iter().filter_map(|it| it.elections_in_words()));
 
         for (report, curve) in traffic.iter().filter_map(|it| Some((it, it.traffic.as_ref()?))) {
             let introduction = if others.is_empty() { "" } else { "With everyday traffic: " };
@@ -103,7 +100,13 @@ fn happened(experiments: &[&ExperimentReport]) -> String {
         return "The shop cannot run any of these experiments.".to_owned();
     }
     let damage = damage_in_words(experiments).unwrap_or_else(|| no_damage_in_words(experiments));
+    let is_partly_tested = |it: &&ExperimentReport| {
+        it.finding().outcome == State::Untested && it.sides.iter().any(|side| it.cell(side) == "0")
+    };
     match with_outcome(State::Untested) {
+        Some(_) if experiments.iter().any(is_partly_tested) => {
+            format!("{damage} But not every protection was tested.")
+        }
         Some(untested) => format!("{damage} But {untested} tested no protection."),
         None => damage,
     }
@@ -132,7 +135,8 @@ fn no_damage_in_words(experiments: &[&ExperimentReport]) -> String {
     let ran = || experiments.iter().filter(|it| it.finding().outcome != State::Skipped);
     let mut kinds = Vec::new();
     if ran().any(|it| it.name.is_about_seats()) {
-        kinds.push("oversold no seat");
+        let has_oversold = ran().flat_map(|it| it.rounds()).any(|round| round.oversold > 0);
+        kinds.push(if has_oversold { "oversold only in an inconclusive test" } else { "oversold no seat" });
     }
     if ran().any(|it| !it.name.is_about_seats()) {
         let has_retries = ran().flat_map(|it| it.rounds()).any(|round| round.charged_by_retries > 0);
@@ -167,6 +171,13 @@ fn lessons(experiments: &[&ExperimentReport], facts: &Facts) -> Vec<String> {
 }
 
 impl ExperimentReport {
+    fn elections_in_words(&self) -> Option<String> {
+        let pause = self.longest_pause_s().map(|seconds| format!("sales paused for {seconds:.1} s"));
+        let lock = self.surviving_lock().map(|_| "a held lock kept its holder and token".to_owned());
+        let results: Vec<_> = pause.into_iter().chain(lock).collect();
+        (!results.is_empty()).then(|| format!("When the leader failed, {}.", results.join(", and ")))
+    }
+
     fn damaged_sides(&self) -> impl Iterator<Item = &SideReport> {
         self.sides.iter().filter(|side| self.has_damage(side))
     }

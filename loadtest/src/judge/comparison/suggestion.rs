@@ -7,6 +7,7 @@ use buyers::{RoundReport, StrategyVerdict};
 use ticketing_types::Strategy;
 use ticketing_types::strategy::Server;
 
+use super::damage::is_untested_hold;
 use crate::cli::CommandLine;
 use crate::experiment::Experiment;
 use crate::judge::conclusion::State;
@@ -49,7 +50,8 @@ impl Comparison {
         let outcomes: Vec<_> = self.experiments.iter().map(|it| it.finding().outcome).collect();
         let has_passed_with_cluster =
             |round: &RoundReport| round.strategy == Strategy::Raft && round.verdict == StrategyVerdict::Pass;
-        if outcomes.iter().any(|outcome| outcome.is_problem()) {
+        let has_untested_hold = self.experiments.iter().flat_map(|it| it.rounds()).any(is_untested_hold);
+        if has_untested_hold || outcomes.iter().any(|outcome| outcome.is_problem()) {
             // The report has all reasons, so another run would add nothing.
             None
         } else if outcomes.iter().all(|outcome| *outcome == State::Skipped) {

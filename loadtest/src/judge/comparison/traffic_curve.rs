@@ -21,7 +21,9 @@ impl Curve {
         let has = |verdict| report.sides.iter().any(|side| side.result.verdict == verdict);
         let known = self.known().count();
         let (outcome, mut short) = match self.first_damage() {
-            _ if has(StrategyVerdict::Fail) => (State::Fail, "the lock has not kept its promise".to_owned()),
+            _ if has(StrategyVerdict::Fail) => {
+                (State::Fail, "the lock and check have not kept their promise".to_owned())
+            }
             _ if has(StrategyVerdict::Unknown) => {
                 (State::Unknown, "records or answers are missing".to_owned())
             }
@@ -89,8 +91,8 @@ impl Curve {
         let [from, to] = in_hall.between.map(amount);
         format!(
             "Without a lock, the shop sold too many tickets at {} per second. If that rate lasts, a hall of \
-             {} would sell about {} too many. This is an estimate, between {from} and {to}. With the lock, \
-             it oversold nothing.",
+             {} would sell about {} too many. This is an estimate, between {from} and {to}. With the lock \
+             and check, it oversold nothing.",
             plural(point.rate, "buyer"),
             plural(grouped(self.hall_seats.into()), "seat"),
             amount(in_hall.mean)

@@ -42,6 +42,9 @@ pub fn experiment(report: &ExperimentReport) -> String {
     if let Some((seconds, election)) = report.longest_pause_s().zip(report.election()) {
         results += &wrap(&format!("longest pause: {seconds:.1} s; {election}"), 2);
     }
+    if let Some(lock) = report.surviving_lock() {
+        results += &wrap(&format!("held lock: {lock}"), 2);
+    }
     format!("{}\n{}{results}", report.name.title(), wrap(&report.description(), 0))
 }
 

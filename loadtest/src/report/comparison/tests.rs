@@ -57,7 +57,20 @@ fn rounds(
     vec![round]
 }
 
-fn comparison(random: &mut StdRng, args: &CompareArgs) -> Comparison {
+/// The round that holds a lock across an election. It has its own verdicts.
+fn held_lock_round(seed: u64) -> RoundReport {
+    let (check, verdict, oversold) = match seed % 25 {
+        0 => (Verdict::Fail, StrategyVerdict::Fail, 1),
+        1 => (Verdict::Unknown, StrategyVerdict::RaceNotReproduced, 1),
+        _ => (Verdict::Pass, StrategyVerdict::Pass, 0),
+    };
+    let mut round = generated::round(&mut StdRng::seed_from_u64(seed), 2, 1, &[]);
+    round.checks.insert(judge::HELD_LOCK.to_owned(), Invariant { verdict: check, detail: String::new() });
+    RoundReport { verdict, oversold, ..round }
+}
+
+fn comparison(seed: u64, args: &CompareArgs) -> Comparison {
+    let random = &mut StdRng::seed_from_u64(seed);
     let odd = Mishaps {
         labels: generated::labels(random),
         retried: generated::labels(random),
@@ -66,7 +79,10 @@ fn comparison(random: &mut StdRng, args: &CompareArgs) -> Comparison {
     let mut experiments = Vec::new();
     for &name in &args.experiments {
         let sides = round_plans::sides(name, args).into_iter().map(|(setting, plan)| {
-            let rounds = rounds(random, name, setting, &plan, &odd);
+            let rounds = match (name, setting) {
+                (Experiment::LeaderFails, "raft-unfenced") => vec![held_lock_round(seed)],
+                _ => rounds(random, name, setting, &plan, &odd),
+            };
             SideReport { setting, result: judge::strategy(plan.strategy, rounds) }
         });
         let longest_pause = Some(Pause { from_ms: 0.0, length_ms: 1300.0 });
@@ -90,7 +106,7 @@ fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
     let line = args.typed.line_of("compare").with_reports_in(&args.out);
     let (mut smooth, mut shortened) = (0, 0);
     for seed in 0..300 {
-        let comparison = comparison(&mut StdRng::seed_from_u64(seed), &args);
+        let comparison = comparison(seed, &args);
         let conclusion = comparison.conclude(None, &line);
         let story = conclusion.story.as_ref().unwrap();
         let rounds: Vec<_> = comparison.experiments.iter().flat_map(ExperimentReport::rounds).collect();

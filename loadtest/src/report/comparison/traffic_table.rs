@@ -16,9 +16,9 @@ impl Curve {
             "buyers per\nsecond",
             "too many,\nno lock",
             "95 % sure\nbetween",
-            "too many,\nwith lock",
+            "too many,\nlock+check",
             "time,\nno lock",
-            "time,\nwith lock",
+            "time,\nlock+check",
             "the lock\nadds",
         ];
         let mut table = table_of_numbers(heads, 0);
@@ -52,7 +52,7 @@ impl Curve {
         let sides = self
             .points
             .iter()
-            .flat_map(|it| [(it.rate, "no lock", &it.none), (it.rate, "with lock", &it.raft)]);
+            .flat_map(|it| [(it.rate, "no lock", &it.none), (it.rate, "lock + check", &it.raft)]);
         let note = |(rate, name, side): (_, _, &Measured)| {
             side.unknown.as_ref().map(|why| format!("unknown ({rate} per second, {name}): {why}."))
         };

@@ -27,7 +27,12 @@ async fn paste_next(result: &serde_json::Value, folder: &Path, purpose: &str) ->
 #[tokio::test]
 async fn each_sale_that_is_suggested_shows_what_it_promises() {
     let cases = [
-        ("--capacity 3 --strategy none", None, "To see the lock prevent this", "sold 3 tickets for 3 seats"),
+        (
+            "--capacity 3 --strategy none",
+            None,
+            "To see the lock and check prevent this",
+            "sold 3 tickets for 3 seats",
+        ),
         ("--capacity 99", None, "To let buyers compete", "wanted a last seat at the same moment, and only"),
         ("--capacity 3", None, "To test double clicks", "bought with a double click"),
         (

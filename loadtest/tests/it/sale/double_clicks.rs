@@ -27,8 +27,8 @@ async fn the_threshold_on_double_charges_needs_a_buyer_who_has_bought_with_a_dou
             forgets,
             "fail",
             1,
-            "made 2 extra charges. With the lock, the shop sold 6 tickets for 9 seats. This was not \
-             expected",
+            "made 2 extra charges. With the lock and check, the shop sold 6 tickets for 9 seats. This \
+             was not expected",
         ),
     ];
     for_each_at_once(cases, async |(flags, defect, verdict, status, words)| {

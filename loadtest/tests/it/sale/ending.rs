@@ -23,7 +23,8 @@ async fn a_sale_first_says_what_happened_and_the_command_that_it_suggests_works(
     );
     assert!(status == Some(0) && ending.contains("\nResult: DAMAGE, exit status 0. Damage was expected"));
     // The suggested command begins with the path of the program, which can contain any word.
-    let next = ending.split_once("To see the lock prevent this:\n").unwrap().1.lines().next().unwrap();
+    let next =
+        ending.split_once("To see the lock and check prevent this:\n").unwrap().1.lines().next().unwrap();
     let prose = ending.replace(next, "");
     assert!(!prose.contains("check") && !prose.contains("audit"), "{text}");
     assert!(!text.contains("race reproduced"), "{text}");

@@ -74,7 +74,8 @@ async fn a_terminal_shows_the_tickets_pass_the_seats_and_ends_with_one_screen() 
     }
     assert!(end.lines().count() <= 23 && !end.contains("METRICS") && !end.contains('\x1b'), "{end}");
     assert!(
-        end.trim_start().starts_with("With the lock, the shop sold ") && !end.contains("Build profiles"),
+        end.trim_start().starts_with("With the lock and check, the shop sold ")
+            && !end.contains("Build profiles"),
         "{end}"
     );
     assert!(end.lines().last().unwrap().starts_with("Result: FAIL, exit status 1."), "{end}");

@@ -117,7 +117,7 @@ fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
                 assert!(command.contains(kept), "{command}");
             }
             assert!(strategy != Strategy::Atomic || !purpose.contains("lock"), "{purpose}");
-            if purpose.contains("the lock prevent") {
+            if purpose.contains("the lock and check prevent") {
                 assert!(command.contains(" --strategy raft"), "{command}");
                 assert_eq!(
                     command.contains(" --charge-strategy raft"),

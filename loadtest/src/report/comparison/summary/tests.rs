@@ -95,8 +95,9 @@ fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_scr
                     .map(|at| round(name, of(at), damage, Some(0)))
                     .collect()
             });
-            // The first side has no protection, unless it is the only one.
-            let race_does_damage = endings.len() == 1 || matches!(endings[0].0, Damage | BrokenPromise);
+            // The first side has no protection, except in `leader-fails`.
+            let race_does_damage =
+                name == Experiment::LeaderFails || matches!(endings[0].0, Damage | BrokenPromise);
             check_finding(&report, &endings);
             for (side, (ending, damage)) in report.sides.iter().zip(endings) {
                 let worst =
@@ -149,7 +150,9 @@ fn check_finding(report: &ExperimentReport, endings: &[(Ending, i64)]) {
     assert_eq!(says("as expected"), has(Damage) && !has_problem);
     let has_zero = report.sides.iter().any(|side| report.cell(side) == "0");
     assert!(has_zero || !says("it did not"), "{story:?}");
-    assert_eq!(says("tested no protection"), finding.outcome.name() == "untested", "{story:?}");
+    let is_untested = finding.outcome.name() == "untested";
+    assert_eq!(says("tested no protection"), is_untested && !has_zero, "{story:?}");
+    assert_eq!(says("not every protection was tested"), is_untested && has_zero, "{story:?}");
 }
 
 #[test]
@@ -162,10 +165,40 @@ fn a_failover_that_has_tested_nothing_still_reports_its_pause_and_its_unserved_b
     report.failover = Some(Failover { longest_pause, ..Failover::default() });
     let answer = report.finding().answer;
     assert!(answer.contains("untested with"), "{answer}");
-    assert!(
-        answer.ends_with("lock + check; sales paused for 2.5 s; 105 buyers were not served."),
-        "{answer}"
-    );
+    assert!(answer.ends_with("lock alone; sales paused for 2.5 s; 105 buyers were not served."), "{answer}");
+}
+
+#[test]
+fn an_expired_session_leaves_the_held_lock_untested_and_its_oversold_seat_is_not_denied() {
+    let name = Experiment::LeaderFails;
+    let mut expired = round(name, Unknown, 0, None);
+    expired.checks.insert(judge::HELD_LOCK.to_owned(), expired.checks["I2"].clone());
+    expired.oversold = 1;
+    expired.verdict = buyers::StrategyVerdict::RaceNotReproduced;
+    expired.reason = "the session expired".to_owned();
+    let sale = round(name, Clean, 0, None);
+    let report = [experiment(name, |side| vec![if side == "raft" { sale.clone() } else { expired.clone() }])];
+    assert_eq!(Summary::of(&report).groups[0].1[0].damage, ["–", "untested", "0"]);
+    let story = story_of(&report);
+    assert!(story.happened.starts_with("The shop oversold only in an inconclusive test."), "{story:?}");
+    assert_eq!(story.why[0], "untested (the lock's leader fails, with lock alone): the session expired.");
+}
+
+#[test]
+fn the_lock_gets_the_credit_only_if_it_ran_without_the_check() {
+    let name = Experiment::DoubleClick;
+    for (ran_alone, answer, card) in [
+        (true, "With the lock, not one.", "With the lock alone"),
+        (false, "With the lock and check, not one.", "With the lock and check"),
+    ] {
+        let report = experiment(name, |side| match side {
+            "none" => vec![round(name, Damage, 5, None)],
+            "raft-unfenced" if !ran_alone => Vec::new(),
+            _ => vec![round(name, Clean, 0, None)],
+        });
+        assert!(report.finding().answer.ends_with(answer), "{}", report.finding().answer);
+        assert_eq!(crate::report::scoreboard::of_comparison(&[report])[0].cards[1].title, card);
+    }
 }
 
 #[test]
