@@ -3,7 +3,8 @@
 //!
 //! Inventory stores its fencing token in the row of the event. A new purchase or payment has no row
 //! yet, so both services have a table `fence(name, token, owner)`. `token` is the highest fencing
-//! token that has read the name, and `owner` is what was created under the name.
+//! token that has read the name, and `owner` is what was created under the name. A unique
+//! index alone would be enough. Only the strategy `unique` relies on one, so that the lock's effect shows.
 //!
 //! The strategy `raft` uses the token as follows; the statements below show what the others do.
 //! A holder [`read`]s the owner and stores its token in the same statement. From then on, the

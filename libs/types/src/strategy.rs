@@ -125,7 +125,7 @@ impl Strategy {
             // strategy            lock                        check      oversells       menu    summary
             Self::None         => (NoLock,                     Nothing,   OnOverlap,      Top,    "no protection"),
             Self::Process      => (Mutex,                      Nothing,   IfTwoInstances, Top,    "a local mutex"),
-            Self::Raft         => (Cluster(PerEvent),          Token,     Never,          Top,    "the lock cluster"),
+            Self::Raft         => (Cluster(PerEvent),          Token,     Never,          Top,    "lock and check"),
             Self::RaftUnfenced => (Cluster(PerEvent),          Nothing,   IfPaused,       Top,    "only a lock"),
             Self::RaftEarly    => (Cluster(OnlyTheRead),       Nothing,   OnOverlap,      Bottom, "unlocks too early"),
             Self::RaftGlobal   => (Cluster(WholeShop),         Version,   Never,          Bottom, "one lock for all"),

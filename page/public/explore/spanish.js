@@ -275,7 +275,6 @@ Object.assign(SPANISH, {
   // strategies
   "none: no protection": "none: sin protección",
   "process: a local mutex": "process: un mutex local",
-  "raft: the lock cluster": "raft: el clúster de bloqueo",
   "raft-unfenced: only a lock": "raft-unfenced: solo bloqueo",
   "atomic: conditional update": "atomic: update condicional",
   "optimistic: version check": "optimistic: compara versiones",

@@ -5,7 +5,7 @@
 //! tries again. When a session is not renewed, Consul ends it and deletes its keys.
 //!
 //! **What it promises.** No seat is sold twice, if the write is checked. The index of the transaction grows
-//! with each holder: it is the fencing token.
+//! with each grant: it is the fencing token.
 //!
 //! **What breaks it.** A holder that is paused for longer than its session, if the write is *not* checked.
 //! This shop compares the version of the row, as for `etcd`. A crash costs more time than elsewhere: a

@@ -6,7 +6,7 @@
 //! of etcd's own lock, so `etcdctl lock` waits in the same queue.
 //!
 //! **What it promises.** No seat is sold twice, if the write is checked. etcd stores a lock on a majority of
-//! its members before it grants the lock. The revision at which the key was created grows with each holder:
+//! its members before it grants the lock. The revision at which the key was created grows with each grant:
 //! it is the fencing token.
 //!
 //! **What breaks it.** A holder that is paused for longer than its lease, if the write is *not* checked. This

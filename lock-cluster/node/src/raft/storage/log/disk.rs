@@ -9,7 +9,8 @@
 //!   entries.
 //! * The replay buffer is small. The default allocates 64 MiB to open a log of three entries.
 //! * A record that ends with the file is cut off when the log is opened. A crash leaves such a record, and it
-//!   was never acknowledged. Any other damage stops the member at its start.
+//!   was never acknowledged. A log that has lost its tail looks the same, so it opens too. A corrupt record
+//!   stops the member at its start.
 //!
 //! A damaged *length* would look like a record that ends with the file, and everything behind it would be cut
 //! off. So each value has its length twice, the second time inverted.
