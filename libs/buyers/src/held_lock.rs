@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The plan's strategy is the lock alone, so only the new leader's copy of the lock stops the rival. No other
-//! buyers run, because the verdict needs the Raft log, and a member shows only its last 16 actions.
+//! buyers run, because the verdict needs the Raft log, and a member shows only its last few entries.
 
 pub(crate) mod observations;
 
@@ -30,6 +30,8 @@ use crate::{Burst, Evidence, Plan, Progress, Record, RoundReport, Shop, ShopErro
 const RIVALS_MAX: u32 = 8;
 /// How long a rival gets to appear in the lock's queue before the next one is sent.
 const RIVAL_INTERVAL: Duration = Duration::from_millis(500);
+/// The same after the election, when an instance must first find the new leader.
+const RESEND_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the rivals get to reach a leader, or to buy the seat once the holder has lost its lock.
 const RIVAL_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -50,7 +52,8 @@ pub async fn run(shop: &Shop, plan: &Plan, progress: &Progress) -> Result<RoundR
     holder.wait(Duration::MAX).await?;
 
     let seen = Observations { name: format!("event/{}", plan.event_id(0)), ..Observations::default() };
-    let mut round = Round { shop, plan, begun, rivals: JoinSet::new(), records: Vec::new(), seen };
+    let mut round =
+        Round { shop, plan, begun, rivals: JoinSet::new(), rivals_sent: 0, records: Vec::new(), seen };
     // If a step does not succeed, the purchases still finish. The verdict names what is missing.
     round.hold_across_election(&owner).await;
 
@@ -72,6 +75,7 @@ struct Round<'a> {
     plan: &'a Plan,
     begun: Instant,
     rivals: JoinSet<Vec<Record>>,
+    rivals_sent: u32,
     /// The requests of the rivals that have finished.
     records: Vec<Record>,
     seen: Observations,
@@ -93,17 +97,31 @@ impl Round<'_> {
         let (leader, term) = wait_for_successor(self.shop, old, old_term).await?;
         self.seen.election = Some(Election { leader, term });
 
-        // 3. Give the rival its chance: it resends its request, and the new leader queues or grants it.
+        // 3. Let the new leader decide about a rival: it must queue the request, not grant it.
+        self.challenge_holder(token, Election { leader, term }).await;
+        Some(())
+    }
+
+    /// Waits until a rival has queued at the new leader, or has finished its purchase.
+    async fn challenge_holder(&mut self, token: u64, Election { leader, term }: Election) {
         let deadline = Instant::now() + RIVAL_TIMEOUT;
+        let mut next_rival_at = Instant::now() + RESEND_TIMEOUT;
         loop {
             let is_last_attempt = self.has_rival_finished() || Instant::now() >= deadline;
             // The lock is read after the log, so it reflects every request that the log shows.
             self.seen.log = self.log_of(leader).await;
-            self.seen.holder_after = self.lock().await.and_then(|lock| lock.holder);
+            let lock = self.lock().await;
+            self.seen.has_waiter_after = lock.as_ref().is_some_and(|lock| !lock.waiters.is_empty());
+            self.seen.holder_after = lock.and_then(|lock| lock.holder);
             let is_held = self.seen.holder_after.as_ref().is_some_and(|it| it.fencing_token == token);
-            let is_queued_again = is_held && has_acquire_in_term(&self.seen.log, &self.seen.name, term);
-            if is_queued_again || is_last_attempt {
-                return Some(());
+            let has_asked = has_acquire_in_term(&self.seen.log, &self.seen.name, term);
+            if (is_held && has_asked && self.seen.has_waiter_after) || is_last_attempt {
+                return;
+            }
+            // During a slow election the rival gets 503, and its retry may reach the holder's instance.
+            if Instant::now() >= next_rival_at {
+                self.send_rival();
+                next_rival_at = Instant::now() + RESEND_TIMEOUT;
             }
             sleep(LOOK_EVERY).await;
         }
@@ -113,9 +131,7 @@ impl Round<'_> {
     /// instance waits in that instance's own queue, where the election cannot affect it.
     async fn queue_rival(&mut self) -> Option<String> {
         for index in 1..=RIVALS_MAX {
-            let order = self.plan.burst_order(index);
-            let timeout = self.plan.request_timeout;
-            self.rivals.spawn(buy(self.shop.clone(), order, HeaderMap::new(), timeout, self.begun));
+            self.send_rival();
             let deadline = Instant::now() + if index < RIVALS_MAX { RIVAL_INTERVAL } else { RIVAL_TIMEOUT };
             while Instant::now() < deadline {
                 sleep(LOOK_EVERY).await;
@@ -128,6 +144,13 @@ impl Round<'_> {
             }
         }
         None
+    }
+
+    fn send_rival(&mut self) {
+        self.rivals_sent += 1;
+        let order = self.plan.burst_order(self.rivals_sent);
+        let timeout = self.plan.request_timeout;
+        self.rivals.spawn(buy(self.shop.clone(), order, HeaderMap::new(), timeout, self.begun));
     }
 
     fn has_rival_finished(&mut self) -> bool {

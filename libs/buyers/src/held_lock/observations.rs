@@ -17,6 +17,7 @@ pub(crate) struct Observations {
     pub(crate) log: Vec<LoggedEntry>,
     /// The holder that the new leader reported.
     pub(crate) holder_after: Option<Holder>,
+    pub(crate) has_waiter_after: bool,
 }
 
 #[derive(Debug, Clone, Copy)]

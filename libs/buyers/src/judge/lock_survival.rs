@@ -52,6 +52,9 @@ fn check_cluster(seen: &Observations) -> Result<Invariant, &'static str> {
         ))),
         GrantHistory::Expired => Err("the holder's session expired, which rightly ended its lock"),
         GrantHistory::Released => Err("the lock was released before its holder continued"),
+        GrantHistory::Held | GrantHistory::Unknown if is_kept && !seen.has_waiter_after => {
+            Err("no rival waited for the lock after the election")
+        }
         GrantHistory::Held | GrantHistory::Unknown if is_kept => Ok(pass(format!(
             "{label} held the lock with token {token}, and a rival waited on {waiter}; member {leader} \
              replaced member {old} as leader in term {term}, and reported the same holder and token"

@@ -65,11 +65,10 @@ impl Experiment {
                  has expired and another buyer has bought the seat. Then it continues, and writes."
             }
             Self::LeaderFails => {
-                "The locks come from a cluster of servers. Its leader is cut off twice, and each time the \
-                 others must elect a new one. The first time, buyers keep arriving, with the lock and \
-                 check: this shows how soon sales resume. A buyer who gets a ticket or \"sold out\" counts \
-                 as served. The second time, one buyer holds the lock while a rival waits for the same \
-                 seat, and the database checks nothing."
+                "The locks come from a cluster of servers. If its leader is cut off, the others must elect a \
+                 new one. With the lock and check, buyers keep arriving meanwhile: this shows how soon \
+                 sales resume. A buyer who gets a ticket or \"sold out\" counts as served. The lock alone \
+                 has its own test, in which one buyer holds the lock while a rival waits for the same seat."
             }
             Self::Traffic => {
                 "Most shops never have a thousand buyers at the same moment. Here they arrive at random \
@@ -95,6 +94,7 @@ impl ExperimentReport {
                 || self.sides.iter().any(|side| side.result.verdict.name() == word)
         };
         let (outcome, sentence) = match OUTCOMES.into_iter().find(|(state, _)| has(state.name())) {
+            Some((State::Untested, _)) if has("0") => (State::Untested, "Not every side was tested."),
             Some(not_passed) => not_passed,
             None => {
                 if let Some((short, answer)) = self.lesson() {
@@ -129,7 +129,7 @@ impl ExperimentReport {
         let seconds = self.longest_pause_s()?;
         let served = served(self.sides.first()?.result.rounds.first()?);
         let short = format!("sales paused for {seconds:.1} s; {served}");
-        let sale = format!("after a pause of {seconds:.1} seconds. No seat was oversold, and {served}.");
+        let sale = format!("after a pause of {seconds:.1} seconds. The sale oversold no seat, and {served}.");
         Some(match self.surviving_lock() {
             Some(_) => (
                 format!("{short}; a held lock survived"),

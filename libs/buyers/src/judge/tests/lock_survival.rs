@@ -55,6 +55,7 @@ impl Case {
             election: Some(Election { leader: 2, term: 2 }),
             log,
             holder_after: Some(holder),
+            has_waiter_after: true,
         };
         let mut evidence = evidence(Strategy::RaftUnfenced);
         evidence.plan.charge_strategy = Some(ChargeStrategy::Unique);
@@ -163,6 +164,7 @@ fn a_held_lock_is_untested_if_any_evidence_is_missing() {
             (|case| case.seen.holder_after = None, "did not confirm the holder"),
             (|case| case.seen.holder_after.as_mut().unwrap().fencing_token += 1, "did not confirm"),
             (|case| case.seen.holder_after.as_mut().unwrap().label.clear(), "did not confirm"),
+            (|case| case.seen.has_waiter_after = false, "after the election"),
             (Case::oversell, "may have expired later"),
             (|case| case.evidence.audits = None, "could not be read"),
             (|case| case.evidence.burst.records[0].answer = answer(503, None), "holder got no ticket"),
