@@ -101,7 +101,7 @@ fn report(error: &anyhow::Error) -> ExitCode {
     errln!("lockctl: {}", show::without_passwords(&format!("{error:#}")));
     match error.downcast_ref::<LockError>() {
         Some(LockError::Held | LockError::WaitTimeout) => ExitCode::from(75),
-        Some(LockError::Unavailable { .. }) => ExitCode::from(69),
+        Some(LockError::Unavailable { .. }) => ExitCode::from(status::EXIT_UNAVAILABLE),
         Some(LockError::SessionLost) => ExitCode::from(70),
         Some(LockError::Invalid { slug, .. }) if OUT_OF_RANGE.contains(&slug.as_str()) => ExitCode::from(2),
         Some(LockError::NotFound { .. } | LockError::Invalid { .. }) | None => ExitCode::FAILURE,

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, ensure};
 use futures::future::join_all;
+use kit_output::errln;
 use kit_text::input::without_password;
 use lock_api::{ClusterStatus, NodeStatus, Role, RoundTrip};
 use lock_client::{ClusterClient, LockError};
@@ -12,6 +13,9 @@ use lock_client::{ClusterClient, LockError};
 use crate::out::{say, say_json};
 use crate::show::without_passwords;
 use crate::table::{Table, known};
+
+/// The exit status if the cluster does not respond or cannot grant locks.
+pub(crate) const EXIT_UNAVAILABLE: u8 = 69;
 
 /// The URL of each member, and its view.
 type Answers = Vec<(String, Result<NodeStatus, LockError>)>;
@@ -39,14 +43,22 @@ pub(crate) async fn run(cluster: &ClusterClient, json: bool) -> anyhow::Result<E
         clusters.len() <= 1,
         "these members belong to different clusters, so a lock can have two holders"
     );
-    match can_grant {
-        Err(refused) if !refused.retryable() => Err(refused.into()),
-        checked => checked.map(|()| ExitCode::SUCCESS).with_context(|| {
-            let answering = views(&answers).count();
-            let all = answers.len();
-            format!("the cluster cannot grant locks ({answering} of {all} members answer)")
-        }),
+    let error = match can_grant {
+        Ok(()) => return Ok(ExitCode::SUCCESS),
+        Err(refused) if !refused.retryable() => return Err(refused.into()),
+        Err(error) => error,
+    };
+    let answering = views(&answers).count();
+    let summary = format!("the cluster cannot grant locks ({answering} of {} members answer)", answers.len());
+    if answering > 0 && views(&answers).all(|view| view.leader.is_none()) {
+        // The client's error would only say that its request got no response.
+        errln!(
+            "lockctl: {summary}: none has a leader with a quorum. Check that a majority of the members are \
+             running, and can reach each other and write to disk"
+        );
+        return Ok(ExitCode::from(EXIT_UNAVAILABLE));
     }
+    Err(error).context(summary)
 }
 
 /// Returns the most telling error if no member has answered: a refusal of this client, or else any.

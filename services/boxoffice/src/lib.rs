@@ -87,6 +87,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let router = service
         .documented_at("/docs")
         .samples(move || counts.clone().samples())
+        .with_readiness_reasons()
         .ready_if("suite", state.clone(), |state| async move {
             let missing = state.topology.borrow().missing();
             if missing.is_empty() { Ok(()) } else { Err(missing.join(", ")) }

@@ -46,6 +46,8 @@ pub(crate) struct Checks {
     required: Vec<Check>,
     /// The services that this one calls.
     pub(crate) peers: Vec<Peer>,
+    /// Whether the problem's `detail` has the reasons of the failed checks, instead of their names.
+    pub(crate) shows_reasons: bool,
 }
 
 #[derive(Clone)]
@@ -104,13 +106,13 @@ impl Checks {
         for (name, result, took) in results {
             let mut view = json!({ "ok": result.is_ok(), "took_ms": took.as_millis() as u64 });
             if let Err(why) = result {
+                failed.push(if self.shows_reasons { why.clone() } else { name.to_owned() });
                 view["detail"] = Value::from(why);
-                failed.push(name);
             }
             checks.insert(name.to_owned(), view);
         }
         if shutdown::is_announced() {
-            failed.push(STOPPING);
+            failed.push(STOPPING.to_owned());
         }
         if failed.is_empty() {
             let mut ready = json!({ "status": "ready", "service": service, "checks": checks });

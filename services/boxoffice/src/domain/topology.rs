@@ -167,6 +167,12 @@ impl Topology {
             let why = why.map_or_else(String::new, |why| format!(" ({why})"));
             missing.push(format!("the lock cluster has no leader{why}"));
         }
+        // This only explains the other entries. By itself, it is briefly true of every new leader.
+        let ClusterView { connected, voters, .. } = self.cluster;
+        if !missing.is_empty() && voters > 0 && 2 * connected <= voters {
+            let cause = format!("the lock cluster has no quorum ({connected} of {voters} members connected)");
+            missing.insert(0, cause);
+        }
         missing
     }
 }

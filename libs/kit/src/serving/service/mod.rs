@@ -82,6 +82,13 @@ impl HttpService {
         self
     }
 
+    /// Makes the `detail` of `/readyz` say why checks have failed. By default it only names them, because the
+    /// front door shows each instance's `detail` to everyone.
+    pub fn with_readiness_reasons(mut self) -> Self {
+        self.checks.shows_reasons = true;
+        self
+    }
+
     /// Names a service that this one calls. `/readyz` remarks if it cannot be reached, and still says
     /// "ready".
     pub fn calls(mut self, peer: crate::Peer) -> Self {
