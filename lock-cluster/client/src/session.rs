@@ -5,10 +5,11 @@
 //! everything it still holds.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use lock_api::Call;
-use lock_core::{AcquireId, SessionId};
+use lock_core::{AcquireId, Label, SessionId};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -104,7 +105,7 @@ impl SharedSession {
     }
 
     /// Sends keep-alives until the session is finished.
-    async fn keep_alive(&self, transport: &Transport) {
+    async fn keep_alive(&self, transport: &Transport, label: &str) {
         loop {
             tokio::select! {
                 () = self.keep_alive_is_due() => {}
@@ -121,11 +122,12 @@ impl SharedSession {
             match transport.keep_alive(Instant::now() + self.time_left(), call, time).await {
                 Ok(Answered { answer, sent_at, .. }) => {
                     if let Err(problem) = &answer {
-                        tracing::warn!(%problem, "the lock cluster rejected a keep-alive");
+                        tracing::warn!(service.instance = label, %problem, "keep-alive rejected");
                     }
                     self.change(|rules| rules.kept_alive(sent_at, clock::now(), answer));
                 }
-                Err(error) => tracing::warn!(%error, "the lock session could not be kept alive"),
+                // The deadline was the end of the session, so `run` now logs its loss.
+                Err(error) => tracing::debug!(service.instance = label, %error, "keep-alive failed"),
             }
         }
     }
@@ -146,11 +148,16 @@ impl SharedSession {
 }
 
 /// Keeps a session alive until it ends; see the module.
-pub(crate) async fn run(session: Arc<SharedSession>, transport: Arc<Transport>, closing: CancellationToken) {
+pub(crate) async fn run(
+    session: Arc<SharedSession>,
+    log: Arc<SessionLog>,
+    transport: Arc<Transport>,
+    closing: CancellationToken,
+) {
     tokio::select! {
-        () = session.keep_alive(&transport) => {}
+        () = session.keep_alive(&transport, log.label.as_str()) => {}
         () = session.watch_clock() => {
-            tracing::warn!("the lock session was lost, and all its locks with it");
+            log.note_loss();
             return;
         }
         () = closing.cancelled() => {}
@@ -160,6 +167,37 @@ pub(crate) async fn run(session: Arc<SharedSession>, transport: Arc<Transport>, 
     session.change(rules::Session::lose);
     if let Err(error) = transport.call(deadline, || (Call::Close(session.id), CLOSE_MAX / 3)).await {
         tracing::debug!(%error, "the session could not be closed and will expire");
+    }
+}
+
+/// Logs when a client loses a session, and when it next uses a live one.
+#[derive(Debug, Default)]
+pub(crate) struct SessionLog {
+    label: Label,
+    awaits_recovery: AtomicBool,
+}
+
+impl SessionLog {
+    pub(crate) fn new(label: Label) -> Self {
+        Self { label, awaits_recovery: AtomicBool::new(false) }
+    }
+
+    fn note_loss(&self) {
+        tracing::warn!(service.instance = self.label.as_str(), "lock session lost, with any locks it held");
+        self.awaits_recovery.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn note_live_session(&self) {
+        if !self.awaits_recovery.swap(false, Ordering::Relaxed) {
+            return;
+        }
+        let label = self.label.as_str();
+        // Whoever saw the warning must also see this line.
+        if tracing::event_enabled!(tracing::Level::INFO) {
+            tracing::info!(parent: None, { service.instance = label }, "using a new lock session");
+        } else {
+            tracing::warn!(parent: None, { service.instance = label }, "using a new lock session");
+        }
     }
 }
 
@@ -205,7 +243,7 @@ mod tests {
         let session = session(60_000, Duration::ZERO);
         let closing = CancellationToken::new();
         closing.cancel();
-        let closed = tokio::spawn(run(session.clone(), transport, closing));
+        let closed = tokio::spawn(run(session.clone(), Arc::default(), transport, closing));
         node.accept().await.unwrap();
         assert!(session.is_lost());
         closed.abort();

@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use crate::error::LockError;
 use crate::rules;
-use crate::session::{self, SharedSession};
+use crate::session::{self, SessionLog, SharedSession};
 use crate::transport::{Answered, Transport};
 
 /// When an open also asks the next member.
@@ -33,6 +33,7 @@ pub(crate) struct Shared {
     pub(crate) transport: Arc<Transport>,
     ttl: TtlMs,
     label: Label,
+    log: Arc<SessionLog>,
     highest_token: AtomicU64,
     session: Mutex<Option<Arc<SharedSession>>>,
     /// Locked while a session is opened, so that many first acquires at the same time open only one.
@@ -48,6 +49,7 @@ impl Shared {
         Self {
             transport: Arc::new(transport),
             ttl,
+            log: Arc::new(SessionLog::new(label.clone())),
             label,
             highest_token: AtomicU64::new(token_floor),
             session: Mutex::default(),
@@ -67,7 +69,8 @@ impl Shared {
         self.closing.cancel();
         self.tasks.close();
         if timeout(CLOSE_MAX, self.tasks.wait()).await.is_err() {
-            tracing::warn!("some locks are still held until their session expires");
+            let label = self.label.as_str();
+            tracing::warn!(service.instance = label, "some locks are still held until their session expires");
         }
     }
 
@@ -90,6 +93,7 @@ impl Shared {
         let begin = || {
             let session = self.session()?;
             let id = session.begin()?;
+            self.log.note_live_session();
             Some((session, id))
         };
         loop {
@@ -150,7 +154,8 @@ async fn open_session(
         return Err(LockError::unavailable("a member sent the answer to another call"));
     };
     let session = Arc::new(SharedSession::new(rules::Session::new(id, opened.ttl_ms, sent_at)));
-    shared.spawn(session::run(session.clone(), shared.transport.clone(), shared.closing.clone()));
+    let log = shared.log.clone();
+    shared.spawn(session::run(session.clone(), log, shared.transport.clone(), shared.closing.clone()));
     let before = shared.session.lock().unwrap_or_else(PoisonError::into_inner).replace(session);
     if let Some(before) = before {
         before.change(rules::Session::retire);

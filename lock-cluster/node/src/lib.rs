@@ -47,6 +47,7 @@
 //!   their use of resources is bounded.
 
 pub mod cli;
+mod cluster_log;
 pub mod config;
 pub mod faults;
 mod hosted;

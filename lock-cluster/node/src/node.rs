@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use futures::FutureExt as _;
-use futures::future::{BoxFuture, join3};
+use futures::future::{BoxFuture, join4};
 use service_kit::Running;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -28,6 +28,7 @@ use crate::faults::NodeFaults;
 use crate::http;
 use crate::raft::integrity::recovery::{RecoveryAdvice, UnusableData};
 use crate::raft::integrity::{FileWatchdog, StaleMarker, startup};
+use crate::raft::leadership::LeaderMonitor;
 use crate::raft::membership::Bootstrap;
 use crate::raft::storage::DataDir;
 use crate::raft::storage::log::LogStore;
@@ -162,7 +163,11 @@ impl Node {
         // 6. Start the tasks that serve the peer port, bootstrap the cluster, and watch members and disk.
         let closing = CancellationToken::new();
         let port = PeerPort { network: network.clone(), consensus: consensus.clone() };
-        let watching = join3(
+        // A process that hosts all members announces its own start, so the first election is no news.
+        let monitor = LeaderMonitor::new(consensus.clone(), !is_among_all);
+        let known = peers.clone();
+        let watching = join4(
+            monitor.run(move |member| known.outages.is_reachable(member)),
             probe_peers(network.clone(), consensus.clone()),
             disk.clone().report(config.id, timing),
             stop_on_data_loss(watchdog, peers.clone(), consensus.clone()),

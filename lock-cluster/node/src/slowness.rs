@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::cluster_log::log_cluster;
 use crate::timing::{SETTING, Timing, advice};
 
 /// After so many measurements in time, the next slow one is reported again.
@@ -99,7 +100,9 @@ impl DiskWatch {
             sleep(DISK_CHECK_EVERY).await;
             let stall = self.check(timing).err();
             if !has_stalled && let Some(stall) = &stall {
-                tracing::warn!(
+                log_cluster!(
+                    WARN,
+                    id,
                     "the disk of member {id} has stalled, {or_paused}: {stall}. The member is not ready \
                      until that write ends. Check the disk; a higher {SETTING} does not help"
                 );
@@ -107,13 +110,17 @@ impl DiskWatch {
             has_stalled = stall.is_some();
             let Some(longest) = self.writes().longest.take() else { continue };
             match slowness.note(longest) {
-                Some(Change::Slower) => tracing::warn!(
+                Some(Change::Slower) => log_cluster!(
+                    WARN,
+                    id,
                     "the disk of member {id} is slow, {or_paused}: a write took {} ms. The cluster may fail \
                      to grant locks. {}",
                     longest.as_millis(),
                     advice(longest)
                 ),
-                Some(Change::InTime) => tracing::info!("the disk of member {id} writes in time again"),
+                Some(Change::InTime) => {
+                    log_cluster!(RECOVERY, id, "the disk of member {id} writes in time again")
+                }
                 None => {}
             }
         }

@@ -77,7 +77,12 @@ async fn a_session_lives_from_the_sending_of_its_keep_alive_and_not_from_the_ans
     let opened = rules::Session::new(id, TtlMs::new(60_000).unwrap(), opened_at);
     let first_end = opened.lost_at();
     let kept = Arc::new(session::SharedSession::new(opened));
-    tokio::spawn(session::run(kept.clone(), Arc::new(transport), CancellationToken::new()));
+    tokio::spawn(session::run(
+        kept.clone(),
+        Default::default(),
+        Arc::new(transport),
+        CancellationToken::new(),
+    ));
     while kept.look(rules::Session::lost_at) == first_end {
         sleep(SECOND).await;
     }

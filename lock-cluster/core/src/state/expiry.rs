@@ -8,6 +8,8 @@
 //! millisecond a session could end slightly too early.
 
 use crate::event::EndReason;
+use crate::id::SessionId;
+use crate::name::Label;
 use crate::reply::Reply;
 use crate::time::ClusterTime;
 
@@ -20,6 +22,13 @@ impl LockState {
         let wait = self.index.wait_ends.first_key_value().map(|(&(end, _), _)| end);
         let earliest = [session, wait].into_iter().flatten().min()?;
         Some(earliest.plus_ms(1))
+    }
+
+    /// Returns the sessions that `Expire` would end at this time, with their labels.
+    pub fn overdue_sessions(&self, at: ClusterTime) -> impl Iterator<Item = (SessionId, &Label)> {
+        let now = self.now.max(at);
+        let overdue = self.index.session_ends.iter().take_while(move |(end, _)| *end < now);
+        overdue.map(|(_, id)| (*id, &self.sessions[id].label))
     }
 
     pub(super) fn expire(&mut self, changes: &mut Changes) -> Reply {

@@ -40,7 +40,7 @@ pub struct Pending<R: ServiceRt>(<R::Oneshot as Oneshot>::Receiver<ClientWriteRe
 
 /// One member's Raft instance. Clones share it.
 pub struct Consensus<R: ServiceRt> {
-    pub(super) id: u64,
+    pub(crate) id: u64,
     pub(super) raft: Raft<Cfg<R>, StateMachine<R>>,
     pub(super) log: LogStore<R>,
     /// Serializes membership changes (`membership/reconfiguration.rs`).

@@ -18,7 +18,7 @@ mod address_book;
 mod consensus;
 mod ids;
 pub(crate) mod integrity;
-mod leadership;
+pub(crate) mod leadership;
 mod log_tail;
 pub(crate) mod membership;
 mod settings;

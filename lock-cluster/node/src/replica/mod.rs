@@ -8,6 +8,7 @@
 //! access panics too, because such a member must stop serving requests.
 
 mod clock;
+mod expired;
 mod recent;
 mod waiters;
 
@@ -16,12 +17,13 @@ use std::sync::{Mutex, MutexGuard};
 
 use lock_api::{ActionKind, LoggedEntry};
 use lock_core::{
-    AcquireAnswer, AcquireId, ClusterTime, Command, Delivery, Event, LockState, Reply, SessionId,
+    AcquireAnswer, AcquireId, Applied, ClusterTime, Command, Delivery, Event, LockState, Reply, SessionId,
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 pub use clock::ClusterClock;
+use expired::ExpiredHolder;
 use recent::Recent;
 pub(crate) use recent::Summary;
 use waiters::Waiters;
@@ -56,8 +58,19 @@ struct Inner {
     state: LockState,
     waiters: Waiters,
     recent: Recent,
+    /// See [`Replica::take_expired`].
+    expired: Vec<ExpiredHolder>,
     /// See [`Replica::orphan_cleanup`].
     orphan_cleanup: Vec<Command>,
+}
+
+impl Inner {
+    fn apply(&mut self, at: ClusterTime, command: Command) -> Applied {
+        let Command::Expire = command else { return self.state.apply(at, command) };
+        let (applied, holders) = expired::expire(&mut self.state, at);
+        self.expired = holders;
+        applied
+    }
 }
 
 impl Replica {
@@ -84,7 +97,7 @@ impl Replica {
                     Command::Acquire { names, .. } => Some(names.clone()),
                     _ => None,
                 };
-                let applied = inner.state.apply(at, command);
+                let applied = inner.apply(at, command);
                 summary.add_applied(acquired.as_ref(), &applied);
                 events.extend(applied.events);
                 replies.push(applied.reply);
@@ -107,6 +120,11 @@ impl Replica {
     /// Records an applied entry that has no commands, for the log view.
     pub(crate) fn note(&self, index: u64, term: u64, kind: ActionKind) {
         self.lock().recent.add(index, term, Summary::of(kind));
+    }
+
+    /// Returns the lock holders that the last `Expire` command has ended.
+    pub(crate) fn take_expired(&self) -> Vec<ExpiredHolder> {
+        mem::take(&mut self.lock().expired)
     }
 
     /// Returns the last applied entries that have actions.

@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::REPEAT_WITHIN;
 use super::queue::Queue;
+use crate::cluster_log::log_cluster;
 use crate::raft::Consensus;
 use crate::replica::{ClusterClock, Replica};
 use crate::runtime::ServiceRt;
@@ -32,6 +33,8 @@ const TICK_MS: u64 = 500;
 const BATCH: usize = 1_024;
 /// The pause between two batches, in which they reach the log.
 const BATCH_PAUSE: Duration = Duration::from_millis(50);
+/// The most sessions that are logged individually when many expire at once.
+const LOGGED_MAX: usize = 10;
 
 pub(super) struct Expiry<R: ServiceRt> {
     consensus: Consensus<R>,
@@ -82,8 +85,29 @@ impl<R: ServiceRt> Expiry<R> {
         }
         // Waiting for the outcome limits this to one proposal at a time. After an error the next check tries
         // again.
-        if let Ok(proposed) = self.queue.ask_from_reserve(Command::Expire) {
-            let _ = proposed.await;
+        if let Ok(proposed) = self.queue.ask_from_reserve(Command::Expire)
+            && let Ok(Ok(_)) = proposed.await
+        {
+            self.log_expired();
+        }
+    }
+
+    /// Only the proposer logs this. Applying would log it on every member, and again after each restart.
+    fn log_expired(&self) {
+        let me = self.consensus.id;
+        let expired = self.replica.take_expired();
+        for holder in expired.iter().take(LOGGED_MAX) {
+            log_cluster!(
+                WARN,
+                me,
+                holder = holder.label.as_str(),
+                locks = holder.locks,
+                token = holder.token,
+                "session expired, releasing its locks"
+            );
+        }
+        if expired.len() > LOGGED_MAX {
+            log_cluster!(WARN, me, omitted = expired.len() - LOGGED_MAX, "more sessions expired with locks");
         }
     }
 }

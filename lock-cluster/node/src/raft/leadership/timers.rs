@@ -18,6 +18,7 @@ use rand::RngExt as _;
 use tokio::sync::oneshot;
 
 use super::health::{Health, LogIndexes};
+use crate::cluster_log::log_cluster;
 use crate::raft::consensus::Consensus;
 use crate::raft::types::{Cfg, Vote};
 use crate::runtime::ServiceRt;
@@ -73,9 +74,9 @@ impl<R: ServiceRt> Timers<R> {
         self.consensus.is_stalled.store(stall.is_some(), Ordering::Relaxed);
         match (before, stall) {
             (None, Some(stall)) => {
-                tracing::warn!("this leader cannot grant locks, and lets another member take over: {stall}")
+                log_cluster!(WARN, self.consensus.id, "this leader cannot grant locks: {stall}")
             }
-            (Some(_), None) => tracing::info!("this leader can grant locks again"),
+            (Some(_), None) => log_cluster!(RECOVERY, self.consensus.id, "this leader can grant locks again"),
             _ => {}
         }
         if !self.health.pauses_heartbeats() || !has_others {

@@ -11,6 +11,7 @@ use std::time::Duration;
 use lock_api::ClusterStatus;
 use openraft::RaftMetrics;
 
+use crate::cluster_log::log_cluster;
 use crate::raft::consensus::Consensus;
 use crate::raft::types::Cfg;
 use crate::runtime::ServiceRt;
@@ -53,8 +54,13 @@ impl<R: ServiceRt> Consensus<R> {
             Some(())
         };
         match R::timeout(total_max, transfer).await {
-            Ok(Some(())) => tracing::info!("another member has taken over as the leader"),
-            _ => tracing::info!(?successors, "the leader stops before another member has taken over"),
+            Ok(Some(())) => log_cluster!(INFO, self.id, "another member has taken over as the leader"),
+            _ => log_cluster!(
+                INFO,
+                self.id,
+                ?successors,
+                "the leader stops before another member has taken over"
+            ),
         }
     }
 }

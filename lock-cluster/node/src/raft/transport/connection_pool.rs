@@ -19,6 +19,7 @@ use super::errors::silent_for;
 use super::handshake::{HandshakeRequest, Purpose, has_lost_its_disk, initiate};
 use super::limits::{CONNECT_DEADLINE, PING_EVERY, RECONNECT_PAUSE};
 use super::peers::Peers;
+use crate::cluster_log::log_cluster;
 use crate::config::Addresses;
 use crate::faults::NodeFaults;
 use crate::raft::address_book::AddressBook;
@@ -200,7 +201,7 @@ impl Peer {
     pub(super) async fn open(&self, purpose: Purpose) -> io::Result<Connection> {
         let opened = self.with_deadline(self.open_at_any_address(purpose)).await.flatten();
         match &opened {
-            Ok(_) => self.network.peers.log_throttle.end(self.id),
+            Ok(_) => {}
             Err(error) if has_lost_its_disk(error) => {
                 self.network.peers.halt(UnusableData::Lost(error.to_string()))
             }
@@ -216,11 +217,13 @@ impl Peer {
         timeout(deadline, response).await.map_err(|_| silent_for(deadline))
     }
 
-    /// Logs why a needed connection failed, unless that was logged recently.
+    /// Logs that the peer is unreachable, unless this outage and its cause are known.
     pub(super) fn report(&self, error: &io::Error) {
-        if !has_lost_its_disk(error) && self.network.peers.log_throttle.should_log(self.id, error) {
+        if !has_lost_its_disk(error) && self.network.peers.outages.note_failure(self.id, error) {
+            let me = self.network.identity.peer_id().member;
+            let id = self.id;
             let addr = self.addresses().join(" or ");
-            tracing::warn!(peer.id = self.id, peer.addr = %addr, %error, "cannot connect to a member");
+            log_cluster!(WARN, me, peer.id = id, peer.addr = addr, %error, "member {id} is unreachable");
         }
     }
 

@@ -13,11 +13,7 @@ pub(super) fn timed_out(what: &str) -> io::Error {
 }
 
 pub(super) fn silent_for(time: Duration) -> io::Error {
-    let why = format!(
-        "it has not answered for {} ms, so it is frozen, cut off or very far away. If it is far away, raise \
-         {SETTING} on all members",
-        time.as_millis()
-    );
+    let why = format!("no response for {} ms; if it is only far away, raise {SETTING}", time.as_millis());
     io::Error::new(io::ErrorKind::TimedOut, why)
 }
 

@@ -10,7 +10,8 @@
 //! * **Snapshot** connections carry one snapshot, in chunks (`snapshot_transfer`).
 //!
 //! `client` implements openraft's network traits, and `server` serves the peer port. The `connection_pool`
-//! opens connections, and the `prober` keeps spare ones open for the next election.
+//! opens connections, and the `prober` keeps spare ones open for the next election. Both report
+//! unreachable peers to `outages`, for the log.
 //!
 //! A peer may be slow, dead or hostile. So a frame's size is checked before memory is allocated, every wait
 //! has a deadline (`limits`), and unauthenticated connections are limited in number and duration.
@@ -24,6 +25,7 @@ mod handshake;
 mod latency_injection;
 pub mod limits;
 mod messages;
+mod outages;
 mod peers;
 mod prober;
 mod replication_stream;

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::channel::denied;
+use super::outages::Outages;
 use crate::config::Member;
 use crate::raft::LOST_DATA_HELP;
 use crate::raft::address_book::{AddressBook, Announced, Members, members_of};
@@ -74,6 +75,7 @@ pub(crate) struct Peers {
     halted: watch::Sender<Option<UnusableData>>,
     pub(super) progress: ProgressTracker,
     pub(super) log_throttle: LogThrottle,
+    pub(crate) outages: Outages,
 }
 
 impl Peers {
@@ -90,6 +92,7 @@ impl Peers {
             halted: watch::Sender::new(None),
             progress: ProgressTracker::default(),
             log_throttle: LogThrottle::default(),
+            outages: Outages::default(),
         }
     }
 
@@ -242,10 +245,9 @@ impl Peers {
     }
 }
 
-/// Throttles log messages about failed connections. A dead member is dialed ten times a second, and unknown
-/// peers can be rejected ten thousand times a second.
+/// Throttles log messages about rejected incoming connections, which can arrive ten thousand times a second.
 #[derive(Debug, Default)]
-pub(super) struct LogThrottle(Mutex<BTreeMap<u64, (String, Instant)>>);
+pub(super) struct LogThrottle(Mutex<Option<(String, Instant)>>);
 
 /// How often the same problem is logged.
 const REPEAT_EVERY: Duration = Duration::from_secs(60);
@@ -253,24 +255,17 @@ const REPEAT_EVERY: Duration = Duration::from_secs(60);
 const LOG_EVERY: Duration = Duration::from_secs(1);
 
 impl LogThrottle {
-    /// Whether to log this problem with a member.
-    pub(super) fn should_log(&self, member: u64, problem: &dyn Display) -> bool {
+    /// Whether to log this problem.
+    pub(super) fn should_log(&self, problem: &dyn Display) -> bool {
         let problem = problem.to_string();
         let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let should_log = logged
-            .get(&member)
+            .as_ref()
             .is_none_or(|(last, at)| at.elapsed() >= if *last == problem { REPEAT_EVERY } else { LOG_EVERY });
         if should_log {
-            logged.insert(member, (problem, Instant::now()));
+            *logged = Some((problem, Instant::now()));
         }
         should_log
-    }
-
-    /// The member is connected.
-    pub(super) fn end(&self, member: u64) {
-        if self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&member).is_some() {
-            tracing::info!(peer.id = member, "a member is connected again");
-        }
     }
 }
 
@@ -283,15 +278,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_problem_is_logged_once_a_minute_and_another_one_after_a_second() {
         let log_throttle = LogThrottle::default();
-        let should_log = |problem: &str| log_throttle.should_log(2, &problem);
+        let should_log = |problem: &str| log_throttle.should_log(&problem);
         assert!(should_log("refused"));
         assert!(!should_log("refused") && !should_log("late"));
-        assert!(log_throttle.should_log(3, &"refused"), "another member");
         advance(LOG_EVERY).await;
         assert!(!should_log("refused") && should_log("late"));
         advance(REPEAT_EVERY).await;
         assert!(should_log("late"));
-        log_throttle.end(2);
-        assert!(should_log("late"), "it was connected since");
     }
 }

@@ -6,15 +6,18 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::pin::pin;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::connection_pool::{Peer, PeerNetwork};
+use super::errors::silent_for;
 use super::handshake::Purpose;
 use super::limits::{MEASURE_EVERY, SPARES};
+use crate::cluster_log::log_cluster;
 use crate::raft::consensus::Consensus;
 use crate::raft::types::PeerNode;
 use crate::runtime::Tokio;
@@ -23,6 +26,8 @@ use crate::timing::advice;
 
 /// How often the list of members is read.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
+/// A peer that has not responded for this long is logged as unreachable.
+const PROBE_OVERDUE: Duration = Duration::from_secs(2);
 /// A single slow response is normal on a busy machine, and is not reported.
 const SLOW_IN_A_ROW: u32 = 3;
 
@@ -51,28 +56,38 @@ pub(crate) async fn probe_peers(network: PeerNetwork, consensus: Consensus<Tokio
 
 async fn stay_connected(peer: Peer, consensus: Consensus<Tokio>) {
     let mut slowness = Slowness::new(peer.network.timing.slow_round_trip(), SLOW_IN_A_ROW);
-    let mut is_silent = false;
+    let mut last_round_trip = Duration::ZERO;
     loop {
-        let ((), reply) = join(open_spares(&peer), peer.status(None)).await;
-        let round_trip = reply.map(|reply| reply.round_trip);
+        // Allowing for the last round trip keeps a slow peer from being reported at every probe.
+        let overdue = peer.network.timing.scale(PROBE_OVERDUE).max(2 * last_round_trip);
+        let ((), round_trip) = join(open_spares(&peer), probe(&peer, overdue)).await;
         consensus.set_round_trip(peer.id, round_trip.as_ref().ok().copied());
         match round_trip {
             Ok(round_trip) => {
-                is_silent = false;
+                last_round_trip = round_trip;
                 report(&peer, round_trip, &mut slowness);
                 peer.send_pings();
             }
             Err(error) => {
                 peer.close_spares();
-                // The leader reports a member that is down, so only silence is reported here.
-                if error.kind() == io::ErrorKind::TimedOut && !is_silent {
-                    is_silent = true;
-                    peer.report(&error);
-                }
+                peer.report(&error);
             }
         }
         sleep(MEASURE_EVERY).await;
     }
+}
+
+/// Returns the round trip. Reports an overdue response, but keeps waiting in order to measure it.
+async fn probe(peer: &Peer, overdue: Duration) -> io::Result<Duration> {
+    let mut call = pin!(peer.status(None));
+    let reply = match timeout(overdue, &mut call).await {
+        Ok(reply) => reply,
+        Err(_elapsed) => {
+            peer.report(&silent_for(overdue));
+            call.await
+        }
+    };
+    Ok(reply?.round_trip)
 }
 
 async fn open_spares(peer: &Peer) {
@@ -85,18 +100,24 @@ async fn open_spares(peer: &Peer) {
 }
 
 fn report(peer: &Peer, round_trip: Duration, slowness: &mut Slowness) {
+    let me = peer.network.identity.peer_id().member;
     let id = peer.id;
+    if peer.network.peers.outages.note_response(id) {
+        log_cluster!(RECOVERY, me, peer.id = id, "member {id} is reachable again");
+    }
     let timing = peer.network.timing;
     let ms = round_trip.as_millis();
     match slowness.note(round_trip) {
-        Some(Change::Slower) => tracing::warn!(
+        Some(Change::Slower) => log_cluster!(
+            WARN,
+            me,
             "member {id} answers slowly: a round trip took {ms} ms, and at most {} ms are expected. The \
              cluster may fail to grant locks. {}",
             timing.max_round_trip().as_millis(),
             advice(round_trip)
         ),
         Some(Change::InTime) => {
-            tracing::info!("member {id} answers in time again: a round trip took {ms} ms")
+            log_cluster!(RECOVERY, me, "member {id} answers in time again: a round trip took {ms} ms")
         }
         None => {}
     }

@@ -41,8 +41,6 @@ use crate::runtime::Tokio;
 const CONNECTIONS_MAX: usize = 512;
 /// The most responses in one system call.
 const RESPONSES_PER_WRITE: usize = 64;
-/// Stands in for a member id when warnings about unknown peers are throttled.
-const UNKNOWN_PEERS: u64 = u64::MAX;
 
 /// What the connections of the peer port share.
 #[derive(Clone)]
@@ -83,7 +81,7 @@ impl PeerPort {
     async fn connection(self, stream: TcpStream, from: SocketAddr, slot: Slot) {
         match self.handle(stream, slot).await {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                if self.network.peers.log_throttle.should_log(UNKNOWN_PEERS, &error) {
+                if self.network.peers.log_throttle.should_log(&error) {
                     tracing::warn!(peer.addr = %from, %error, "a connection to the peer port was refused");
                 }
             }
@@ -214,7 +212,7 @@ impl PeerPort {
                 return None;
             }
             if let Err(error) = port.accept_entries(handshake, &request).await {
-                if port.network.peers.log_throttle.should_log(UNKNOWN_PEERS, &error) {
+                if port.network.peers.log_throttle.should_log(&error) {
                     tracing::warn!(peer.id = peer, %error, "entries were refused");
                 }
                 return None;
@@ -239,6 +237,13 @@ impl PeerPort {
         }
     }
 
+    /// Blocks while the fault point `raft.peer/<id>` simulates a partition.
+    async fn until_can_receive_from(&self, member: u64) {
+        while !self.network.faults.can_receive_from(member) {
+            sleep(RECONNECT_PAUSE).await;
+        }
+    }
+
     /// Serves RPCs, one at a time.
     async fn calls(
         &self,
@@ -248,8 +253,11 @@ impl PeerPort {
         while let Some(call) = next_request(&mut receiver).await
             && self.still_accepts(&handshake)
         {
-            if !self.network.faults.can_receive_from(handshake.from.member) {
-                return silence().await;
+            // As with TCP's retransmissions, a request arrives if the partition heals soon enough.
+            tokio::select! {
+                biased;
+                () = self.until_can_receive_from(handshake.from.member) => {}
+                given_up = silence() => return given_up,
             }
             let response = (self.call(handshake, call).await?, Progress::durable(&self.consensus));
             if !self.network.faults.can_send_to(handshake.from.member) {

@@ -1,0 +1,28 @@
+//! Logs the cluster's state changes under one target, each with the name of the member that observed it.
+
+pub(crate) const TARGET: &str = "lock_node::cluster";
+
+/// `log_cluster!(WARN, member_id, fields, "message")`.
+///
+/// The level `RECOVERY` is for the end of a problem. It means `INFO`, or `WARN` if the subscriber hides
+/// `INFO`, so that whoever saw the warning also sees its end.
+macro_rules! log_cluster {
+    (RECOVERY, $($rest:tt)+) => {
+        if tracing::event_enabled!(target: $crate::cluster_log::TARGET, tracing::Level::INFO) {
+            log_cluster!(INFO, $($rest)+)
+        } else {
+            log_cluster!(WARN, $($rest)+)
+        }
+    };
+    ($level:ident, $member:expr, $($fields_and_message:tt)+) => {
+        tracing::event!(
+            target: $crate::cluster_log::TARGET,
+            parent: None,
+            tracing::Level::$level,
+            service.instance = format!("lock-node-{}", $member),
+            $($fields_and_message)+
+        )
+    };
+}
+
+pub(crate) use log_cluster;
