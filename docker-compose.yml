@@ -40,6 +40,7 @@ x-environment: &environment
   ENABLE_FAULTS: "true" # for the experiments; never enable this in production
   OTEL_EXPORTER_OTLP_ENDPOINT: &traces ${OTEL_EXPORTER_OTLP_ENDPOINT:-}
   RUST_LOG: ${RUST_LOG:-}
+  LOG_FORMAT: &log-format ${LOG_FORMAT:-auto} # JSON; `human` writes compact text
   WORKER_THREADS: &threads ${WORKER_THREADS:-1} # the containers share the cores, and waking a second thread costs more than it gains
 
 # The lock data contains the names lock-1 to lock-3. So the container that has a member also has its name.
@@ -57,6 +58,7 @@ x-lock-environment: &lock-environment
   ENABLE_FAULTS: "true"
   OTEL_EXPORTER_OTLP_ENDPOINT: *traces
   RUST_LOG: ${RUST_LOG:-}
+  LOG_FORMAT: *log-format
 
 x-after-secrets: &after-secrets
   secrets:
@@ -264,6 +266,7 @@ services:
       PRESENTER_TOKEN_FILE: /secrets/presenter
       OTEL_EXPORTER_OTLP_ENDPOINT: *traces
       RUST_LOG: ${RUST_LOG:-warn} # so that the link is the last line
+      LOG_FORMAT: *log-format
       WORKER_THREADS: *threads
     ports:
       - "127.0.0.1:${FRONT_DOOR_PORT:-8080}:8080"

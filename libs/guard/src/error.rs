@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use service_kit::Problem;
+use service_kit::telemetry::LOCK_ERRORS;
 use ticketing_types::{ProblemKind, Strategy};
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -74,12 +75,12 @@ impl GuardError {
     pub fn log(&self) {
         match self {
             Self::WaitTimeout | Self::NotConfigured(_) => {
-                tracing::debug!(error = %self, "a section was not entered")
+                tracing::debug!(target: LOCK_ERRORS, error = %self, "lock not acquired")
             }
             Self::LockUnavailable(_) | Self::Unavailable { .. } => {
-                tracing::warn!(error = %self, "a section was not entered")
+                tracing::warn!(target: LOCK_ERRORS, error = %self, "lock not acquired")
             }
-            Self::LockRefused => tracing::error!(error = %self, "a section was not entered"),
+            Self::LockRefused => tracing::error!(target: LOCK_ERRORS, error = %self, "lock not acquired"),
         }
     }
 }

@@ -56,6 +56,7 @@ fn run_in_runtime(args: cli::Args) -> anyhow::Result<ExitCode> {
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     let runtime = runtime.worker_threads(threads).enable_all().build()?;
     let result = runtime.block_on(run(args));
+    telemetry::report_omitted();
     traces::flush();
     // Dropping the runtime would wait for each DNS lookup, and one for a container that is down can take many
     // seconds.
@@ -77,7 +78,8 @@ async fn run(args: cli::Args) -> anyhow::Result<ExitCode> {
                 telemetry::init_silent(&args.telemetry);
             }
         }
-        _ => telemetry::init_quiet(&args.telemetry),
+        None => telemetry::init_shop(&args.telemetry),
+        Some(_) => telemetry::init_quiet(&args.telemetry),
     }
     limits::raise_nofile();
     match args.command {

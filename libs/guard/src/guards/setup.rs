@@ -107,6 +107,11 @@ impl Guards {
         self.wait_times.register(metrics, |strategy| self.offers(strategy));
     }
 
+    /// Returns the name of this instance, which is also the label of its lock session.
+    pub fn instance(&self) -> &str {
+        self.cluster.label()
+    }
+
     /// Returns the mutexes of the strategy `process`.
     pub fn mutexes(&self) -> Arc<Mutexes> {
         self.mutexes.clone()

@@ -114,6 +114,10 @@ impl Cluster {
         }
     }
 
+    pub(crate) fn label(&self) -> &str {
+        &self.config.label
+    }
+
     /// Whether there is a cluster to call.
     pub(crate) fn has_urls(&self) -> bool {
         self.config.urls.iter().any(|url| !url.trim().is_empty())

@@ -32,6 +32,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::experiments::breakpoints::{BREAKPOINTS, Breakpoints, Controlled, Orders};
 use crate::experiments::fault_syntax::{Effect, FaultSpec};
+use crate::observing::telemetry::targets::INJECTED_FAULTS;
 use crate::serving::extract::{ApiJson, ApiPath, parse_header};
 use crate::serving::problem::Problem;
 
@@ -312,7 +313,11 @@ impl<'a, F: FnOnce()> Hit<'a, F> {
         let Some(effect) = self.faults.decide(self.point, self.request.spec.as_ref(), self.scope) else {
             return Ok(None);
         };
-        tracing::warn!(fault.point = self.point, fault.effect = %effect, "fault injected");
+        tracing::warn!(
+            target: INJECTED_FAULTS,
+            { fault.point = self.point, fault.effect = %effect },
+            "fault injected"
+        );
         match &effect {
             Effect::Delay(wait) => tokio::time::sleep(*wait).await,
             Effect::Pause(wait) => {

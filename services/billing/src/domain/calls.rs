@@ -9,6 +9,7 @@
 //! is retried later.
 
 use std::slice;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde::Serialize;
 use ticketing_types::billing::AuthorizePayment;
@@ -37,15 +38,21 @@ impl Request {
 
     async fn send_authorize(&self, row: Payment, request: AuthorizePayment) -> Result<Payment, PaymentError> {
         let AuthorizePayment { card, amount, .. } = request;
-        let body = || Authorize { key: self.key("authorize"), reference: self.id.clone(), card, amount };
+        let attempts = AtomicU32::new(0);
+        let body = || {
+            attempts.fetch_add(1, Ordering::Relaxed);
+            Authorize { key: self.key("authorize"), reference: self.id.clone(), card, amount }
+        };
         let answer = self.post("/v1/authorizations", body).await;
         let injected = self.fault_point(AFTER_AUTHORIZE).await;
         let recorded = match answer {
             Ok(entry) => {
+                self.log_decision(&request, attempts.into_inner(), "payment authorized");
                 let authorization_id = Some(entry.id);
                 self.record(Payment { authorization_id, ..row }, Status::Authorized).await
             }
             Err(Failure::Declined) => {
+                self.log_decision(&request, attempts.into_inner(), "payment declined");
                 self.record_failure(row, Status::Declined, PaymentError::Declined).await
             }
             // A race condition has left two rows for this payment. The other was authorized with a different

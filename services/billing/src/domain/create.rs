@@ -17,6 +17,10 @@ impl Request {
     /// Writes the first row of the payment, unless another request was first.
     pub(super) async fn create_row(&self) -> Result<Begun, PaymentError> {
         let error = match self.payments.begin(self.first_row(), &self.terms, &self.client).await {
+            Ok(Begun::WriteRefused) => {
+                self.log_refused_write();
+                return Ok(Begun::WriteRefused);
+            }
             Ok(begun) => return Ok(begun),
             Err(error) => error,
         };

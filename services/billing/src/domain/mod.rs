@@ -12,6 +12,7 @@
 //! | [`captures`] | captures many payments with one call |
 //! | [`gateway`] | repeats a call until the card gateway answers |
 //! | [`refund`] | refunds |
+//! | [`log`] | the log lines about purchases |
 //! | [`error`] | why a request failed |
 
 mod begin;
@@ -21,6 +22,7 @@ mod claim;
 mod create;
 pub(crate) mod error;
 pub(crate) mod gateway;
+mod log;
 pub(crate) mod payment;
 pub(crate) mod payments;
 pub(crate) mod refund;

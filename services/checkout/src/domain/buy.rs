@@ -210,7 +210,11 @@ impl Checkout {
         }
         let error = match self.begin(purchase, context, client).await {
             Ok(Begun::Saved) => return Ok(BeginAttempt::Saved),
-            Ok(Begun::KeyInUse | Begun::WriteRefused) => return Ok(BeginAttempt::NotSaved),
+            Ok(Begun::KeyInUse) => return Ok(BeginAttempt::NotSaved),
+            Ok(Begun::WriteRefused) => {
+                self.log_refused_write(purchase, context);
+                return Ok(BeginAttempt::NotSaved);
+            }
             Err(error) => error,
         };
         if let CheckoutError::Injected(_) = error {

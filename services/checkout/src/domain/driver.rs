@@ -74,6 +74,8 @@ impl<'a> Driver<'a> {
     /// Advances the purchase from one saved state to the next, until it reaches a [`Stop`].
     pub async fn run(&mut self) -> Stop {
         loop {
+            let status = self.purchase.saga.status();
+
             // 1. If the buyer has cancelled, start compensating. Otherwise run steps until one has a result
             //    that must be saved.
             let is_cancelling = self.purchase.cancel_requested && self.purchase.saga.cancel();
@@ -89,6 +91,9 @@ impl<'a> Driver<'a> {
                     tracing::error!(purchase.id = %self.purchase.id, %error, "a purchase cannot be saved");
                     return self.give_up().await;
                 }
+            }
+            if self.purchase.saga.status() != status {
+                self.checkout.log_status(&self.purchase, &self.context);
             }
 
             // 3. Stop if the purchase now has a response.

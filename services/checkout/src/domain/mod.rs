@@ -13,6 +13,7 @@
 //! | `rejection` | why a step was not done |
 //! | `answer` | the answer that is stored with a purchase |
 //! | `handover` | leaves the capture of the money to a worker |
+//! | `log` | the log lines about purchases |
 //! | `compat` | earlier names |
 //! | `stepping` | a purchase that the presenter runs step by step |
 //! | [`sold_out`] | remembers events that are sold out |
@@ -27,6 +28,7 @@ mod compat;
 pub mod driver;
 pub mod error;
 pub(crate) mod handover;
+mod log;
 pub mod purchase;
 mod rejection;
 pub mod saga;

@@ -36,8 +36,14 @@ pub(super) async fn buy(
 ) -> Result<Response, Problem> {
     let ignored = ignored_fault(&headers, &context);
     let order = super::order::read(&checkout, body.get().as_bytes(), &key).await?;
-    let answer = match checkout.buy(order, context).await? {
+    let buyer = order.buyer.clone();
+    let trace_id = context.trace_id().map(str::to_owned);
+    let bought = checkout.buy(order, context).await;
+    let answer = match bought.inspect_err(|error| checkout.log_error(error, &buyer, trace_id.as_deref()))? {
         Bought::Ended { purchase, replayed } => {
+            if replayed {
+                checkout.log_replay(&purchase, trace_id.as_deref());
+            }
             Span::current().record("purchase.id", purchase.id.as_str());
             answer::stored(*purchase, replayed)
         }

@@ -15,6 +15,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use futures::TryFutureExt as _;
 use guard::Entry;
 use ticketing_types::inventory::HoldView;
 use tracing::{Instrument as _, debug_span};
@@ -37,8 +38,9 @@ impl Inventory {
         // The other steps get their own task, which runs to its end. If the client disconnects, this
         // function is cancelled, and the lock must not end while the write is on its way to the database.
         let inventory = self.clone();
+        let log = self.hold_logger(&request, &entry);
         let section = async move { inventory.read_decide_write(entry, &request, deadline).await };
-        self.tasks.finish(section.instrument(debug_span!("critical section"))).await
+        self.tasks.finish(section.inspect_ok(log).instrument(debug_span!("critical section"))).await
     }
 
     async fn read_decide_write(
@@ -73,10 +75,10 @@ impl Inventory {
                 // This request was sent twice, and the other one has written. `retry.rs` returns its hold.
                 HoldWrite::IdInUse => return Err(NotPlaced::IdInUse),
                 // This request has lost its lock, and a request with a newer token has written.
-                HoldWrite::StaleToken(event_id) => return Err(self.refuse_late_write(&event_id).await),
+                HoldWrite::StaleToken(event) => return Err(self.refuse_late_write(request, &event).await),
                 // A request that has lost its lock must not try again: it would read and write without one.
                 HoldWrite::StockChanged if entry.is_lost() => {
-                    return Err(self.refuse_late_write(request.first_event()).await);
+                    return Err(self.refuse_late_write(request, request.first_event()).await);
                 }
                 // Go back to step 2 after a short pause, unless the deadline has passed.
                 HoldWrite::StockChanged => {

@@ -1,11 +1,14 @@
-//! What inventory does for those who watch its critical section: the presenter, the metrics and the audit.
+//! Shows inventory's critical section to the presenter, the log, the metrics and the audit.
 //!
 //! The presenter can run a request step by step. It then stops at a *breakpoint* after each step, and reports
 //! what it has done. It keeps its lock meanwhile, possibly for minutes, so two time limits change.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use guard::{Attempts, ObservedSection, ObservedWrite, Observer, WriteRule};
+use guard::{Attempts, Entry, ObservedSection, ObservedWrite, Observer, WriteRule};
+use service_kit::log_purchase;
+use ticketing_types::inventory::HoldView;
 use ticketing_types::stepping::Step;
 use ticketing_types::{CallContext, EventId};
 
@@ -29,9 +32,39 @@ impl Inventory {
         Observer::new(SECTION, &self.faults, &request.context, request.first_event().as_str())
     }
 
+    /// Returns a function that logs the hold. It runs after the section, so it does not prolong the lock.
+    pub(super) fn hold_logger(
+        &self,
+        request: &Arc<HoldRequest>,
+        entry: &Entry,
+    ) -> impl FnOnce(&HoldView) + use<> {
+        let instance = self.guards.instance().to_owned();
+        let request = request.clone();
+        let token = entry.fencing_token();
+        move |hold| {
+            log_purchase!(
+                INFO,
+                instance,
+                request.context.trace_id(),
+                buyer = request.body.buyer.as_str(),
+                event = request.first_event().as_str(),
+                read = hold.timings.available_read,
+                strategy = request.strategy.name(),
+                token,
+                lock_wait_ms = request.strategy.takes_lock().then_some(hold.timings.lock_wait_ms as u64),
+                "seats held"
+            );
+        }
+    }
+
     /// Returns the error for a holder that had lost its lock, and counts its refused write for the audit.
-    pub(super) async fn refuse_late_write(&self, event_id: &EventId) -> NotPlaced {
-        tracing::warn!(event.id = %event_id, "the write of a holder that had lost its lock was refused");
+    pub(super) async fn refuse_late_write(&self, request: &HoldRequest, event_id: &EventId) -> NotPlaced {
+        tracing::warn!(
+            service.instance = self.guards.instance(),
+            buyer = request.body.buyer.as_str(),
+            event.id = %event_id,
+            "stale write rejected"
+        );
         if let Err(error) = self.store.count_refused_token(event_id).await {
             tracing::error!(%error, event.id = %event_id, "a refused token could not be counted");
         }

@@ -65,6 +65,7 @@ mod lifecycle;
 mod live_log;
 mod lock_timeout;
 mod lock_token;
+mod logged_events;
 mod logs;
 mod metrics;
 mod mixed;

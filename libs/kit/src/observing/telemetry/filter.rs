@@ -14,7 +14,9 @@ pub(super) struct Chosen {
     pub(super) warning: Option<String>,
 }
 
-pub(super) fn choose(value: &str, default: &str) -> Chosen {
+/// `dependencies` has the levels at which our libraries are quiet. They apply unless `value` names the
+/// library, or has the general level `debug` or `trace`.
+pub(super) fn choose(value: &str, default: &str, dependencies: &str) -> Chosen {
     let default: Targets = default.parse().expect("the default filters can be read");
     // The library would read an empty entry, as in `warn,`, as the level `error`.
     let entries: Vec<_> = value.split(',').map(str::trim).filter(|entry| !entry.is_empty()).collect();
@@ -31,16 +33,24 @@ pub(super) fn choose(value: &str, default: &str) -> Chosen {
             return Chosen { filter: default, warning: Some(warning) };
         }
     };
-    if named.default_level().is_some() {
-        return Chosen { filter: named, warning: None };
+    // The most specific entry wins, so we must not add one for a part of a named module.
+    let is_unnamed = |module: &str| !named.iter().any(|(name, _)| module.starts_with(name));
+    match named.default_level() {
+        Some(LevelFilter::DEBUG | LevelFilter::TRACE) => return Chosen { filter: named, warning: None },
+        Some(general) => {
+            let dependencies: Targets = dependencies.parse().expect("the default filters can be read");
+            let unnamed = dependencies.iter().filter(|(module, _)| is_unnamed(module));
+            let quiet = unnamed.map(|(module, level)| (module, level.min(general)));
+            return Chosen { filter: named.clone().with_targets(quiet), warning: None };
+        }
+        None => {}
     }
     // A word that is not a level, such as `warning`, counts as a module that logs everything.
     let word = entries.iter().find(|entry| !entry.contains('='));
     let warning = word.map(|word| {
         format!("RUST_LOG has {word:?}, which is read as the name of a module. The levels are {LEVELS}")
     });
-    // The most specific entry wins, so the default must not keep one for a part of a named module.
-    let others = default.iter().filter(|(module, _)| !named.iter().any(|(name, _)| module.starts_with(name)));
+    let others = default.iter().filter(|(module, _)| is_unnamed(module));
     let general = default.default_level().unwrap_or(LevelFilter::OFF);
     Chosen { filter: named.clone().with_targets(others).with_default(general), warning }
 }
@@ -68,7 +78,7 @@ mod tests {
             ("off,boxoffice=warn", false, false),
         ] {
             for default in [DEFAULT_FILTER, QUIET_FILTER] {
-                let Chosen { filter, warning } = choose(value, default);
+                let Chosen { filter, warning } = choose(value, default, DEFAULT_FILTER);
                 assert_eq!(filter.would_enable("inventory", &Level::WARN), warns, "{value}");
                 assert_eq!(warning.is_some(), is_reported, "{value}");
             }
@@ -76,8 +86,26 @@ mod tests {
     }
 
     #[test]
+    fn dependencies_stay_quiet_unless_they_are_named_or_the_level_is_debug() {
+        for (value, module, level, is_shown) in [
+            ("info", "lock_node::node", Level::INFO, true),
+            ("info", "openraft::engine", Level::INFO, false),
+            ("warn", "openraft::replication", Level::WARN, false),
+            ("warn", "goose::goose", Level::WARN, true),
+            ("error", "sqlx", Level::WARN, false),
+            ("info,openraft=info", "openraft::core", Level::INFO, true),
+            ("info,openraft=info", "raft_log", Level::INFO, false),
+            ("debug", "openraft::core", Level::DEBUG, true),
+            ("trace", "hyper", Level::TRACE, true),
+        ] {
+            let filter = choose(value, QUIET_FILTER, DEFAULT_FILTER).filter;
+            assert_eq!(filter.would_enable(module, &level), is_shown, "{value}: {module}");
+        }
+    }
+
+    #[test]
     fn a_named_module_gets_its_level_and_the_others_keep_theirs() {
-        let filter = choose("goose=info", QUIET_FILTER).filter;
+        let filter = choose("goose=info", QUIET_FILTER, DEFAULT_FILTER).filter;
         assert!(filter.would_enable("goose::goose", &Level::INFO));
         assert!(!filter.would_enable("inventory", &Level::INFO));
         assert!(!filter.would_enable("openraft::core", &Level::WARN));

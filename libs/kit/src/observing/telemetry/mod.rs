@@ -2,12 +2,21 @@
 //! output, such as `ready http://…`. [`kit_output`] keeps a closed or stalled log from affecting the program.
 
 mod filter;
+mod format;
+mod rate_limit;
+pub(crate) mod targets;
+
+use std::sync::{Arc, OnceLock};
+use std::thread;
 
 use tracing::{Level, Subscriber};
 use tracing_subscriber::{
     Layer, fmt, layer::SubscriberExt as _, registry::LookupSpan, util::SubscriberInitExt as _,
 };
 
+use self::format::LineFormat;
+use self::rate_limit::RateLimiter;
+pub use self::targets::{CONTEXT, LOCK_ERRORS, PURCHASES};
 use crate::{LogFormat, TelemetryArgs, input::with_scheme, observing::traces};
 
 /// What a service logs without `RUST_LOG`. openraft warns thirty times per second that a member is down; the
@@ -15,14 +24,14 @@ use crate::{LogFormat, TelemetryArgs, input::with_scheme, observing::traces};
 /// abandoned requests, whose callers get an answer. At `info`, raft_log writes a line for each flush.
 pub const DEFAULT_FILTER: &str = "info,openraft=warn,openraft::core=error,openraft::replication=error,\
     openraft::engine::handler::replication_handler=error,openraft::raft::api::management=off,\
-    openraft::raft::responder=error,chunked_wal=warn,raft_log=warn,sqlx=warn,hyper=warn";
+    openraft::raft::responder=error,chunked_wal=warn,raft_log=warn,sqlx=warn,hyper=warn,goose=warn";
 /// What a program logs that people run on a terminal. goose warns of each request without a response, and its
 /// main module of each missed threshold. The result of the load test names both.
 pub const QUIET_FILTER: &str = "warn,openraft=off,goose=off,goose::=warn,goose::goose=error";
+/// What the one-process shop logs in addition: purchases, cluster events and lock sessions.
+const SHOP_EVENTS: &str = "last_ticket::purchases=info,lock_node::cluster=info,lock_client::session=info";
 
-/// The target of the spans that say which request or purchase a line is about. No filter hides them, because
-/// a warning needs them most. Create them at the level `error`, and with few fields.
-pub const CONTEXT: &str = "last_ticket::context";
+static LIMITER: OnceLock<Arc<RateLimiter>> = OnceLock::new();
 
 /// Starts logging for a service, and the export of [`traces`]. Does nothing if logging was started before.
 pub fn init(args: &TelemetryArgs) {
@@ -34,6 +43,11 @@ pub fn init_quiet(args: &TelemetryArgs) {
     init_with(args, QUIET_FILTER);
 }
 
+/// The same for the one-process shop, which also shows its purchases and its cluster's events.
+pub fn init_shop(args: &TelemetryArgs) {
+    init_with(args, &format!("{QUIET_FILTER},{SHOP_EVENTS}"));
+}
+
 /// The same for a program that logs only what `RUST_LOG` names.
 pub fn init_silent(args: &TelemetryArgs) {
     init_with(args, "off");
@@ -41,20 +55,34 @@ pub fn init_silent(args: &TelemetryArgs) {
 
 fn init_with(args: &TelemetryArgs, default_filter: &str) {
     let value = std::env::var_os("RUST_LOG").unwrap_or_default();
-    let filter::Chosen { filter, warning } = filter::choose(&value.to_string_lossy(), default_filter);
+    let filter::Chosen { filter, warning } =
+        filter::choose(&value.to_string_lossy(), default_filter, DEFAULT_FILTER);
     let filter = filter.with_target(CONTEXT, Level::ERROR);
+    let limiter = Arc::new(RateLimiter::new(filter.clone()));
     let registry = tracing_subscriber::registry();
     let result = match traces_url(&args.otlp_endpoint, |name| std::env::var(name).unwrap_or_default()) {
-        None => registry.with(filter).with(logs(args.log_format)).try_init(),
+        None => registry.with(filter).with(logs(args.log_format, &limiter)).try_init(),
         // Each with its own filter: the export needs spans that are not in the logs.
-        Some(url) => {
-            registry.with(logs(args.log_format).with_filter(filter)).with(traces::layer(url)).try_init()
-        }
+        Some(url) => registry
+            .with(logs(args.log_format, &limiter).with_filter(filter))
+            .with(traces::layer(url))
+            .try_init(),
     };
     if result.is_err() {
         tracing::debug!("logging was started before");
-    } else if let Some(warning) = warning {
+        return;
+    }
+    if let Some(warning) = warning {
         tracing::warn!("{warning}");
+    }
+    let limiter = LIMITER.get_or_init(|| limiter);
+    thread::spawn(|| limiter.report_forever());
+}
+
+/// Logs how many lines were omitted since the last count. Call it when the services have stopped.
+pub fn report_omitted() {
+    if let Some(limiter) = LIMITER.get() {
+        limiter.report();
     }
 }
 
@@ -71,18 +99,22 @@ fn traces_url(collector: &str, variable: impl Fn(&str) -> String) -> Option<Stri
     }
 }
 
-fn logs<S>(format: LogFormat) -> Box<dyn Layer<S> + Send + Sync>
+fn logs<S>(format: LogFormat, limiter: &Arc<RateLimiter>) -> Box<dyn Layer<S> + Send + Sync>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
     let is_terminal = kit_output::stderr().is_terminal();
-    if format == LogFormat::Human || format == LogFormat::Auto && is_terminal {
-        let has_colors = is_terminal && allows_colors(|name| std::env::var(name).unwrap_or_default());
-        fmt::layer().with_writer(kit_output::stderr).with_ansi(has_colors).with_target(false).boxed()
-    } else {
+    let is_text = format == LogFormat::Human || format == LogFormat::Auto && is_terminal;
+    if !is_text {
         kit_output::report_drops_as_json();
-        fmt::layer().json().flatten_event(true).with_writer(kit_output::stderr).boxed()
     }
+    let has_colors = is_text && is_terminal && allows_colors(|name| std::env::var(name).unwrap_or_default());
+    fmt::layer()
+        .with_writer(kit_output::stderr)
+        .with_ansi(has_colors)
+        .fmt_fields(fmt::format::JsonFields::new())
+        .event_format(LineFormat { is_json: !is_text, limiter: limiter.clone() })
+        .boxed()
 }
 
 /// Follows <https://no-color.org>, and the name of a terminal that has no escape sequences.

@@ -45,7 +45,8 @@ pub const TRACEPARENT: &str = "traceparent";
 
 /// The spans that are exported, with the log messages inside of them. The spans at `debug` are parts of a
 /// request, which the logs leave out.
-const EXPORTED: &str = "info,openraft=off,guard=debug,inventory=debug,lock_node::service=debug";
+const EXPORTED: &str = "info,openraft=off,guard=debug,inventory=debug,lock_node::service=debug,\
+    last_ticket::purchases=off,lock_node::cluster=off,lock_client::session=off";
 /// How long the collector may take to accept some spans.
 const EXPORT_MAX: Duration = Duration::from_secs(5);
 /// How long the end of the program may be delayed.

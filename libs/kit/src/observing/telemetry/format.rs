@@ -1,0 +1,235 @@
+//! Writes an event as one line of JSON or compact text, unless the rate limiter omits it.
+//!
+//! ```text
+//! 09:03:51.836 INFO  billing-2    payment authorized  buyer=ana amount="49.00 EUR"
+//! ```
+
+use std::fmt::{self, Debug, Write as _};
+use std::sync::Arc;
+use std::time::{Instant, SystemTime};
+
+use serde_json::{Map, Value};
+use tracing::field::{Field, Visit};
+use tracing::{Event, Level, Subscriber};
+use tracing_subscriber::fmt::format::{JsonFields, Writer};
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormattedFields};
+use tracing_subscriber::registry::LookupSpan;
+
+use super::rate_limit::RateLimiter;
+
+const INSTANCE: &str = "service.instance";
+const TRACE_ID: &str = "trace.id";
+
+pub(super) struct LineFormat {
+    pub(super) is_json: bool,
+    pub(super) limiter: Arc<RateLimiter>,
+}
+
+impl<S: Subscriber + for<'span> LookupSpan<'span>> FormatEvent<S, JsonFields> for LineFormat {
+    fn format_event(
+        &self,
+        context: &FmtContext<'_, S, JsonFields>,
+        writer: Writer<'_>,
+        event: &Event<'_>,
+    ) -> fmt::Result {
+        if let Some(kind) = self.limiter.kind_of(event.metadata()) {
+            let instance = Fields::of(event, context, Some(INSTANCE)).take(INSTANCE).unwrap_or_default();
+            if !self.limiter.allows(kind, instance, Instant::now()) {
+                return Ok(());
+            }
+        }
+        if !self.is_json {
+            return write_text(writer, *event.metadata().level(), Fields::of(event, context, None));
+        }
+        // The library would add the current span even to an event with `parent: None`.
+        let has_spans = !event.is_root();
+        let json = tracing_subscriber::fmt::format().json().flatten_event(true);
+        json.with_current_span(has_spans).with_span_list(has_spans).format_event(context, writer, event)
+    }
+}
+
+/// The fields of an event, followed by some of its spans' fields.
+struct Fields {
+    /// If set, all other fields are skipped without being formatted.
+    only: Option<&'static str>,
+    values: Vec<(String, String)>,
+}
+
+impl Fields {
+    fn of<S>(event: &Event<'_>, context: &FmtContext<'_, S, JsonFields>, only: Option<&'static str>) -> Self
+    where
+        S: Subscriber + for<'span> LookupSpan<'span>,
+    {
+        let mut fields = Self { only, values: Vec::new() };
+        event.record(&mut fields);
+        let is_debug = matches!(*event.metadata().level(), Level::DEBUG | Level::TRACE);
+        for span in context.event_scope().into_iter().flatten() {
+            let extensions = span.extensions();
+            let Some(json) = extensions.get::<FormattedFields<JsonFields>>() else { continue };
+            for (name, value) in serde_json::from_str::<Map<_, _>>(json).unwrap_or_default() {
+                if is_debug || [INSTANCE, TRACE_ID, "http.route"].contains(&name.as_str()) {
+                    match value {
+                        Value::String(text) => fields.add(&name, text),
+                        other => fields.add(&name, other),
+                    }
+                }
+            }
+        }
+        fields
+    }
+
+    fn add(&mut self, name: &str, value: impl fmt::Display) {
+        // The bridge from the `log` crate adds each line's source location.
+        let is_wanted = self.only.map_or(!name.starts_with("log."), |only| only == name);
+        if is_wanted && self.values.iter().all(|(known, _)| known != name) {
+            self.values.push((name.to_owned(), value.to_string()));
+        }
+    }
+
+    fn take(&mut self, name: &str) -> Option<String> {
+        let at = self.values.iter().position(|(known, _)| known == name)?;
+        Some(self.values.remove(at).1)
+    }
+}
+
+impl Visit for Fields {
+    fn record_str(&mut self, field: &Field, value: &str) {
+        self.add(field.name(), value);
+    }
+
+    fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
+        self.add(field.name(), format_args!("{value:?}"));
+    }
+}
+
+fn write_text(mut writer: Writer<'_>, level: Level, mut fields: Fields) -> fmt::Result {
+    let mut line = time_of_day(SystemTime::now());
+    if writer.has_ansi_escapes() {
+        write!(line, " \x1b[{}m{level:<5}\x1b[0m", ansi_color(level))?;
+    } else {
+        write!(line, " {level:<5}")?;
+    }
+    if let Some(instance) = fields.take(INSTANCE) {
+        write!(line, " {:<12}", quote(&instance))?;
+    }
+    write!(line, " {:<19}", escape_controls(&fields.take("message").unwrap_or_default()))?;
+    let trace_id = fields.take(TRACE_ID).filter(|_| level != Level::INFO);
+    fields.values.extend(trace_id.map(|id| (TRACE_ID.to_owned(), id)));
+    for (name, value) in &fields.values {
+        write!(line, " {name}={}", quote(value))?;
+    }
+    writeln!(writer, "{}", line.trim_end())
+}
+
+/// In UTC, like the timestamps in JSON.
+fn time_of_day(time: SystemTime) -> String {
+    let time = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let seconds = time.as_secs();
+    format!(
+        "{:02}:{:02}:{:02}.{:03}",
+        seconds / 3600 % 24,
+        seconds / 60 % 60,
+        seconds % 60,
+        time.subsec_millis()
+    )
+}
+
+fn ansi_color(level: Level) -> u8 {
+    match level {
+        Level::ERROR => 31,
+        Level::WARN => 33,
+        Level::INFO => 32,
+        _ => 34,
+    }
+}
+
+/// Quotes and escapes all but simple values, so that a user's text cannot forge a field or a line.
+fn quote(value: &str) -> String {
+    // Only ASCII is simple, because some other letters look like a space or an equals sign.
+    let is_simple = |c: char| c.is_ascii_alphanumeric() || "-_.,:/{}".contains(c);
+    if !value.is_empty() && value.chars().all(is_simple) {
+        return value.to_owned();
+    }
+    // Unlike `{:?}`, this keeps combining marks, which many scripts need.
+    let escaped = value.escape_debug().to_string().replace("\\'", "'");
+    format!("\"{escaped}\"")
+}
+
+fn escape_controls(message: &str) -> String {
+    let escape = |c: char| if c.is_control() { c.escape_debug().to_string() } else { c.to_string() };
+    message.chars().map(escape).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing_subscriber::layer::SubscriberExt as _;
+
+    use super::*;
+    use crate::log_purchase;
+    use crate::observing::telemetry::targets::LOCK_ERRORS;
+
+    /// Returns the lines that `log` writes during a request.
+    fn lines(is_json: bool, filter: &str, log: impl FnOnce()) -> Vec<String> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let format = LineFormat { is_json, limiter: Arc::new(RateLimiter::new(filter.parse().unwrap())) };
+        let layer = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(file.reopen().unwrap());
+        let layer = layer.fmt_fields(JsonFields::new()).event_format(format);
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(layer), || {
+            tracing::error_span!("request", service.instance = "a-1", trace.id = "t", purchase.id = "secret")
+                .in_scope(log);
+        });
+        std::fs::read_to_string(file).unwrap().lines().map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn text_is_compact_and_a_name_cannot_forge_a_field_or_a_line() {
+        let lines = lines(false, "info", || {
+            for buyer in ["ana", "d'नमस्ते", "x read=9", "x\" y\n\u{1b}[2J\u{2028}\u{202e}"] {
+                log_purchase!(INFO, "b-2", "t", buyer, read = 1, "seats held");
+            }
+            tracing::warn!("two\nlines");
+            tracing::debug!("all fields");
+        });
+        let without_time: Vec<_> = lines.iter().map(|line| &line["09:03:51.812 ".len()..]).collect();
+        let expected = [
+            "INFO  b-2          seats held          buyer=ana read=1",
+            r#"INFO  b-2          seats held          buyer="d'नमस्ते" read=1"#,
+            r#"INFO  b-2          seats held          buyer="x read=9" read=1"#,
+            r#"INFO  b-2          seats held          buyer="x\" y\n\u{1b}[2J\u{2028}\u{202e}" read=1"#,
+            r"WARN  a-1          two\nlines          trace.id=t",
+            "DEBUG a-1          all fields          purchase.id=secret trace.id=t",
+        ];
+        assert_eq!(without_time, expected);
+    }
+
+    #[test]
+    fn json_has_the_span_of_a_warning_but_not_of_a_purchase() {
+        let lines = lines(true, "info", || {
+            log_purchase!(INFO, "a-1", "t", "seats held");
+            tracing::warn!("trouble");
+        });
+        assert!(!lines[0].contains("secret"), "{lines:?}");
+        let warning: Value = serde_json::from_str(&lines[1]).unwrap();
+        assert_eq!(warning["span"]["trace.id"], "t");
+        assert_eq!(warning["spans"][0]["name"], "request");
+    }
+
+    #[test]
+    fn purchases_and_lock_errors_are_limited_unless_their_level_is_debug() {
+        for (filter, complete) in [
+            ("info", [false, false, true]),
+            ("info,last_ticket::purchases=debug", [true, false, true]),
+            ("debug", [true, true, true]),
+        ] {
+            let lines = lines(true, filter, || {
+                for _ in 0..200 {
+                    log_purchase!(INFO, "a-1", "t", "sold");
+                    tracing::warn!(target: LOCK_ERRORS, "outage");
+                    log_purchase!(WARN, "a-1", "t", "stale");
+                }
+            });
+            let is_complete = |word| lines.iter().filter(|line| line.contains(word)).count() == 200;
+            assert_eq!(["sold", "outage", "stale"].map(is_complete), complete, "{filter}");
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Limits the log lines that each request can cause, so that a crowd does not flood the log.
+//!
+//! Each instance has a token bucket for each [`Kind`] of line. Omitted lines keep the bucket empty, so a
+//! crowd causes a few lines and then only a periodic count.
+
+use std::collections::BTreeMap;
+use std::mem;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tracing::{Level, Metadata};
+use tracing_subscriber::filter::Targets;
+
+use super::targets::{INJECTED_FAULTS, LOCK_ERRORS, PURCHASES};
+
+/// The size of a bucket, in lines.
+const BURST: u32 = 5;
+/// A bucket gains one line in this time.
+const REFILL_EVERY: Duration = Duration::from_secs(1);
+const REPORT_EVERY: Duration = Duration::from_secs(5);
+
+/// The lines that are limited.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Purchase,
+    LockError,
+    InjectedFault,
+}
+
+#[derive(Debug)]
+pub(super) struct RateLimiter {
+    filter: Targets,
+    /// The buckets of each [`Kind`], by instance.
+    buckets: [Mutex<BTreeMap<String, Bucket>>; 3],
+}
+
+#[derive(Debug)]
+struct Bucket {
+    full_at: Instant,
+    omitted: u64,
+}
+
+impl RateLimiter {
+    /// A target that `filter` enables at the level `debug` is not limited.
+    pub(super) fn new(filter: Targets) -> Self {
+        Self { filter, buckets: Default::default() }
+    }
+
+    /// Returns `None` for a line that is always written.
+    pub(super) fn kind_of(&self, line: &Metadata<'_>) -> Option<Kind> {
+        let kind = match line.target() {
+            // A rare warning must not disappear among the sales.
+            PURCHASES if *line.level() == Level::INFO => Kind::Purchase,
+            LOCK_ERRORS => Kind::LockError,
+            INJECTED_FAULTS => Kind::InjectedFault,
+            _ => return None,
+        };
+        let is_count = line.fields().field("omitted").is_some();
+        let wants_all = self.filter.would_enable(line.target(), &Level::DEBUG);
+        (!is_count && !wants_all).then_some(kind)
+    }
+
+    /// Whether to write this line. If not, it is counted.
+    pub(super) fn allows(&self, kind: Kind, instance: String, now: Instant) -> bool {
+        let mut buckets = self.buckets[kind as usize].lock();
+        let bucket = buckets.entry(instance).or_insert(Bucket { full_at: now, omitted: 0 });
+        let full_at = bucket.full_at.max(now) + REFILL_EVERY;
+        let full_at_if_empty = now + REFILL_EVERY * BURST;
+        let is_allowed = full_at <= full_at_if_empty;
+        bucket.full_at = full_at.min(full_at_if_empty);
+        bucket.omitted += u64::from(!is_allowed);
+        is_allowed
+    }
+
+    /// Blocks its thread until the process ends.
+    pub(super) fn report_forever(&self) {
+        loop {
+            std::thread::sleep(REPORT_EVERY);
+            self.report();
+        }
+    }
+
+    /// Logs the counts of omitted lines, and resets them.
+    pub(super) fn report(&self) {
+        for (name, omitted) in self.take_omitted(Kind::Purchase) {
+            tracing::info!(target: PURCHASES, omitted, service.instance = name, "purchase lines omitted");
+        }
+        for (name, omitted) in self.take_omitted(Kind::LockError) {
+            tracing::warn!(target: LOCK_ERRORS, omitted, service.instance = name, "lock errors omitted");
+        }
+        for (name, omitted) in self.take_omitted(Kind::InjectedFault) {
+            tracing::warn!(target: INJECTED_FAULTS, omitted, service.instance = name, "fault lines omitted");
+        }
+    }
+
+    fn take_omitted(&self, kind: Kind) -> Vec<(String, u64)> {
+        let mut buckets = self.buckets[kind as usize].lock();
+        let flooded = buckets.iter_mut().filter(|(_, bucket)| bucket.omitted > 0);
+        flooded.map(|(instance, bucket)| (instance.clone(), mem::take(&mut bucket.omitted))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_crowd_gets_a_few_lines_and_a_count_and_the_bucket_refills_afterwards() {
+        let limiter = RateLimiter::new(Targets::new());
+        let start = Instant::now();
+        let allows =
+            |kind, name: &str, ms| limiter.allows(kind, name.into(), start + Duration::from_millis(ms));
+        assert_eq!((0..1000).filter(|line| allows(Kind::Purchase, "a", line * 10)).count(), 5);
+        assert!(allows(Kind::Purchase, "b", 10_000), "another instance");
+        assert!(allows(Kind::LockError, "a", 10_000), "another kind");
+        assert_eq!(limiter.take_omitted(Kind::Purchase), [("a".to_owned(), 995)]);
+        assert_eq!(limiter.take_omitted(Kind::Purchase), []);
+        assert_eq!((0..9).filter(|_| allows(Kind::Purchase, "a", 15_000)).count(), 5);
+        assert!((16..99).all(|second| allows(Kind::Purchase, "a", second * 1000)), "one line per second");
+    }
+}

@@ -1,0 +1,34 @@
+//! Billing's log lines about purchases.
+
+use service_kit::log_purchase;
+use ticketing_types::ChargeStrategy;
+use ticketing_types::billing::AuthorizePayment;
+
+use super::payment::Operation;
+use super::payments::Request;
+
+impl Request {
+    /// Logs the payment gateway's decision. Retries are shown, because with fresh keys each one can charge.
+    pub(super) fn log_decision(&self, payment: &AuthorizePayment, attempts: u32, message: &str) {
+        let instance = self.payments.guards.instance();
+        let trace_id = self.terms.context.trace_id();
+        let buyer = payment.buyer.as_str();
+        let amount = payment.amount;
+        let attempts = (attempts > 1).then_some(attempts);
+        let payment_key = attempts.map(|_| self.terms.payment_key.name());
+        log_purchase!(INFO, instance, trace_id, buyer, %amount, attempts, payment_key, "{message}");
+    }
+
+    pub(super) fn log_refused_write(&self) {
+        // Without a fencing token, a refused write only means that a duplicate request was first.
+        if self.terms.charge_strategy != ChargeStrategy::Raft {
+            return;
+        }
+        let buyer = match &self.operation {
+            Operation::Authorize(payment) => Some(payment.buyer.as_str()),
+            _ => None,
+        };
+        let instance = self.payments.guards.instance();
+        log_purchase!(WARN, instance, self.terms.context.trace_id(), buyer, "stale write rejected");
+    }
+}

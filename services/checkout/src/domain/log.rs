@@ -1,0 +1,62 @@
+//! Checkout's log lines about purchases.
+
+use service_kit::log_purchase;
+use ticketing_types::checkout::PurchaseStatus;
+use ticketing_types::{Buyer, CallContext, ChargeStrategy, ProblemKind};
+
+use super::Checkout;
+use super::error::CheckoutError;
+use super::purchase::Purchase;
+use super::saga::State;
+
+impl Checkout {
+    /// Logs a status that a driver has just saved. The buyer's request may have ended by then.
+    pub(super) fn log_status(&self, purchase: &Purchase, context: &CallContext) {
+        let instance = self.guards.instance();
+        let trace_id = context.trace_id();
+        let buyer = purchase.order.buyer.as_str();
+        let reason = purchase.saga.reason();
+        let tickets = purchase.saga.tickets().len();
+        match purchase.saga.status() {
+            PurchaseStatus::Completed => {
+                let duration_ms = purchase.timings.total_ms as u64;
+                log_purchase!(INFO, instance, trace_id, buyer, tickets, duration_ms, "purchase completed");
+            }
+            // This purchase was deleted, and its request logs the error.
+            PurchaseStatus::Rejected if purchase.saga.state() == State::Busy => {}
+            PurchaseStatus::Rejected => {
+                log_purchase!(INFO, instance, trace_id, buyer, reason, "purchase rejected");
+            }
+            PurchaseStatus::Cancelled => {
+                log_purchase!(INFO, instance, trace_id, buyer, tickets, reason, "purchase cancelled");
+            }
+            PurchaseStatus::Pending => {}
+        }
+    }
+
+    pub(crate) fn log_replay(&self, purchase: &Purchase, trace_id: Option<&str>) {
+        let buyer = purchase.order.buyer.as_str();
+        let status = purchase.answer_status;
+        log_purchase!(INFO, self.guards.instance(), trace_id, buyer, status, "purchase replayed");
+    }
+
+    /// Logs a request that was rejected without a stored purchase.
+    pub(crate) fn log_error(&self, error: &CheckoutError, buyer: &Buyer, trace_id: Option<&str>) {
+        let reason = match error {
+            CheckoutError::Busy(why) | CheckoutError::SoldOut(why) => why.slug.as_str(),
+            CheckoutError::KeyReused => ProblemKind::IdempotencyKeyReused.slug(),
+            // The purchase may still complete, or the error has its own warning.
+            _ => return,
+        };
+        let buyer = buyer.as_str();
+        log_purchase!(INFO, self.guards.instance(), trace_id, buyer, reason, "purchase rejected");
+    }
+
+    pub(super) fn log_refused_write(&self, purchase: &Purchase, context: &CallContext) {
+        // Without a fencing token, a refused write only means that a duplicate request was first.
+        if purchase.terms.charge_strategy == ChargeStrategy::Raft {
+            let buyer = purchase.order.buyer.as_str();
+            log_purchase!(WARN, self.guards.instance(), context.trace_id(), buyer, "stale write rejected");
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! The default log shows each purchase and each change in the lock cluster, and a crowd does not flood it.
+
+use futures::future::join_all;
+use reqwest::Method;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use testkit::{DEADLINE, eventually};
+
+use crate::support::door::{cart, send_retrying};
+use crate::support::started::Started;
+use crate::support::{Door, free_ports, program};
+
+struct Log {
+    shop: Started,
+    lines: Vec<Value>,
+    _dir: TempDir,
+}
+
+impl Log {
+    async fn start(rust_log: &str) -> (Self, Door) {
+        let dir = tempfile::tempdir().unwrap();
+        let ports = free_ports();
+        let shop = Started::as_it_is(program::command(dir.path(), &ports).env("RUST_LOG", rust_log)).await;
+        (Self { shop, lines: Vec::new(), _dir: dir }, Door::at(&ports))
+    }
+
+    async fn read_line(&mut self) {
+        let line = self.shop.warnings_until("\n").await;
+        eprint!("{line}");
+        self.lines.push(serde_json::from_str(&line).unwrap());
+    }
+
+    /// Returns the lines so far that have these fields, and whose instance's name has this prefix.
+    fn matching(&self, instance: &str, fields: &Value) -> Vec<&Value> {
+        let is_match = |line: &&Value| {
+            line["service.instance"].as_str().is_some_and(|name| name.starts_with(instance))
+                && fields.as_object().unwrap().iter().all(|(name, value)| line[name] == *value)
+        };
+        self.lines.iter().filter(is_match).collect()
+    }
+
+    async fn expect(&mut self, instance: &str, fields: Value) -> Value {
+        eprintln!("waiting for {instance}: {fields}");
+        while self.matching(instance, &fields).is_empty() {
+            self.read_line().await;
+        }
+        self.matching(instance, &fields)[0].clone()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_service_logs_its_step_of_a_purchase_without_the_key_the_card_or_the_id() {
+    // At the level `info`, the spans of requests have the purchase's id.
+    let (mut log, door) = Log::start("info,last_ticket::purchases=debug").await;
+    door.event("gala", 1).await;
+    let buy = |buyer, card| send_retrying(door.purchase("secret-key", &cart(buyer, card, &["gala"])));
+    buy("eve", "card_declined").await.is(402);
+    let id = buy("ana", "card_lost_reply").await.is(201).body["id"].clone();
+    buy("ana", "card_lost_reply").await.is(201);
+    buy("ben", "card_ok").await.is(409);
+    door.cancel(&id).await;
+
+    let held = log.expect("inventory-", json!({ "message": "seats held", "buyer": "ana" })).await;
+    assert_eq!(held["event"], "gala");
+    assert_eq!(held["read"], 1);
+    assert_eq!(held["strategy"], "raft");
+    assert!(held["token"].as_u64() > Some(0), "{held}");
+    assert!(held["trace.id"].is_string(), "{held}");
+    let others = [
+        ("checkout-", json!({ "message": "purchase cancelled", "buyer": "ana" })),
+        ("billing-", json!({ "message": "payment declined", "buyer": "eve" })),
+        ("checkout-", json!({ "message": "purchase rejected", "reason": "payment-declined" })),
+        ("billing-", json!({ "message": "payment authorized", "buyer": "ana", "amount": "49.00 EUR" })),
+        ("billing-", json!({ "buyer": "ana", "payment_key": "stable" })),
+        ("checkout-", json!({ "message": "purchase completed", "buyer": "ana", "tickets": 1 })),
+        ("checkout-", json!({ "message": "purchase replayed", "buyer": "ana", "status": 201 })),
+        ("checkout-", json!({ "message": "purchase rejected", "buyer": "ben", "reason": "sold-out" })),
+    ];
+    for (instance, fields) in others {
+        log.expect(instance, fields).await;
+    }
+    assert_eq!(log.matching("", &json!({ "message": "purchase completed" })).len(), 1);
+    let text = json!(log.matching("", &json!({ "target": "last_ticket::purchases" }))).to_string();
+    for secret in ["secret-key", "card_", id.as_str().unwrap()] {
+        assert!(!text.contains(secret), "{secret} in {text}");
+    }
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_hold_of_a_crowd_is_logged_or_counted() {
+    const BUYERS: u64 = 100;
+    let (mut log, door) = Log::start("").await;
+    door.event("gala", BUYERS as u32).await;
+    join_all((0..BUYERS).map(async |buyer| {
+        let purchase = door.purchase("k", &cart(&format!("buyer-{buyer}"), "card_ok", &["gala"]));
+        send_retrying(purchase.header("lock-strategy", "atomic")).await.is(201);
+    }))
+    .await;
+    let holds = |log: &Log| -> Vec<u64> {
+        let lines = log.matching("inventory-", &json!({ "target": "last_ticket::purchases" }));
+        lines.iter().map(|line| line["omitted"].as_u64().unwrap_or(1)).collect()
+    };
+    while holds(&log).iter().sum::<u64>() < BUYERS {
+        log.read_line().await;
+    }
+    assert_eq!(holds(&log).iter().sum::<u64>(), BUYERS);
+    assert!(holds(&log).len() < BUYERS as usize, "no line was omitted");
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_paused_holder_is_named_when_its_session_expires_and_its_write_is_rejected() {
+    let (mut log, door) = Log::start("").await;
+    let shop = buyers::Shop::new(&format!("http://127.0.0.1:{}", door.ports().front_door)).unwrap();
+    let plan = buyers::Plan::new(buyers::RunId::fresh(), ticketing_types::Strategy::Raft);
+    let plans = [buyers::Plan { capacity: 1, storm: None, ..plan }];
+    buyers::paused::run(&shop, &plans, &buyers::Progress::default()).await.unwrap();
+
+    let buyer = plans[0].burst_order(0).buyer;
+    let stale = log.expect("inventory-", json!({ "message": "stale write rejected", "buyer": buyer })).await;
+    let holder = stale["service.instance"].as_str().unwrap();
+    log.expect(holder, json!({ "message": "lock session lost, with any locks it held" })).await;
+    log.expect(holder, json!({ "message": "using a new lock session" })).await;
+    let expired = json!({ "message": "session expired, releasing its locks", "holder": holder, "locks": 1 });
+    log.expect("lock-node-", expired.clone()).await;
+    assert_eq!(log.matching("", &expired).len(), 1, "only the leader logs it");
+}
+
+async fn assert_failover_and_quorum_loss_are_logged(rust_log: &str, recovery_level: &str) {
+    let (mut log, door) = Log::start(rust_log).await;
+    let warning = |message: &str| json!({ "message": message, "level": "WARN" });
+    let recovery = |message: &str| json!({ "message": message, "level": recovery_level });
+    let old = door.lock_leader().await;
+    let second = old % 3 + 1;
+    let observer = &format!("lock-node-{}", second % 3 + 1);
+
+    door.arm(&format!("raft.peer/{old}"), "error=503").await;
+    let elected = log.expect("lock-node-", recovery("elected leader")).await;
+    assert_eq!(elected["service.instance"], format!("lock-node-{}", elected["leader"]));
+    assert!(elected["term"].as_u64() > Some(1), "{elected}");
+    log.expect("lock-node-", recovery("following a new leader")).await;
+    log.expect(observer, warning(&format!("member {old} is unreachable"))).await;
+
+    door.arm(&format!("raft.peer/{second}"), "error=503").await;
+    log.expect(observer, warning("this member cannot reach a quorum")).await;
+    log.expect("lock-node-", warning("lost the leader: no heartbeats")).await;
+    log.expect("billing-2", warning("lock session lost, with any locks it held")).await;
+    eventually(DEADLINE, "/readyz names the cause", async || {
+        let ready = testkit::send(door.request(Method::GET, "/readyz")).await;
+        ready.body["detail"].as_str()?.starts_with("not ready: the lock cluster has no quorum").then_some(())
+    })
+    .await;
+
+    for member in [old, second] {
+        send_retrying(door.request(Method::DELETE, &format!("/v1/faults/raft.peer/{member}"))).await;
+    }
+    log.expect(observer, recovery(&format!("member {old} is reachable again"))).await;
+    log.expect(observer, recovery("a quorum is reachable again")).await;
+    log.expect("billing-2", recovery("using a new lock session")).await;
+    let changes = log.matching(observer, &json!({ "peer.id": old }));
+    assert!(changes.windows(2).all(|pair| pair[0]["message"] != pair[1]["message"]), "{changes:?}");
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failover_and_a_lost_quorum_are_logged_once_with_their_recovery() {
+    assert_failover_and_quorum_loss_are_logged("", "INFO").await;
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_log_of_only_warnings_also_shows_the_recovery() {
+    assert_failover_and_quorum_loss_are_logged("warn", "WARN").await;
+}
