@@ -22,7 +22,7 @@ x-program: &program
   init: true
   volumes:
     - secrets:/secrets:ro
-  attach: false # `up` shows only the front door, so that its link stays on the screen; `logs` shows all
+  attach: false # `up` shows only the front door, so that its link stays on the screen; `logs NAME` shows another
   healthcheck: &healthcheck # `wget -Y off` ignores the proxy variables that Docker may add to a container
     # Docker starts several processes for each check. Checks of all containers every 2 seconds keep almost half a core busy.
     interval: 15s
