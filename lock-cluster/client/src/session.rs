@@ -192,7 +192,7 @@ impl SessionLog {
             return;
         }
         let label = self.label.as_str();
-        // Whoever saw the warning must also see this line.
+        // A log that shows the warning must also show this line.
         if tracing::event_enabled!(tracing::Level::INFO) {
             tracing::info!(parent: None, { service.instance = label }, "using a new lock session");
         } else {

@@ -5,7 +5,7 @@ pub(crate) const TARGET: &str = "lock_node::cluster";
 /// `log_cluster!(WARN, member_id, fields, "message")`.
 ///
 /// The level `RECOVERY` is for the end of a problem. It means `INFO`, or `WARN` if the subscriber hides
-/// `INFO`, so that whoever saw the warning also sees its end.
+/// `INFO`, so that a log that shows the warning also shows its end.
 macro_rules! log_cluster {
     (RECOVERY, $($rest:tt)+) => {
         if tracing::event_enabled!(target: $crate::cluster_log::TARGET, tracing::Level::INFO) {

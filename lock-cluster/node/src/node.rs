@@ -163,7 +163,7 @@ impl Node {
         // 6. Start the tasks that serve the peer port, bootstrap the cluster, and watch members and disk.
         let closing = CancellationToken::new();
         let port = PeerPort { network: network.clone(), consensus: consensus.clone() };
-        // A process that hosts all members announces its own start, so the first election is no news.
+        // A process that hosts all members announces its own start, so it omits the first election.
         let monitor = LeaderMonitor::new(consensus.clone(), !is_among_all);
         let known = peers.clone();
         let watching = join4(

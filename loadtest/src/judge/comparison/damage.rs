@@ -14,7 +14,7 @@ use crate::measurements::comparison::{ExperimentReport, SideReport};
 impl ExperimentReport {
     pub(crate) fn damage(&self, round: &RoundReport) -> i64 {
         if is_untested_hold(round) {
-            // Its reason mentions an oversold seat, which is no evidence against the lock.
+            // Its reason mentions an oversold seat, which does not prove that the lock is broken.
             0
         } else if self.name.is_about_seats() {
             round.oversold

@@ -167,9 +167,10 @@ impl Topology {
             let why = why.map_or_else(String::new, |why| format!(" ({why})"));
             missing.push(format!("the lock cluster has no leader{why}"));
         }
-        // This only explains the other entries. By itself, it is briefly true of every new leader.
+        // Every new leader briefly looks like this, so it only explains an outage that is already evident.
+        let has_outage = self.cluster.leader.is_none() || !self.services.iter().all(is_up);
         let ClusterView { connected, voters, .. } = self.cluster;
-        if !missing.is_empty() && voters > 0 && 2 * connected <= voters {
+        if has_outage && voters > 0 && 2 * connected <= voters {
             let cause = format!("the lock cluster has no quorum ({connected} of {voters} members connected)");
             missing.insert(0, cause);
         }
