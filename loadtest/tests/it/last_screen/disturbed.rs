@@ -41,7 +41,7 @@ async fn a_comparison_counts_the_unserved_buyers_of_each_side() {
 
     let page = page(out.path());
     let first_screen = page.split_once("Result: PASS").unwrap().0;
-    let (without, with) = first_screen.split_once("<h3>With the lock and check</h3>").unwrap();
+    let (without, with) = first_screen.split_once("<h3>With the lock alone</h3>").unwrap();
     assert!(without.contains("<b>6</b> <b>seats oversold</b>") && without.contains("10 tickets for 4 seats"));
     assert!(with.contains("<b>0</b> <b>seats oversold</b>") && with.contains("4 tickets for 4 seats"));
     assert_eq!(first_screen.matches("10 buyers not served").count(), 2);

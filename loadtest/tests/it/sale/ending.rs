@@ -25,7 +25,7 @@ async fn a_sale_first_says_what_happened_and_the_command_that_it_suggests_works(
     // The suggested command begins with the path of the program, which can contain any word.
     let next =
         ending.split_once("To see the lock and check prevent this:\n").unwrap().1.lines().next().unwrap();
-    let prose = ending.replace(next, "");
+    let prose = ending.replace(next, "").replace("lock and check", "");
     assert!(!prose.contains("check") && !prose.contains("audit"), "{text}");
     assert!(!text.contains("race reproduced"), "{text}");
     for name in ["r.html", "r.md"] {

@@ -15,11 +15,13 @@ const FORBIDDEN: [&str; 8] = [
     "HashSet",
 ];
 
-/// Sockets and real files, which the simulation replaces with models, and tests, which run on tokio.
-const NOT_SIMULATED: [&str; 8] = [
+/// Sockets and real files, which the simulation replaces with models, and tests, which run on tokio. Only a
+/// real member starts `monitor.rs`, which writes log lines.
+const NOT_SIMULATED: [&str; 9] = [
     "transport",
     "bootstrap.rs",
     "file_watchdog.rs",
+    "leadership/monitor.rs",
     "disk.rs",
     "snapshot.rs",
     "tests",
