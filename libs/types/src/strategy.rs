@@ -13,14 +13,15 @@ use serde::{Deserialize, Serialize};
 pub use self::properties::{Check, Isolation, Lock, MenuPlace, Oversells, Properties, Scope, Server};
 use crate::Invalid;
 
-/// Defines an enum whose variants have the same names in JSON, in headers and in databases.
+/// Defines an enum whose variants have the same names in JSON, in headers and in databases. A variant's
+/// doc comment is also its line in `--help`, so keep it to about 50 characters.
 macro_rules! names {
-    ($(#[doc = $doc:expr])* $name:ident { $($(#[$vdoc:meta])* $variant:ident = $text:literal),+ $(,)? }) => {
+    ($(#[doc = $doc:expr])* $name:ident { $($(#[doc = $help:expr])* $variant:ident = $text:literal),+ $(,)? }) => {
         $(#[doc = $doc])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(try_from = "String")]
         pub enum $name {
-            $($(#[$vdoc])* #[serde(rename = $text)] $variant),+
+            $($(#[doc = $help])* #[serde(rename = $text)] $variant),+
         }
 
         #[cfg(feature = "sqlx")]
@@ -33,6 +34,13 @@ macro_rules! names {
             /// Returns the name in JSON, headers and databases.
             pub fn name(self) -> &'static str {
                 match self { $(Self::$variant => $text),+ }
+            }
+
+            /// Returns a flag's help text: `intro`, then one line for each value.
+            pub fn help(intro: &str) -> String {
+                let lines = [$(($text, concat!($($help),*))),+]
+                    .map(|(name, help)| format!("  {name:13} {}\n", help.trim_end_matches('.')));
+                format!("{intro}\n{} ", lines.concat())
             }
         }
 
@@ -80,36 +88,35 @@ names!(
     Strategy {
         /// No protection: shows the race condition.
         None = "none",
-        /// One mutex per process: correct with one instance, wrong with two.
+        /// In-process mutex: unsafe with two instances.
         Process = "process",
-        /// The lock cluster; each write also checks the fencing token.
+        /// Raft lock with a fencing token.
         Raft = "raft",
-        /// The lock cluster without that check: shows what a paused holder does.
+        /// Raft lock alone: unsafe if its holder is paused.
         RaftUnfenced = "raft-unfenced",
-        /// The lock cluster, released before the write: a common mistake.
+        /// Raft lock released before the write: unsafe.
         RaftEarly = "raft-early",
-        /// The lock cluster with one lock for the whole shop: correct, but all events wait for each other.
+        /// One Raft lock for all events, with a version check.
         RaftGlobal = "raft-global",
-        /// Optimistic locking: writes only if the version is unchanged, and otherwise reads again.
+        /// Optimistic locking: version check and retry.
         Optimistic = "optimistic",
         /// One conditional update.
         Atomic = "atomic",
-        /// `select … for update` in PostgreSQL.
+        /// PostgreSQL row lock (`select … for update`).
         Row = "row",
-        /// `pg_advisory_xact_lock` in PostgreSQL.
+        /// PostgreSQL advisory lock.
         Advisory = "advisory",
-        /// A key in Redis that expires; without a fencing token.
+        /// Redis lock alone: unsafe if it expires or is lost.
         Redis = "redis",
-        /// A lock in etcd, bound to a lease.
+        /// etcd lock with a version check.
         Etcd = "etcd",
-        /// A key in Consul, bound to a session.
+        /// Consul lock with a version check.
         Consul = "consul",
-        /// A PostgreSQL transaction at the default isolation level, read committed: still has the race
-        /// condition.
+        /// PostgreSQL transaction at read committed: unsafe.
         Transaction = "transaction",
-        /// The same transaction at the serializable level, retried after a serialization failure.
+        /// Serializable PostgreSQL transaction, with retries.
         Serializable = "serializable",
-        /// The key in Redis; each write also checks the version.
+        /// Redis lock with a version check.
         RedisChecked = "redis-checked",
     }
 );
@@ -223,13 +230,13 @@ names!(
     ChargeStrategy {
         /// No protection: shows the race condition.
         None = "none",
-        /// One mutex per instance: correct with one instance, wrong with two.
+        /// In-process mutex: unsafe with two instances.
         Process = "process",
-        /// The lock cluster; the write also checks the fencing token.
+        /// Raft lock with a fencing token.
         Raft = "raft",
-        /// The lock cluster without that check: shows what a paused holder does.
+        /// Raft lock alone: unsafe if its holder is paused.
         RaftUnfenced = "raft-unfenced",
-        /// No lock: a unique constraint allows one row per key.
+        /// A unique constraint instead of a lock.
         Unique = "unique",
     }
 );
@@ -250,11 +257,11 @@ impl ChargeStrategy {
 }
 
 names!(
-    /// How the idempotency keys for the card gateway are made. Sent in the `Payment-Key` header.
+    /// How the payment gateway's idempotency keys are generated. Sent in the `Payment-Key` header.
     PaymentKey {
-        /// Derived from the payment's id: a retry is the same charge.
+        /// One key per payment: a retry is the same charge.
         Stable = "stable",
-        /// A new key for each attempt: a common bug, which charges twice after a lost response.
+        /// A new key per attempt: a retry can charge twice.
         Fresh = "fresh",
     }
 );
@@ -266,7 +273,7 @@ names!(
         CardOk = "card_ok",
         /// Is declined.
         CardDeclined = "card_declined",
-        /// Pays, and answers late.
+        /// Pays, and responds late.
         CardSlow = "card_slow",
         /// Charges, then drops the connection.
         CardLostReply = "card_lost_reply",
