@@ -338,6 +338,8 @@ services:
       LOADTEST_TARGET: http://boxoffice:8080
       BASE_URL: http://boxoffice:8080 # for k6 scripts
       LOADTEST_OUT: /report
+      LOADTEST_REPORT_MOUNT: ${REPORT_DIR:-./loadtest-report}:/report # so that it prints host paths
+      NO_COLOR:
     volumes:
       - ${REPORT_DIR:-./loadtest-report}:/report:z
       - secrets:/secrets:ro
