@@ -17,12 +17,7 @@ static TLS: LazyLock<Option<rustls::ClientConfig>> = LazyLock::new(|| {
 
 /// Creates the HTTP client of a process. Share it: each client has its own pool of connections.
 pub fn http_client() -> reqwest::Client {
-    let builder = reqwest::Client::builder().no_proxy();
-    let builder = match TLS.clone() {
-        Some(tls) => builder.tls_backend_preconfigured(tls),
-        None => builder.tls_certs_only([]),
-    };
-    builder
+    shared_tls_client_builder()
         .redirect(reqwest::redirect::Policy::none())
         .tcp_nodelay(true)
         .dns_resolver(SharedLookups::default())
@@ -39,6 +34,15 @@ pub fn http_client() -> reqwest::Client {
 pub fn http_client_builder() -> reqwest::ClientBuilder {
     let builder = reqwest::Client::builder().no_proxy();
     if TLS.is_some() { builder } else { builder.tls_certs_only([]) }
+}
+
+/// Like [`http_client_builder`], but reuses the CA store that the process has already read. The builder's own
+/// TLS options have no effect.
+pub fn shared_tls_client_builder() -> reqwest::ClientBuilder {
+    match TLS.clone() {
+        Some(tls) => http_client_builder().tls_backend_preconfigured(tls),
+        None => http_client_builder(),
+    }
 }
 
 /// Returns the text of an error with its causes. The text of reqwest's errors ends before the interesting

@@ -22,7 +22,7 @@ use reqwest::{Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub use crate::calling::http_client::{causes, http_client, http_client_builder};
+pub use crate::calling::http_client::{causes, http_client, http_client_builder, shared_tls_client_builder};
 use crate::calling::instances::{Instances, is_dns_url};
 use crate::calling::outgoing::{NoResponse, Outgoing};
 use crate::calling::retries::Attempts;
