@@ -82,7 +82,7 @@ impl Consul {
         match serde_json::from_str(&text) {
             Ok(answer) => Ok((status, index, answer)),
             Err(_) if status == StatusCode::NOT_FOUND => Ok((status, index, Value::Null)),
-            Err(_) => Err(format!("Consul answered {status} {text:.200}")),
+            Err(_) => Err(format!("Consul returned {status}: {text:.200}")),
         }
     }
 
@@ -172,7 +172,10 @@ impl LockServer for Consul {
             "Name": "last-ticket"
         });
         let (_, _, session) = self.call(Method::PUT, "session/create", session).await?;
-        session["ID"].as_str().map(str::to_owned).ok_or_else(|| format!("expected a session, not {session}"))
+        session["ID"]
+            .as_str()
+            .map(str::to_owned)
+            .ok_or_else(|| format!("Consul returned no session ID: {session}"))
     }
 
     async fn keep_alive(&self, session: &str, _: &[String]) -> Answer<bool> {
@@ -189,7 +192,7 @@ impl LockServer for Consul {
             let refused = &answer["Errors"][0];
             let held = refused["OpIndex"].as_u64().and_then(|at| names.get(at as usize));
             let Some(held) = held.filter(|_| refused["What"].to_string().contains("already held")) else {
-                return Err(format!("Consul refused the lock: {answer}"));
+                return Err(format!("Consul rejected the lock request: {answer}"));
             };
             self.release_of(held).await?;
         }
@@ -201,7 +204,7 @@ impl LockServer for Consul {
         if answer["Results"].is_array() {
             Ok(())
         } else {
-            Err(format!("Consul refused the release: {answer}"))
+            Err(format!("Consul rejected the lock release: {answer}"))
         }
     }
 

@@ -61,14 +61,14 @@ impl Etcd {
         let joined = self.members.call("kv/txn", &join).await?;
         let last = joined["responses"].as_array().and_then(|responses| responses.last());
         let mut queue =
-            last.ok_or_else(|| format!("expected a queue, not {joined}"))?["response_range"].clone();
+            last.ok_or_else(|| format!("unexpected etcd response: {joined}"))?["response_range"].clone();
         loop {
             let before = match place_of(&key, &queue)? {
                 0 => return number(&queue["kvs"][0]["create_revision"]),
                 place => &queue["kvs"][place - 1]["key"],
             };
             if let Ok(Err(why)) = timeout(WATCH_MAX, self.deletion_of(before)).await {
-                tracing::debug!(why, "a watch of etcd failed; reads the queue again");
+                tracing::debug!(why, "etcd watch failed; rereading the lock queue");
             }
             queue = self.members.call("kv/range", &queue_of(name)).await?;
         }
@@ -92,7 +92,7 @@ impl Etcd {
 
 /// Returns the key of a lease in the queue of a name.
 fn key_of(lease: &str, name: &str) -> Answer<String> {
-    let lease: u64 = lease.parse().map_err(|_| "a lease is a number")?;
+    let lease: u64 = lease.parse().map_err(|_| format!("invalid etcd lease ID: {lease}"))?;
     Ok(STANDARD.encode(format!("{name}/{lease:x}")))
 }
 
@@ -105,12 +105,15 @@ fn queue_of(name: &str) -> Value {
 
 fn place_of(key: &str, queue: &Value) -> Answer<usize> {
     let place = queue["kvs"].as_array().and_then(|keys| keys.iter().position(|entry| entry["key"] == key));
-    place.ok_or_else(|| "the lease has expired in the queue".to_owned())
+    place.ok_or_else(|| "the etcd lease expired during the lock wait".to_owned())
 }
 
 /// etcd writes 64-bit numbers as text.
 fn number(value: &Value) -> Answer<u64> {
-    value.as_str().and_then(|text| text.parse().ok()).ok_or_else(|| format!("expected a number, not {value}"))
+    value
+        .as_str()
+        .and_then(|text| text.parse().ok())
+        .ok_or_else(|| format!("expected a number from etcd, got {value}"))
 }
 
 impl LockServer for Etcd {

@@ -146,7 +146,7 @@ impl Cluster {
             let silent_for = called.max(*self.answered_at()).elapsed();
             let limit = SILENCE_MAX.max(ANSWER_TIMES * client.answer_time());
             let Some(left) = limit.checked_sub(silent_for) else {
-                return GuardError::LockUnavailable(format!("no majority has answered for {limit:?}"));
+                return GuardError::LockUnavailable(format!("no response from a quorum for {limit:?}"));
             };
             let pause = sleep(left.min(CHECK_EVERY));
             if silent_for >= CHECK_EVERY
@@ -221,7 +221,7 @@ impl SlowChecks {
         _ = timeout(CHECK_WITHIN, task).await;
         match &*self.last.lock() {
             Some(last) if last.at.elapsed() < SLOW_RESULT_VALID => last.result.clone(),
-            _ => Err(LockError::Unavailable { detail: "the check is still in progress".to_owned() }),
+            _ => Err(LockError::Unavailable { detail: "the health check is still in progress".to_owned() }),
         }
     }
 }

@@ -136,7 +136,7 @@ impl<S: LockServer> Sessions<S> {
         let keeper = tokio::spawn(async move {
             while !session.time_left().is_zero() {
                 let why = sessions.keep_alive(&session, &names, sessions.server.ttl() / 4).await;
-                tracing::warn!(strategy = %S::STRATEGY, why, "a lock was not kept alive");
+                tracing::warn!(strategy = %S::STRATEGY, why, "lock keep-alive failed");
             }
         });
         lock.keeper = Some(keeper.abort_handle());
@@ -177,7 +177,7 @@ impl<S: LockServer> Sessions<S> {
                 Ok(true) => session.set_alive_until(sent + self.server.ttl()),
                 Ok(false) => {
                     session.set_alive_until(sent);
-                    return "the server has ended the session".to_owned();
+                    return "the session expired or was revoked".to_owned();
                 }
                 Err(why) => return why,
             }
@@ -187,7 +187,7 @@ impl<S: LockServer> Sessions<S> {
     /// Waits at most [`CALL_MAX`] for a call, and reconnects if it fails.
     async fn call<T>(&self, call: impl Future<Output = Answer<T>>) -> Answer<T> {
         let answer = timeout(CALL_MAX, call).await;
-        let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {CALL_MAX:?}")));
+        let answer = answer.unwrap_or_else(|_| Err(format!("no response within {CALL_MAX:?}")));
         answer.inspect_err(|_| self.reconnect())
     }
 
@@ -220,7 +220,7 @@ impl<S: LockServer> Place<S> {
         {
             sessions.idle.lock().push(session);
         } else if let Err(why) = sessions.call(server.end(&session.id, &names)).await {
-            tracing::warn!(strategy = %S::STRATEGY, why, "a session was not ended; it will expire");
+            tracing::warn!(strategy = %S::STRATEGY, why, "cannot close the lock session; it will expire");
         }
     }
 }

@@ -24,7 +24,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(100);
 pub async fn eventually<T>(within: Duration, what: &str, look: impl AsyncFnMut() -> Option<T>) -> T {
     match found_within(within, look).await {
         Some(found) => found,
-        None => panic!("waited {within:?} without success for: {what}"),
+        None => panic!("timed out after {within:?} waiting for: {what}"),
     }
 }
 
@@ -52,7 +52,7 @@ pub async fn found_within<T>(within: Duration, mut look: impl AsyncFnMut() -> Op
 pub async fn wait_ready(within: Duration, base_url: &str) {
     let http = service_kit::http_client();
     let url = format!("{base_url}/readyz");
-    eventually(within, &format!("{url} to answer 200"), async || {
+    eventually(within, &format!("{url} to return 200"), async || {
         let response = http.get(&url).timeout(Duration::from_secs(10)).send().await.ok()?;
         response.status().is_success().then_some(())
     })

@@ -65,7 +65,7 @@ impl Program {
         let name = &self.name;
         let line = tokio::time::timeout(within, self.ready.wait_for(Option::is_some)).await;
         let line = line.unwrap_or_else(|_| panic!("{name} was not ready within {within:?}"));
-        let line = line.unwrap_or_else(|_| panic!("{name} ended before it was ready"));
+        let line = line.unwrap_or_else(|_| panic!("{name} exited before it was ready"));
         line.clone().expect("the URL is there")
     }
 
@@ -118,12 +118,12 @@ impl Program {
     pub async fn wait(&mut self, within: Duration) -> ExitStatus {
         let name = &self.name;
         let status = tokio::time::timeout(within, self.child.wait()).await;
-        let status = status.unwrap_or_else(|_| panic!("{name} did not end within {within:?}"));
+        let status = status.unwrap_or_else(|_| panic!("{name} did not exit within {within:?}"));
         status.unwrap_or_else(|error| panic!("cannot wait for {name}: {error}"))
     }
 
     fn signal(&self, signal: &str) {
-        signals::signal(self.pid().unwrap_or_else(|| panic!("{} has ended already", self.name)), signal);
+        signals::signal(self.pid().unwrap_or_else(|| panic!("{} has already exited", self.name)), signal);
     }
 }
 

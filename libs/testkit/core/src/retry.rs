@@ -36,7 +36,7 @@ impl Retries {
     /// a moment to recover.
     pub async fn excuses(&mut self, failure: &str) -> bool {
         if self.tries == TRIES_MAX {
-            eprintln!("not repeated, because all {TRIES_MAX} tries have failed: {failure}");
+            eprintln!("not repeated, because all {TRIES_MAX} attempts failed: {failure}");
             return false;
         }
         if !self.watch.excuses(failure) {

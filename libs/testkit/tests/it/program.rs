@@ -16,7 +16,7 @@ async fn a_program_says_when_it_is_ready() {
 }
 
 #[tokio::test]
-#[should_panic(expected = "ended before it was ready")]
+#[should_panic(expected = "exited before it was ready")]
 async fn a_program_that_ends_early_fails_the_test_at_once() {
     shell("echo no").ready(DEADLINE).await;
 }

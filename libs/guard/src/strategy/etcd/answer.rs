@@ -34,7 +34,7 @@ pub(super) async fn read(response: Response) -> Result<Value, Failure> {
     {
         return Ok(answer);
     }
-    let why = format!("{url} answered {status} {text:.200}");
+    let why = format!("{url} returned {status}: {text:.200}");
     if status == StatusCode::UNAUTHORIZED || NEED_A_LOGIN.iter().any(|words| text.contains(words)) {
         return Err(Failure::Token(why));
     }

@@ -85,7 +85,7 @@ impl Members {
                 Ok(Ok(answer)) => return Ok(answer),
                 Ok(Err(Failure::Refused(why) | Failure::Token(why))) => return Err(why),
                 Ok(Err(Failure::Member(why))) => why,
-                Err(_) => format!("{} did not answer in time", self.url(member, path)),
+                Err(_) => format!("the request to {} timed out", self.url(member, path)),
             };
             self.failures.fetch_add(1, Relaxed);
             // Of all calls that fail at this member, only the first one moves on.
@@ -160,7 +160,7 @@ impl Messages {
         while self.received < number {
             let chunk = self.response.chunk().await.map_err(|error| causes(&error))?;
             self.received +=
-                chunk.ok_or("the stream has ended")?.iter().filter(|byte| **byte == b'\n').count();
+                chunk.ok_or("etcd closed the stream")?.iter().filter(|byte| **byte == b'\n').count();
         }
         Ok(())
     }
