@@ -1,9 +1,9 @@
-# Moves the members of the lock cluster out of the services, into the containers lock-1 to lock-3. Both layouts use the same
+# Runs the lock cluster members in their own containers, lock-1 to lock-3, instead of embedding them. Both layouts use the same
 # volumes, so you can switch between them. Needs Compose 2.24.4 or newer.
 #
 #   export COMPOSE_FILE=docker-compose.yml:docker-compose.separate.yml
 #   docker compose up -d --build --wait
-#   docker compose kill lock-1               stops one member of the lock cluster, and no service
+#   docker compose kill lock-1               crash one member without stopping a service
 services:
   lock-1:
     scale: 1

@@ -1,56 +1,56 @@
-# Runs each service of Last Ticket in its own container, with PostgreSQL. inventory-1, billing-1 and checkout-1 each host one
-# member of the lock cluster; docker-compose.separate.yml gives the members their own containers. The front door and the
-# members have ports on 127.0.0.1.
+# Runs Last Ticket on PostgreSQL, with one container per service instance. inventory-1, billing-1 and checkout-1 each embed a
+# lock cluster member; docker-compose.separate.yml runs the members in their own containers. The front door (web page and API)
+# and the members publish their ports on 127.0.0.1.
 #
-#   docker compose up                            starts everything, and prints the presenter's link to the page
-#   PHONES_IP=192.168.1.23 docker compose up     lets phones in; use the address of this machine in their network
-#   LAST_TICKET_IMAGE=NAME docker compose up     uses an image that you have made, and compiles nothing
-#   docker compose run --rm loadtest compare     writes its report to ./loadtest-report; --quick is enough for a first look
-#   docker compose run --rm workshop             the workshop; your files are in ./my-workshop
-#   docker compose kill billing-1                stops an instance and its member; the others continue
-#   docker compose --profile "*" down -v         deletes everything, data included
+#   docker compose up                            start the shop and print the presenter's link
+#   PHONES_IP=192.168.1.23 docker compose up     let phones connect; use this machine's LAN address
+#   LAST_TICKET_IMAGE=NAME docker compose up     use a prebuilt image instead of compiling
+#   docker compose run --rm loadtest compare     write a load test report to ./loadtest-report; add --quick for a short run
+#   docker compose run --rm workshop             start the workshop; your files are in ./my-workshop
+#   docker compose kill billing-1                crash one instance and its member; the shop keeps selling
+#   docker compose --profile "*" down -v         remove all containers and their data
 #
-# docs/install.md explains the rest, and the profiles `rivals` and `observability`.
+# See docs/install.md for details, including the `rivals` and `observability` profiles.
 #
-# No container has `cpu_shares`: a larger share for inventory and PostgreSQL hides the race (decision 0027).
+# `cpu_shares` is deliberately unset: giving inventory and PostgreSQL more CPU hides the race (docs/decisions/0027).
 name: last-ticket
 
 x-program: &program
   image: &image ${LAST_TICKET_IMAGE:-last-ticket:local}
-  pull_policy: never # the service `secrets` builds or pulls the image
+  pull_policy: never # the `secrets` service builds or pulls the image
   restart: unless-stopped
   init: true
   volumes:
     - secrets:/secrets:ro
-  attach: false # `up` shows only the front door, so that its link stays on the screen; `logs NAME` shows another
+  attach: false # `up` shows only the front door, so its link stays visible; use `logs NAME` for the others
   healthcheck: &healthcheck # `wget -Y off` ignores the proxy variables that Docker may add to a container
-    # Docker starts several processes for each check. Checks of all containers every 2 seconds keep almost half a core busy.
+    # Each health check spawns several processes: a 2-second interval on all containers uses almost half a core.
     interval: 15s
     timeout: 5s
     retries: 4
     start_period: 60s
 
 x-environment: &environment
-  # The names by which the containers call each other, and your own.
+  # The containers' host names, plus any that you add.
   ALLOWED_HOSTS: &hosts gateway,inventory-1,inventory-2,billing-1,billing-2,checkout-1,checkout-2,${ALLOWED_HOSTS:-localhost}
   PGPASSFILE: /secrets/pgpass
   LOCK_URLS: http://lock-1:8501,http://lock-2:8501,http://lock-3:8501
-  LOCK_CLIENT_TOKEN: &lock-client-token ${LOCK_CLIENT_TOKEN:-} # if set, the lock cluster answers only clients that send it
-  SESSION_TTL_MS: ${SESSION_TTL_MS:-5000} # far members need a longer one
-  ENABLE_FAULTS: "true" # for the experiments; never enable this in production
+  LOCK_CLIENT_TOKEN: &lock-client-token ${LOCK_CLIENT_TOKEN:-} # if set, lock cluster clients must send this token
+  SESSION_TTL_MS: ${SESSION_TTL_MS:-5000} # increase this if latency between members is high
+  ENABLE_FAULTS: "true" # fault injection for the experiments; never enable this in production
   OTEL_EXPORTER_OTLP_ENDPOINT: &traces ${OTEL_EXPORTER_OTLP_ENDPOINT:-}
   RUST_LOG: ${RUST_LOG:-}
   LOG_FORMAT: &log-format ${LOG_FORMAT:-auto} # JSON; `human` writes compact text
-  WORKER_THREADS: &threads ${WORKER_THREADS:-1} # the containers share the cores, and waking a second thread costs more than it gains
+  WORKER_THREADS: &threads ${WORKER_THREADS:-1} # the containers share the cores, so extra threads only add overhead
 
-# The lock data contains the names lock-1 to lock-3. So the container that has a member also has its name.
+# The Raft membership stores the host names lock-1 to lock-3, so a container that embeds a member needs that network alias.
 x-lock-environment: &lock-environment
   LOCK_NODE_MEMBERS: 1=lock-1:8601,lock-1:8501 2=lock-2:8601,lock-2:8501 3=lock-3:8601,lock-3:8501
   LOCK_NODE_CLIENT_ADDR: 0.0.0.0:8501
   LOCK_NODE_PEER_ADDR: 0.0.0.0:8601
   LOCK_NODE_DATA_DIR: /data
   LOCK_NODE_BOOTSTRAP: "true"
-  LOCK_NODE_MAX_ROUND_TRIP: ${LOCK_NODE_MAX_ROUND_TRIP:-} # between the members; empty means 300ms
+  LOCK_NODE_MAX_ROUND_TRIP: ${LOCK_NODE_MAX_ROUND_TRIP:-} # between members; defaults to 300ms
   LOCK_NODE_PEER_SECRET_FILE: /secrets/lock-peers
   LOCK_NODE_ADMIN_TOKEN_FILE: /secrets/lock-admin
   LOCK_NODE_CLIENT_TOKEN: *lock-client-token
@@ -64,13 +64,13 @@ x-after-secrets: &after-secrets
   secrets:
     condition: service_completed_successfully
 
-# The services do not wait for each other: none has locks until all three members have created the cluster.
+# The services must start in parallel: locks are unavailable until all three members have bootstrapped the cluster.
 x-after-postgres: &after-postgres
   postgres:
     condition: service_healthy
 
 services:
-  # Creates random secrets at the first start, so that no secret is in the image or in this file.
+  # Generates random secrets on first start, so that none is stored in the image or in this file.
   secrets:
     <<: *program
     restart: "no"
@@ -165,7 +165,7 @@ services:
     depends_on: *after-postgres
     environment: &inventory-environment
       <<: *environment
-      # These servers run with `--profile rivals` only. Without them, their strategies answer `strategy-unavailable`.
+      # These servers run only with `--profile rivals`. Otherwise their strategies return `strategy-unavailable`.
       REDIS_URL: redis://redis:6379
       ETCD_URLS: http://etcd:2379
       CONSUL_URL: http://consul:8500
@@ -255,8 +255,8 @@ services:
     environment:
       LISTEN: 0.0.0.0:8080
       PUBLIC_URL: ${PUBLIC_URL:-http://${PHONES_IP:-127.0.0.1}:${FRONT_DOOR_PORT:-8080}}
-      LOCAL_URL: http://127.0.0.1:${FRONT_DOOR_PORT:-8080} # for the presenter's link and the curl line
-      ALLOWED_HOSTS: boxoffice,${ALLOWED_HOSTS:-localhost} # the name by which the load test calls it, and your own
+      LOCAL_URL: http://127.0.0.1:${FRONT_DOOR_PORT:-8080} # for the presenter's link and the curl example
+      ALLOWED_HOSTS: boxoffice,${ALLOWED_HOSTS:-localhost} # the host name that the load test uses, plus any that you add
       CHECKOUT_URLS: http://checkout-1:8101,http://checkout-2:8101
       INVENTORY_URLS: http://inventory-1:8201,http://inventory-2:8201
       BILLING_URLS: http://billing-1:8301,http://billing-2:8301
@@ -265,12 +265,12 @@ services:
       LOCK_CLIENT_TOKEN: *lock-client-token
       PRESENTER_TOKEN_FILE: /secrets/presenter
       OTEL_EXPORTER_OTLP_ENDPOINT: *traces
-      RUST_LOG: ${RUST_LOG:-warn} # so that the link is the last line
+      RUST_LOG: ${RUST_LOG:-warn} # keeps the presenter's link on the last line
       LOG_FORMAT: *log-format
       WORKER_THREADS: *threads
     ports:
       - "127.0.0.1:${FRONT_DOOR_PORT:-8080}:8080"
-      - "${PHONES_IP:-127.0.0.1}:${FRONT_DOOR_PORT:-8080}:8080" # Compose merges equal entries
+      - "${PHONES_IP:-127.0.0.1}:${FRONT_DOOR_PORT:-8080}:8080" # Compose merges duplicate entries
     healthcheck:
       <<: *healthcheck
       test: ["CMD", "wget", "-Y", "off", "-q", "-O", "/dev/null", "http://127.0.0.1:8080/readyz"]
@@ -291,12 +291,12 @@ services:
     environment:
       ETCD_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
       ETCD_ADVERTISE_CLIENT_URLS: http://etcd:2379
-      NO_PROXY: "*" # etcd passes JSON requests on to its own gRPC port, and would use a proxy for that
+      NO_PROXY: "*" # otherwise etcd's JSON gateway would use the proxy to reach its own gRPC port
     healthcheck:
       <<: *healthcheck
       test: ["CMD", "etcdctl", "endpoint", "health"]
   consul:
-    image: hashicorp/consul:1.20 # one agent that keeps its data in memory
+    image: hashicorp/consul:1.20 # a single in-memory agent
     profiles: [rivals]
     restart: unless-stopped
     attach: false
@@ -318,7 +318,7 @@ services:
       <<: *healthcheck
       test: ["CMD", "promtool", "check", "healthy"]
   jaeger:
-    image: jaegertracing/jaeger:2.11.0 # keeps the traces in memory
+    image: jaegertracing/jaeger:2.11.0 # stores traces in memory
     profiles: [observability]
     restart: unless-stopped
     attach: false
@@ -331,7 +331,7 @@ services:
     pull_policy: never
     profiles: [loadtest]
     init: true
-    user: "0" # root, only until the entry point has read the token
+    user: "0" # the entrypoint reads the token as root, then switches to the report folder's owner
     entrypoint: ["loadtest-as-owner"]
     working_dir: /report
     environment:
@@ -356,7 +356,7 @@ services:
     depends_on: *after-postgres
     working_dir: /my-workshop
     environment:
-      WORKSHOP_IN_COMPOSE: "true" # the workshop then prints the commands and paths of the host
+      WORKSHOP_IN_COMPOSE: "true" # print commands and paths as they are on the host
       HOME: /tmp
       LANG:
       LAB_LANG:
@@ -371,17 +371,17 @@ services:
       - sh
       - -ec
       - |
-        # Docker creates a missing folder for root. Docker Desktop may refuse the change, and does not need it.
+        # Docker creates a missing bind mount as root. On Docker Desktop, chown may fail, but is not needed.
         if [ "$$(stat -c %u .)" = 0 ] && [ -z "$$(ls -A)" ]; then chown -f --reference /file-of-the-learner . || true; fi
         case $${1:--} in
           -*) set -- last-ticket workshop "$$@" ;;
           lab | exercise | workshop) set -- last-ticket "$$@" ;;
         esac
-        # The learner's user cannot read the secret. PGPASSWORD would also send it to the server of a --database-url.
+        # The learner's user cannot read the secret. PGPASSWORD would leak it to any server given in --database-url.
         if [ -z "$$LAB_DATABASE_URL" ] && [ -s /secrets/postgres ]; then
           export LAB_DATABASE_URL="postgres://last_ticket:$$(cat /secrets/postgres)@postgres:5432/postgres?connect_timeout=60"
         fi
-        # Runs as the owner of the folder. With rootless Docker, that is root here and the learner outside.
+        # Run as the folder's owner. With rootless Docker, that is root in the container and the learner on the host.
         exec setpriv --reuid "$$(stat -c %u .)" --regid "$$(stat -c %g .)" --clear-groups "$$@"
       - workshop
 
