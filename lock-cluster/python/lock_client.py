@@ -443,13 +443,14 @@ class _Request:
             if holder in own:
                 return LockTimeout(
                     f"the calling {holder._caller_name} has already acquired {held}, and has not released "
-                    "it; locks are not reentrant, so do not nest blocks or decorated calls with the same name"
+                    "it; locks are not reentrant. The holder may be an enclosing block or decorated call, "
+                    "or an earlier job on a reused worker, as in a thread pool"
                 )
             reason = f"the {holder._caller_name} of this process has acquired {held}, and has not released it"
         if own:
             reason += (
-                f"; the caller holds {', '.join(own[0].names)}, and nested blocks can deadlock, so pass all "
-                "names to one `locks.lock(...)`"
+                f"; the calling {own[0]._caller_name} has also acquired {', '.join(own[0].names)}; "
+                "if these blocks are nested, they can deadlock, so pass all names to one `locks.lock(...)`"
             )
         return LockTimeout(f"the wait for {', '.join(self.names)} timed out: {reason}")
 

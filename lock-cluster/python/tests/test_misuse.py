@@ -4,6 +4,7 @@ import asyncio
 import functools
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from unittest.mock import patch
 
 from clients import WithClients
@@ -49,6 +50,14 @@ class MisuseTests(WithClients):
 
         self.assertRaisesRegex(LockTimeout, NESTED, recurse)
 
+    def test_a_reused_pool_thread_is_told_that_an_earlier_job_may_hold_the_lock(self) -> None:
+        held = self.shared.lock("door", wait=PATIENCE)
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(held.__enter__).result()
+            message = pool.submit(self.timeout_of, self.shared, "door").result()
+            pool.submit(held.__exit__).result()
+        self.assertIn("or an earlier job on a reused worker", message)
+
     def test_a_timeout_names_the_other_thread_that_holds_the_lock(self) -> None:
         with self.shared.lock("door", wait=PATIENCE):
             message = self.threads.submit(self.timeout_of, self.shared, "door").result()
@@ -84,7 +93,8 @@ class MisuseTests(WithClients):
             self.wait_for_a_waiter()
             message = self.timeout_of(self.shared, "window")
         waiter.result()
-        self.assertIn(f"{UNKNOWN}; the caller holds door, and nested blocks can deadlock", message)
+        self.assertIn(f"{UNKNOWN}; the calling thread 'MainThread' has also acquired door", message)
+        self.assertIn("if these blocks are nested, they can deadlock", message)
 
     def test_a_thread_can_wait_for_its_own_lock_until_another_thread_releases_it(self) -> None:
         first = self.shared.lock("door", wait=PATIENCE)
