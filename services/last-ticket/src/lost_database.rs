@@ -33,10 +33,10 @@ pub(crate) async fn warn(config: &ShopConfig) {
     }
     for file in without_schema {
         tracing::warn!(
-            "{} is missing or empty, but the shop's other databases have sales. It starts as a new \
-             database, so a retry can be charged again, or a seat sold again. If you have restored a backup, \
-             stop the shop and restore all four files into an empty data folder. Otherwise run the full \
-             audit: GET /v1/audit",
+            "{} is missing or empty, but the shop's other databases have sales. It is recreated empty, so a \
+             retry may be charged twice, or a seat sold twice. If you restored a backup, stop the shop and \
+             copy all of the backup's *.db* files into an empty data folder, including any -wal files, \
+             which hold recent sales. Otherwise run the full audit: GET /v1/audit",
             file.display()
         );
     }

@@ -65,7 +65,7 @@ impl Resources {
                 reserved.extend(defaults);
             } else {
                 let others = reserve_others(ports_in(&earlier, flag), ports.len())
-                    .with_context(|| format!("cannot find free ports: name some with {flag}"))?;
+                    .with_context(|| format!("cannot find free ports: set them with {flag}"))?;
                 for (port, other) in ports.iter_mut().zip(&others) {
                     *port = other.port();
                 }
@@ -102,7 +102,7 @@ impl FolderLock {
             Ok(()) => Ok(Self(file)),
             Err(TryLockError::WouldBlock) => {
                 bail!(
-                    "another shop uses the data folder {shown}. Stop it, or choose another folder with \
+                    "another shop is using the data folder {shown}. Stop it, or choose another folder with \
                      --data-dir"
                 )
             }
@@ -126,7 +126,7 @@ fn reserve_named(
     own: &[ReservedPort],
 ) -> anyhow::Result<ReservedPort> {
     if own.iter().any(|own| own.port() == addr.port()) {
-        bail!("port {} is named twice: choose another one with {flag}", addr.port());
+        bail!("port {} is assigned twice: choose another one with {flag}", addr.port());
     }
     ReservedPort::new(addr).map_err(|error| {
         let error = cannot_listen(addr, flag, error);

@@ -57,6 +57,7 @@ async fn lost_databases(dir: &Path, ports: &Ports) -> Vec<String> {
     let named = log.lines().filter_map(|line| line.split_once(" is missing or empty"));
     named
         .map(|(before, advice)| {
+            assert!(advice.contains("*.db* files"), "the -wal files hold sales too: {advice}");
             assert!(advice.contains("GET /v1/audit"), "{advice}");
             before.rsplit('/').next().unwrap().to_owned()
         })
@@ -196,7 +197,7 @@ async fn a_second_shop_in_the_same_folder_is_refused_and_the_first_continues() {
     for ports in [free_ports(), ports] {
         let error = refusal(&mut program::command(dir.path(), &ports)).await;
         assert!(
-            error.contains("another shop uses the data folder") && error.contains("--data-dir"),
+            error.contains("another shop is using the data folder") && error.contains("--data-dir"),
             "{error}"
         );
     }

@@ -164,5 +164,5 @@ async fn a_port_that_is_named_twice_is_refused() {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
     let error =
         refusal(&mut program::command(dir.path(), &Ports { gateway: ports.billing[0], ..ports })).await;
-    assert!(error.contains("named twice") && error.contains("--gateway-port"), "{error}");
+    assert!(error.contains("assigned twice") && error.contains("--gateway-port"), "{error}");
 }
