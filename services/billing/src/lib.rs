@@ -69,6 +69,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let db = Db::connect(&service.database_url, store::MIGRATIONS).await?;
     let gateway =
         Peer::new(&service_kit::http_client(), "gateway", &gateway_urls, SHORT_TRY)?.only_to("gateway");
+    gateway.instances().log_as(&service.instance);
     let guards = locks.guards(&service.instance);
     guards.require_one_cluster(&db, None).await?;
     let payments = Payments {

@@ -76,6 +76,9 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let shop = buyers::Shop::new(&format!("http://{}", reachable(addr)))?;
     let shop = shop.authorized(config.presenter.authorization()?);
     let state = AppState::new(&config, shutdown.clone())?;
+    for upstream in state.services.iter().chain([&state.nodes]) {
+        upstream.peer.instances().log_as(&config.instance);
+    }
     let stage = Stage::new(state.clone(), shop);
     let (routes, document) = http::router(state.clone(), stage.clone(), page, token);
     let known_input = http::KnownInput::of(&document);
@@ -116,8 +119,8 @@ fn check_access(config: &Config) -> anyhow::Result<()> {
     for name in config.hosts.names() {
         if !has_token {
             tracing::warn!(
-                "everyone who reaches the shop as {name} can act as its presenter. To require the \
-                 presenter's token, use --public-url instead of --allowed-hosts"
+                "anyone who reaches the shop as {name} can act as its presenter. To require the presenter's \
+                 token, use --public-url instead of --allowed-hosts"
             );
         }
     }

@@ -111,6 +111,9 @@ pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
 async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
     let listener = service_kit::bind(config.service.listen)?;
     let mut checkout = assemble(&config, &shutdown).await?;
+    for peer in [&checkout.inventory, &checkout.billing] {
+        peer.instances().log_as(&config.service.instance);
+    }
     checkout.guards.require_one_cluster(&checkout.store.db, None).await?;
     let (sold, captures) = mpsc::channel(captures::QUEUE_MAX);
     checkout.sold = sold;

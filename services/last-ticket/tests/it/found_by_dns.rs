@@ -20,7 +20,7 @@ async fn an_instance_is_found_announces_its_stop_and_is_replaced() {
     let _front_door = start(front_door(&ports, &on(ports.lock_clients[0]))).await;
     eventually(DEADLINE, "the refusal names its cause", async || {
         let refused = door.get("/openapi/gateway.json").await.problem(503, "gateway-unavailable");
-        refused.body["detail"].as_str().unwrap().contains("does not answer").then_some(())
+        refused.body["detail"].as_str().unwrap().contains("is not responding").then_some(())
     })
     .await;
 

@@ -13,7 +13,7 @@ use crate::support::{Door, free_ports, program};
 struct Log {
     shop: Started,
     lines: Vec<Value>,
-    _dir: TempDir,
+    dir: TempDir,
 }
 
 impl Log {
@@ -21,7 +21,7 @@ impl Log {
         let dir = tempfile::tempdir().unwrap();
         let ports = free_ports();
         let shop = Started::as_it_is(program::command(dir.path(), &ports).env("RUST_LOG", rust_log)).await;
-        (Self { shop, lines: Vec::new(), _dir: dir }, Door::at(&ports))
+        (Self { shop, lines: Vec::new(), dir }, Door::at(&ports))
     }
 
     async fn read_line(&mut self) {
@@ -125,6 +125,17 @@ async fn a_paused_holder_is_named_when_its_session_expires_and_its_write_is_reje
     let expired = json!({ "message": "session expired, releasing its locks", "holder": holder, "locks": 1 });
     log.expect("lock-node-", expired.clone()).await;
     assert_eq!(log.matching("", &expired).len(), 1, "only the leader logs it");
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_health_change_names_the_caller_and_its_upstream() {
+    let (mut log, _door) = Log::start("info").await;
+    std::fs::remove_file(log.dir.path().join("billing.db")).unwrap();
+    let change = json!({ "message": "upstream health changed", "upstream": "billing", "to": "Unready" });
+    for caller in ["checkout-1", "checkout-2", "boxoffice-1"] {
+        log.expect(caller, change.clone()).await;
+    }
 }
 
 async fn assert_failover_and_quorum_loss_are_logged(rust_log: &str, recovery_level: &str) {

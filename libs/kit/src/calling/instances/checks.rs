@@ -96,7 +96,7 @@ pub(super) async fn reach(instance: &Instance, service: &str, http: &reqwest::Cl
         Ok(response) => match why_wrong(service, service_in(&response).as_deref()) {
             Some(why) => why,
             None if response.status().is_success() => return Ok(()),
-            None => format!("it responded {}", response.status()),
+            None => format!("it returned {}", response.status()),
         },
         Err(NoResponse::NotSent(why) | NoResponse::Lost(why)) => why,
         Err(NoResponse::Timeout) => "it did not respond in time".to_owned(),
@@ -110,7 +110,7 @@ fn read(response: &Response<Bytes>) -> (Status, Option<String>) {
     }
     let problem = Problem::decode(response.status(), response.headers(), response.body());
     let reason = problem.detail.clone().filter(|detail| !detail.is_empty());
-    let reason = reason.unwrap_or_else(|| format!("it responded {}", response.status()));
+    let reason = reason.unwrap_or_else(|| format!("it returned {}", response.status()));
     let has_no_other_trouble = reason.strip_prefix("not ready: ") == Some(STOPPING);
     (if has_no_other_trouble { Status::Stopping } else { Status::Unready }, Some(reason))
 }

@@ -17,10 +17,14 @@ use crate::calling::outgoing::{NoResponse, Outgoing};
 use crate::input;
 use crate::serving::identity::{EXPECTED_RUN, EXPECTED_SERVICE, Identity};
 
+/// The name of the calling instance, for the log. Several instances can share one process and its log.
+pub(super) type Caller = Arc<OnceLock<String>>;
+
 /// One instance of a service.
 #[derive(Debug)]
 pub struct Instance {
     url: String,
+    caller: Caller,
     /// Missing for an instance of a fixed list.
     pub(super) identity: Option<Identity>,
     /// The service that a URL of a fixed list must lead to. The search by DNS finds no other programs.
@@ -38,17 +42,18 @@ pub struct Instance {
 }
 
 impl Instance {
-    pub(super) fn fixed(url: &str) -> Self {
-        Self::new(url.to_owned(), None, Status::Serving)
+    pub(super) fn fixed(url: &str, caller: Caller) -> Self {
+        Self::new(url.to_owned(), None, Status::Serving, caller)
     }
 
-    pub(super) fn found(identity: Identity) -> Self {
-        Self::new(format!("http://{}", identity.address), Some(identity), Status::Starting)
+    pub(super) fn found(identity: Identity, caller: Caller) -> Self {
+        Self::new(format!("http://{}", identity.address), Some(identity), Status::Starting, caller)
     }
 
-    fn new(url: String, identity: Option<Identity>, status: Status) -> Self {
+    fn new(url: String, identity: Option<Identity>, status: Status, caller: Caller) -> Self {
         Self {
             url,
+            caller,
             identity,
             expected: OnceLock::new(),
             found: Mutex::default(),
@@ -116,7 +121,15 @@ impl Instance {
             let url = input::without_password(&self.url);
             let to = health.status;
             let detail = &health.reason;
-            tracing::info!(%url, ?from, ?to, detail, "the health of an instance changed");
+            tracing::info!(
+                service.instance = self.caller.get(),
+                upstream = self.name().or(self.expected.get().copied()),
+                %url,
+                ?from,
+                ?to,
+                detail,
+                "upstream health changed"
+            );
         }
     }
 
@@ -170,7 +183,7 @@ impl Instance {
             biased;
             result = self.send_within(http, request, limit) => result,
             () = self.given_up.notified() => Err(
-                NoResponse::Lost("the instance has stopped answering".to_owned())
+                NoResponse::Lost("the instance has stopped responding".to_owned())
             ),
         };
         match &result {
@@ -226,7 +239,7 @@ impl Instance {
         mut request: Outgoing,
         run_id: u64,
     ) -> Result<Response<Bytes>, NoResponse> {
-        let has_gone = || format!("the instance at {} has gone", self.url);
+        let has_gone = || format!("the instance at {} is gone", self.url);
         if self.forgotten.is_cancelled() {
             return Err(NoResponse::NotSent(has_gone()));
         }
@@ -249,6 +262,7 @@ pub(super) struct Known {
     pub(super) instances: Vec<Arc<Instance>>,
     /// The last thing that has gone wrong.
     pub(super) trouble: Option<String>,
+    pub(super) caller: Caller,
 }
 
 impl Known {

@@ -34,7 +34,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 pub use self::health::Status;
 pub use self::instance::Instance;
-use self::instance::Known;
+use self::instance::{Caller, Known};
 use self::name::Name;
 pub use self::name::is_dns_url;
 use self::search::Search;
@@ -82,11 +82,17 @@ impl Instances {
         let urls = urls.map_err(|why| anyhow!("the URL for {service} is not valid: {why}"))?;
         for url in &urls {
             let shown = input::without_password(url);
-            ensure!(url.starts_with("http://"), "the URL of {service} must start with http://, not {shown}");
+            ensure!(url.starts_with("http://"), "the URL for {service} must start with http://, not {shown}");
         }
-        let instances = urls.iter().map(|url| Arc::new(Instance::fixed(url))).collect();
-        let (_, known) = watch::channel(Known { instances, trouble: None });
+        let caller = Caller::default();
+        let instances = urls.iter().map(|url| Arc::new(Instance::fixed(url, caller.clone()))).collect();
+        let (_, known) = watch::channel(Known { instances, trouble: None, caller });
         Ok(Self { urls, known, search: None, checks: OnceLock::new(), identified: OnceCell::new() })
+    }
+
+    /// Sets the name of the calling instance, under which health changes are logged.
+    pub fn log_as(&self, caller: &str) {
+        self.known.borrow().caller.get_or_init(|| caller.to_owned());
     }
 
     /// Starts the checks in the background, unless they run already or there is no Tokio runtime yet.

@@ -25,7 +25,7 @@ pub fn is_dns_url(url: &str) -> bool {
 /// Why an address has not led to an instance.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NotFound {
-    #[error("{0} does not answer: {1}")]
+    #[error("{0} is not responding: {1}")]
     NoAnswer(SocketAddr, String),
     /// Another program, another service or another shop has answered.
     #[error("{0} {1}")]
@@ -45,7 +45,9 @@ impl Name {
     /// Reads `dns+http://NAME:PORT`.
     pub(super) fn parse(service: &'static str, url: &str) -> anyhow::Result<Self> {
         let Some((host, port)) = host_and_port(url) else {
-            bail!("the URL for {service} is not valid: write dns+http://NAME:PORT, without a user or a path");
+            bail!(
+                "the URL for {service} is not valid: use dns+http://NAME:PORT, without credentials or a path"
+            );
         };
         let http = http_client_builder()
             .tls_certs_only([])
@@ -60,7 +62,7 @@ impl Name {
     /// Returns the addresses that the system's resolver has for the name.
     pub(super) async fn look_up(&self) -> Result<Vec<SocketAddr>, String> {
         let addresses = tokio::net::lookup_host(format!("{}:{}", self.host, self.port)).await;
-        addresses.map(Iterator::collect).map_err(|error| format!("cannot look up {}: {error}", self.host))
+        addresses.map(Iterator::collect).map_err(|error| format!("cannot resolve {}: {error}", self.host))
     }
 
     /// Asks which instance of the service is at this address.

@@ -129,7 +129,7 @@ impl Search {
             return None;
         }
         tracing::info!(service, name = identity.instance, %address, "found an instance");
-        let instance = Arc::new(Instance::found(identity.clone()));
+        let instance = Arc::new(Instance::found(identity.clone(), self.known.borrow().caller.clone()));
         self.known.send_modify(|known| {
             known.instances.push(instance.clone());
             // The length puts inventory-9 before inventory-10.
@@ -171,7 +171,7 @@ impl Search {
     /// Logs a trouble once, and not again in each round.
     fn note_trouble(&self, why: String) {
         if self.known.borrow().trouble.as_ref() != Some(&why) {
-            tracing::info!(service = self.name.service, why, "the search may miss an instance");
+            tracing::info!(service = self.name.service, why, "service discovery may miss an instance");
             self.known.send_modify(|known| known.trouble = Some(why));
         }
     }

@@ -161,7 +161,7 @@ async fn an_old_trouble_does_not_explain_a_new_outage() {
     server.stop().await;
     caller.expect(&[]).await;
     let reason = caller.instances.why_none().unwrap();
-    assert!(reason.contains("does not answer"), "{reason}");
+    assert!(reason.contains("is not responding"), "{reason}");
 }
 
 #[tokio::test]
