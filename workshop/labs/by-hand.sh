@@ -2,7 +2,9 @@
 # The functions of the labs' "By hand" blocks. Each block runs in ( ), so an error ends the block and not your shell.
 set -eo pipefail
 shop=${LAB_TARGET:-http://127.0.0.1:8080}
-shop=${shop%/} token=${PRESENTER_TOKEN-}
+# The address may have been copied from a browser.
+shop=$(sed -E 's,[?#].*,,; s,/(index\.html)?$,,; s,([^/])/(explore|notes|buy|workbench|docs|docs/services)$,\1,' <<<"$shop")
+token=${PRESENTER_TOKEN-}
 
 send() { # send URL [OPTIONS]: curl with JSON and the token; other users could read a token in an argument
   curl -s --noproxy '*' --max-time 40 -H 'Content-Type: application/json' -H @<(echo "Authorization: Bearer $token") "$@"

@@ -6,6 +6,7 @@ use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
 use clap::{Arg, Command};
 use reqwest::Url;
+use service_kit::input::shop_url;
 
 /// Unlike clap's own parsers, it does not repeat a wrong value, which may contain a password.
 #[derive(Clone)]
@@ -21,8 +22,8 @@ impl TypedValueParser for Parser {
         }
         origin(text.trim()).map(Some).map_err(|why| {
             let message = format!(
-                "--public-url (or the variable PUBLIC_URL) {why}. Give the address that guests open, such as \
-                 https://talk.example\n"
+                "--public-url (or the variable PUBLIC_URL) {why}. Use the URL that your audience opens, \
+                 such as https://talk.example\n"
             );
             clap::Error::raw(ErrorKind::ValueValidation, message)
         })
@@ -32,15 +33,29 @@ impl TypedValueParser for Parser {
 fn origin(text: &str) -> Result<String, &'static str> {
     // The scheme is not guessed: with the wrong one, the QR code would look right and not work.
     let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-    let url = url.ok_or("is not a URL that begins with https:// or http://")?;
+    let url = url.ok_or("must be a URL that starts with https:// or http://")?;
     let host = url.host_str().unwrap_or_default();
+    let origin = url.origin().ascii_serialization();
     if !url.username().is_empty() || url.password().is_some() {
-        Err("has a login, which the QR code would show to everyone")
+        Err("contains credentials, which the QR code would expose")
     } else if host.contains(['*', ',']) || matches!(host, "0.0.0.0" | "[::]") {
-        Err("does not name one host")
-    } else if url.path() != "/" || url.query().is_some() || url.fragment().is_some() {
-        Err("continues after the host and port, but the page cannot run under a path")
+        Err("must name a single host")
+    } else if shop_url(text).as_ref() != Ok(&origin) {
+        Err("has a path, but the web page cannot run under a path prefix")
     } else {
-        Ok(url.origin().ascii_serialization())
+        Ok(origin)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_copied_from_a_browser_is_reduced_to_its_origin() {
+        for page in ["/", "/#opening", "/buy", "/explore?lang=es#log"] {
+            let parsed = origin(&format!("https://talk.example{page}"));
+            assert_eq!(parsed.as_deref(), Ok("https://talk.example"), "{page}");
+        }
     }
 }

@@ -21,15 +21,15 @@ use crate::welcome;
 /// One instance of one service.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Service {
-    /// Start inventory: events, holds and tickets
+    /// Run the inventory service (events, seat holds and tickets)
     Inventory(Box<Hosting<inventory::Config>>),
-    /// Start billing: authorizes, captures, voids and refunds payments
+    /// Run the billing service (payments and refunds)
     Billing(Box<Hosting<billing::Config>>),
-    /// Start checkout: buys tickets through inventory and billing
+    /// Run the checkout service (coordinates purchases)
     Checkout(Box<Hosting<checkout::Config>>),
-    /// Start the card gateway: simulates the company that charges cards
+    /// Run the simulated payment gateway
     Gateway(Box<Gateway>),
-    /// Start the front door: the page, the public API and the audit
+    /// Run the front door (web page, public API and audit)
     Boxoffice(Box<FrontDoor>),
 }
 
@@ -49,26 +49,24 @@ pub(crate) struct FrontDoor {
     #[command(flatten)]
     config: boxoffice::Config,
 
-    /// Address at which browsers reach this front door, outside its container or proxy. The front door allows
-    /// that host, puts it into the QR code, and requires the presenter's token. It prints the presenter's
-    /// link when the shop can sell [default: none]
+    /// External URL that browsers use. Allows that host, shows it in the QR code, and makes the presenter's
+    /// token required. The presenter's link is printed once the shop is ready
     #[arg(
         long,
         env = "PUBLIC_URL",
         hide_env_values = true,
         value_name = "URL",
-        value_parser = input::http_url
+        value_parser = input::shop_url
     )]
     public_url: Option<String>,
 
-    /// Address for the presenter's link, if the presenter has a shorter way than the audience [default: the
-    /// public URL]
+    /// Base URL for the presenter's link [default: the public URL]
     #[arg(
         long,
         env = "LOCAL_URL",
         hide_env_values = true,
         value_name = "URL",
-        value_parser = input::http_url
+        value_parser = input::shop_url
     )]
     local_url: Option<String>,
 }
@@ -88,15 +86,14 @@ pub(crate) struct Hosting<C: clap::Args> {
 
     #[command(
         flatten,
-        next_help_heading = "Embedded member of the lock cluster (--member gives the default of --lock-urls)"
+        next_help_heading = "Embedded lock cluster member (--lock-urls defaults to the --member list)"
     )]
     member: HostArgs,
 }
 
 #[derive(Debug, clap::Args)]
 struct WaitArgs {
-    /// How long the start waits for a PostgreSQL server that is not running yet, at most 1h. A number means
-    /// milliseconds
+    /// How long to wait for PostgreSQL at startup (at most 1h). A plain number means milliseconds
     #[arg(
         long = "database-wait-ms",
         env = "DATABASE_WAIT_MS",
@@ -112,8 +109,8 @@ struct HostArgs {
     #[command(flatten)]
     node: EmbeddedNodeArgs,
 
-    /// Host the member only if --instance is this name. All replicas of a service can then have the same
-    /// flags, as the pods of a StatefulSet do [default: whatever the name is]
+    /// Embed the member only if --instance has this name, so that all replicas can share the same flags, as
+    /// in a StatefulSet [default: any instance]
     #[arg(
         long,
         env = "EMBED_LOCK_NODE_IN",

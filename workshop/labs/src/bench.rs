@@ -60,7 +60,7 @@ impl Bench {
         let say = |word: Word| word[args.lang as usize];
         let pager = Pager::new(args);
         let mut own = None;
-        let target = args.target.as_deref().map(input::http_url).transpose().map_err(anyhow::Error::msg)?;
+        let target = args.target.as_deref().map(input::shop_url).transpose().map_err(anyhow::Error::msg)?;
         let url = match &target {
             Some(url) if !needs_own => url.clone(),
             target => {

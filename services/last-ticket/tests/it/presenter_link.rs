@@ -18,7 +18,7 @@ async fn the_printed_link_gives_the_token_to_one_request() {
     let shop = AllInOne::on_sqlite().await;
     let (ports, listen) = (shop.door.ports(), format!("127.0.0.1:{}", testkit::free_ports(1)[0]));
     let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
-    command.args(["boxoffice", "--listen", &listen, "--public-url", "shop.example/"]);
+    command.args(["boxoffice", "--listen", &listen, "--public-url", "shop.example/explore#log"]);
     for (flag, ports) in [
         ("--checkout-urls", &ports.checkout[..]),
         ("--inventory-urls", &ports.inventory),

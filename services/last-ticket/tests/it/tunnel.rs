@@ -16,7 +16,7 @@ const URL: &str = "https://talk.example";
 async fn with_a_public_url_a_guest_answers_and_buys_but_does_not_present() {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
     let (door, mut command) = (Door::at(&ports), program::command(dir.path(), &ports));
-    let shop = Started::with(command.args(["--public-url", "https://Talk.example/"])).await;
+    let shop = Started::with(command.args(["--public-url", "https://Talk.example/#opening"])).await;
     assert_eq!(shop.after("for phones"), format!("{URL}/buy"));
     let code = shop.after("#code=").split(' ').next().unwrap();
     let signed_in =

@@ -72,6 +72,20 @@ async fn every_block_works_with_the_tokens_and_stops_at_the_refusal_without_them
     shop.stop().await;
 }
 
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_block_accepts_an_address_copied_from_a_browser() {
+    if !crate::support::started::can_paste() {
+        return;
+    }
+    let (shop, url) = guarded_shop().await;
+    for page in ["/#opening", "/explore?lang=es#log"] {
+        let run = block(1, &shop, &format!("{url}{page}")).envs(TOKENS).output().await.unwrap();
+        assert!(run.status.success(), "{page}: {run:?}");
+    }
+    shop.stop().await;
+}
+
 /// Returns the commands that a lab prints, with the folder of this shop in place of the usual one.
 pub(super) fn block(number: usize, shop: &AllInOne, url: &str) -> Command {
     let script = String::from_utf8(lab(&[&number.to_string(), "--commands"]).stdout).unwrap();

@@ -352,7 +352,8 @@ async fn the_page_of_the_target_shows_the_result() {
     let shop = AllInOne::on_sqlite().await;
     let target = format!("127.0.0.1:{}", shop.door.ports().front_door);
     let link = format!("http://{target}/explore ");
-    let lab = move || shows_its_effect(&["6", "--guess", "1", "--target", &target]);
+    let from_browser = format!("{target}/explore?lang=en#money");
+    let lab = move || shows_its_effect(&["6", "--guess", "1", "--target", &from_browser]);
     assert!(tokio::task::spawn_blocking(lab).await.unwrap().contains(&link));
     assert_eq!(shop.door.get("/v1/audience").await.body["poll"]["right"], 1);
     page_receives(&shop, r#"["the same payment key for each try","ticket","1 × 49.00 EUR"]"#).await;
