@@ -63,8 +63,7 @@ impl<T: Send + Sync + 'static, R: Send + 'static> Batch<T, R> {
     pub async fn write(&self, row: T) -> sqlx::Result<R> {
         let (caller, result) = oneshot::channel();
         let sent = timeout(WAIT_MAX, self.queue.send((row, caller))).await;
-        sent.map_err(|_| timed_out("too many rows wait to be written"))?
-            .map_err(|_| sqlx::Error::WorkerCrashed)?;
+        sent.map_err(|_| timed_out("the write queue is full"))?.map_err(|_| sqlx::Error::WorkerCrashed)?;
         // A task that is gone, because its runtime ends, does not say what it has committed.
         result.await.unwrap_or_else(|_| Err(commit_error(sqlx::Error::WorkerCrashed)))
     }

@@ -182,7 +182,7 @@ impl Db {
             (true, Engine::Postgres) => __in_time(work).await.map_err(commit_error)?,
             (true, Engine::Sqlite) => work.await?,
             (false, _) => {
-                timeout(WORK_MAX, work).await.map_err(|_| timed_out("the transaction took too long"))??
+                timeout(WORK_MAX, work).await.map_err(|_| timed_out("the transaction timed out"))??
             }
         };
         ended.finish().await
@@ -257,7 +257,7 @@ fn open(engine: Engine, url: &str, migrations: Migrations) -> BoxFuture<'_, anyh
 fn cannot_open(url: &str) -> String {
     match url.starts_with("sqlite:") || postgres::is_readable(url) {
         true => format!("cannot open {}", without_password(url)),
-        false => "cannot read the database URL".to_owned(),
+        false => "invalid database URL".to_owned(),
     }
 }
 
@@ -266,7 +266,7 @@ fn engine_of(url: &str) -> anyhow::Result<Engine> {
         "sqlite" => Ok(Engine::Sqlite),
         "postgres" | "postgresql" => Ok(Engine::Postgres),
         _ => bail!(
-            "a database URL starts with sqlite:// or postgres://, this one is {}",
+            "the database URL must start with sqlite:// or postgres://, but is {}",
             without_password(url)
         ),
     }

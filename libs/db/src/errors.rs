@@ -59,7 +59,7 @@ impl UniqueIndex {
 /// into one at the edge, and [`Condition::of`] is the only place that unpacks it.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Condition {
-    #[error("it is not known whether the transaction was committed: {0}")]
+    #[error("the commit's outcome is unknown: {0}")]
     CommitUnknown(#[source] sqlx::Error),
     /// The database does not accept writes, although no statement has reported that.
     #[error("{0}")]
@@ -103,7 +103,7 @@ pub(crate) fn timed_out(what: &'static str) -> sqlx::Error {
 /// The error of an answer that cannot be trusted, because another server has newer data. A retry gets a
 /// current one.
 pub fn out_of_date() -> sqlx::Error {
-    Condition::Passing("the answer came from a server that is no longer the primary".to_owned()).into()
+    Condition::Passing("the response came from a server that is no longer the primary".to_owned()).into()
 }
 
 pub(crate) fn cannot_write(why: impl std::fmt::Display) -> sqlx::Error {
@@ -156,7 +156,7 @@ fn cause_of(error: &sqlx::Error) -> Cause {
 /// It never says that nothing was done.
 pub fn problem_after_effect(error: &sqlx::Error) -> Problem {
     if is_retryable(error) {
-        tracing::warn!(%error, "the database has failed during a request");
+        tracing::warn!(%error, "the database failed during a request");
         return outcome_unknown();
     }
     problem(error)
@@ -171,7 +171,7 @@ fn outcome_unknown() -> Problem {
 pub fn problem(error: &sqlx::Error) -> Problem {
     let retry_after = Duration::from_secs(1);
     if is_outcome_unknown(error) {
-        tracing::warn!(%error, "the database did not answer a commit");
+        tracing::warn!(%error, "the database did not acknowledge a commit");
         outcome_unknown()
     } else if is_refusal_to_write(error) {
         tracing::warn!(%error, "the database does not accept writes");
@@ -185,7 +185,7 @@ pub fn problem(error: &sqlx::Error) -> Problem {
     {
         Problem::invalid(
             "",
-            "the database cannot store a character of this request, because its encoding is not UTF8",
+            "the database cannot store a character in this request, because its encoding is not UTF8",
         )
     } else {
         tracing::error!(%error, "the database failed");
@@ -205,6 +205,6 @@ mod tests {
         assert!(is_retryable(&broken()) && !is_outcome_unknown(&broken()));
         let at_commit = commit_error(broken());
         assert!(is_outcome_unknown(&at_commit) && !is_retryable(&at_commit));
-        assert!(at_commit.to_string().contains("not known"), "{at_commit}");
+        assert!(at_commit.to_string().contains("outcome is unknown"), "{at_commit}");
     }
 }

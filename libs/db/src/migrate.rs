@@ -23,7 +23,7 @@ pub(crate) async fn run(connection: &mut (impl Migrate + Send), migrator: &Migra
     connection.ensure_migrations_table(HISTORY).await?;
     for migration in missing(connection, migrator).await? {
         let applied = connection.apply(HISTORY, &migration).await;
-        applied.context("cannot migrate; the next start continues with this migration")?;
+        applied.context("migration failed; the next start retries it")?;
     }
     Ok(())
 }
@@ -52,8 +52,8 @@ pub(crate) async fn missing(
         })?;
         ensure!(
             was_applied_as(&known.remove(at), &checksum),
-            "this database belongs to another service, or to a version that was never released (its \
-             migration {version} differs); it was not changed: check the database URL"
+            "this database belongs to another service or an unreleased version (migration {version} \
+             differs); it was not changed. Check the database URL"
         );
     }
     Ok(known)

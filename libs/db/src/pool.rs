@@ -294,12 +294,12 @@ impl<C: Connection> Lent<C> {
 /// Limits how long `work` waits for its server. If the server's machine has disappeared, no answer and no
 /// error ever comes.
 pub async fn __in_time<T>(work: impl Future<Output = sqlx::Result<T>>) -> sqlx::Result<T> {
-    timeout(WAIT_MAX, work).await.map_err(|_| timed_out("the database did not answer in time"))?
+    timeout(WAIT_MAX, work).await.map_err(|_| timed_out("the database did not respond in time"))?
 }
 
 /// Does the same with a longer limit, because a snapshot may read whole tables.
 pub async fn __snapshot_in_time<T>(work: impl Future<Output = sqlx::Result<T>>) -> sqlx::Result<T> {
-    timeout(3 * WAIT_MAX, work).await.map_err(|_| timed_out("the snapshot took too long"))?
+    timeout(3 * WAIT_MAX, work).await.map_err(|_| timed_out("the snapshot read timed out"))?
 }
 
 #[cfg(test)]

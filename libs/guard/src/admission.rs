@@ -97,7 +97,7 @@ impl Admission {
             Verdict::Admitted => return Ok(()),
             Verdict::Refused(why) => return Err(GuardError::NotConfigured(why.to_owned())),
             Verdict::Unknown(why) => why,
-            Verdict::NotChecked => "no answer yet".to_owned(),
+            Verdict::NotChecked => "no response yet".to_owned(),
         };
         Err(GuardError::LockUnavailable(format!("cannot check that all instances use the same one: {why}")))
     }
@@ -168,8 +168,7 @@ impl Checker {
             return Ok(Verdict::Refused(OTHER_SHOP));
         }
         self.cluster = self.ask_nodes().await.or(self.cluster);
-        let cluster =
-            self.cluster.context("no member of the lock cluster names its cluster at /v1/cluster")?;
+        let cluster = self.cluster.context("no lock cluster member reports its cluster id at /v1/cluster")?;
         Ok(match self.agreement.propose("lock-cluster", cluster).await? {
             Proposal::Accepted => Verdict::Admitted,
             Proposal::Refused => Verdict::Refused(OTHER_CLUSTER),

@@ -15,25 +15,32 @@ use crate::Guards;
 #[derive(Debug, Clone, Default, clap::Args)]
 #[allow(rustdoc::broken_intra_doc_links, reason = "the brackets mark an optional part in --help")]
 pub struct RivalArgs {
-    /// Redis server for the strategy `redis` (redis://[USER:PASSWORD@]HOST:PORT, or rediss:// for TLS)
-    #[arg(long, env = "REDIS_URL", hide_env_values = true)]
+    /// Redis URL for the `redis` strategy (redis://[USER:PASSWORD@]HOST:PORT, or rediss:// for TLS)
+    #[arg(long, env = "REDIS_URL", value_name = "URL", hide_env_values = true)]
     pub redis_url: Option<String>,
 
-    /// Members of an etcd cluster for the strategy `etcd`, comma-separated (http://[USER:PASSWORD@]HOST:PORT)
-    #[arg(long, env = "ETCD_URLS", hide_env_values = true, value_delimiter = ',')]
+    /// etcd endpoints for the `etcd` strategy, comma-separated (http://[USER:PASSWORD@]HOST:PORT)
+    #[arg(long, env = "ETCD_URLS", value_name = "URLS", hide_env_values = true, value_delimiter = ',')]
     pub etcd_urls: Vec<String>,
 
-    /// Consul agent for the strategy `consul` (http://HOST:PORT). Its token comes from CONSUL_HTTP_TOKEN or
-    /// CONSUL_HTTP_TOKEN_FILE
-    #[arg(long, env = "CONSUL_URL", hide_env_values = true)]
+    /// Consul agent URL for the `consul` strategy (http://HOST:PORT). The token is read from
+    /// CONSUL_HTTP_TOKEN or CONSUL_HTTP_TOKEN_FILE
+    #[arg(long, env = "CONSUL_URL", value_name = "URL", hide_env_values = true)]
     pub consul_url: Option<String>,
 }
 
 /// How a service guards its critical sections.
 #[derive(Debug, Clone, clap::Args)]
 pub struct GuardArgs {
-    /// Strategy for requests without a `Lock-Strategy` header
-    #[arg(long, env = "STRATEGY", default_value = default::STRATEGY)]
+    /// The default strategy.
+    #[arg(
+        long,
+        env = "STRATEGY",
+        value_name = "NAME",
+        next_line_help = true,
+        help = Strategy::help("Locking strategy for requests without a Lock-Strategy header:"),
+        default_value = default::STRATEGY
+    )]
     pub strategy: Strategy,
 
     /// How to reach the lock cluster.
@@ -44,19 +51,21 @@ pub struct GuardArgs {
     #[command(flatten)]
     pub rivals: RivalArgs,
 
-    /// How long a request waits for a lock, in milliseconds
+    /// Lock wait timeout
     #[arg(
         long = "lock-wait-ms",
         env = "LOCK_WAIT_MS",
+        value_name = "MS",
         default_value = default::LOCK_WAIT_MS,
         value_parser = ms(0..=60_000)
     )]
     pub lock_wait: Duration,
 
-    /// How long a lock service keeps the locks of an instance that stopped responding, in milliseconds
+    /// Lock session TTL: how long an unresponsive instance keeps its locks
     #[arg(
         long = "session-ttl-ms",
         env = "SESSION_TTL_MS",
+        value_name = "MS",
         default_value = default::SESSION_TTL_MS,
         value_parser = ms(500..=300_000)
     )]
@@ -71,11 +80,12 @@ pub struct GuardArgs {
 /// alike.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub struct PassingArgs {
-    /// How long an inventory instance may pass a lock from one of its requests to the next before it releases
-    /// the lock, in milliseconds. 0: each request gets its own grant
+    /// Local handoff window: how long an inventory instance may hand a lock from request to request before
+    /// releasing it. 0 disables handoff
     #[arg(
         long = "lock-pass-on-ms",
         env = "LOCK_PASS_ON_MS",
+        value_name = "MS",
         default_value = "25",
         value_parser = ms(0..=1_000)
     )]
@@ -85,18 +95,18 @@ pub struct PassingArgs {
 /// How checkout and billing reach the lock cluster. They also work without one.
 #[derive(Debug, Clone, clap::Args)]
 #[command(mut_arg("lock_urls", |arg| arg.default_value(None::<&str>).help(
-    "Client URLs of the lock cluster's members, comma-separated [default: none; the charge strategy is then \
-     `unique`]"
+    "Lock cluster client URLs, comma-separated [default: none, which selects the `unique` charge strategy]"
 )))]
 pub struct ChargeArgs {
     /// How to reach the lock cluster.
     #[command(flatten)]
     pub cluster: LockArgs,
 
-    /// How long the lock cluster keeps the locks of an instance that stopped responding, in milliseconds
+    /// Lock session TTL: how long an unresponsive instance keeps its locks
     #[arg(
         long = "session-ttl-ms",
         env = "SESSION_TTL_MS",
+        value_name = "MS",
         default_value = default::SESSION_TTL_MS,
         value_parser = ms(500..=300_000)
     )]

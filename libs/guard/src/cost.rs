@@ -40,16 +40,20 @@ impl Costs {
         metrics.register(|registry| {
             registry.register(
                 "critical_sections",
-                "Critical sections that have ended",
+                "Finished critical sections, by strategy",
                 self.sections.clone(),
             );
-            registry.register("lock_grants", "Locks that a lock service has granted", self.grants.clone());
+            registry.register(
+                "lock_grants",
+                "Locks granted by a lock service, by strategy",
+                self.grants.clone(),
+            );
             registry.register(
                 "refused_writes",
-                "Writes of critical sections that the database has refused",
+                "Critical section writes rejected by the database, by strategy",
                 self.refused.clone(),
             );
-            let help = "Time that critical sections waited for their lock, held it and released it";
+            let help = "Time spent waiting for, holding and releasing locks, by strategy and phase";
             registry.register("critical_section_seconds", help, self.seconds.clone());
         });
     }

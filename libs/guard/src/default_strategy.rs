@@ -38,10 +38,7 @@ impl GuardArgs {
             _ => guards.offers(strategy),
         };
         let flag = server.flag();
-        ensure!(
-            is_served,
-            "--strategy {strategy} needs {server}: name it with {flag}, or choose another strategy"
-        );
+        ensure!(is_served, "--strategy {strategy} needs {server}: set {flag}, or choose another strategy");
         Ok(())
     }
 
@@ -79,7 +76,7 @@ impl ServerProbe {
         let flag = self.server.flag();
         let entered = self.guards.enter(strategy, &[self.name], PROBE_WAIT).await;
         entered.map(drop).map_err(|error| {
-            anyhow!("--strategy {strategy} needs {server}, and the one in {flag} grants no lock: {error}")
+            anyhow!("--strategy {strategy} needs {server}, but cannot acquire a lock through {flag}: {error}")
         })
     }
 }

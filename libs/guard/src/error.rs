@@ -9,7 +9,7 @@ use ticketing_types::{ProblemKind, Strategy};
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GuardError {
-    #[error("the lock was not free within the wait")]
+    #[error("timed out waiting for the lock")]
     WaitTimeout,
     /// The lock cluster cannot be reached, or has no leader. The text is for the log.
     #[error("the lock cluster is not available: {0}")]
@@ -22,7 +22,7 @@ pub enum GuardError {
     #[error("{0}")]
     NotConfigured(String),
     /// The server of this strategy did not answer as expected. The reason is for the log.
-    #[error("the server of the strategy {strategy} is not available: {why}")]
+    #[error("the server for the {strategy} strategy is not available: {why}")]
     Unavailable { strategy: Strategy, why: String },
 }
 
@@ -45,12 +45,12 @@ impl GuardError {
         match self {
             Self::WaitTimeout => (
                 ProblemKind::LockWaitTimeout.slug(),
-                "other requests held the lock for the whole wait; nothing was done".into(),
+                "timed out waiting for a lock held by other requests; nothing was done".into(),
                 soon,
             ),
             Self::LockUnavailable(_) => (
                 ProblemKind::LockUnavailable.slug(),
-                "the lock cluster did not answer; nothing was done".into(),
+                "the lock cluster did not respond; nothing was done".into(),
                 soon,
             ),
             Self::LockRefused => (
@@ -63,7 +63,7 @@ impl GuardError {
             }
             Self::Unavailable { strategy, .. } => (
                 ProblemKind::StrategyUnavailable.slug(),
-                format!("the server of the strategy {strategy} did not answer as expected; nothing was done")
+                format!("the server for the {strategy} strategy failed or did not respond; nothing was done")
                     .into(),
                 soon,
             ),

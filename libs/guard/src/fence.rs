@@ -108,7 +108,7 @@ pub async fn show(db: &Db, name: &str) -> sqlx::Result<(i64, Option<String>)> {
 pub async fn delete_unused(db: &Db, name: &str) {
     const SQL: &str = "delete from fence where name = $1 and owner is null";
     if let Err(error) = with_writer!(db, c => sqlx::query(SQL).bind(name).execute(c).await.map(drop)) {
-        tracing::debug!(%error, "an unused row of the fence stays until the next start");
+        tracing::debug!(%error, "cannot delete an unused fence row; it stays until the next start");
     }
 }
 
@@ -117,6 +117,6 @@ pub async fn delete_unused(db: &Db, name: &str) {
 pub async fn delete_all_unused(db: Db) {
     const SQL: &str = "delete from fence where owner is null";
     if let Err(error) = with_writer!(db, c => sqlx::query(SQL).execute(c).await.map(drop)) {
-        tracing::warn!(%error, "the unused rows of the fence stay until the next start");
+        tracing::warn!(%error, "cannot delete unused fence rows; they stay until the next start");
     }
 }

@@ -39,7 +39,7 @@ impl WaitTimes {
                 drop(self.0.get_or_create(&labels(strategy)));
             }
         }
-        let help = "Time that requests waited for a lock, also if they did not get it";
+        let help = "Lock wait time, including failed attempts, by strategy";
         metrics.register(|registry| registry.register("lock_wait_seconds", help, self.0.clone()));
     }
 

@@ -46,7 +46,7 @@ pub(crate) fn report(is_last_chance: bool, write: impl FnOnce(&str) -> io::Resul
 
 fn line(lines: u64) -> String {
     let now = humantime::format_rfc3339_micros(SystemTime::now());
-    let message = format!("{lines} log lines were dropped, because the standard error did not accept them");
+    let message = format!("{lines} log lines were dropped, because they could not be written to stderr");
     if IS_JSON.load(Relaxed) {
         format!(
             "{{\"timestamp\":\"{now}\",\"level\":\"WARN\",\"message\":\"{message}\",\"dropped\":{lines}}}\n"

@@ -124,7 +124,7 @@ impl Help {
         }
         command
             .mut_args(with_explained_values)
-            .mut_arg("help", |arg| arg.help("Print the most used flags (-h), or all (--help)"))
+            .mut_arg("help", |arg| arg.help("Print help (-h for a summary)"))
     }
 }
 
@@ -142,7 +142,7 @@ fn find<'a>(command: &'a Command, flag: &str) -> Option<&'a Arg> {
 }
 
 fn in_one_line(arg: Arg, value: Option<&'static str>, text: &'static str) -> Arg {
-    let arg = arg.hide(false).hide_env(true).help_heading(None::<&str>).help(text);
+    let arg = arg.hide(false).hide_env(true).next_line_help(false).help_heading(None::<&str>).help(text);
     let Some(value) = value else { return arg };
     let is_useful = |len| (1..=DEFAULT_LEN_MAX).contains(&len);
     let shows_default = is_useful(arg.get_default_values().iter().map(|default| default.len()).sum());

@@ -19,25 +19,39 @@ pub struct Config {
     #[command(flatten)]
     pub service: ServiceArgs,
 
-    /// Strategy for requests without a `Lock-Strategy` header
-    #[arg(long, env = "STRATEGY", default_value = default::STRATEGY)]
+    /// The default strategy.
+    #[arg(
+        long,
+        env = "STRATEGY",
+        value_name = "NAME",
+        next_line_help = true,
+        help = Strategy::help("Locking strategy for requests without a Lock-Strategy header:"),
+        default_value = default::STRATEGY
+    )]
     pub strategy: Strategy,
 
     /// The lock cluster that protects the money.
     #[command(flatten)]
     pub locks: ChargeArgs,
 
-    /// How long a request waits for a lock, in milliseconds
+    /// Lock wait timeout
     #[arg(
         long = "lock-wait-ms",
         env = "LOCK_WAIT_MS",
+        value_name = "MS",
         default_value = default::LOCK_WAIT_MS,
         value_parser = ms(0..=60_000)
     )]
     pub lock_wait: Duration,
 
-    /// URLs of the card gateway, comma-separated, or dns+http://NAME:PORT to find its instances by DNS
-    #[arg(long, env = "GATEWAY_URLS", value_delimiter = ',', default_value = default::GATEWAY_URL)]
+    /// Payment gateway URLs, comma-separated, or dns+http://NAME:PORT for DNS discovery
+    #[arg(
+        long,
+        env = "GATEWAY_URLS",
+        value_name = "URLS",
+        value_delimiter = ',',
+        default_value = default::GATEWAY_URL
+    )]
     pub gateway_urls: Vec<String>,
 
     /// Replaces the timeout of the first call to the gateway, for tests. At most 5 seconds, so that it ends
@@ -45,19 +59,21 @@ pub struct Config {
     #[arg(skip)]
     pub gateway_timeout: Option<Duration>,
 
-    /// Age at which the worker takes over an unfinished payment, in milliseconds
+    /// Time before billing's background worker takes over an unfinished payment
     #[arg(
         long = "settle-after-ms",
         env = "SETTLE_AFTER_MS",
+        value_name = "MS",
         default_value = default::SETTLE_AFTER_MS,
         value_parser = ms(0..=3_600_000)
     )]
     pub settle_after: Duration,
 
-    /// How often the worker looks for unfinished payments, in milliseconds
+    /// Interval between scans for unfinished payments
     #[arg(
         long = "settle-every-ms",
         env = "SETTLE_EVERY_MS",
+        value_name = "MS",
         default_value = "500",
         value_parser = ms(10..=60_000)
     )]

@@ -14,38 +14,50 @@ use crate::PublicUrl;
 /// Settings of the front door.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Config {
-    /// Address to listen on (host:port; port 0 takes a free one)
-    #[arg(long, env = "LISTEN", default_value = "127.0.0.1:8080")]
+    /// Address to listen on (IP:PORT; port 0 picks a free port)
+    #[arg(long, env = "LISTEN", value_name = "ADDR", default_value = "127.0.0.1:8080")]
     pub listen: SocketAddr,
 
-    /// Name of this instance in logs, metrics and responses
-    #[arg(long, env = "INSTANCE", default_value = "boxoffice-1")]
+    /// Instance name in logs, metrics and responses
+    #[arg(long, env = "INSTANCE", value_name = "NAME", default_value = "boxoffice-1")]
     pub instance: String,
 
     /// The host names of this service.
     #[command(flatten)]
     pub hosts: Hosts,
 
-    /// URLs of the checkout instances, comma-separated, or dns+http://NAME:PORT to find them by DNS
+    /// Checkout URLs, comma-separated, or dns+http://NAME:PORT for DNS discovery
     #[arg(
         long,
         env = "CHECKOUT_URLS",
+        value_name = "URLS",
         value_delimiter = ',',
         default_value = "http://127.0.0.1:8101,http://127.0.0.1:8102"
     )]
     pub checkout_urls: Vec<String>,
 
-    /// URLs of the inventory instances, comma-separated, or dns+http://NAME:PORT to find them by DNS
-    #[arg(long, env = "INVENTORY_URLS", value_delimiter = ',', default_value = default::INVENTORY_URLS)]
+    /// Inventory URLs, comma-separated, or dns+http://NAME:PORT for DNS discovery
+    #[arg(
+        long,
+        env = "INVENTORY_URLS",
+        value_name = "URLS",
+        value_delimiter = ',',
+        default_value = default::INVENTORY_URLS
+    )]
     pub inventory_urls: Vec<String>,
 
-    /// URLs of the billing instances, comma-separated, or dns+http://NAME:PORT to find them by DNS
-    #[arg(long, env = "BILLING_URLS", value_delimiter = ',', default_value = default::BILLING_URLS)]
+    /// Billing URLs, comma-separated, or dns+http://NAME:PORT for DNS discovery
+    #[arg(
+        long,
+        env = "BILLING_URLS",
+        value_name = "URLS",
+        value_delimiter = ',',
+        default_value = default::BILLING_URLS
+    )]
     pub billing_urls: Vec<String>,
 
-    /// URL of the card gateway, or dns+http://NAME:PORT to find its instances by DNS. The audit reads its
-    /// ledger
-    #[arg(long, env = "GATEWAY_URL", default_value = default::GATEWAY_URL)]
+    /// Payment gateway URL, or dns+http://NAME:PORT for DNS discovery. The audit reads the gateway's ledger
+    #[arg(long, env = "GATEWAY_URL", value_name = "URL", default_value = default::GATEWAY_URL)]
     pub gateway_url: String,
 
     /// How to reach the lock cluster.
@@ -68,20 +80,22 @@ pub struct Config {
     #[arg(skip)]
     pub public_url: PublicUrl,
 
-    /// How often the front door checks whether the instances are ready, in milliseconds
+    /// Interval between readiness probes of the services
     #[arg(
         long = "probe-every-ms",
         env = "PROBE_EVERY_MS",
+        value_name = "MS",
         default_value = "500",
         value_parser = ms(50..=60_000)
     )]
     pub probe_every: Duration,
 
-    /// How long the front door waits for a response of a service, in milliseconds. Keep it above twice the
-    /// sum of checkout's --lock-wait-ms and --purchase-budget-ms, so that checkout reports the result itself
+    /// Timeout for requests forwarded to a service. Keep it above twice the sum of checkout's --lock-wait-ms
+    /// and --purchase-budget-ms, so that checkout can report the outcome
     #[arg(
         long = "answer-within-ms",
         env = "ANSWER_WITHIN_MS",
+        value_name = "MS",
         default_value = "100000",
         value_parser = ms(1..=600_000)
     )]
@@ -91,8 +105,8 @@ pub struct Config {
 /// Where the files of the page come from.
 #[derive(Debug, Clone, clap::Args)]
 pub struct PageArgs {
-    /// Serve the page from this folder, such as page/public, so that an edit needs only a reload
-    /// [default: the page inside this program]
+    /// Serve the web page from this folder, such as page/public, to see edits without rebuilding [default:
+    /// the built-in page]
     // Clap's parser of paths would refuse an empty variable, which counts as not set.
     #[arg(
         long,

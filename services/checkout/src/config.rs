@@ -20,44 +20,66 @@ pub struct Config {
     #[command(flatten)]
     pub service: ServiceArgs,
 
-    /// Strategy for requests without a `Lock-Strategy` header
-    #[arg(long, env = "STRATEGY", default_value = default::STRATEGY)]
+    /// The default strategy.
+    #[arg(
+        long,
+        env = "STRATEGY",
+        value_name = "NAME",
+        next_line_help = true,
+        help = Strategy::help("Locking strategy for requests without a Lock-Strategy header:"),
+        default_value = default::STRATEGY
+    )]
     pub strategy: Strategy,
 
     /// The lock cluster that protects the money.
     #[command(flatten)]
     pub locks: ChargeArgs,
 
-    /// How long a request waits for a lock, in milliseconds. Give inventory and billing the same value
+    /// Lock wait timeout. Use the same value for inventory and billing
     #[arg(
         long = "lock-wait-ms",
         env = "LOCK_WAIT_MS",
+        value_name = "MS",
         default_value = default::LOCK_WAIT_MS,
         value_parser = ms(0..=60_000)
     )]
     pub lock_wait: Duration,
 
-    /// URLs of the inventory instances, comma-separated, or dns+http://NAME:PORT to find them by DNS
-    #[arg(long, env = "INVENTORY_URLS", value_delimiter = ',', default_value = default::INVENTORY_URLS)]
+    /// Inventory URLs, comma-separated, or dns+http://NAME:PORT for DNS discovery
+    #[arg(
+        long,
+        env = "INVENTORY_URLS",
+        value_name = "URLS",
+        value_delimiter = ',',
+        default_value = default::INVENTORY_URLS
+    )]
     pub inventory_urls: Vec<String>,
 
-    /// URLs of the billing instances, comma-separated, or dns+http://NAME:PORT to find them by DNS
-    #[arg(long, env = "BILLING_URLS", value_delimiter = ',', default_value = default::BILLING_URLS)]
+    /// Billing URLs, comma-separated, or dns+http://NAME:PORT for DNS discovery
+    #[arg(
+        long,
+        env = "BILLING_URLS",
+        value_name = "URLS",
+        value_delimiter = ',',
+        default_value = default::BILLING_URLS
+    )]
     pub billing_urls: Vec<String>,
 
-    /// Timeout of a call to another service that waits for no lock, in milliseconds
+    /// Timeout for service calls that do not wait for a lock
     #[arg(
         long = "call-timeout-ms",
         env = "CALL_TIMEOUT_MS",
+        value_name = "MS",
         default_value = "5000",
         value_parser = ms(1..=60_000)
     )]
     pub call_timeout: Duration,
 
-    /// How long seats are held for a purchase, in milliseconds
+    /// How long seats stay reserved for a purchase
     #[arg(
         long = "hold-ttl-ms",
         env = "HOLD_TTL_MS",
+        value_name = "MS",
         default_value = default::HOLD_TTL_MS,
         value_parser = RangedU64ValueParser::<u64>::new()
             .range(1..=HoldTtlMs::MAX.into())
@@ -65,38 +87,42 @@ pub struct Config {
     )]
     pub hold_ttl: HoldTtlMs,
 
-    /// How long an admitted purchase may take beyond --lock-wait-ms before the response is 202, in
-    /// milliseconds. The sum of the two also limits the wait in the admission queue
+    /// Time that an admitted purchase may take, on top of --lock-wait-ms, before checkout returns 202. Their
+    /// sum is also the admission queue timeout
     #[arg(
         long = "purchase-budget-ms",
         env = "PURCHASE_BUDGET_MS",
+        value_name = "MS",
         default_value = "15000",
         value_parser = ms(0..=600_000)
     )]
     pub budget: Duration,
 
-    /// How long a purchase may be without progress before another instance continues it, in milliseconds
+    /// Time without progress before another instance takes over a purchase
     #[arg(
         long = "recovery-stale-ms",
         env = "RECOVERY_STALE_MS",
+        value_name = "MS",
         default_value = default::RECOVERY_STALE_MS,
         value_parser = ms(100..=3_600_000)
     )]
     pub recovery_stale: Duration,
 
-    /// How often the worker looks for unfinished purchases, in milliseconds
+    /// Interval between scans for unfinished purchases
     #[arg(
         long = "recovery-every-ms",
         env = "RECOVERY_EVERY_MS",
+        value_name = "MS",
         default_value = "500",
         value_parser = ms(10..=60_000)
     )]
     pub recovery_every: Duration,
 
-    /// How many unfinished purchases the worker continues at the same time
+    /// Maximum number of purchases to recover concurrently
     #[arg(
         long,
         env = "RECOVERY_PARALLEL",
+        value_name = "N",
         default_value = "64",
         value_parser = clap::value_parser!(u16).range(1..)
     )]

@@ -17,7 +17,13 @@ pub struct Config {
     #[command(flatten)]
     pub service: ServiceArgs,
 
-    /// How late the gateway responds to card_slow, in milliseconds. Billing waits 1000
-    #[arg(long = "late-ms", env = "LATE_MS", default_value = "1500", value_parser = ms(0..=60_000))]
+    /// Response delay for the test card card_slow. Billing's first attempt times out after 1000 ms
+    #[arg(
+        long = "late-ms",
+        env = "LATE_MS",
+        value_name = "MS",
+        default_value = "1500",
+        value_parser = ms(0..=60_000)
+    )]
     pub late: Duration,
 }

@@ -23,19 +23,21 @@ pub struct Config {
     #[command(flatten)]
     pub guard: GuardArgs,
 
-    /// How long a hold lasts if the request does not say, in milliseconds
+    /// How long seats stay reserved, unless the request sets its own TTL
     #[arg(
         long = "hold-ttl-ms",
         env = "HOLD_TTL_MS",
+        value_name = "MS",
         default_value = default::HOLD_TTL_MS,
         value_parser = ms(1..=HoldTtlMs::MAX.into())
     )]
     pub hold_ttl: Duration,
 
-    /// How often the worker looks for expired holds, in milliseconds
+    /// Interval between scans for expired holds
     #[arg(
         long = "expiry-every-ms",
         env = "EXPIRY_EVERY_MS",
+        value_name = "MS",
         default_value = "500",
         value_parser = ms(10..=60_000)
     )]

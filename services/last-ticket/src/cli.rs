@@ -20,15 +20,14 @@ use crate::service::Service;
 use crate::variables::Variables;
 use crate::welcome;
 
-/// Start a ticket shop that shows race conditions, and how to prevent them
+/// A ticket shop that demonstrates race conditions and how to prevent them
 ///
-/// Without a command it starts everything in one process: two instances each of inventory, billing and
-/// checkout, a lock cluster of three members, a card gateway and the front door. It prints
-/// `ready http://127.0.0.1:8080` when you can buy a ticket. Press Ctrl-C to stop; the next start continues
-/// with the same data. If a default port of an inner part is taken, it chooses a free one and prints it.
+/// Without a command, runs the whole shop in one process: two instances each of checkout, inventory and
+/// billing, a three-member lock cluster, a simulated payment gateway, and the front door (web page and API).
+/// Prints `ready http://127.0.0.1:8080` once you can buy a ticket. Stop it with Ctrl-C; data is kept across
+/// restarts. If a default internal port is in use, the shop picks a free one and prints it.
 ///
-/// `last-ticket workshop` leads you through the workshop; `lab` and `exercise` run one part of it. Each other
-/// command starts one instance of one service; `docker-compose.yml` shows how they fit together.
+/// The service commands each run a single instance. See docker-compose.yml for a complete deployment.
 #[derive(Debug, clap::Parser)]
 #[command(name = "last-ticket", version, propagate_version = true, args_conflicts_with_subcommands = true)]
 pub(crate) struct Args {
@@ -48,11 +47,11 @@ pub(crate) struct Args {
     #[command(flatten)]
     pub(crate) stop: StopArgs,
 
-    /// Threads that run the requests. One is fastest where many services share a few cores [default: by the
-    /// number of cores]
+    /// Number of worker threads. Use 1 if many services share a few cores [default: based on the core count]
     #[arg(
         long,
         env = "WORKER_THREADS",
+        value_name = "N",
         global = true,
         value_parser = clap::value_parser!(u16).range(1..=256)
     )]
@@ -98,7 +97,7 @@ impl Args {
                 .map(|(url, _)| without_password(url) + &self.variables.source("DATABASE_URL")),
             Some(_) => None,
         };
-        let data = place.map(|place| format!(" The data goes to {place}.")).unwrap_or_default();
+        let data = place.map(|place| format!(" Data is stored in {place}.")).unwrap_or_default();
         Some(format!("Settings come from these environment variables: {names}.{data}"))
     }
 }
@@ -121,20 +120,20 @@ pub(crate) fn arguments() -> Vec<OsString> {
 pub(crate) enum Command {
     /// Take the workshop: labs and exercises, step by step
     ///
-    /// It continues where you stopped.
+    /// Resumes where you left off.
     Workshop(WorkshopArgs),
-    /// Run a lab: a race condition, without and with protection
+    /// Run a lab: a race condition, with and without protection
     Lab(LabArgs),
     /// Fix a race in your own program, in any language
     ///
-    /// A judge tries the orders of its calls.
+    /// A judge tests your program by interleaving its calls in different orders.
     Exercise(exercises::ExerciseArgs),
     /// One service.
     #[command(flatten)]
     Service(Service),
-    /// Print the script that completes commands and flags in a shell
+    /// Generate a shell completion script
     Completions {
-        /// The shell
+        /// Shell to generate the script for
         shell: clap_complete::Shell,
     },
 }

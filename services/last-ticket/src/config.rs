@@ -18,54 +18,59 @@ pub use crate::compat::SuiteConfig;
 /// The ports of all parts, on 127.0.0.1. [`Resources`](crate::Resources) replaces defaults that are taken.
 #[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
 pub struct Ports {
-    /// Port of the front door
-    #[arg(long = "port", env = "PORT", default_value = "8080")]
+    /// Port for the web page and the API
+    #[arg(long = "port", env = "PORT", value_name = "PORT", default_value = "8080")]
     pub front_door: u16,
 
-    /// Ports of the checkout instances
+    /// Ports for the two checkout instances
     #[arg(
         long = "checkout-ports",
         env = "CHECKOUT_PORTS",
+        value_name = "PORTS",
         value_parser = ports::<2>,
         default_value = "8101,8102"
     )]
     pub checkout: [u16; 2],
 
-    /// Ports of the inventory instances
+    /// Ports for the two inventory instances
     #[arg(
         long = "inventory-ports",
         env = "INVENTORY_PORTS",
+        value_name = "PORTS",
         value_parser = ports::<2>,
         default_value = "8201,8202"
     )]
     pub inventory: [u16; 2],
 
-    /// Ports of the billing instances
+    /// Ports for the two billing instances
     #[arg(
         long = "billing-ports",
         env = "BILLING_PORTS",
+        value_name = "PORTS",
         value_parser = ports::<2>,
         default_value = "8301,8302"
     )]
     pub billing: [u16; 2],
 
-    /// Port of the card gateway
-    #[arg(long = "gateway-port", env = "GATEWAY_PORT", default_value = "8401")]
+    /// Payment gateway port
+    #[arg(long = "gateway-port", env = "GATEWAY_PORT", value_name = "PORT", default_value = "8401")]
     pub gateway: u16,
 
-    /// Ports of the lock cluster for clients
+    /// Client ports for the three lock cluster members
     #[arg(
         long = "lock-client-ports",
         env = "LOCK_CLIENT_PORTS",
+        value_name = "PORTS",
         value_parser = ports::<3>,
         default_value = "8501,8502,8503"
     )]
     pub lock_clients: [u16; 3],
 
-    /// Ports of the lock cluster for its members
+    /// Raft peer ports for the three lock cluster members
     #[arg(
         long = "lock-peer-ports",
         env = "LOCK_PEER_PORTS",
+        value_name = "PORTS",
         value_parser = ports::<3>,
         default_value = "8601,8602,8603"
     )]
@@ -114,16 +119,17 @@ fn ports<const N: usize>(text: &str) -> Result<[u16; N], String> {
     numbers
         .ok()
         .and_then(|numbers| numbers.try_into().ok())
-        .ok_or_else(|| format!("expected {N} port numbers, comma-separated"))
+        .ok_or_else(|| format!("expected {N} comma-separated port numbers"))
 }
 
 /// Settings of the whole shop.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ShopConfig {
-    /// Folder of the databases and of the lock cluster's logs, created if it does not exist
+    /// Folder for the SQLite databases and Raft logs, created if missing
     #[arg(
         long,
         env = "DATA_DIR",
+        value_name = "DIR",
         default_value = ".last-ticket",
         value_parser = OrDefault(PathBufValueParser::new())
     )]
@@ -133,13 +139,20 @@ pub struct ShopConfig {
     #[command(flatten)]
     pub ports: Ports,
 
-    /// PostgreSQL server (postgres://USER@HOST:PORT). Each service creates its own database there [default:
-    /// SQLite files in the data folder]
-    #[arg(long, env = "DATABASE_URL", hide_env_values = true)]
+    /// PostgreSQL server (postgres://USER@HOST:PORT), where each service creates its own database [default:
+    /// SQLite in the data folder]
+    #[arg(long, env = "DATABASE_URL", value_name = "URL", hide_env_values = true)]
     pub database_url: Option<String>,
 
-    /// Strategy for requests without a `Lock-Strategy` header
-    #[arg(long, env = "STRATEGY", default_value = default::STRATEGY)]
+    /// The default strategy.
+    #[arg(
+        long,
+        env = "STRATEGY",
+        value_name = "NAME",
+        next_line_help = true,
+        help = Strategy::help("Locking strategy for requests without a Lock-Strategy header:"),
+        default_value = default::STRATEGY
+    )]
     pub strategy: Strategy,
 
     /// The servers of some strategies.
@@ -150,33 +163,36 @@ pub struct ShopConfig {
     #[command(flatten)]
     pub passing: PassingArgs,
 
-    /// How long a lock service keeps the locks of an instance that stopped responding, in milliseconds
+    /// Lock session TTL: how long an unresponsive instance keeps its locks
     #[arg(
         long = "session-ttl-ms",
         env = "SESSION_TTL_MS",
+        value_name = "MS",
         default_value = default::SESSION_TTL_MS,
         value_parser = ms(500..=300_000)
     )]
     pub session_ttl: Duration,
 
-    /// The longest round trip between two members of the lock cluster, and the longest write to a disk, that
-    /// you expect (at most 2s). With a higher value, it takes longer to replace a failed leader
+    /// Highest expected round-trip time between lock cluster members, and disk write latency (at most 2s).
+    /// Higher values slow down leader failover
     #[arg(long, env = "LOCK_NODE_MAX_ROUND_TRIP", value_name = "TIME", default_value = "300ms")]
     pub max_round_trip: Timing,
 
-    /// How long a purchase may be without progress before another instance continues it, in milliseconds
+    /// Time without progress before another instance takes over a purchase
     #[arg(
         long = "recovery-stale-ms",
         env = "RECOVERY_STALE_MS",
+        value_name = "MS",
         default_value = default::RECOVERY_STALE_MS,
         value_parser = ms(100..=3_600_000)
     )]
     pub recovery_stale: Duration,
 
-    /// Age at which billing's worker takes over an unfinished payment, in milliseconds
+    /// Time before billing's background worker takes over an unfinished payment
     #[arg(
         long = "settle-after-ms",
         env = "SETTLE_AFTER_MS",
+        value_name = "MS",
         default_value = default::SETTLE_AFTER_MS,
         value_parser = ms(0..=3_600_000)
     )]
@@ -186,12 +202,11 @@ pub struct ShopConfig {
     #[arg(skip)]
     pub gateway_timeout: Option<Duration>,
 
-    /// Refuse injected faults. They are allowed by default, because this is a demonstration
+    /// Disable fault injection, which is on by default for the demos
     #[arg(long, env = "NO_FAULTS", value_parser = FalseyValueParser::new())]
     pub no_faults: bool,
 
-    /// File with a token that the lock cluster then requires from its clients, or env:NAME for an environment
-    /// variable
+    /// Require lock cluster clients to send the token in this file. Use env:NAME to read it from a variable
     #[arg(
         long = "lock-client-token-file",
         env = "LOCK_CLIENT_TOKEN_FILE",
@@ -201,13 +216,13 @@ pub struct ShopConfig {
     )]
     pub lock_token: std::option::Option<Secret>,
 
-    /// Let phones in the same network buy: open the front door to other machines, and print the addresses to
-    /// use. All other parts stay on 127.0.0.1
+    /// Listen on all interfaces so that phones on your network can buy, and print their URL. Internal
+    /// services stay on 127.0.0.1
     #[arg(long, env = "PHONES", value_parser = FalseyValueParser::new())]
     pub phones: bool,
 
-    /// Address of a tunnel or proxy through which phones reach the shop, such as `https://talk.example`. The
-    /// shop allows that host, puts it into the QR code, and requires the presenter's token [default: none]
+    /// External URL of a tunnel or reverse proxy, such as `https://talk.example`. Allows that host, shows it
+    /// in the QR code, and makes the presenter's token required
     #[arg(
         long,
         env = "PUBLIC_URL",

@@ -5,37 +5,44 @@ use kit_output::{Help, Summary};
 
 use crate::cli::Args;
 
+/// The end of `last-ticket --help`.
+const EXAMPLES: &str = "\
+Examples:
+  last-ticket                   Run the shop at http://127.0.0.1:8080
+  last-ticket --strategy none   Run it without locking, so that it can oversell
+  last-ticket --phones          Let an audience buy from their phones
+  last-ticket lab 1             See the race condition in your terminal";
+
 /// The end of `workshop --help`.
 const AFTER_WORKSHOP: &str = "\
-You do not need the flags that all commands accept: --log-format, --otlp-endpoint, --worker-threads and \
---stop-delay-ms, or the variables LOG_FORMAT, OTEL_EXPORTER_OTLP_ENDPOINT, WORKER_THREADS and STOP_DELAY_MS. \
-`last-ticket --help` explains them.
+Your files and progress are saved in the current folder, or in ./my-workshop if it contains unrelated files.
 
-Your files and your progress are in the current folder, or in my-workshop if that folder has other files.
+The global flags --log-format, --otlp-endpoint, --worker-threads and --stop-delay-ms also apply, as do \
+LOG_FORMAT, OTEL_EXPORTER_OTLP_ENDPOINT, WORKER_THREADS and STOP_DELAY_MS. See `last-ticket --help`.
 
 Examples:
   last-ticket workshop --plan short
   last-ticket workshop --lang es --language javascript";
 
-const LANG: (&str, &str) = ("--lang LANG", "Language of the texts: en or es");
+const LANG: (&str, &str) = ("--lang LANG", "Display language: en or es");
 const LANGUAGE: (&str, &str) = ("--language NAME", "python, javascript or rust");
 const LISTEN: (&str, &str) = ("--listen ADDR", "Address to listen on");
-const INSTANCE: (&str, &str) = ("--instance NAME", "Name in logs and answers");
-const DATABASE: (&str, &str) = ("--database-url URL", "Database");
-const LOCKS: (&str, &str) = ("--lock-urls URLS", "The members of the lock cluster");
-const STRATEGY: (&str, &str) = ("--strategy NAME", "How seats are protected");
-const INVENTORY: (&str, &str) = ("--inventory-urls URLS", "The instances of inventory");
-const BILLING: (&str, &str) = ("--billing-urls URLS", "The instances of billing");
-const PUBLIC_URL: (&str, &str) = ("--public-url URL", "Let phones buy through this tunnel or proxy");
+const INSTANCE: (&str, &str) = ("--instance NAME", "Instance name");
+const DATABASE: (&str, &str) = ("--database-url URL", "Database URL");
+const LOCKS: (&str, &str) = ("--lock-urls URLS", "Lock cluster URLs, comma-separated");
+const STRATEGY: (&str, &str) = ("--strategy NAME", "Locking strategy");
+const INVENTORY: (&str, &str) = ("--inventory-urls URLS", "Inventory URLs, comma-separated");
+const BILLING: (&str, &str) = ("--billing-urls URLS", "Billing URLs, comma-separated");
+const PUBLIC_URL: (&str, &str) = ("--public-url URL", "External URL of a tunnel or reverse proxy");
 
 pub(crate) const HELP: Help = Help {
     summaries: &[
         Summary {
             command: "last-ticket",
             flags: &[
-                ("--port PORT", "Port of the page and the API"),
-                ("--data-dir DIR", "Folder of the data"),
-                ("--phones", "Let phones in the same network buy"),
+                ("--port PORT", "Port for the web page and the API"),
+                ("--data-dir DIR", "Data folder"),
+                ("--phones", "Let phones on your network buy tickets"),
                 PUBLIC_URL,
             ],
             examples: &[],
@@ -49,16 +56,16 @@ pub(crate) const HELP: Help = Help {
             command: "last-ticket lab",
             flags: &[
                 LANG,
-                ("--why", "Print the explanation only"),
-                ("--commands", "Print the commands to do the same by hand"),
-                ("--target URL", "Use this running shop instead of a new one"),
+                ("--why", "Print only the explanation"),
+                ("--commands", "Print shell commands to run the lab by hand"),
+                ("--target URL", "Use a running shop instead of starting one"),
             ],
             examples: &["last-ticket lab 1", "last-ticket lab 1 --lang es"],
         },
         Summary {
             command: "last-ticket exercise",
             flags: &[
-                ("--watch", "Judge again whenever you save"),
+                ("--watch", "Rerun whenever you save"),
                 ("--hint", "Print a hint"),
                 ("--solution", "Print a solution"),
                 LANGUAGE,
@@ -73,7 +80,7 @@ pub(crate) const HELP: Help = Help {
         },
         Summary {
             command: "last-ticket billing",
-            flags: &[LISTEN, INSTANCE, DATABASE, LOCKS, ("--gateway-urls URLS", "The card gateway")],
+            flags: &[LISTEN, INSTANCE, DATABASE, LOCKS, ("--gateway-urls URLS", "Payment gateway")],
             examples: &["last-ticket billing --listen 127.0.0.1:8302 --instance billing-2"],
         },
         Summary {
@@ -87,27 +94,27 @@ pub(crate) const HELP: Help = Help {
             flags: &[
                 LISTEN,
                 PUBLIC_URL,
-                ("--checkout-urls URLS", "The instances of checkout"),
+                ("--checkout-urls URLS", "Checkout URLs, comma-separated"),
                 INVENTORY,
                 BILLING,
-                ("--gateway-url URL", "The card gateway"),
+                ("--gateway-url URL", "Payment gateway"),
                 LOCKS,
             ],
             examples: &[],
         },
     ],
     headings: &[
-        ("Address", "--port --listen --instance --phones --public-url --local-url --allowed-hosts"),
-        ("Data", "--data-dir --database-url --database-wait-ms"),
-        ("Other services", "--checkout-urls --inventory-urls --billing-urls --gateway-url --gateway-urls"),
+        ("Network", "--port --listen --instance --phones --public-url --local-url --allowed-hosts"),
+        ("Storage", "--data-dir --database-url --database-wait-ms"),
+        ("Upstream services", "--checkout-urls --inventory-urls --billing-urls --gateway-url --gateway-urls"),
         (
-            "Locks",
+            "Locking",
             "--strategy --lock-urls --lock-wait-ms --session-ttl-ms --lock-pass-on-ms --max-round-trip \
              --redis-url --etcd-urls --consul-url",
         ),
-        ("Access", "--presenter-token-file --lock-client-token-file --no-faults --enable-faults"),
+        ("Access control", "--presenter-token-file --lock-client-token-file --no-faults --enable-faults"),
         (
-            "Ports of the inner parts",
+            "Internal ports",
             "--checkout-ports --inventory-ports --billing-ports --gateway-port --lock-client-ports \
              --lock-peer-ports",
         ),
@@ -117,14 +124,14 @@ pub(crate) const HELP: Help = Help {
              --probe-every-ms --recovery-stale-ms --recovery-every-ms --recovery-parallel --settle-after-ms \
              --settle-every-ms --late-ms",
         ),
-        ("Logs and the process", "--log-format --otlp-endpoint --worker-threads --stop-delay-ms --page-dir"),
+        ("Logging and runtime", "--log-format --otlp-endpoint --worker-threads --stop-delay-ms --page-dir"),
     ],
 };
 
 /// Returns the commands as the help describes them. The workshop inherits flags that are for operators, and
 /// its help only names those.
 pub(crate) fn command() -> Command {
-    let mut program = Args::command();
+    let mut program = Args::command().after_help(EXAMPLES);
     program.build(); // gives each subcommand its inherited flags
     if let Some(workshop) = program.find_subcommand_mut("workshop") {
         let own = workshop.clone().mut_args(|arg| if arg.is_global_set() { arg.hide(true) } else { arg });

@@ -32,8 +32,8 @@ impl Invitation {
         let Some(url) = config.public_url.clone().or_else(|| config.url_for_phones().current()) else {
             ensure!(
                 !config.phones,
-                "phones cannot reach this machine, because it has no network: join a wireless network, or \
-                 leave out --phones"
+                "phones cannot reach this machine, because it has no network connection. Connect to Wi-Fi, \
+                 or omit --phones"
             );
             return Ok(None);
         };
@@ -77,7 +77,7 @@ impl Invitation {
         loop {
             tokio::time::sleep(CHECK_NETWORK_EVERY).await;
             if let Some(url) = public_url.current().filter(|url| *url != self.url) {
-                announce!("The network has changed. Phones now open {url}/buy");
+                announce!("The network has changed. The new URL for phones is {url}/buy");
                 self.url = url;
             }
         }

@@ -187,7 +187,7 @@ impl Shop {
             }
             if let Err(why) = self.ask_services().await {
                 tracing::warn!(
-                    "the shop cannot sell yet, and waits up to {} s: {why:#}",
+                    "the shop cannot sell yet; waiting up to {} s: {why:#}",
                     READY_WITHIN.as_secs()
                 );
             }
@@ -224,8 +224,8 @@ async fn check_stores(config: &ShopConfig, nodes: &[NodeConfig]) -> anyhow::Resu
     if config.server_url().is_some_and(|url| url.starts_with("sqlite:") && url.ends_with(char::is_whitespace))
     {
         bail!(
-            "the database URL ends with a space: remove it. If the names of your files have this space, add \
-             a ? after it"
+            "the database URL ends with a space: remove it. If the space is part of your file names, add a \
+             ? after it"
         );
     }
     if config.server_url().is_some() && std::env::var_os("PGDATABASE").is_some_and(|name| !name.is_empty()) {

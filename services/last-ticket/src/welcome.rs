@@ -64,7 +64,7 @@ pub(crate) fn place_of_data(config: &ShopConfig, variables: &Variables) -> Strin
     match config.server_url() {
         Some(server) => {
             let first = without_password(&service_db::per_service_url(server, "inventory"));
-            format!("{first} and three databases beside it{}", variables.source("DATABASE_URL"))
+            format!("{first} and three sibling databases{}", variables.source("DATABASE_URL"))
         }
         None => format!("the folder {}{}", config.data_dir.display(), variables.source("DATA_DIR")),
     }

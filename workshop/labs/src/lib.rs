@@ -74,16 +74,15 @@ type RightGuess = Result<usize, words::Word>;
 /// Flags of `last-ticket lab`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct LabArgs {
-    /// Number of the lab; `worksheet` prints the worksheet [default: lists all labs]
+    /// Lab number, or `worksheet` to print the worksheet [default: list all labs]
     #[arg(value_name = "N")]
     number: Option<String>,
 
-    /// Language of the lab; the default follows LC_ALL, LC_MESSAGES or LANG
+    /// Display language, detected from LC_ALL, LC_MESSAGES or LANG
     #[arg(long, env = "LAB_LANG", value_enum, ignore_case = true, default_value_t = Lang::of_locale())]
     lang: Lang,
 
-    /// URL of the front door of a running shop [default: starts a shop on free ports, with its data in a
-    /// temporary folder]
+    /// URL of a running shop [default: start a temporary shop]
     #[arg(long, env = "LAB_TARGET", hide_env_values = true, value_name = "URL")]
     target: Option<String>,
 
@@ -91,8 +90,7 @@ pub struct LabArgs {
     #[command(flatten)]
     presenter: PresenterArgs,
 
-    /// File with the token that the lock cluster of that shop requires, or env:NAME for an environment
-    /// variable
+    /// File containing the lock cluster's client token, or env:NAME to read it from a variable
     #[arg(
         long = "lock-client-token-file",
         env = "LOCK_CLIENT_TOKEN_FILE",
@@ -106,23 +104,23 @@ pub struct LabArgs {
     #[command(flatten)]
     database: DatabaseArgs,
 
-    /// Your guess: a letter such as B, or its number [default: asks for it in a terminal]
+    /// Your guess, as a letter or a number [default: prompt on a terminal]
     #[arg(long, env = "LAB_GUESS", value_name = "LETTER")]
     guess: Option<String>,
 
-    /// Do not ask for a guess, and do not wait for the Enter key
+    /// Do not prompt for a guess or wait for Enter
     #[arg(long, env = "LAB_NO_PAUSE", value_parser = FalseyValueParser::new())]
     no_pause: bool,
 
-    /// Print the explanation only
+    /// Print only the explanation
     #[arg(long, env = "LAB_WHY", value_parser = FalseyValueParser::new())]
     why: bool,
 
-    /// Print the commands to do the same by hand
+    /// Print shell commands to run the lab by hand
     #[arg(long, env = "LAB_COMMANDS", value_parser = FalseyValueParser::new())]
     commands: bool,
 
-    /// In lab 13, also print the results that only its page has
+    /// Print the full results in lab 13
     #[arg(long, env = "LAB_DETAILS", value_parser = FalseyValueParser::new())]
     details: bool,
 

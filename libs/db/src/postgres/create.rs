@@ -21,7 +21,7 @@ pub(super) async fn connect(hosts: &Hosts) -> anyhow::Result<PgConnection> {
     };
     let database = hosts.database();
     if !stores_any_text(&mut connection, database).await? {
-        tracing::warn!(database, "the encoding of this database is not UTF8: it refuses some names");
+        tracing::warn!(database, "the database encoding is not UTF8, so some names will be rejected");
     }
     Ok(connection)
 }
@@ -50,8 +50,8 @@ async fn create(hosts: &Hosts) -> anyhow::Result<()> {
             Err(error).with_context(|| {
                 let role = hosts.options().get_username();
                 format!(
-                    "the database {name} is missing, and the role {role} lacks CREATEDB; ask for `create \
-                     database {quoted} owner \"{role}\"`"
+                    "the database {name} is missing, and the role {role} lacks CREATEDB; ask an \
+                     administrator to run `create database {quoted} owner \"{role}\"`"
                 )
             })
         }

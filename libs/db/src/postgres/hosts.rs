@@ -31,8 +31,8 @@ use crate::{
 const PROTOCOL_VIOLATION: &str = "08P01";
 const INVALID_CATALOG_NAME: &str = "3D000";
 
-const NO_POOLER: &str = "a connection pooler such as PgBouncer does not pass on the settings that the shop \
-    needs; use the port of PostgreSQL itself";
+const NO_POOLER: &str = "a connection pooler such as PgBouncer does not forward the settings that the shop \
+    needs; connect directly to PostgreSQL";
 
 /// The same database on one or more hosts.
 #[derive(Clone)]
@@ -215,10 +215,10 @@ impl fmt::Display for Cause {
                 Some(remedy) => write!(f, "{error}; {remedy}"),
                 None => error.fmt(f),
             },
-            Self::NoAnswer(limit) => write!(f, "the server did not answer within {limit:.0?}"),
+            Self::NoAnswer(limit) => write!(f, "the server did not respond within {limit:.0?}"),
             Self::ReadOnly => f.write_str(READ_ONLY),
             Self::Replaced => {
-                f.write_str("this is an earlier primary, which lacks the newest data; make it a standby")
+                f.write_str("this server is a former primary with stale data; make it a standby")
             }
             Self::Pooler => f.write_str(NO_POOLER),
         }

@@ -54,13 +54,10 @@ impl PostgresDb {
         let parameters = Parameters::of(url)?;
         let hosts = Hosts::new(&parameters)?;
         for parameter in parameters.unused() {
-            tracing::warn!(parameter, "this parameter of the database URL has no effect");
+            tracing::warn!(parameter, "this database URL parameter has no effect");
         }
         for setting in settings::replaced(hosts.options()) {
-            tracing::warn!(
-                setting,
-                "the shop chooses this setting itself, whatever the URL or PGOPTIONS says"
-            );
+            tracing::warn!(setting, "the shop overrides this setting from the URL or PGOPTIONS");
         }
         let hosts = names::resolve(hosts.with(|options| options.options(settings::ALWAYS)), url).await?;
 
@@ -136,7 +133,7 @@ impl PostgresDb {
         let (is_read_only, lacks_standby) =
             crate::__read!(self, c => sqlx::query_as(STATE).fetch_one(c).await)?;
         if lacks_standby {
-            return Err(cannot_write("commits wait for a synchronous standby that does not answer"));
+            return Err(cannot_write("commits are waiting for a synchronous standby that is not responding"));
         }
         if is_read_only {
             // Older sessions may still write. They would sell in a service that is not ready.
@@ -206,7 +203,9 @@ async fn check_rights(connection: &mut PgConnection) -> sqlx::Result<()> {
           and not has_table_privilege(own.oid, 'insert')
           and not exists (select from pg_depend where objid = own.oid and deptype = 'e') order by 1 limit 1";
     match sqlx::query_scalar::<_, String>(SQL).bind(migrate::HISTORY).fetch_optional(connection).await? {
-        Some(table) => Err(cannot_write(format!("this role may not write to the table {table}; grant that"))),
+        Some(table) => {
+            Err(cannot_write(format!("this role may not write to the table {table}; grant it write access")))
+        }
         None => Ok(()),
     }
 }

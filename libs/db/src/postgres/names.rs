@@ -24,7 +24,7 @@ pub(super) async fn resolve(hosts: Hosts, url: &str) -> anyhow::Result<Hosts> {
         Err(error) if error.is_database_missing() => {
             return Ok(hosts.with(|options| options.database(&meant)));
         }
-        connected => connected.context("the name of the database has a stray / or space")?,
+        connected => connected.context("the database name has a stray / or space")?,
     };
     if all(&mut connection).await?.contains(&meant) {
         bail!(

@@ -161,13 +161,13 @@ impl Parameters {
             ensure!(address.parse::<IpAddr>().is_ok(), "hostaddr must be an IP address");
             ensure!(
                 name.is_empty() || name == address || !self.tls()?.checks_name(),
-                "sslmode=verify-full cannot check the name of a host that has a hostaddr; remove hostaddr"
+                "sslmode=verify-full cannot verify the host name when hostaddr is set; remove hostaddr"
             );
             return Ok(address.to_owned());
         }
         ensure!(
             !name.starts_with('@'),
-            "an abstract socket is not supported; use the folder of a socket file"
+            "abstract sockets are not supported; use the folder that contains the socket file"
         );
         let has_socket = |folder: &&str| Path::new(&format!("{folder}/.s.PGSQL.{port}")).exists();
         let local = || SOCKET_FOLDERS.into_iter().find(has_socket).unwrap_or("localhost");

@@ -123,9 +123,7 @@ pub(super) async fn schema(connection: &mut PgConnection) -> anyhow::Result<Stri
             current_schema(), 'public') end)
         from pg_settings where name = 'search_path'";
     let schema: Option<String> = sqlx::query_scalar(SQL).bind(migrate::HISTORY).fetch_one(connection).await?;
-    schema.context(
-        "the search_path of the URL or of PGOPTIONS names no schema that this role can use; create it",
-    )
+    schema.context("the search_path in the URL or PGOPTIONS has no schema that this role can use; create one")
 }
 
 /// Warns of the settings that no session can change.
@@ -136,7 +134,7 @@ pub(super) async fn warn_of_server(connection: &mut PgConnection) -> sqlx::Resul
     if !off.is_empty() {
         tracing::warn!(
             off = off.join(", "),
-            "with these settings, a crash of PostgreSQL's machine can lose sales"
+            "with these settings, a crash of the PostgreSQL host can lose sales"
         );
     }
     Ok(())

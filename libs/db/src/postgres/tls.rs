@@ -21,7 +21,10 @@ impl<'a> Tls<'a> {
         certificate: Option<&'a str>,
         key: Option<&'a str>,
     ) -> anyhow::Result<Self> {
-        ensure!(root != Some("system"), "sslrootcert=system is not supported; name the file of the CA");
+        ensure!(
+            root != Some("system"),
+            "sslrootcert=system is not supported; set it to the CA certificate file"
+        );
         // Unlike in psql, a root certificate does not make `require` check the server's: the driver refuses a
         // certificate that is its own CA, with which many servers run.
         let Ok(mode) = mode.unwrap_or("prefer").parse() else {
@@ -47,15 +50,15 @@ impl<'a> Tls<'a> {
             let default = env::home_dir().unwrap_or_default().join(".postgresql/root.crt");
             let root = self.root.or(default.to_str()).filter(|root| exists(root));
             options = match root.context(
-                "this sslmode checks the server's certificate; set sslrootcert to the file of its CA",
+                "this sslmode verifies the server's certificate; set sslrootcert to the CA certificate file",
             )? {
                 pem if is_pem(pem) => options.ssl_root_cert_from_pem(pem.into()),
                 file => options.ssl_root_cert(file),
             };
         }
         if self.checks_certificate() || matches!(self.mode, PgSslMode::Require) {
-            ensure!(self.certificate.is_none_or(exists), "the file of sslcert is missing");
-            ensure!(self.key.is_none_or(exists), "the file of sslkey is missing");
+            ensure!(self.certificate.is_none_or(exists), "the sslcert file is missing");
+            ensure!(self.key.is_none_or(exists), "the sslkey file is missing");
         }
         options = match self.certificate {
             Some(pem) if is_pem(pem) => options.ssl_client_cert_from_pem(pem),
@@ -76,18 +79,17 @@ pub(super) fn remedy(error: &str) -> Option<&'static str> {
     const REMEDIES: [(&str, &str); 3] = [
         (
             "UnsupportedCertVersion",
-            "the server's certificate, or that of sslcert, has X.509 version 1, and the shop needs version \
-             3. Sign it again, and add `-extfile <(echo subjectAltName=DNS:HOST)` to `openssl x509 -req`. Or \
-             connect without TLS: add sslmode=disable to the URL",
+            "the server or client certificate is X.509 version 1, but version 3 is required. Sign it again, \
+             adding `-extfile <(echo subjectAltName=DNS:HOST)` to `openssl x509 -req`. Or connect without \
+             TLS: add sslmode=disable to the URL",
         ),
         (
             "CaUsedAsEndEntity",
-            "the server's certificate is that of a CA, and cannot be checked; give the server one with \
-             CA:FALSE",
+            "the server presents a CA certificate, which cannot be verified; give it one with CA:FALSE",
         ),
         (
             "not valid for name",
-            "the host must be in the certificate's subjectAltName, and its CN does not count; add it, or use \
+            "the host must be in the certificate's subjectAltName (the CN is ignored); add it, or use \
              sslmode=verify-ca",
         ),
     ];

@@ -62,16 +62,16 @@ impl Files {
             *self.passed_at.lock() = None;
             let consequence = match path.as_os_str().as_encoded_bytes().ends_with(b"-shm") {
                 true => {
-                    "so another process could write at the same time. No data is lost: stop all services \
-                     that use this database, and start them again"
+                    "so another process could write concurrently. No data is lost: stop all services that \
+                     use this database, then start them again"
                 }
                 false => {
-                    "so a restart would lose each write. If it was moved, move it back. Otherwise stop the \
-                          service, and start it again with the newest data that you have"
+                    "so a restart would lose all new writes. If it was moved, move it back. Otherwise stop \
+                     the service, and restart it from your latest backup"
                 }
             };
             return Err(cannot_write(format!(
-                "{} {change} while the service ran, {consequence}",
+                "{} {change} while the service was running, {consequence}",
                 path.display()
             )));
         }

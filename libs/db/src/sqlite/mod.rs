@@ -68,10 +68,10 @@ impl SqliteDb {
         let path = absolute_path_of(url)?;
         room::check_rights(&path)?;
         if has_unused_query(url) {
-            tracing::warn!(file = %path.display(), "the query of a SQLite URL has no effect");
+            tracing::warn!(file = %path.display(), "query parameters have no effect in a SQLite URL");
         }
         if let Some(parent) = path.parent() {
-            std::fs::create_dir_all(parent).with_context(|| format!("cannot make {}", parent.display()))?;
+            std::fs::create_dir_all(parent).with_context(|| format!("cannot create {}", parent.display()))?;
         }
         let options = SqliteConnectOptions::new()
             .filename(uri_of(&path))
@@ -101,7 +101,7 @@ impl SqliteDb {
     pub(crate) fn explain(url: &str, error: anyhow::Error) -> anyhow::Error {
         match absolute_path_of(url).map(|path| room::check(&path, false)) {
             Ok(Err(why)) if why.kind() == std::io::ErrorKind::StorageFull => {
-                error.context("its disk is full")
+                error.context("the disk is full")
             }
             _ => error,
         }
@@ -154,11 +154,13 @@ impl SqliteDb {
         let checked = tokio::task::spawn_blocking(move || room::check(&path, has_refused)).await;
         checked
             .map_err(|_| sqlx::Error::WorkerCrashed)?
-            .map_err(|error| cannot_write(format!("its disk accepts no more data: {error}")))?;
+            .map_err(|error| cannot_write(format!("cannot write to the disk: {error}")))?;
         if has_refused {
             let trial =
                 timeout(LOCK_TRIAL_MAX, async { writer.begin("begin immediate").await?.finish(false).await });
-            trial.await.map_err(|_| timed_out("another process holds the write lock of its file"))??;
+            trial
+                .await
+                .map_err(|_| timed_out("another process holds the write lock on the database file"))??;
             writer.set_refused(false);
         }
         Ok(())
@@ -205,7 +207,8 @@ fn absolute_path_of(url: &str) -> anyhow::Result<PathBuf> {
     let real = path.parent().and_then(|folder| Some(folder.canonicalize().ok()?.join(path.file_name()?)));
     ensure!(
         real.as_ref().unwrap_or(&path).as_os_str().len() <= PATH_LEN_MAX,
-        "SQLite opens no file whose absolute path is longer than {PATH_LEN_MAX} bytes; use another folder"
+        "SQLite cannot open a file whose absolute path is longer than {PATH_LEN_MAX} bytes; use another \
+         folder"
     );
     Ok(path)
 }
@@ -214,12 +217,13 @@ fn absolute_path_of(url: &str) -> anyhow::Result<PathBuf> {
 async fn lock_for_migration(path: &Path) -> anyhow::Result<std::fs::File> {
     let name = with_suffix(path, ".migrate.lock");
     tokio::task::spawn_blocking(move || {
-        let file = std::fs::File::create(&name).with_context(|| format!("cannot make {}", name.display()))?;
+        let file =
+            std::fs::File::create(&name).with_context(|| format!("cannot create {}", name.display()))?;
         file.lock().with_context(|| format!("cannot lock {}", name.display()))?;
         Ok(file)
     })
     .await
-    .context("the thread that waited for the migration lock has failed")?
+    .context("the thread waiting for the migration lock failed")?
 }
 
 /// What all instances in this process share of one file.

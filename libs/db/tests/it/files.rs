@@ -73,7 +73,7 @@ async fn after_a_file_is_deleted_or_replaced_no_write_is_acknowledged_and_the_ch
         (|folder| fs::remove_file(folder.join("a.db-wal")).unwrap(), "a.db-wal was deleted"),
         (
             |folder| fs::remove_file(folder.join("a.db-shm")).unwrap(),
-            "a.db-shm was deleted or moved while the service ran, so another",
+            "a.db-shm was deleted or moved while the service was running, so another",
         ),
         (replace, "a.db was replaced"),
     ];

@@ -43,7 +43,7 @@ async fn all_connections_follow_the_primary_and_none_returns_to_the_old_one() {
     old.administer(&["set default_transaction_read_only = off", "alter role postgres reset all"]).await;
     drop(new);
     let is_refused =
-        async || writes.ping().await.err().filter(|why| why.to_string().contains("earlier primary"));
+        async || writes.ping().await.err().filter(|why| why.to_string().contains("former primary"));
     eventually(DEADLINE, "the refusal of the old primary", is_refused).await;
     New::of("bob", 1).insert(&writes).await.unwrap_err();
     assert_eq!(

@@ -78,7 +78,7 @@ const NEITHER: &[(&str, &str)] = &[
     ("postgres://postgres@{server}/sh%00op", "%00"),
     ("postgres://postgres@127.0.0.1:70000/shop", "port"),
     ("postgres://postgres@[::1/shop", "]"),
-    ("postgres://postgres@{silent}/shop?connect_timeout=2", "did not answer"),
+    ("postgres://postgres@{silent}/shop?connect_timeout=2", "did not respond"),
     ("postgres://ana@{server}/anas?passfile={passwords}", "password"),
     ("postgres://ana:wrong@{server}/anas", "password"),
 ];
@@ -128,7 +128,7 @@ async fn psql_and_shop(url: &str, has_live_host: bool) -> [Result<String, String
         // The short timeout is meant for the silent host, but during a stall it also passes for a live one.
         let may_be_late = has_live_host && url.contains("connect_timeout=2");
         let psql_gave_up = psql.as_ref().is_err_and(|why| why.contains("timeout expired"));
-        let shop_gave_up = shop.as_ref().is_err_and(|why| why.contains("did not answer"));
+        let shop_gave_up = shop.as_ref().is_err_and(|why| why.contains("did not respond"));
         let was_late = may_be_late && (psql_gave_up || shop_gave_up);
         (!was_late).then_some([psql, shop])
     })

@@ -73,7 +73,7 @@ impl Outgoing {
                 Some(service) => self.send_inside(service, base_url).await,
                 // Another program may have the port of a service that has stopped.
                 None if crate::starting::reserved_port::covers(base_url) => {
-                    Err(NoResponse::NotSent(format!("the service at {base_url} does not run")))
+                    Err(NoResponse::NotSent(format!("the service at {base_url} is not running")))
                 }
                 None => self.send_over_network(http, base_url).await,
             }

@@ -14,7 +14,7 @@ use crate::{Problem, Secret};
 /// The token has characters that are not allowed in a header.
 pub fn authorization(token: &Secret) -> anyhow::Result<HeaderValue> {
     let value = HeaderValue::from_str(&format!("Bearer {}", token.expose()));
-    let mut value = value.context("a token cannot be sent, because it has unprintable characters")?;
+    let mut value = value.context("the token contains characters that are not allowed in an HTTP header")?;
     value.set_sensitive(true);
     Ok(value)
 }

@@ -16,15 +16,14 @@ use std::net::IpAddr;
 use crate::serving::problem::{self, Problem};
 
 /// It has no address to paste, because a proxy may hide the scheme and the port that the browser uses.
-const PUBLIC_URL_ADVICE: &str = "If you came through your own tunnel or proxy, restart the server with \
-    --public-url and the address that guests open, as in --public-url https://talk.example. Under Docker \
-    Compose, put it into the variable PUBLIC_URL.";
+const PUBLIC_URL_ADVICE: &str = "If you use your own tunnel or proxy, restart the server with its URL, as \
+    in --public-url https://talk.example. With Docker Compose, set PUBLIC_URL.";
 
 /// The host names by which clients may call a service.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Hosts {
-    /// Host names by which clients call this service, comma-separated; *.example.org allows all names below
-    /// example.org; localhost and IP addresses always work [default: none]
+    /// Host names to accept besides localhost and IP addresses, comma-separated. *.example.org matches all
+    /// subdomains
     #[arg(long, env = "ALLOWED_HOSTS", value_delimiter = ',', value_name = "NAMES", value_parser = read_name)]
     allowed_hosts: Vec<String>,
 
@@ -66,7 +65,7 @@ impl Hosts {
     pub(crate) fn check(&self, method: &Method, headers: &HeaderMap) -> Result<(), Problem> {
         let mut hosts = headers.get_all(header::HOST).iter();
         let (Some(host), None) = (hosts.next(), hosts.next()) else {
-            return Err(Problem::invalid("", "a request has exactly one Host header"));
+            return Err(Problem::invalid("", "a request must have exactly one Host header"));
         };
         let host = Authority::try_from(host.as_bytes())
             .map_err(|_| Problem::invalid("", "the Host header is not host:port"))?;
@@ -78,10 +77,10 @@ impl Hosts {
             let advice = if self.offers_public_url {
                 PUBLIC_URL_ADVICE
             } else {
-                "A proxy must pass on the Host header."
+                "A proxy must forward the Host header."
             };
             return Err(Problem::new(StatusCode::FORBIDDEN, "cross-site-request")
-                .detail(format!("A page of another site may not change anything here. {advice}")));
+                .detail(format!("Cross-origin writes are not allowed. {advice}")));
         }
         Ok(())
     }
@@ -89,10 +88,10 @@ impl Hosts {
     /// Says how to allow an unknown name.
     fn advice(&self, name: &str) -> String {
         if self.offers_public_url {
-            format!("This server does not know the name {name}. {PUBLIC_URL_ADVICE}")
+            format!("The host name {name} is not allowed. {PUBLIC_URL_ADVICE}")
         } else {
             format!(
-                "this service is not known as {name:?}; to allow the name, start it with --allowed-hosts or \
+                "the host name {name:?} is not allowed; add it to this service's --allowed-hosts or \
                  ALLOWED_HOSTS"
             )
         }
@@ -122,7 +121,7 @@ fn read_name(typed: &str) -> Result<String, &'static str> {
     let name = host_of(typed);
     let domain = name.strip_prefix("*.").or_else(|| name.strip_prefix('.'));
     match domain == Some("") || domain.unwrap_or(name).contains('*') {
-        true => Err("write whole names, or *.example.org for all names below a domain"),
+        true => Err("expected full host names, or *.example.org for all subdomains"),
         false => Ok(typed.to_owned()),
     }
 }

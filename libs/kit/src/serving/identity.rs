@@ -72,7 +72,7 @@ pub(crate) fn check(headers: &HeaderMap) -> Result<(), Problem> {
         return Ok(());
     }
     Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, "wrong-instance")
-        .detail("this request is meant for an instance that had this address before; nothing was done"))
+        .detail("this request is for a previous instance at this address; nothing was done"))
 }
 
 /// Refuses a request that is meant for another service. The problem has the name of this one.
@@ -81,6 +81,6 @@ pub(crate) fn check_service(headers: &HeaderMap, service: &str) -> Result<(), Pr
         return Ok(());
     }
     Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, WRONG_SERVICE)
-        .detail(format!("this is {service}, and the request is meant for another service; nothing was done"))
+        .detail(format!("this is {service}, but the request is for another service; nothing was done"))
         .with("service", service))
 }

@@ -29,7 +29,7 @@ use crate::{Peer, serving::problem::Problem, starting::shutdown};
 pub(crate) const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a check may continue after its request has been answered.
 const LATE_CHECK_MAX: Duration = Duration::from_secs(30);
-const TOO_LATE: &str = "no answer in time";
+const TOO_LATE: &str = "the check timed out";
 /// The reason of an instance that has announced its stop. Its callers read this text.
 pub(crate) const STOPPING: &str = "it is stopping";
 

@@ -86,9 +86,9 @@ pub fn bind_for_flag(addr: SocketAddr, flag: &str) -> anyhow::Result<TcpListener
 /// Explains why a program cannot listen on an address, and advises the flag that changes it.
 pub fn cannot_listen(addr: SocketAddr, flag: &str, error: io::Error) -> anyhow::Error {
     let advice = match error.kind() {
-        io::ErrorKind::AddrInUse => "another program uses this port. Stop it, or choose another port",
+        io::ErrorKind::AddrInUse => "another program is using this port. Stop it, or choose another port",
         io::ErrorKind::PermissionDenied if addr.port() < 1024 => {
-            "only an administrator may use a port below 1024. Choose a higher port"
+            "ports below 1024 require root privileges. Choose a higher port"
         }
         _ => return anyhow::Error::new(error).context(format!("cannot listen on {addr} ({flag})")),
     };
@@ -130,7 +130,7 @@ impl Running {
         let mut result = Ok(());
         for task in self.tasks {
             if let Err(error) = task.await {
-                result = Err(error).context("a part of the service failed");
+                result = Err(error).context("a service task failed");
             }
         }
         for last in self.last.into_inner() {

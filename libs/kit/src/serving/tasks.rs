@@ -62,7 +62,7 @@ where
         loop {
             ticks.tick().await;
             if let Err(error) = round().await {
-                tracing::warn!(%error, "a worker could not do its work; the next round tries again");
+                tracing::warn!(%error, "a background job failed, and will be retried");
             }
         }
     };

@@ -20,7 +20,7 @@ pub enum LogFormat {
     /// Text on a terminal, JSON otherwise.
     #[default]
     Auto,
-    /// Text.
+    /// Compact text.
     Human,
     /// One JSON object per line.
     Json,
@@ -29,11 +29,11 @@ pub enum LogFormat {
 /// What a program writes and sends about its own work.
 #[derive(Debug, Clone, clap::Args)]
 pub struct TelemetryArgs {
-    /// How logs are written. RUST_LOG selects what is logged
-    #[arg(long, env = "LOG_FORMAT", value_enum, default_value_t, global = true)]
+    /// Log format (set the level with RUST_LOG)
+    #[arg(long, env = "LOG_FORMAT", value_name = "FORMAT", value_enum, default_value_t, global = true)]
     pub log_format: LogFormat,
 
-    /// OpenTelemetry collector that gets traces over HTTP, for example http://127.0.0.1:4318 [default: none]
+    /// Export traces to this OpenTelemetry collector (OTLP/HTTP), such as http://127.0.0.1:4318
     #[arg(
         long,
         env = "OTEL_EXPORTER_OTLP_ENDPOINT",
@@ -49,30 +49,31 @@ pub struct TelemetryArgs {
 /// Settings of every service with a database. A service sets its own defaults with `mut_arg`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ServiceArgs {
-    /// Address to listen on (host:port; port 0 takes a free one)
-    #[arg(long, env = "LISTEN", default_value = "127.0.0.1:0")]
+    /// Address to listen on (IP:PORT; port 0 picks a free port)
+    #[arg(long, env = "LISTEN", value_name = "ADDR", default_value = "127.0.0.1:0")]
     pub listen: SocketAddr,
 
-    /// Name of this instance in logs, metrics and responses
-    #[arg(long, env = "INSTANCE", default_value = "")]
+    /// Instance name in logs, metrics and responses
+    #[arg(long, env = "INSTANCE", value_name = "NAME", default_value = "")]
     pub instance: String,
 
     /// The host names of this service.
     #[command(flatten)]
     pub hosts: Hosts,
 
-    /// Database (sqlite://PATH or postgres://…), created if it does not exist. All instances of a service
-    /// share it
+    /// Database URL (sqlite://PATH or postgres://USER@HOST:PORT/NAME), shared by all instances of the
+    /// service. The database is created if missing
     #[arg(
         long,
         env = "DATABASE_URL",
+        value_name = "URL",
         hide_env_values = true,
         default_value = "",
         value_parser = OrDefault(StringValueParser::new())
     )]
     pub database_url: String,
 
-    /// Allow requests to inject faults (the `Fault` header and /v1/faults). Not for production
+    /// Enable fault injection (the Fault header and /v1/faults). Not for production
     #[arg(long, env = "ENABLE_FAULTS", value_parser = FalseyValueParser::new())]
     pub enable_faults: bool,
 }
@@ -87,17 +88,17 @@ impl ServiceArgs {
 /// How to reach the lock cluster.
 #[derive(Debug, Clone, clap::Args)]
 pub struct LockArgs {
-    /// Client URLs of the lock cluster's members, comma-separated
+    /// Lock cluster client URLs, comma-separated
     #[arg(
         long,
         env = "LOCK_URLS",
+        value_name = "URLS",
         value_delimiter = ',',
         default_value = "http://127.0.0.1:8501,http://127.0.0.1:8502,http://127.0.0.1:8503"
     )]
     pub lock_urls: Vec<String>,
 
-    /// File with the token that the lock cluster requires from its clients, or env:NAME for an environment
-    /// variable
+    /// File containing the lock cluster's client token, or env:NAME to read it from a variable
     #[arg(
         long = "lock-client-token-file",
         env = "LOCK_CLIENT_TOKEN_FILE",
@@ -121,8 +122,8 @@ impl LockArgs {
 /// The presenter's token: the front door requires it, and programs that work for the presenter send it.
 #[derive(Debug, Clone, clap::Args)]
 pub struct PresenterArgs {
-    /// File with the presenter's token, or env:NAME for an environment variable. The front door requires the
-    /// token for creating events, running rounds and injecting faults
+    /// File containing the presenter's token, or env:NAME to read it from a variable. The token authorizes
+    /// creating events, running rounds and injecting faults
     #[arg(
         long = "presenter-token-file",
         env = "PRESENTER_TOKEN_FILE",

@@ -24,8 +24,8 @@ pub fn connections_max() -> usize {
 pub fn raise_nofile() {
     match rlimit::increase_nofile_limit(NOFILE_WANTED) {
         Ok(limit) if limit >= NOFILE_ENOUGH => tracing::debug!(limit, "open files"),
-        Ok(limit) => tracing::warn!(limit, "few files may be open at once; large bursts may be refused"),
-        Err(error) => tracing::warn!(%error, "cannot raise the limit of open files"),
+        Ok(limit) => tracing::warn!(limit, "the open file limit is low; large bursts may be rejected"),
+        Err(error) => tracing::warn!(%error, "cannot raise the open file limit"),
     }
     #[cfg(target_os = "linux")]
     grow_file_table();

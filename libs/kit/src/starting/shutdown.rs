@@ -24,11 +24,11 @@ static IS_ANNOUNCED: AtomicBool = AtomicBool::new(false);
 /// How a program stops.
 #[derive(Debug, Clone, clap::Args)]
 pub struct StopArgs {
-    /// How long a service still serves after SIGTERM, so that its callers can move to other instances, in
-    /// milliseconds
+    /// Keep serving for this long after SIGTERM, so that callers can switch to other instances
     #[arg(
         long = "stop-delay-ms",
         env = "STOP_DELAY_MS",
+        value_name = "MS",
         default_value = "0",
         global = true,
         value_parser = OrDefault(ms(0..=60_000))
@@ -54,9 +54,9 @@ pub(crate) fn is_announced() -> bool {
 }
 
 fn watch_signals(stop_delay: Duration) -> anyhow::Result<CancellationToken> {
-    let mut interrupt = signal(SignalKind::interrupt()).context("cannot watch for Ctrl-C")?;
-    let mut terminate = signal(SignalKind::terminate()).context("cannot watch for SIGTERM")?;
-    kit_output::watch_signals().context("cannot watch for signals")?;
+    let mut interrupt = signal(SignalKind::interrupt()).context("cannot install the Ctrl-C handler")?;
+    let mut terminate = signal(SignalKind::terminate()).context("cannot install the SIGTERM handler")?;
+    kit_output::watch_signals().context("cannot install the signal handlers")?;
     let token = CancellationToken::new();
     let cancelled = token.clone();
     tokio::spawn(async move {

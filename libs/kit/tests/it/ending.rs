@@ -27,7 +27,7 @@ async fn a_taken_address_is_named() {
     let addr = demo.running.as_ref().unwrap().addr;
     let error = bind(addr).expect_err("taken").to_string();
     assert!(
-        error.starts_with(&format!("cannot listen on {addr}: another program uses this port")),
+        error.starts_with(&format!("cannot listen on {addr}: another program is using this port")),
         "{error}"
     );
 }

@@ -15,7 +15,7 @@ fn the_error_for_a_port_says_what_to_change() {
     let addr = SocketAddr::from(([127, 0, 0, 1], 80));
     let text = |kind: ErrorKind| cannot_listen(addr, "--port", kind.into()).to_string();
     assert!(text(ErrorKind::AddrInUse).ends_with("choose another port with --port"));
-    assert!(text(ErrorKind::PermissionDenied).ends_with("below 1024. Choose a higher port with --port"));
+    assert!(text(ErrorKind::PermissionDenied).ends_with("root privileges. Choose a higher port with --port"));
 }
 
 #[tokio::test]

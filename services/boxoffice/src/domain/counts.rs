@@ -18,7 +18,7 @@ const MIXED: &str = "mixed";
 pub(crate) fn tickets_sold(seats: &SeatCounts) -> Vec<Sample> {
     let sample = |strategy: &Strategy| Sample {
         name: "tickets_sold",
-        help: "Tickets of all events, without those whose seats have become free again",
+        help: "Tickets sold, excluding those whose seats were released, by strategy",
         labels: vec![("strategy", strategy.name())],
         value: seats.sold.get(strategy).copied().unwrap_or(0),
     };
@@ -33,7 +33,7 @@ pub(crate) fn seats_oversold(seats: &SeatCounts) -> Vec<Sample> {
     }
     let sample = |strategy| Sample {
         name: "seats_oversold",
-        help: "Tickets beyond the capacity of their event",
+        help: "Tickets sold beyond their event's capacity, by strategy",
         labels: vec![("strategy", strategy)],
         value: oversold.get(strategy).copied().unwrap_or(0),
     };
@@ -46,7 +46,7 @@ pub(crate) fn cards_charged_twice(purchases: &[ChargeTerms], ledger: &[LedgerTot
     for strategy in ChargeStrategy::ALL.iter().map(|strategy| strategy.name()).chain([MIXED]) {
         samples.extend(PaymentKey::ALL.iter().map(|&payment_key| Sample {
             name: "cards_charged_twice",
-            help: "Charges beyond the first, per buyer and idempotency key",
+            help: "Duplicate charges for the same buyer and idempotency key",
             labels: vec![("strategy", strategy), ("payment_key", payment_key.name())],
             value: too_many.get(&(strategy, payment_key)).copied().unwrap_or(0),
         }));
@@ -57,15 +57,15 @@ pub(crate) fn cards_charged_twice(purchases: &[ChargeTerms], ledger: &[LedgerTot
 pub(crate) fn pending(pending: PendingCounts) -> Vec<Sample> {
     let sample = |name, help, value| Sample { name, help, labels: Vec::new(), value };
     vec![
-        sample("purchases_pending", "Purchases that have not ended", pending.purchases),
+        sample("purchases_pending", "Purchases currently pending", pending.purchases),
         sample(
             "purchase_stalled_seconds",
-            "The longest time for which a pending purchase has made no progress",
+            "Longest time that a pending purchase has gone without progress",
             pending.stalled_seconds,
         ),
         sample(
             "purchases_needing_decision",
-            "Purchases that cannot continue until a person acts",
+            "Purchases that need manual intervention",
             pending.need_decision,
         ),
     ]
@@ -74,7 +74,7 @@ pub(crate) fn pending(pending: PendingCounts) -> Vec<Sample> {
 pub(crate) fn age(count: &'static str, age: Duration) -> Sample {
     Sample {
         name: "count_age_seconds",
-        help: "Time since these numbers were counted in the databases",
+        help: "Age of the cached database counts",
         labels: vec![("count", count)],
         value: age.as_secs().cast_signed(),
     }

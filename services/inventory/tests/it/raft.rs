@@ -153,7 +153,7 @@ testkit::for_each_engine! {
         let refused = ready().await;
         let refused = refused.problem(503, "not-ready");
         let why = refused.body["checks"]["locks"]["detail"].as_str().expect("a reason");
-        assert!(why.contains("the lock cluster did not answer"), "{why}");
+        assert!(why.contains("the lock cluster did not respond"), "{why}");
         assert_eq!(refused.body["checks"]["database"]["ok"], true);
         cluster.start_all().await;
         eventually(DEADLINE, "a ready instance", async || (ready().await.status == 200).then_some(())).await;

@@ -132,7 +132,7 @@ async fn a_start_on_a_disk_with_too_little_room_says_so() {
     const START: &str = r#"for n in 1 2 3; do mkdir "$0-$n"; ln -s "$0-$n" "$0/lock-node-$n"; done
         mkfifo "$0-output"; "$@" >"$0-output" 2>/dev/null & exec 3<"$0-output"; read ready <&3; kill $!; wait
         head -c ${ROOM}K /dev/zero >"$0/room"; cat /dev/zero >"$0/filler" 2>/dev/null; rm "$0/room"; exec "$@""#;
-    let cases = [("0", "its disk is full"), ("240", "the shop cannot sell yet")];
+    let cases = [("0", "the disk is full"), ("240", "the shop cannot sell yet")];
     // The second case waits for seconds, until the start gives its warning.
     let cases =
         cases.into_iter().take(if thorough::enabled!() { 2 } else { 1 }).map(async |(room, words)| {
@@ -151,7 +151,7 @@ async fn a_start_on_a_disk_with_too_little_room_says_so() {
                 let read = timeout(DEADLINE, log.read_line(&mut seen)).await;
                 assert!(matches!(read, Ok(Ok(1..))), "no {words:?} in {seen}");
             }
-            assert!(seen.lines().last().unwrap().contains("its disk"), "{seen}");
+            assert!(seen.lines().last().unwrap().contains("the disk"), "{seen}");
         });
     futures::future::join_all(cases).await;
 }

@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use ticketing_types::Strategy;
+
 const COLUMNS: usize = 80;
 /// A screen has 24 rows, and the next prompt needs one.
 const ROWS_MAX: usize = 23;
@@ -52,6 +54,16 @@ fn the_short_help_fits_on_one_screen_and_the_long_one_has_headings() {
     }
     assert!(checked.iter().any(|name| name == "lockctl members add"), "{checked:?}");
     assert_eq!(output_of("lockctl help members add"), output_of("lockctl members add --help"));
+}
+
+#[test]
+fn the_long_help_describes_each_strategy_on_one_line() {
+    for name in ["last-ticket", "last-ticket inventory", "last-ticket billing", "last-ticket checkout"] {
+        let help = output_of(&format!("{name} --help"));
+        for strategy in Strategy::help("").trim().lines() {
+            assert!(help.contains(strategy), "{name} lacks {strategy:?}:\n{help}");
+        }
+    }
 }
 
 #[test]

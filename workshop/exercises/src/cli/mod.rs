@@ -37,34 +37,33 @@ pub const COULD_NOT_RUN: u8 = 3;
 /// The exit status if the judge has reached one of its limits.
 const UNKNOWN: u8 = 4;
 
-/// Fix a race in your own program, in any language; a judge tries the orders of its calls
+/// Fix a race in your own program, in any language; a judge interleaves its calls in different orders
 #[derive(Clone, Debug, clap::Parser)]
-#[command(after_help = "Exit status: 0 solved, 1 not yet, 3 could not run, 4 unknown.\n\
+#[command(after_help = "Exit status: 0 solved, 1 not solved yet, 3 could not run, 4 unknown.\n\
     En español: last-ticket exercise --lang es")]
 pub struct ExerciseArgs {
-    /// Number of the exercise; `init` writes the starters into this folder; `calls` describes the HTTP calls
-    /// [default: lists all exercises]
+    /// Exercise number, `init` to create the starter files here, or `calls` to describe the HTTP API
+    /// [default: list all exercises]
     #[arg(value_name = "N|init|calls")]
     what: Option<String>,
 
-    /// Your program and its arguments, after `--` [default: prints the task]
+    /// Program to test, with its arguments, after `--` [default: print the task]
     #[arg(value_name = "COMMAND")]
     command: Vec<OsString>,
 
-    /// Language of the texts; the default follows LC_ALL, LC_MESSAGES or LANG
+    /// Display language, detected from LC_ALL, LC_MESSAGES or LANG
     #[arg(long, env = "LAB_LANG", value_enum, ignore_case = true, default_value_t = Lang::of_locale())]
     lang: Lang,
 
-    /// Programming language of starters and solutions [default: that of the starters in this folder, or
-    /// python]
-    #[arg(long, env = "EXERCISE_LANGUAGE", value_enum, ignore_case = true)]
+    /// Programming language for starter files and solutions [default: detected from this folder, or python]
+    #[arg(long, env = "EXERCISE_LANGUAGE", value_name = "NAME", value_enum, ignore_case = true)]
     language: Option<Language>,
 
     /// Print the first of three hints
     #[arg(long, env = "EXERCISE_HINT", value_parser = FalseyValueParser::new())]
     hint: bool,
 
-    /// Print this hint: 1 asks a question, 2 explains the cause, 3 says what to change
+    /// Print a specific hint: 1 asks a question, 2 explains the cause, 3 says what to change
     #[arg(
         long,
         env = "EXERCISE_HINT_STEP",
@@ -77,11 +76,11 @@ pub struct ExerciseArgs {
     #[arg(long, env = "EXERCISE_SOLUTION", value_parser = FalseyValueParser::new())]
     solution: bool,
 
-    /// Judge again whenever you save a source file in this folder, or a file that the command names
+    /// Rerun whenever you save a source file in this folder, or a file named in the command
     #[arg(long, env = "EXERCISE_WATCH", value_parser = FalseyValueParser::new())]
     watch: bool,
 
-    /// How long your program may take until its next call or its end; at most 1h
+    /// Time limit for your program to make its next call or exit (at most 1h)
     #[arg(
         long,
         env = "EXERCISE_TIMEOUT",
@@ -117,8 +116,8 @@ async fn dispatch(args: &ExerciseArgs) -> Result<u8, String> {
             let example = exercise_command(lang, if what == "init" { "init --language rust" } else { what });
             return Err(tr!(
                 lang,
-                "unexpected {extra:?}. Example: {example}",
-                "sobra {extra:?}. Ejemplo: {example}"
+                "unexpected argument {extra:?}. Example: {example}",
+                "argumento inesperado: {extra:?}. Ejemplo: {example}"
             ));
         }
         (number, _) => return open(find(number, language, lang)?, language, args).await,
@@ -152,8 +151,8 @@ async fn open(exercise: &Exercise, language: Language, args: &ExerciseArgs) -> R
         let example = language.check_command(exercise, lang).replace(" -- ", " --watch -- ");
         return Err(tr!(
             lang,
-            "--watch needs your command: {example}",
-            "--watch necesita tu comando: {example}"
+            "--watch needs a command to run. Example: {example}",
+            "--watch necesita un comando. Ejemplo: {example}"
         ));
     }
     if hint_step.is_none() && !args.solution {
@@ -176,8 +175,8 @@ fn find(number: Option<&str>, language: Language, lang: Lang) -> Result<&'static
         let example = language.check_command(&EXERCISES[0], lang);
         tr!(
             lang,
-            "name an exercise from 1 to {last}. Example: {example}",
-            "indica un ejercicio del 1 al {last}. Ejemplo: {example}"
+            "expected an exercise number from 1 to {last}. Example: {example}",
+            "indica un número de ejercicio del 1 al {last}. Ejemplo: {example}"
         )
     })
 }
@@ -208,7 +207,7 @@ fn list(lang: Lang) -> String {
 pub fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
     let time = humantime::parse_duration(text).or_else(|_| humantime::parse_duration(&format!("{text}s")));
     let allowed = Duration::from_millis(1)..=Duration::from_hours(1);
-    time.ok().filter(|time| allowed.contains(time)).ok_or("expected a time from 1ms to 1h, such as 30s")
+    time.ok().filter(|time| allowed.contains(time)).ok_or("expected a duration from 1ms to 1h, such as 30s")
 }
 
 fn could_not_run(lang: Lang, reason: &str) -> u8 {

@@ -42,8 +42,8 @@ const BOTH: usize = 3;
 /// project.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct DatabaseArgs {
-    /// PostgreSQL database for the lab about transactions, which creates its own schema there and deletes it
-    /// [default: starts a temporary server, if PostgreSQL is installed]
+    /// PostgreSQL URL for lab 13 (transactions), which uses a temporary schema [default: start a temporary
+    /// server, if PostgreSQL is installed]
     #[arg(long, env = "LAB_DATABASE_URL", hide_env_values = true, value_name = "URL")]
     #[arg(default_value = "", hide_default_value = true)]
     #[arg(value_parser = |url: &str| Ok::<_, Infallible>(Secret::new(url)))]

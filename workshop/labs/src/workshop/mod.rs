@@ -59,19 +59,19 @@ const AFTER_SHORT_PLAN: Word = [
 /// Flags of `last-ticket workshop`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct WorkshopArgs {
-    /// Language of the texts [default: your last choice, or that of LC_ALL, LC_MESSAGES or LANG]
+    /// Display language [default: your last choice, or from LC_ALL, LC_MESSAGES or LANG]
     #[arg(long, env = "LAB_LANG", value_enum, ignore_case = true)]
     lang: Option<Lang>,
 
-    /// Programming language of the exercises [default: asks once]
-    #[arg(long, env = "EXERCISE_LANGUAGE", value_enum, ignore_case = true)]
+    /// Programming language for the exercises [default: ask once]
+    #[arg(long, env = "EXERCISE_LANGUAGE", value_name = "NAME", value_enum, ignore_case = true)]
     language: Option<Language>,
 
-    /// The steps to take [default: your last choice, or whole]
+    /// Workshop plan [default: your last choice, or whole]
     #[arg(long, env = "WORKSHOP_PLAN", value_enum, ignore_case = true)]
     plan: Option<Plan>,
 
-    /// How long your program may take until its next call or its end; at most 1h
+    /// Time limit for your program to make its next call or exit (at most 1h)
     #[arg(long, env = "EXERCISE_TIMEOUT", default_value = "10s", value_name = "TIME")]
     #[arg(value_parser = exercises::parse_timeout)]
     timeout: Duration,

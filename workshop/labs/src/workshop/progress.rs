@@ -16,9 +16,9 @@ use exercises::{Lang, Language, tr};
 /// Which parts the workshop has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Plan {
-    /// All labs and exercises, for half a day
+    /// All labs and exercises (half a day)
     Whole,
-    /// The plan for 90 minutes
+    /// A selection (90 minutes)
     Short,
 }
 

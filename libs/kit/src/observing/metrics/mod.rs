@@ -69,16 +69,28 @@ impl Metrics {
         let duration = Family::new_with_constructor(latency_histogram as fn() -> Histogram);
         let in_flight = Gauge::default();
         let refused = Counter::default();
-        registry.register("http_requests", "Answers given", requests.clone());
-        registry.register("http_request_duration_seconds", "Time from request to answer", duration.clone());
-        registry.register("http_requests_in_flight", "Requests being worked on", in_flight.clone());
+        registry.register("http_requests", "HTTP requests, by method, route and status", requests.clone());
+        registry.register(
+            "http_request_duration_seconds",
+            "HTTP request latency, by method and route",
+            duration.clone(),
+        );
+        registry.register(
+            "http_requests_in_flight",
+            "HTTP requests currently being served",
+            in_flight.clone(),
+        );
         registry.register(
             "http_requests_refused",
-            "Requests refused because too many were in flight",
+            "HTTP requests rejected by the concurrency limit",
             refused.clone(),
         );
         let started = ConstGauge::new(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64());
-        registry.register("process_start_time_seconds", "When this instance started, in Unix time", started);
+        registry.register(
+            "process_start_time_seconds",
+            "Start time of this instance, in seconds since the Unix epoch",
+            started,
+        );
         registry.register_collector(Box::new(DroppedLines));
         let labels = Arc::new(labels);
         let registry = Arc::new(Mutex::new(registry));
@@ -147,7 +159,7 @@ struct DroppedLines;
 impl Collector for DroppedLines {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let lines = ConstCounter::new(kit_output::dropped_lines());
-        let help = "Log lines of this process that the standard error did not accept";
+        let help = "Log lines dropped because they could not be written to stderr";
         lines.encode(encoder.encode_descriptor("log_lines_dropped", help, None, lines.metric_type())?)
     }
 }

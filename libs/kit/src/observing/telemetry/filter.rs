@@ -48,7 +48,7 @@ pub(super) fn choose(value: &str, default: &str, dependencies: &str) -> Chosen {
     // A word that is not a level, such as `warning`, counts as a module that logs everything.
     let word = entries.iter().find(|entry| !entry.contains('='));
     let warning = word.map(|word| {
-        format!("RUST_LOG has {word:?}, which is read as the name of a module. The levels are {LEVELS}")
+        format!("RUST_LOG has {word:?}, which is treated as a module name. The levels are {LEVELS}")
     });
     let others = default.iter().filter(|(module, _)| is_unnamed(module));
     let general = default.default_level().unwrap_or(LevelFilter::OFF);

@@ -19,7 +19,7 @@ pub(super) async fn find(http: &reqwest::Client, url: &str, error: String) -> St
     let probe = http.post(url).json(&serde_json::json!({ "resourceSpans": [] })).timeout(WITHIN);
     let cause = match probe.send().await {
         Ok(response) if response.status() == 404 => {
-            format!("{error}; a collector accepts traces at the path /v1/traces of its port {HTTP_PORT}")
+            format!("{error}; a collector accepts traces at /v1/traces on port {HTTP_PORT}")
         }
         Ok(_) => error,
         Err(error) => describe(error.without_url()),
@@ -33,7 +33,7 @@ pub(super) async fn find(http: &reqwest::Client, url: &str, error: String) -> St
 fn describe(error: reqwest::Error) -> String {
     let text = causes(&error);
     if !error.is_connect() && !error.is_timeout() {
-        format!("the server does not answer in HTTP/1, and may expect gRPC or https:// ({text})")
+        format!("the server does not speak HTTP/1, and may expect gRPC or https:// ({text})")
     } else if text.contains("corrupt message") {
         // rustls's error is wrapped in an `io::Error`, which does not list it as a source.
         format!("the server does not speak TLS, so begin the URL with http:// ({text})")
@@ -74,7 +74,7 @@ mod tests {
             (format!("http://{closed}"), "Connection refused"),
             (format!("http://{grpc}"), "may expect gRPC"),
             (format!("https://{plain}"), "begin the URL with http://"),
-            (format!("http://{plain}"), "the path /v1/traces"),
+            (format!("http://{plain}"), "at /v1/traces"),
         ] {
             let cause = testkit::repeat_until("the probe ends before its timeout", async || {
                 let cause = find(&crate::http_client(), &url, "network error".to_owned()).await;

@@ -257,7 +257,7 @@ impl SpanExporter for Exporter {
             anyhow::Ok(())
         };
         // This thread has no runtime, which the HTTP client needs.
-        let in_time = async { timeout(EXPORT_MAX, exporting).await.context("it did not answer in time")? };
+        let in_time = async { timeout(EXPORT_MAX, exporting).await.context("it did not respond in time")? };
         let exported = self.runtime.spawn(in_time).await;
         let exported = exported.unwrap_or_else(|stopped| Err(stopped.into()));
         let was_failing = self.is_failing.swap(exported.is_err(), Relaxed);
@@ -271,7 +271,7 @@ impl SpanExporter for Exporter {
             tracing::warn!(
                 url = without_password(&self.url),
                 error = without_password(&cause.unwrap_or_else(|stopped| stopped.to_string())),
-                "cannot export traces; spans are lost until the collector answers"
+                "cannot export traces; spans are dropped until the collector responds"
             );
         }
         Ok(())

@@ -46,7 +46,7 @@ testkit::for_each_engine! {
         // The conversion needs this name after it has dropped the old tables. The other stores are converted
         // by then.
         execute(&config, "checkout", "create table purchase_of_event (obstacle text)").await.unwrap();
-        assert_refused(&config, "cannot migrate").await;
+        assert_refused(&config, "migration failed").await;
         execute(&config, "checkout", "drop table purchase_of_event").await.unwrap();
         assert_shop_continues(dir.path(), config).await;
     }
