@@ -128,6 +128,8 @@ async function stepThroughTransaction(shop, page, phone) {
 
 /** Presses the keys of a clicker that take no step. The key after "." or "b" only ends the black screen. */
 async function pressOtherKeys(page) {
+  // Playwright can type into a background tab, but Chromium grants full screen only to the active one.
+  await page.bringToFront();
   const before = await settled(page);
   for (const key of ["F5", "Escape", "Shift+F5", "Alt+Tab", "Tab", "Enter"]) await page.keyboard.press(key);
   for (const key of ["PageUp", "PageDown", "ArrowLeft", "ArrowUp", "ArrowDown"]) {
