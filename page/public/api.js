@@ -50,11 +50,12 @@ export async function ask(method, path, request = {}) {
       body: answer,
       replayed: response.headers.get("idempotent-replayed") === "true",
       servedBy: response.headers.get("served-by"),
+      retryAfterMs: 1000 * Number(response.headers.get("retry-after")) || 0,
       ms: took(),
       words: response.ok ? "" : explain(slug({ body: answer }), response.status, answer),
     };
   } catch {
-    return { ok: false, status: 0, body: null, replayed: false, servedBy: null, ms: took(), words: t("No answer. Is the shop still running?") };
+    return { ok: false, status: 0, body: null, replayed: false, servedBy: null, retryAfterMs: 0, ms: took(), words: t("No answer. Is the shop still running?") };
   } finally {
     clearTimeout(timer);
   }

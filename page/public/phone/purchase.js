@@ -12,9 +12,12 @@ import { needsRetry, read, recall, remember } from "./device.js";
  *   has named it
  */
 
-const RETRY_MS = 1000;
-/** A purchase may wait in the lock's queue behind the whole room. */
-const TIMEOUT_MS = 30_000;
+const RETRY_MIN_MS = 1000;
+/**
+ * Longer than the front door's default timeout of 100 seconds. A phone that gave up earlier would lose its
+ * place in the admission queue.
+ */
+const TIMEOUT_MS = 115_000;
 
 export class Purchase {
   /** @type {import("./device.js").Reply | undefined} The shop's last answer about the purchase. */
@@ -22,6 +25,8 @@ export class Purchase {
   /** Why the last reading has failed. */
   failure = "";
   isSending = false;
+  /** Whether the shop has rejected the last attempt, and asked for a later one. */
+  isBackingOff = false;
 
   /**
    * @param {string} eventId
@@ -80,13 +85,16 @@ export class Purchase {
     this.onChange();
     let reply = await post();
     while (needsRetry(reply) || reply.status === 202 || slug(reply) === "purchase-in-progress") {
-      await sleep(RETRY_MS);
+      this.isBackingOff = needsRetry(reply) && reply.retryAfterMs > 0;
+      this.onChange();
+      await sleep(Math.max(reply.retryAfterMs, RETRY_MIN_MS));
       reply = await post();
     }
     // A refusal is stored under its purchase key. If a seat becomes free, the next try needs a new one.
     this.order = reply.ok ? { ...order, id: reply.body.id } : null;
     this.reply = reply;
     this.isSending = false;
+    this.isBackingOff = false;
     if (reply.ok) this.onChange();
     this.onOutcome();
   }

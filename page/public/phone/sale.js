@@ -57,9 +57,10 @@ export function showSale(room, purchase, isCurrent) {
  * Returns what to tell a buyer without a ticket, and whether they can buy.
  * @type {(room: Room, purchase: Purchase) => [string, boolean]}
  */
-function describe({ event }, { reply, order, isSending }) {
+function describe({ event }, { reply, order, isSending, isBackingOff }) {
   const status = reply?.ok && reply.body.status;
   const hasSeats = event.available > 0;
+  if (isBackingOff) return [t("The shop is busy. Please wait: this page will try again for you."), false];
   if (isSending || status === "pending" || (order && !reply)) return [t("Buying…"), false];
   if (status) return [t("Your purchase was cancelled."), hasSeats];
   if (reply && slug(reply) !== "sold-out") return [reply.words, hasSeats && !order];

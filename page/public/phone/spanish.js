@@ -43,6 +43,8 @@ export default {
   "Buy a ticket": "Comprar un boleto",
   "The money is not real.": "El dinero no es real.",
   "Buying…": "Comprando…",
+  "The shop is busy. Please wait: this page will try again for you.":
+    "La tienda está ocupada. Espera: esta página lo reintentará por ti.",
   "Your purchase was cancelled.": "Tu compra se canceló.",
   "All seats are reserved. One may become free again.":
     "Todos los asientos están reservados. Alguno puede quedar libre.",
