@@ -29,6 +29,8 @@ const sales = new Map();
 /** The ids of the rounds that `restoreResult` has brought back. */
 const restored = new Set();
 let clearedAt;
+/** Whether the user has clicked or typed since the page was loaded. */
+let hasInteracted = false;
 
 /** Returns those that began after the stage was cleared, the oldest first. A round in progress outlasts "Clear". */
 function onStage(all) {
@@ -69,6 +71,7 @@ function remember(round) {
 
 function showRounds() {
   const shown = sideBySide(onStage([...aboutSeats(), ...rooms.values()]), sideOf);
+  restoreForm(shown.find(Boolean)?.request);
   lanes.forEach((lane, at) => showLane(lane, shown[at], shown[1 - at]));
   const isLeftOver = [...rounds.values()].some((round) => isRunning(round) && !onStage([round]).length);
   say(byId("left-over"), isLeftOver ? t("The cleared round is still running. You can send buyers again when it has ended.") : "");
@@ -76,6 +79,16 @@ function showRounds() {
   showNextStep();
   showScores();
   showTimeline();
+}
+
+/** The halls survive a reload, so the form takes their numbers until the user takes over. */
+function restoreForm(request) {
+  if (!request || hasInteracted || byId("send").matches(":focus-within")) return;
+  for (const name of ["capacity", "buyers"]) {
+    const field = byId("send").elements[name];
+    // A sale to the phones has no number of buyers, and a round from a shell can exceed the form's limits.
+    field.value = request[name] <= Number(field.max) ? request[name] : field.defaultValue;
+  }
 }
 
 function showLane(lane, round, other) {
@@ -258,6 +271,7 @@ export function start() {
   for (const button of document.querySelectorAll("#phones [value]")) button.addEventListener("click", () => sellToRoom(button.value));
   for (const link of document.querySelectorAll("a[href^='/#']")) link.addEventListener("click", saveResult);
   addEventListener("keydown", startTourOnArrow);
+  for (const name of ["click", "input"]) addEventListener(name, () => { hasInteracted = true; });
   restoreResult();
   followQuorum(showRounds);
   followInvitation(showInvitation);

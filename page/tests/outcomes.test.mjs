@@ -110,6 +110,49 @@ test("the outcomes in Explore", (t) =>
       await showsInBoth(page, "sold-out", "#outcome", /^Sold out/, /^No quedan/);
     });
 
+    await inBuy("an order for more seats than are free is not called sold out", "trio", 3, async (page) => {
+      await page.fill("[name=quantity]", "4");
+      await press(page, "Buy");
+      await showsInBoth(
+        page,
+        "too-few-seats",
+        "#ticket :is(h3, p), #answers .status",
+        [
+          "Not enough seats",
+          "You asked for 4 seats, but only 3 were free. Order fewer tickets.",
+          "409 · not enough seats",
+        ],
+        [
+          "No hay suficientes asientos",
+          "Pediste 4 asientos, pero solo quedaban 3. Pide menos boletos.",
+          "409 · faltan asientos",
+        ],
+      );
+      assert.equal(await page.inputValue("[name=quantity]"), "4");
+      await shop.buy("trio");
+      await shop.buy("trio");
+      await page.click("#buy-again");
+      await shows(page, "#ticket p", /solo quedaba 1\./);
+    });
+
+    await inBuy("events with the same name have different labels", "twin", 3, async (page) => {
+      const twin = await shop.get("/v1/events/twin");
+      const events = [
+        { ...twin, created_at: "2020-01-01T10:00:02Z" },
+        { ...twin, id: "twin-2", created_at: "2020-01-01T10:00:01Z" },
+        { ...twin, id: "twin-3", created_at: "2020-01-01T10:00:01Z" },
+      ];
+      await page.route("**/v1/events", (route) => route.fulfill({ json: { events } }));
+      await page.reload();
+      await showsInBoth(
+        page,
+        "same-name",
+        "#events",
+        /^twin · 3 seats · [\d:]+02\s.M(twin · 3 seats · [\d:]+01\s.M · twin-[23]){2}$/,
+        /^twin · 3 asientos · [\d:]+02(twin · 3 asientos · [\d:]+01 · twin-[23]){2}$/,
+      );
+    });
+
     await inBuy("a phone shows the ticket, and still takes a double click", "jazz", 5, async (page) => {
       await page.setViewportSize(SMALL_PHONE);
       await button(page, "Buy").evaluate((buy) => buy.scrollIntoView(false));
@@ -161,6 +204,7 @@ test("the outcomes in Explore", (t) =>
     });
 
     await inTab("Audit keeps the race after experiments of other kinds", "/explore", async (page) => {
+      await page.fill("#send [name=capacity]", "10");
       await page.fill("#send [name=buyers]", "20");
       await whileSlow(shop, "inventory", "100ms", () => sendBuyers(page));
       const [, race] = await shop.rounds();
@@ -181,4 +225,28 @@ test("the outcomes in Explore", (t) =>
       await page.click(`#audited [value="${race.event_id}"]`);
       await shows(page, "#audit-figures div:first-child dd", `${race.result.sold} / 10`);
     });
+  }, WITHOUT_TOKEN));
+
+test("after a reload, the form has the numbers of the halls", () =>
+  withShop(async ({ shop, visit }) => {
+    const page = await visit("/explore#scores");
+    await page.fill("#send [name=capacity]", "3");
+    await page.fill("#send [name=buyers]", "7");
+    await sendBuyers(page);
+    await page.reload();
+    await shows(page, "#score-rows th", ["raft-unfenced", "none"]);
+    assert.equal(await page.inputValue("#send [name=capacity]"), "3");
+    assert.equal(await page.inputValue("#send [name=buyers]"), "7");
+    await eventually(() => checkLayout(page, "reloaded-form", [PROJECTOR]));
+
+    await page.fill("#send [name=buyers]", "8");
+    await page.locator("#send [name=buyers]").blur();
+    await shop.call("POST", "/v1/rounds", {
+      strategy: "atomic",
+      capacity: 1,
+      buyers: 2,
+      retry_storm: false,
+    });
+    await shows(page, "#score-rows th", /^atomic/);
+    assert.equal(await page.inputValue("#send [name=buyers]"), "8", "a round has replaced the user's input");
   }, WITHOUT_TOKEN));

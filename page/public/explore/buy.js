@@ -12,7 +12,7 @@ import * as audit from "./audit.js";
 import { describeWrongStock, readEvent } from "./catalog.js";
 import { chosen, keepChoice, menu } from "./events.js";
 import { onSubmit } from "./forms.js";
-import { Order, drawOutcome, isOpen, whyRefused } from "./order.js";
+import { Order, drawOutcome, hasTooFewSeats, isOpen, whyRefused } from "./order.js";
 
 /** @typedef {import("./order.js").Answer} Answer */
 
@@ -126,9 +126,8 @@ function addAnswer(answer, key) {
   const label = `${t("purchase key {0}", key.slice(0, 6))}… · ${strategy}`;
   const name = slug(answer);
   const bought = answer.replayed ? t("the same purchase") : t("bought");
-  const heading = [status || t("no answer"), status === 201 ? bought : ifEnglish(name)]
-    .filter(Boolean)
-    .join(" · ");
+  const rejected = hasTooFewSeats(answer) ? t("not enough seats") : ifEnglish(name);
+  const heading = [status || t("no answer"), status === 201 ? bought : rejected].filter(Boolean).join(" · ");
   find("#answers").prepend(
     make(
       "li",

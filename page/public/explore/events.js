@@ -132,6 +132,8 @@ function choose(event) {
 
 function draw(id = chosen) {
   const all = [...events.values()].sort((a, b) => Date.parse(b.created_at) - Date.parse(a.created_at));
+  const labels = labelsOf(all);
+  const optionOf = (/** @type {Event} */ event) => make("option", { value: event.id }, labels.get(event));
   const onSale = all.filter((event) => !experimentOf(event));
   const experiments = all.filter(experimentOf).map(optionOf);
   const shown = id ? events.get(id) : onSale.find(({ available, oversold }) => available > 0 && !oversold);
@@ -145,9 +147,22 @@ function draw(id = chosen) {
   find("#older-events").hidden = !next;
 }
 
-/** @type {(event: Event) => HTMLElement} */
-function optionOf(event) {
-  const parts = [titleOf(event, rounds), event.capacity === 1 ? t("1 seat") : t("{0} seats", event.capacity)];
-  if (experimentOf(event)) parts.push(timeOf(event));
-  return make("option", { value: event.id }, parts.join(" · "));
+/**
+ * Returns each event's label. Events with the same title get their creation time, and their id if that is
+ * the same, too.
+ * @type {(all: Event[]) => Map<Event, string>}
+ */
+function labelsOf(all) {
+  const entries = all.map((event) => ({ event, title: titleOf(event, rounds), time: timeOf(event) }));
+  return new Map(
+    entries.map(({ event, title, time }) => {
+      // The example has no creation time until its first purchase.
+      const namesakes =
+        event === EXAMPLE ? [] : entries.filter((it) => it.event !== event && it.title === title);
+      const parts = [title, event.capacity === 1 ? t("1 seat") : t("{0} seats", event.capacity)];
+      if (experimentOf(event) || namesakes.length) parts.push(time);
+      if (namesakes.some((it) => it.time === time)) parts.push(event.id);
+      return [event, parts.join(" · ")];
+    }),
+  );
 }

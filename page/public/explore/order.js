@@ -41,8 +41,18 @@ export const isOpen = (answer) =>
 /** @type {(answer: Answer) => boolean} An answer such as 401 says nothing about an earlier try. */
 const decides = (answer) => [201, 402, 409].includes(answer.status) && !isOpen(answer);
 
+/** @type {(answer: Answer) => boolean} The shop also says `sold-out` if a smaller order would succeed. */
+export const hasTooFewSeats = (answer) =>
+  slug(answer) === "sold-out" && answer.body.lines?.[0]?.available > 0;
+
 /** @type {(answer: Answer) => string} */
-export const whyRefused = (answer) => explain(slug(answer), answer.status, answer.body);
+export function whyRefused(answer) {
+  if (!hasTooFewSeats(answer)) return explain(slug(answer), answer.status, answer.body);
+  const [{ requested, available }] = answer.body.lines;
+  return available === 1
+    ? t("You asked for {0} seats, but only 1 was free.", requested)
+    : t("You asked for {0} seats, but only {1} were free.", requested, available);
+}
 
 export class Order {
   key = freshKey();
@@ -163,6 +173,7 @@ function whyNoTicket({ reading, answers, waiting, purchaseId }) {
   if (isOpen(answer)) {
     return [t("No ticket yet"), t("The result is not known. Press “Buy” to send the same order again.")];
   }
+  if (hasTooFewSeats(answer)) return [t("Not enough seats"), whyRefused(answer), t("Order fewer tickets.")];
   // The server's titles are English. Their translations are whole sentences.
   return [ifEnglish(answer.body?.title) ?? whyRefused(answer)];
 }

@@ -245,6 +245,11 @@ Object.assign(SPANISH, {
   "Waiting for the shop…": "Esperando a la tienda…",
   "No ticket yet": "Aún sin boleto",
   "No ticket": "Sin boleto",
+  "Not enough seats": "No hay suficientes asientos",
+  "not enough seats": "faltan asientos",
+  "You asked for {0} seats, but only 1 was free.": "Pediste {0} asientos, pero solo quedaba 1.",
+  "You asked for {0} seats, but only {1} were free.": "Pediste {0} asientos, pero solo quedaban {1}.",
+  "Order fewer tickets.": "Pide menos boletos.",
   "No money was taken. Press “Buy” to see the reason.":
     "No se cobró nada. Pulsa «Comprar» para ver el motivo.",
   "bought, then cancelled": "comprado y luego cancelado",
