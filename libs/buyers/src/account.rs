@@ -17,13 +17,13 @@ use crate::{Answer, Burst, Request};
 pub struct Account {
     /// Buyers who got a ticket.
     pub with_ticket: u64,
-    /// Buyers who got the answer "sold out".
+    /// Buyers who were rejected as sold out.
     pub sold_out: u64,
-    /// Buyers who got another final refusal, by its status and slug.
+    /// Buyers who got another final rejection, by status and slug.
     pub refused: BTreeMap<String, u64>,
-    /// Buyers who got neither a ticket nor a refusal, by the status and slug of their last answer.
+    /// Buyers who got neither a ticket nor a rejection, by the status and slug of their last response.
     pub unserved: BTreeMap<String, u64>,
-    /// Those of the served buyers who had to retry, by the status and slug of their first failed request.
+    /// Served buyers who had to retry, by the status and slug of their first failed request.
     #[serde(default)]
     pub retried: BTreeMap<String, u64>,
 }

@@ -63,7 +63,7 @@ pub struct RoundReport {
     /// The event of the burst, or the first one of several.
     pub event_id: EventId,
     pub strategy: Strategy,
-    /// How the shop has protected the money. Reports of older versions do not say.
+    /// The protection against double charges. Absent in reports from older versions.
     #[serde(default)]
     pub charge_strategy: Option<ChargeStrategy>,
     pub payment_key: PaymentKey,
@@ -76,61 +76,61 @@ pub struct RoundReport {
     pub buyers: i64,
     /// Tickets.
     pub sold: i64,
-    /// Answers "sold out".
+    /// Sold-out responses.
     #[serde(default)]
     pub sold_out: i64,
-    /// Answers with status 503.
+    /// Responses with status 503.
     #[serde(default)]
     pub unavailable: i64,
-    /// Buyers who got neither a ticket nor a refusal.
+    /// Buyers who got neither a ticket nor a rejection.
     #[serde(default)]
     pub unserved: i64,
-    /// What has become of each buyer.
+    /// Buyer counts, by outcome.
     #[serde(default)]
     pub account: Account,
     /// Requests of the burst as goose has counted them, retries included. Only `loadtest` uses goose.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub goose_requests: Option<u64>,
-    /// Tickets beyond the seats.
+    /// Tickets sold beyond the capacity.
     pub oversold: i64,
     /// Seats that were left although a buyer wanted them.
     pub undersold: i64,
     /// Charges beyond the first, per buyer and key.
     pub double_charged: i64,
-    /// Those of `double_charged` that came from a retry with a fresh payment key, and not from a race.
+    /// The part of `double_charged` caused by retries with a fresh payment idempotency key, not by a race.
     #[serde(default)]
     pub charged_by_retries: i64,
     /// Purchases that were charged and have no ticket.
     pub charged_without_ticket: i64,
     /// Purchases that have tickets and were not charged.
     pub ticket_without_charge: i64,
-    /// Answers by status and slug.
+    /// Responses by status and slug.
     pub outcomes: BTreeMap<String, u64>,
-    /// From the first request to the last answer, in milliseconds.
+    /// From the first request to the last response, in milliseconds.
     #[serde(serialize_with = "ticketing_types::milliseconds::rounded")]
     pub wall_ms: f64,
-    /// Buyers served per second: they got a ticket or a refusal. A 503 does not count.
+    /// Buyers served per second: they got a ticket or a rejection. A 503 does not count.
     pub purchases_per_s: f64,
-    /// Time from a buyer's first request to the ticket or the refusal, of the buyers who were served.
+    /// Latency of served buyers, from the first request to the ticket or rejection.
     pub latency_ms: Percentiles,
-    /// The same time of all buyers.
+    /// The same latency, as percentiles of all buyers.
     #[serde(default)]
     pub served_within_ms: ServedWithin,
     /// Mean time in checkout's admission queue, of the purchases that got a ticket. An older shop does not
     /// report it.
     #[serde(default, skip_serializing_if = "Option::is_none", serialize_with = "rounded_or_null")]
     pub admission_wait_ms: Option<f64>,
-    /// Time in the queues of locks.
+    /// Lock wait time.
     pub lock_wait_ms: Percentiles,
-    /// The price of inventory's lock, if the strategy has one and the counters could be read.
+    /// Timings of inventory's lock, if the strategy has one and the counters could be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock_price: Option<LockPrice>,
     /// Grants of a lock service per ticket sold, for `inventory`, `checkout` and `billing` if they have
     /// counted them.
     #[serde(default)]
     pub grants_per_sale: BTreeMap<String, f64>,
-    /// Writes of the burst that a fencing token, a version or a condition has refused, for `inventory`,
-    /// `checkout` and `billing`. A service is missing if its count could not be read.
+    /// Writes in the burst that were rejected by a fencing token, version or condition, for `inventory`,
+    /// `checkout` and `billing`. A service is omitted if its count could not be read.
     #[serde(default)]
     pub refused_writes: BTreeMap<String, u64>,
     /// The retry storm.
@@ -138,7 +138,7 @@ pub struct RoundReport {
     pub storm: Option<StormReport>,
     /// Completed purchases that a buyer saw and that are missing or have changed.
     pub lost_201: i64,
-    /// Every promise with its verdict: those of the audit, and those that only buyers can check.
+    /// Each invariant's verdict: the audit's invariants, and those that only buyers can check.
     pub checks: BTreeMap<String, Invariant>,
     /// The verdict.
     pub verdict: StrategyVerdict,
@@ -174,9 +174,9 @@ pub struct StormReport {
     pub sold: i64,
     /// Charges beyond the first, per buyer and key.
     pub double_charged: i64,
-    /// Answers to repeated requests that were neither the stored answer nor "in progress".
+    /// Responses to retries that were neither the stored response nor "in progress".
     pub wrong_duplicates: i64,
-    /// Answers by status and slug.
+    /// Responses by status and slug.
     pub outcomes: BTreeMap<String, u64>,
 }
 
@@ -185,9 +185,9 @@ pub struct StormReport {
 pub struct Medians {
     /// Buyers served per second.
     pub purchases_per_s: f64,
-    /// Time from a buyer's first request to the ticket or the refusal, of the buyers who were served.
+    /// Latency of served buyers, from the first request to the ticket or rejection.
     pub latency_ms: Percentiles,
-    /// The same time of all buyers.
+    /// The same latency, as percentiles of all buyers.
     #[serde(default)]
     pub served_within_ms: ServedWithin,
     /// Mean time in checkout's admission queue, of the purchases that got a ticket.

@@ -4,8 +4,7 @@ use serde::{Deserialize, Serialize};
 use ticketing_types::milliseconds::{rounded, rounded_or_null};
 use utoipa::ToSchema;
 
-/// Durations in milliseconds: half of the values are below `p50`, 95 of 100 below `p95`, 99 of 100 below
-/// `p99`.
+/// Latency percentiles, in milliseconds. `p50` is the median.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[expect(missing_docs, reason = "explained above")]
 pub struct Percentiles {
@@ -37,8 +36,8 @@ pub fn nearest_rank(sorted: &[f64], percent: f64) -> Option<f64> {
     sorted.get(rank - 1).copied()
 }
 
-/// The milliseconds within which half, 95 of 100 and 99 of 100 of all buyers were served. A time is missing
-/// if fewer buyers than that were served.
+/// The milliseconds within which 50%, 95% and 99% of all buyers were served. A percentile has no value if too
+/// few buyers were served.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[expect(missing_docs, reason = "explained above")]
 pub struct ServedWithin {

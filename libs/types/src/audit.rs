@@ -7,7 +7,8 @@ use utoipa::ToSchema;
 
 use crate::EventId;
 
-/// Whether a promise was kept, or all of them.
+/// Whether an invariant holds. `unknown` means that a service's records could not be read, or that purchases
+/// are still in progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
@@ -24,15 +25,15 @@ impl Verdict {
     }
 }
 
-/// The check of one promise.
+/// The result of checking one invariant.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Invariant {
     pub verdict: Verdict,
-    /// The numbers behind the verdict, in a sentence.
+    /// The evidence for the verdict.
     pub detail: String,
 }
 
-/// Purchases by how they ended.
+/// Purchase counts, by outcome.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PurchaseCounts {
     /// With tickets and a charge.
@@ -45,67 +46,68 @@ pub struct PurchaseCounts {
     pub other: i64,
 }
 
-/// The check of all records about an event.
+/// The audit of one event.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[schema(example = json!(crate::examples::event_audit()))]
 pub struct AuditReport {
     pub event_id: EventId,
     pub capacity: i64,
-    /// The number that the critical section of inventory reads and writes.
+    /// Free seats, according to inventory's stock counter.
     pub available: i64,
     pub held: i64,
     pub sold: i64,
-    /// Cancelled tickets whose seats have become free again. They are not in `sold`.
+    /// Cancelled tickets whose seats went back on sale. Not included in `sold`.
     #[serde(default)]
     pub returned: i64,
-    /// `sold − capacity` when positive.
+    /// Tickets sold beyond the capacity.
     pub oversold: i64,
-    /// Tickets that buyers who could pay were refused although seats were left.
+    /// Tickets that were rejected as sold out although seats were left.
     pub undersold: i64,
     pub purchases: PurchaseCounts,
-    /// Purchases with money taken at the gateway.
+    /// Purchases that the payment gateway has charged.
     pub charged: i64,
-    /// Charges too many: those beyond the first, per buyer and key. An authorization counts, also if it is
-    /// never captured.
+    /// Extra charges: all but the first for each buyer and idempotency key. An authorization counts even if
+    /// it is never captured.
     pub double_charged: i64,
-    /// Those of `double_charged` that came from a retry with a fresh payment key, and not from a race: the
-    /// card gateway has more charges than billing has saved payments.
+    /// The part of `double_charged` caused by retries with a fresh payment idempotency key rather than by a
+    /// race: the payment gateway has more charges than billing has payments.
     #[serde(default)]
     pub charged_by_retries: i64,
-    /// Purchases with money taken (and not refunded) and no ticket.
+    /// Purchases that were charged and not refunded, but have no ticket.
     pub charged_without_ticket: i64,
-    /// Purchases with tickets and no money taken.
+    /// Purchases that have tickets but were not charged.
     pub ticket_without_charge: i64,
-    /// Writes refused because a newer fencing token had been seen.
+    /// Writes rejected because of a stale fencing token.
     pub stale_tokens_rejected: i64,
-    /// I1 to I11, those that an audit can check.
+    /// The result for each invariant: I1 to I8, I10 and I11.
     pub invariants: BTreeMap<String, Invariant>,
     pub verdict: Verdict,
 }
 
-/// The check of all records of the shop.
+/// The audit of the whole shop.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[schema(example = json!(crate::examples::shop_audit()))]
 pub struct ShopReport {
     /// How many events were audited.
     pub events: usize,
     /// The events whose own audit fails; at most 1,000.
     pub failed_events: Vec<EventId>,
-    /// One sentence for each record that breaks I12, such as a payment without a purchase; at most 1,000.
+    /// A description of each record that violates I12, such as a payment without a purchase; at most 1,000.
     pub stray_records: Vec<String>,
-    /// The promises of all events together, and I12.
+    /// The result for each invariant across all events, plus I12.
     pub invariants: BTreeMap<String, Invariant>,
     pub verdict: Verdict,
 }
 
-/// What the tables of one service refer to, for the audit of the whole shop. The ids are plain text, because
-/// one may be damaged.
+/// The ids that one service's tables refer to, for the whole-shop audit. They are not validated, because one
+/// may be corrupt.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct StoredIds {
     /// The events that must exist.
     pub event_ids: Vec<String>,
     /// The purchases that must exist, and belong to an event.
     pub purchase_ids: Vec<String>,
-    /// Each sentence names rows of this service that are wrong in a way that the audit of one event cannot
-    /// see.
+    /// Inconsistencies in this service's rows that a single event's audit cannot detect.
     pub conflicts: Vec<String>,
 }
 

@@ -14,7 +14,7 @@ pub const GATEWAY_REFUSED_FIELD: &str = "gateway_refused";
 /// How the `detail` of that problem begins. Keep it: checkout before 0.8 searches for this text.
 pub const GATEWAY_HAS_REFUSED: &str = "the card gateway has refused";
 
-/// `PUT /v1/payments/{id}`: reserves money on a card.
+/// A request to authorize a payment, which reserves the amount on a card.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct AuthorizePayment {
     pub buyer: Buyer,
@@ -48,17 +48,17 @@ pub struct PaymentView {
     pub buyer: Option<Buyer>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub amount: Option<Money>,
-    /// Σ refunds, in minor units.
+    /// The total refunded, in minor units.
     pub refunded_minor: i64,
     pub created_at: DateTime<Utc>,
 }
 
-/// `POST /v1/payments/{id}/refunds`.
+/// A request to refund a payment.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct RefundPayment {
-    /// Chosen by the caller: the same id again is the same refund.
+    /// A client-chosen id that makes the request idempotent.
     pub id: RefundId,
-    /// Without an amount, all that is left is refunded.
+    /// Defaults to the whole refundable amount.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub amount: Option<Money>,
 }
@@ -69,7 +69,7 @@ pub struct RefundView {
     pub id: RefundId,
     pub payment_id: PaymentId,
     pub amount: Money,
-    /// What could still be refunded afterwards.
+    /// The amount still refundable after this refund, in minor units.
     pub refundable_minor: i64,
 }
 
@@ -79,26 +79,26 @@ pub struct PaymentRecord {
     pub id: PaymentId,
     pub status: PaymentStatus,
     pub captured_minor: i64,
-    /// Σ refunds, in minor units.
+    /// The total refunded, in minor units.
     pub refunded_minor: i64,
-    /// Missing in the answers of version 0.2.
+    /// Absent in responses from version 0.2.
     #[serde(default)]
     pub details: Option<PaymentDetails>,
 }
 
-/// What the audit compares with the purchase and the ledger of a payment.
+/// The payment fields that the audit compares with the purchase and the ledger.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PaymentDetails {
     /// Absent if the payment was voided before it was requested.
     pub request: Option<AuthorizePayment>,
     /// The id of its authorization in the ledger.
     pub authorization_id: Option<String>,
-    /// The refunds that are done.
+    /// Completed refunds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refunds: Vec<RefundRecord>,
 }
 
-/// A refund that the card gateway has executed.
+/// A refund that the payment gateway has executed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct RefundRecord {
     /// The id of its entry in the ledger.
@@ -106,17 +106,17 @@ pub struct RefundRecord {
     pub amount: Money,
 }
 
-/// `POST /v1/captures` and `POST /v1/audit-records` of billing: up to 1,000 payments at once.
+/// A batch of up to 1,000 payment ids.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PaymentIds {
     pub payment_ids: Vec<PaymentId>,
 }
 
-/// What billing has stored about payments, without those that it does not know.
+/// Billing's records of the requested payments. Unknown ids are omitted.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct BillingRecords {
     pub payments: Vec<PaymentRecord>,
-    /// Each sentence names rows of this service that contradict each other, or that cannot be read.
+    /// Descriptions of this service's inconsistent or unreadable rows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<String>,
 }

@@ -44,7 +44,7 @@ macro_rules! bounded {
                 match u32::try_from(n) {
                     Ok(small) if ($min..=$max).contains(&small) => Ok(Self(small)),
                     _ => Err(
-                        Invalid::expected(concat!($what, " is a whole number from ", $min, " to ", $max))
+                        Invalid::expected(concat!($what, " must be a whole number from ", $min, " to ", $max))
                     ),
                 }
             }
@@ -62,15 +62,15 @@ macro_rules! bounded {
 }
 
 bounded!(
-    /// Tickets on one line of a cart.
+    /// The number of tickets in one cart item.
     Quantity: 1..=10, "a quantity"
 );
 bounded!(
-    /// Seats of an event.
+    /// The number of seats at an event.
     Capacity: 1..=1_000_000, "a capacity"
 );
 bounded!(
-    /// Tickets of one event that one buyer may hold and own.
+    /// The most tickets that one buyer may have for an event, including held seats.
     MaxPerBuyer: 1..=1_000_000, "max_per_buyer"
 );
 bounded!(

@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::{EventId, Invalid, Quantity};
 
-/// A line of a cart.
+/// A cart item: tickets for one event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Line {
     pub event_id: EventId,
     pub quantity: Quantity,
 }
 
-/// 1 to 10 lines, at most 10 tickets in all.
+/// 1 to 10 items, with at most 10 tickets in total.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, utoipa::ToSchema)]
 #[schema(value_type = Vec<Line>, min_items = 1, max_items = 10)]
 pub struct Cart(Vec<Line>);
@@ -42,14 +42,14 @@ impl Cart {
     /// does not, because version 0.1 has stored larger carts.
     pub fn check_size(&self) -> Result<(), Invalid> {
         if self.0.iter().map(|line| line.quantity.get()).sum::<u32>() > Self::TICKETS_MAX {
-            return Err(Invalid::expected("a cart has at most 10 tickets, all lines together"));
+            return Err(Invalid::expected("a cart can have at most 10 tickets in total"));
         }
         Ok(())
     }
 
     fn of_any_size(lines: Vec<Line>) -> Result<Self, Invalid> {
         if !(1..=Self::LINES_MAX).contains(&lines.len()) {
-            return Err(Invalid::expected("a cart has 1 to 10 lines"));
+            return Err(Invalid::expected("a cart must have 1 to 10 items"));
         }
         Ok(Self(lines))
     }

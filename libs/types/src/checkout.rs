@@ -18,16 +18,17 @@ pub const CACHED_FIELD: &str = "cached";
 /// admission queue. With fewer, the buyers of a burst would hardly race.
 pub const EVENT_PERMITS: usize = 32;
 
-/// `POST /v1/purchases`, with an `Idempotency-Key` header.
+/// An order for tickets.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct BuyTickets {
     pub buyer: Buyer,
-    /// Bought all together or not at all.
+    /// The cart. Either all of its tickets are bought, or none.
     pub items: Cart,
     pub card: Card,
 }
 
-/// The status of a purchase.
+/// `pending`: in progress. `completed`: the buyer has the tickets. `rejected`: ended without tickets or a
+/// charge. `cancelled`: completed and later cancelled, so its tickets are invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum PurchaseStatus {
@@ -50,13 +51,13 @@ crate::text_column!(PurchaseStatus {
     Cancelled = "cancelled",
 });
 
-/// How long the parts of a purchase took, in milliseconds.
+/// A purchase's latency breakdown, in milliseconds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PurchaseTimings {
-    /// From the arrival of the request to its answer.
+    /// From the request's arrival to its response.
     #[serde(serialize_with = "crate::milliseconds::rounded")]
     pub total_ms: f64,
-    /// Waiting in checkout's admission queue. Missing for a step-by-step purchase, and before version 0.10.0.
+    /// Time in checkout's admission queue. Absent for a step-by-step purchase, and before version 0.10.0.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -72,20 +73,21 @@ pub struct PurchaseTimings {
     /// Authorizing the payment.
     #[serde(serialize_with = "crate::milliseconds::rounded")]
     pub payment_ms: f64,
-    /// When inventory had read the stock for this purchase. With `written_at` it shows who overtook whom.
+    /// When inventory read the stock. Together with `written_at`, it shows which purchases overlapped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_at: Option<DateTime<Utc>>,
-    /// When inventory had written the stock for this purchase.
+    /// When inventory wrote the stock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub written_at: Option<DateTime<Utc>>,
-    /// The number of free seats from which that write was computed. Two purchases with the same number got
-    /// the same seat.
+    /// The number of free seats that inventory read before that write. Two purchases with the same number got
+    /// the same seat, unless one was returned in between.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub available_read: Option<i64>,
 }
 
 /// A purchase.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[schema(example = json!(crate::examples::completed_purchase()))]
 pub struct PurchaseView {
     /// Also the id of its hold and of its payment.
     pub id: PurchaseId,
@@ -94,17 +96,17 @@ pub struct PurchaseView {
     pub items: Cart,
     #[serde(default)]
     pub tickets: Vec<Ticket>,
-    /// The price, known once the seats are held.
+    /// The total price, known once the seats are held.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub amount: Option<Money>,
-    /// Why it was rejected: the slug of the problem (`sold-out`, `payment-declined`, …).
-    /// `needs-decision` if it cannot continue until a person acts.
+    /// The error's name if the purchase was rejected, such as `sold-out` or `payment-declined`, or
+    /// `needs-decision` if an operator must intervene.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// With the reason `needs-decision`: what stops the purchase.
+    /// What blocks the purchase, if `reason` is `needs-decision`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
-    /// How the money was protected. Missing in answers that version 0.1 has stored.
+    /// The protection against double charges. Absent in responses stored by version 0.1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub charge_strategy: Option<ChargeStrategy>,
     #[serde(default)]
@@ -117,7 +119,7 @@ pub struct PurchaseView {
 /// The `reason` of a purchase that cannot continue until a person acts.
 pub const NEEDS_DECISION: &str = "needs-decision";
 
-/// `GET /v1/purchases`: newest first.
+/// Purchases, newest first.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PurchaseList {
     pub purchases: Vec<PurchaseView>,
@@ -136,10 +138,10 @@ pub struct PurchaseRecord {
     pub reason: Option<String>,
     /// The price of the whole cart.
     pub amount_minor: Option<i64>,
-    /// Tickets of this event in it.
+    /// The number of tickets for this event.
     #[cfg_attr(feature = "sqlx", sqlx(skip))]
     pub quantity: i64,
-    /// Tickets of all events in it.
+    /// The number of tickets for all events.
     #[cfg_attr(feature = "sqlx", sqlx(skip))]
     pub quantity_all: i64,
     pub strategy: Strategy,
@@ -147,7 +149,7 @@ pub struct PurchaseRecord {
     pub created_at: DateTime<Utc>,
     /// When its state last changed.
     pub updated_at: DateTime<Utc>,
-    /// Missing in the answers of version 0.2.
+    /// Absent in responses from version 0.2.
     #[serde(default)]
     #[cfg_attr(feature = "sqlx", sqlx(skip))]
     pub details: Option<PurchaseDetails>,
@@ -160,24 +162,24 @@ impl PurchaseRecord {
     }
 }
 
-/// What the audit compares with the hold, the payment and the ledger of a purchase.
+/// The purchase fields that the audit compares with the hold, the payment and the ledger.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PurchaseDetails {
     pub card: Card,
     pub currency: Option<Currency>,
     pub charge_strategy: ChargeStrategy,
-    /// The tickets of this event that the buyer got, sorted.
+    /// The buyer's tickets for this event, sorted.
     pub ticket_ids: Vec<String>,
-    /// The purchase that the table `fence` names for this buyer and key.
+    /// The purchase that owns this buyer's idempotency key in the `fence` table.
     pub key_owner: Option<String>,
 }
 
-/// `GET /v1/audit-records/{event_id}` of checkout: every purchase whose cart names the event.
+/// Checkout's records of every purchase whose cart contains the event.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct CheckoutRecords {
-    /// The oldest first.
+    /// Oldest first.
     pub purchases: Vec<PurchaseRecord>,
-    /// Each sentence names rows of this service that contradict each other, or that cannot be read.
+    /// Descriptions of this service's inconsistent or unreadable rows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<String>,
 }

@@ -116,7 +116,7 @@ pub fn parse_charge_strategy(text: &str) -> Result<ChargeStrategy, Problem> {
 }
 
 fn unknown(kind: &str, text: &str) -> Problem {
-    ProblemKind::UnknownStrategy.problem().detail(format!("there is no {kind} {text:?}"))
+    ProblemKind::UnknownStrategy.problem().detail(format!("unknown {kind} {text:?}; choose one from `known`"))
 }
 
 impl<S: Send + Sync> FromRequestParts<S> for CallContext {
@@ -133,7 +133,7 @@ impl<S: Send + Sync> FromRequestParts<S> for CallContext {
             let known = FAULT_POINTS.join(", ");
             return Err(Problem::invalid(
                 "",
-                format!("the header fault: there is no point {point}; known are {known}"),
+                format!("invalid fault header: unknown point {point}; choose one of {known}"),
             ));
         }
         Ok(Self {

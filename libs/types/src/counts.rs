@@ -8,10 +8,10 @@ use utoipa::ToSchema;
 
 use crate::{Buyer, ChargeStrategy, PaymentId, PaymentKey, Strategy};
 
-/// Inventory's tickets of all events.
+/// Ticket counts across all events.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct SeatCounts {
-    /// By the strategy of their hold. Without cancelled tickets whose seats have become free again.
+    /// Tickets sold, by strategy. Excludes cancelled tickets whose seats went back on sale.
     #[schema(value_type = BTreeMap<String, i64>)]
     pub sold: BTreeMap<Strategy, i64>,
     pub oversold_events: Vec<OversoldEvent>,
@@ -22,26 +22,26 @@ pub struct SeatCounts {
 pub struct OversoldEvent {
     /// `sold − capacity`.
     pub oversold: i64,
-    /// The strategies of all its holds. A hold that was released has written the stock, too.
+    /// The strategies of all its holds, including released ones, which also wrote the stock.
     pub strategies: Vec<Strategy>,
 }
 
-/// Checkout's purchases that have not ended.
+/// Counts of pending purchases.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PendingCounts {
     pub purchases: i64,
-    /// The longest time for which one of them has made no progress; 0 if there is none.
+    /// The longest time that a pending purchase has gone without progress; 0 if none is pending.
     pub stalled_seconds: i64,
-    /// Those that cannot continue until a person acts.
+    /// Purchases that need an operator's intervention.
     #[serde(default)]
     pub need_decision: i64,
 }
 
-/// Who has made a purchase, and how its money was protected.
+/// A purchase's buyer, idempotency key and protection against double charges.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[cfg_attr(feature = "sqlx", derive(sqlx::FromRow))]
 pub struct ChargeTerms {
-    /// The same as the id of the purchase.
+    /// Equal to the purchase id.
     pub payment_id: PaymentId,
     pub buyer: Buyer,
     pub idempotency_key: String,

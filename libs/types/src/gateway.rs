@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 use crate::billing::Card;
 use crate::{Money, PaymentId};
 
-/// `POST /v1/authorizations`: reserve money on a card.
+/// A request to reserve an amount on a card.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Authorize {
     /// The merchant's idempotency key.
@@ -18,7 +18,7 @@ pub struct Authorize {
     pub amount: Money,
 }
 
-/// `POST /v1/captures`: capture reserved money.
+/// A request to capture an authorized amount.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Capture {
     /// The merchant's idempotency key.
@@ -28,24 +28,24 @@ pub struct Capture {
     pub amount: Money,
 }
 
-/// `POST /v1/captures/many`: up to 1,000 captures at once.
+/// A batch of up to 1,000 captures.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Captures {
     pub captures: Vec<Capture>,
 }
 
-/// `POST /v1/voids`: release reserved money.
+/// A request to void an authorization.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Void {
     /// The merchant's idempotency key.
     pub key: String,
     pub reference: PaymentId,
-    /// Without it, the whole reference is closed: every authorization, also later ones.
+    /// If omitted, all of the reference's authorizations are voided, and later ones are rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authorization_id: Option<String>,
 }
 
-/// `POST /v1/refunds`: refund captured money.
+/// A request to refund a captured amount.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Refund {
     /// The merchant's idempotency key.
@@ -68,7 +68,7 @@ pub enum EntryKind {
     Refund,
 }
 
-/// An entry of the ledger, which is also the answer to every request above.
+/// A ledger entry: the result of an authorization, capture, void or refund.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct LedgerEntry {
     pub id: String,
@@ -79,31 +79,31 @@ pub struct LedgerEntry {
     pub at: DateTime<Utc>,
 }
 
-/// `POST /v1/ledger/lookup`: up to 1,000 references at once.
+/// A batch of up to 1,000 references to look up.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct LedgerLookup {
     pub references: Vec<PaymentId>,
 }
 
-/// The sums of one reference.
+/// The totals for one reference.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct LedgerTotals {
     pub reference: PaymentId,
     pub authorizations: i64,
-    /// Those that were voided or have expired, and cannot be captured.
+    /// Authorizations that were voided or have expired.
     #[serde(default)]
     pub voided_authorizations: i64,
     pub captures: i64,
-    /// Σ captures, in minor units.
+    /// The total captured, in minor units.
     pub captured_minor: i64,
-    /// Σ refunds, in minor units.
+    /// The total refunded, in minor units.
     pub refunded_minor: i64,
-    /// The entries behind the sums, oldest first. Missing in the answers of version 0.2.
+    /// The underlying entries, oldest first. Absent in responses from version 0.2.
     #[serde(default)]
     pub entries: Vec<EntryRecord>,
 }
 
-/// An entry of the ledger, for the audit.
+/// A ledger entry, for the audit.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct EntryRecord {
     pub id: String,
@@ -117,11 +117,11 @@ pub struct EntryRecord {
     pub authorization_id: Option<String>,
 }
 
-/// The answer to [`LedgerLookup`], without references that the gateway does not know.
+/// The result of a ledger lookup. Unknown references are omitted.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Ledger {
     pub totals: Vec<LedgerTotals>,
-    /// Each sentence names rows of this service that contradict each other, or that cannot be read.
+    /// Descriptions of this service's inconsistent or unreadable rows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<String>,
 }

@@ -63,49 +63,48 @@ macro_rules! id {
             #[schema(value_type = String, min_length = 1, max_length = 64, pattern = "^[a-z0-9-]{1,64}$")]
             $name,
             is_id,
-            "an id is 1 to 64 characters of a-z, 0-9 and -"
+            "an id must be 1 to 64 characters from a-z, 0-9 and -"
         );
     };
 }
 
 id!(
-    /// A show that tickets are sold for.
+    /// The id of an event, such as a concert.
     EventId
 );
 id!(
-    /// Seats that are reserved for a limited time.
+    /// The id of a hold: a temporary seat reservation.
     HoldId
 );
 id!(
-    /// The right to one seat.
+    /// The id of a ticket.
     TicketId
 );
 id!(
-    /// An authorization, and the capture, void and refunds that follow.
+    /// The id of a payment: an authorization with its capture, void or refunds.
     PaymentId
 );
 id!(
-    /// A refund of a payment, chosen by the caller.
+    /// The client-chosen id of a refund.
     RefundId
 );
 id!(
-    /// A purchase of one cart. A client that knows the id can read and cancel the purchase, so it is random,
-    /// and messages for the public show it through [`shorten_uuids`].
+    /// The id of a purchase. Keep it secret: anyone who knows it can read and cancel the purchase.
     PurchaseId
 );
 text!(
-    /// The buyer: a name, a mail address or an id.
+    /// The buyer's name, email address or id.
     #[schema(value_type = String, min_length = 1, max_length = 128, example = "alice")]
     Buyer,
     |text| is_line(text, 128),
-    "a buyer is 1 to 128 bytes without control characters"
+    "a buyer must be 1 to 128 bytes without control characters"
 );
 text!(
     /// The name of an event.
     #[schema(value_type = String, min_length = 1, max_length = 200)]
     EventName,
     |text| is_line(text, 200) && !text.trim().is_empty(),
-    "a name is 1 to 200 bytes without control characters, and not only spaces"
+    "a name must be 1 to 200 bytes without control characters, and not blank"
 );
 
 fn is_id(text: &str) -> bool {
@@ -124,7 +123,7 @@ impl Buyer {
     /// sent.
     pub fn normalized(&self) -> Result<Self, Invalid> {
         match self.0.trim() {
-            "" => Err(Invalid::expected("a buyer's name is not only spaces")),
+            "" => Err(Invalid::expected("a buyer must not be blank")),
             name => Self::parse(name.nfc().collect::<String>()),
         }
     }

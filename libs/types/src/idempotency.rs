@@ -40,9 +40,7 @@ impl IdempotencyKey {
             return Err(invalid("it has characters that are not visible ASCII"));
         }
         if key.contains([',', '"', '\\']) {
-            return Err(invalid(
-                "it looks like a list: commas, quotes and backslashes are not allowed inside",
-            ));
+            return Err(invalid("it contains a comma, a backslash or an inner quote"));
         }
         Ok(Self(key.to_owned()))
     }
@@ -55,16 +53,13 @@ impl IdempotencyKey {
     fn from_headers(headers: &HeaderMap) -> Result<Self, Problem> {
         let mut values = headers.get_all(IDEMPOTENCY_KEY).iter();
         let Some(value) = values.next() else {
-            return Err(ProblemKind::IdempotencyKeyMissing
-                .problem()
-                .title("Idempotency-Key is missing")
-                .detail(
-                    "Send an Idempotency-Key header that is new for each purchase and the same for each \
-                     retry of it.",
-                ));
+            return Err(ProblemKind::IdempotencyKeyMissing.problem().detail(
+                "Send an Idempotency-Key header: a new key for each purchase, and the same key for its \
+                 retries.",
+            ));
         };
         if values.next().is_some() {
-            return Err(invalid("there are several of them"));
+            return Err(invalid("the header was sent more than once"));
         }
         let value = value.to_str().map_err(|_| invalid("it has characters that are not visible ASCII"))?;
         Self::parse(value)
@@ -80,10 +75,9 @@ pub fn lock_name(buyer: &Buyer, key: &str) -> String {
 }
 
 fn invalid(why: &str) -> Problem {
-    ProblemKind::IdempotencyKeyInvalid
-        .problem()
-        .title("Idempotency-Key is not usable")
-        .detail(format!("A key is 1 to 255 visible ASCII characters, quoted or bare, sent once; {why}."))
+    ProblemKind::IdempotencyKeyInvalid.problem().detail(format!(
+        "The key is invalid because {why}. Send one key of 1 to 255 visible ASCII characters."
+    ))
 }
 
 impl<S: Send + Sync> FromRequestParts<S> for IdempotencyKey {

@@ -11,11 +11,10 @@ use crate::{
     Buyer, Capacity, Cart, EventId, HoldId, HoldTtlMs, MaxPerBuyer, Money, SectionTimings, Strategy, TicketId,
 };
 
-/// `POST /v1/events`.
+/// A request to create an event.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct CreateEvent {
-    /// Chosen by the caller: the same request again is the same event. Without it, each request creates an
-    /// event.
+    /// A client-chosen id that makes the request idempotent. If omitted, each request creates a new event.
     #[serde(default = "EventId::random", deserialize_with = "id_or_random")]
     #[schema(value_type = Option<EventId>)]
     pub id: EventId,
@@ -24,11 +23,11 @@ pub struct CreateEvent {
     pub capacity: Capacity,
     /// The price of one ticket.
     pub price: Money,
-    /// Tickets that one buyer may hold and own.
+    /// The per-buyer ticket limit, including held seats. Unlimited by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(alias = "maxPerBuyer", alias = "MaxPerBuyer", alias = "max-per-buyer", alias = "maxperbuyer")]
     pub max_per_buyer: Option<MaxPerBuyer>,
-    /// Whether the seats of a cancelled purchase are sold again.
+    /// Whether a cancelled purchase's seats go back on sale.
     #[serde(default, deserialize_with = "false_if_null", skip_serializing_if = "Not::not")]
     #[serde(alias = "resellCancelled", alias = "ResellCancelled", alias = "resell-cancelled")]
     #[serde(alias = "resell_canceled", alias = "resellCanceled")]
@@ -44,7 +43,8 @@ fn false_if_null<'de, D: serde::Deserializer<'de>>(flag: D) -> Result<bool, D::E
     Ok(Option::deserialize(flag)?.unwrap_or_default())
 }
 
-/// Whether an event has seats.
+/// `available`: seats are free. `reserved`: none is free, but held seats may still be released. `sold_out`:
+/// all seats are sold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Availability {
@@ -59,10 +59,11 @@ pub enum Availability {
 #[cfg(feature = "sqlx")]
 crate::text_column!(Availability { Available = "available", Reserved = "reserved", SoldOut = "sold_out" });
 
-/// An event and its stock. `held` and `sold` are counted from the holds and tickets, never kept as counters,
-/// so that a lost update of `available` cannot hide.
+/// An event and its stock. `held` and `sold` are counted from the holds and tickets, so they reveal a lost
+/// update to `available`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[cfg_attr(feature = "sqlx", derive(sqlx::FromRow))]
+#[schema(example = json!(crate::examples::event(1)))]
 pub struct EventView {
     #[cfg_attr(feature = "sqlx", sqlx(rename = "event_id"))]
     pub id: EventId,
@@ -73,44 +74,45 @@ pub struct EventView {
     pub price: Money,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_per_buyer: Option<i64>,
-    /// Whether the seats of a cancelled purchase are sold again.
+    /// Whether a cancelled purchase's seats go back on sale.
     #[serde(default)]
     pub resell_cancelled: bool,
-    /// The counter that the critical section reads and writes.
+    /// Free seats: the counter that the critical section reads and writes.
     pub available: i64,
-    /// Seats in holds that are placed.
+    /// Seats reserved for purchases in progress.
     pub held: i64,
-    /// Tickets, without those in `returned`.
+    /// Tickets sold, excluding `returned`.
     pub sold: i64,
-    /// Cancelled tickets whose seats have become free again.
+    /// Cancelled tickets whose seats went back on sale.
     #[serde(default)]
     pub returned: i64,
-    /// `sold − capacity` when positive.
+    /// Tickets sold beyond the capacity.
     pub oversold: i64,
     pub availability: Availability,
     pub created_at: DateTime<Utc>,
 }
 
-/// `GET /v1/events`: newest first.
+/// One page of events, newest first.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[schema(example = json!({"events": [crate::examples::event(1)]}))]
 pub struct EventList {
     pub events: Vec<EventView>,
-    /// The value of `after` for the next page. Missing on the last page.
+    /// The cursor for the next page; pass it as `after`. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<EventId>,
 }
 
-/// `GET /v1/strategies`: those for which the shop has the server or the database.
+/// The strategies that this shop's configuration supports.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct StrategyList {
     pub strategies: Vec<Strategy>,
 }
 
-/// `PUT /v1/holds/{id}`.
+/// A request to hold seats.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PlaceHold {
     pub buyer: Buyer,
-    /// Held all together or not at all.
+    /// The cart. Either all of its seats are held, or none.
     pub items: Cart,
     /// The duration of the hold (default: the service's setting, one minute).
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -118,14 +120,14 @@ pub struct PlaceHold {
     pub ttl_ms: Option<HoldTtlMs>,
 }
 
-/// A hold.
+/// A hold: a temporary seat reservation.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct HoldView {
     pub id: HoldId,
     pub items: Cart,
-    /// The price of all items together.
+    /// The total price.
     pub amount: Money,
-    /// From then on it returns its stock.
+    /// When the hold expires and its seats are released.
     pub expires_at: DateTime<Utc>,
     #[serde(default)]
     pub timings: SectionTimings,
@@ -134,18 +136,19 @@ pub struct HoldView {
 /// A ticket for one seat.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[cfg_attr(feature = "sqlx", derive(sqlx::FromRow))]
+#[schema(example = json!(crate::examples::ticket()))]
 pub struct Ticket {
     #[cfg_attr(feature = "sqlx", sqlx(rename = "ticket_id"))]
     pub id: TicketId,
     pub event_id: EventId,
-    /// True if its purchase is cancelled, otherwise missing. A retry gets the first answer, so it does not
-    /// show a later cancellation: `GET /v1/purchases/{id}` does.
+    /// True if the purchase was cancelled; otherwise absent. A retry replays the original response, so use
+    /// `GET /v1/purchases/{id}` to see a later cancellation.
     #[serde(default, skip_serializing_if = "Not::not")]
     #[cfg_attr(feature = "sqlx", sqlx(skip))]
     pub invalid: bool,
 }
 
-/// `POST /v1/holds/{id}/confirm`: the tickets of a hold.
+/// The tickets issued for a hold.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ConfirmedHold {
     pub id: HoldId,
@@ -157,12 +160,12 @@ pub struct ConfirmedHold {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ShortLine {
     pub event_id: EventId,
-    /// Seats that the cart wants of this event.
+    /// Seats requested for this event.
     pub requested: u32,
     /// Seats that were free.
     pub available: i64,
-    /// Whether some may still return: from a placed hold, or from a cancellation if the event has
-    /// `resell_cancelled`.
+    /// Whether seats may become free again, through a released hold or, if the event has `resell_cancelled`,
+    /// a cancellation.
     pub may_return: bool,
 }
 
@@ -198,21 +201,21 @@ pub struct HoldRecord {
     #[cfg_attr(feature = "sqlx", sqlx(rename = "hold_id"))]
     pub id: HoldId,
     pub status: HoldStatus,
-    /// Tickets of this event in it.
+    /// The number of seats for this event.
     pub quantity: i64,
-    /// Tickets of this event that exist for it.
+    /// The number of tickets issued for this event.
     pub tickets: i64,
     pub expires_at: DateTime<Utc>,
     pub strategy: Strategy,
     /// The fencing token that it was written with.
     pub fencing_token: Option<i64>,
-    /// Missing in the answers of version 0.2.
+    /// Absent in responses from version 0.2.
     #[serde(default)]
     #[cfg_attr(feature = "sqlx", sqlx(skip))]
     pub details: Option<HoldDetails>,
 }
 
-/// What the audit compares with the purchase of a hold.
+/// The hold fields that the audit compares with the purchase.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct HoldDetails {
     pub buyer: Buyer,
@@ -220,21 +223,21 @@ pub struct HoldDetails {
     pub amount: Money,
     /// Whether its tickets are cancelled.
     pub is_cancelled: bool,
-    /// Its tickets of this event, sorted.
+    /// Its tickets for this event, sorted.
     pub ticket_ids: Vec<String>,
 }
 
-/// `GET /v1/audit-records/{event_id}` of inventory: everything that is stored about an event.
+/// Inventory's records of an event.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct InventoryRecords {
     pub event: EventView,
     /// Every hold with seats of this event.
     pub holds: Vec<HoldRecord>,
-    /// Writes refused because a newer token had been seen.
+    /// Writes rejected because of a stale fencing token.
     pub stale_tokens_rejected: i64,
     /// The fencing tokens of accepted writes, in the order in which they were written.
     pub accepted_tokens: Vec<i64>,
-    /// Each sentence names rows of this service that contradict each other, or that cannot be read.
+    /// Descriptions of this service's inconsistent or unreadable rows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<String>,
 }

@@ -16,6 +16,7 @@
 //! | [`inventory`], [`billing`], [`gateway`], [`checkout`] | requests and answers of the services |
 //! | [`ProblemKind`] | the kinds of errors that the services answer |
 //! | [`purchase_api`] | the description of a purchase in `/openapi.json` |
+//! | [`examples`] | the example responses in `/openapi.json` |
 //! | [`audit`] | the report of the audit |
 //! | [`counts`] | what the services count for the metrics |
 //! | [`default`] | the defaults of the flags that several services have |
@@ -32,6 +33,7 @@ pub mod checkout;
 pub mod context;
 pub mod counts;
 pub mod default;
+pub mod examples;
 pub mod gateway;
 pub mod header;
 pub mod id;
@@ -69,7 +71,7 @@ impl Invalid {
     }
 }
 
-/// How long the parts of a critical section took, in milliseconds.
+/// A critical section's latency breakdown, in milliseconds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct SectionTimings {
     /// Waiting for the lock; 0 for strategies without one.
@@ -78,10 +80,10 @@ pub struct SectionTimings {
     /// Inside the critical section.
     #[serde(default, serialize_with = "milliseconds::rounded")]
     pub section_ms: f64,
-    /// When inventory had read the stock. With `written_at` it shows who overtook whom.
+    /// When inventory read the stock. Together with `written_at`, it shows which requests overlapped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_at: Option<chrono::DateTime<chrono::Utc>>,
-    /// When inventory had written the stock.
+    /// When inventory wrote the stock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub written_at: Option<chrono::DateTime<chrono::Utc>>,
     /// The number of free seats from which the write was computed. Two sales with the same number sold the

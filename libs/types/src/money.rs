@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Invalid;
 
-/// A currency of ISO 4217, by its three-letter code.
+/// A three-letter ISO 4217 currency code.
 #[derive(Debug, Clone, Copy, Display, PartialEq, Eq, Hash, Serialize, Deserialize, utoipa::ToSchema)]
 #[display("{}", self.code())]
 #[serde(try_from = "String", into = "String")]
@@ -23,7 +23,7 @@ impl Currency {
     pub fn parse(code: &str) -> Result<Self, Invalid> {
         iso_currency::Currency::from_code(&code.trim().to_ascii_uppercase())
             .map(Self)
-            .ok_or_else(|| Invalid::expected("a currency is a three-letter code of ISO 4217, such as EUR"))
+            .ok_or_else(|| Invalid::expected("a currency must be a three-letter ISO 4217 code, such as EUR"))
     }
 
     /// Returns the three letters.
@@ -59,10 +59,11 @@ impl From<Currency> for String {
     }
 }
 
-/// An amount that is never negative, in minor units of one currency.
+/// A non-negative amount, in a currency's minor units.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, utoipa::ToSchema)]
 #[cfg_attr(feature = "sqlx", derive(sqlx::FromRow))]
 #[serde(try_from = "RawMoney")]
+#[schema(example = json!(crate::examples::price()))]
 pub struct Money {
     /// Minor units (cents for EUR), 0 or more.
     #[schema(minimum = 0)]
@@ -87,7 +88,7 @@ impl Money {
     /// Checks that the amount is not negative.
     pub fn new(amount_minor: i64, currency: Currency) -> Result<Self, Invalid> {
         if amount_minor < 0 {
-            return Err(Invalid::expected("amount_minor is 0 or more"));
+            return Err(Invalid::expected("amount_minor must be 0 or more"));
         }
         Ok(Self { amount_minor, currency })
     }

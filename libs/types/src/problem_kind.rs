@@ -123,6 +123,11 @@ impl ProblemKind {
 
     /// Returns an answer of this kind. The caller adds the detail.
     pub fn problem(self) -> Problem {
-        Problem::new(self.status(), self.slug())
+        let problem = Problem::new(self.status(), self.slug());
+        match self {
+            Self::IdempotencyKeyMissing => problem.title("Idempotency-Key is missing"),
+            Self::IdempotencyKeyInvalid => problem.title("Idempotency-Key is invalid"),
+            _ => problem,
+        }
     }
 }

@@ -10,7 +10,7 @@ use utoipa::openapi::{Content, Ref, RefOr, Response, ResponseBuilder};
 use utoipa::{IntoParams, IntoResponses, ToSchema as _};
 
 use crate::checkout::PurchaseView;
-use crate::{ChargeStrategy, PaymentKey, ProblemKind, Strategy};
+use crate::{ChargeStrategy, PaymentKey, ProblemKind, Strategy, examples};
 
 /// The errors of a purchase. The kinds of a row have the same status, and the remark is true for all of them.
 const ERRORS: &[(&[ProblemKind], &str)] = {
@@ -20,19 +20,19 @@ const ERRORS: &[(&[ProblemKind], &str)] = {
         (&[PaymentDeclined], ""),
         (&[SoldOut], " with `lines`"),
         (&[HoldExpired, PurchaseCancelled], ""),
-        (&[PurchaseInProgress], ": send the same request again later"),
+        (&[PurchaseInProgress], ": retry later with the same key"),
         (&[IdempotencyKeyReused, LimitReached, UnknownEvent, MixedCurrencies], ""),
-        (&[PurchaseRefused], ": for another reason"),
+        (&[PurchaseRefused], ": rejected for another reason"),
         (
             &[Overloaded, Busy, Contended, DatabaseBusy, LockWaitTimeout, InventoryUnavailable],
-            ": nothing was done, send the same request again after `Retry-After`",
+            ": not executed, so retry with the same key after `Retry-After`",
         ),
-        (&[EventOnStage, CheckoutUnavailable], ": the same, from the front door"),
+        (&[EventOnStage, CheckoutUnavailable], ": likewise, but returned by the front door"),
         (
             &[LockUnavailable, StrategyUnavailable],
-            ": the same, but with `permanent` no retry succeeds until the shop gets other settings",
+            ": likewise, but with `permanent` set, retries fail until the shop is reconfigured",
         ),
-        (&[OutcomeUnknown], ": it may be in progress, send the same request again"),
+        (&[OutcomeUnknown], ": the purchase may have been executed, so retry with the same key"),
     ]
 };
 
@@ -41,21 +41,23 @@ const ERRORS: &[(&[ProblemKind], &str)] = {
 #[into_params(parameter_in = Header)]
 #[non_exhaustive]
 pub struct PurchaseHeaders {
-    /// 1 to 255 visible ASCII characters without commas or backslashes; random for each purchase, the same
-    /// for its retries
+    /// A random key for each purchase, reused for its retries: 1 to 255 visible ASCII characters, without
+    /// commas or backslashes
     #[param(rename = "Idempotency-Key", example = "example-key-1")]
     #[param(pattern = r#"^([!#-+\--\[\]-~]{1,255}|"[!#-+\--\[\]-~]{1,255}")$"#)]
     pub idempotency_key: String,
-    /// How the seats are protected
+    /// The protection against overselling
     #[param(rename = "Lock-Strategy", nullable = false, example = "raft")]
     pub lock_strategy: Option<Strategy>,
-    /// How the money is protected
+    /// The protection against double charges
     #[param(rename = "Charge-Strategy", nullable = false, example = "raft")]
     pub charge_strategy: Option<ChargeStrategy>,
-    /// How billing makes its keys
+    /// Whether billing reuses its idempotency key at the payment gateway (`stable`), or sends a new one with
+    /// each attempt (`fresh`)
     #[param(rename = "Payment-Key", nullable = false, example = "stable")]
     pub payment_key: Option<PaymentKey>,
-    /// A fault for this request alone, such as `inventory.critical-section=delay=1s`; empty for none
+    /// A fault to inject into this request, as `<point>=<effect>`, such as
+    /// `inventory.critical-section=delay=1s`; empty for none
     #[param(rename = "Fault", nullable = false, example = "")]
     pub fault: Option<String>,
 }
@@ -67,16 +69,18 @@ pub struct PurchaseAnswers;
 
 impl IntoResponses for PurchaseAnswers {
     fn responses() -> BTreeMap<String, RefOr<Response>> {
-        let bought = with_purchase("Bought; the money is reserved, and captured soon").header(
-            "Idempotent-Replayed",
-            header("`true` if this is the stored answer to an earlier request"),
-        );
-        let continues = with_purchase("Not known yet. The purchase continues: look at `Location`");
+        let bought = with_purchase(
+            "Tickets issued. The payment is authorized, and will be captured shortly",
+            examples::completed_purchase(),
+        )
+        .header("Idempotent-Replayed", header("`true` if this is the stored response to an earlier request"));
+        let continues =
+            with_purchase("The purchase is still in progress; poll `Location`", examples::pending_purchase());
         let mut answers = vec![(StatusCode::CREATED, bought), (StatusCode::ACCEPTED, continues)];
         for (status, rows) in errors_by_status() {
-            let mut answer = ResponseBuilder::new().description(rows.join("; "));
+            let mut answer = ResponseBuilder::new().description(rows.join("\n\n"));
             if status == StatusCode::SERVICE_UNAVAILABLE {
-                answer = answer.header("Retry-After", header("The seconds to wait before a retry"));
+                answer = answer.header("Retry-After", header("Seconds to wait before retrying"));
             }
             answers.push((status, answer));
         }
@@ -96,10 +100,11 @@ fn errors_by_status() -> BTreeMap<StatusCode, Vec<String>> {
     errors
 }
 
-fn with_purchase(description: &str) -> ResponseBuilder {
-    let body = Content::new(Some(Ref::from_schema_name(PurchaseView::name())));
+fn with_purchase(description: &str, example: serde_json::Value) -> ResponseBuilder {
+    let mut body = Content::new(Some(Ref::from_schema_name(PurchaseView::name())));
+    body.example = Some(example);
     let answer = ResponseBuilder::new().description(description).content("application/json", body);
-    answer.header("Location", header("The address of the purchase"))
+    answer.header("Location", header("The purchase's URL"))
 }
 
 fn header(description: &str) -> Header {

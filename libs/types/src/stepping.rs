@@ -13,23 +13,23 @@ pub const TIME_MAX: Duration = Duration::from_secs(30 * 60);
 /// critical section.
 pub const BREAKPOINTS: [&str; 4] = ["lock", "read", "write", "unlock"];
 
-/// The step that a request has just finished, and what it has seen.
+/// The step that a request has just finished, and its result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "step", rename_all = "snake_case")]
 pub enum Step {
-    /// It has entered the critical section. There is no token without a lock.
+    /// The request entered the critical section. `token` is null without a lock.
     Locked { token: Option<u64> },
     /// Inventory has read the event.
     ReadStock { available: i64, version: i64 },
-    /// Checkout has read whether a purchase has the buyer's key.
+    /// Checkout has checked whether the buyer's idempotency key is in use.
     ReadKey { is_used: bool },
     /// The database has accepted the write.
     Written,
-    /// The database has refused the write, because the row has a newer fencing token.
+    /// The database rejected the write, because the row has a newer fencing token.
     RefusedToken,
-    /// The database has refused the write, because the row has changed in another way.
+    /// The database rejected the write, because the row changed in another way.
     RefusedChange,
-    /// It has left the critical section and holds its seats. The card is charged next.
+    /// The request left the critical section and holds its seats. The card is charged next.
     Unlocked,
 }
 
@@ -68,9 +68,9 @@ pub struct Report {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "table", rename_all = "snake_case")]
 pub enum Row {
-    /// Inventory's row of an event.
+    /// Inventory's row for an event.
     Event { available: i64, version: i64, token: i64 },
-    /// Checkout's row of a buyer's key. The owner is the end of a purchase's id.
+    /// Checkout's row for a buyer's idempotency key. `owner` is a shortened purchase id.
     Fence { owner: Option<String>, token: i64 },
 }
 

@@ -28,13 +28,13 @@ pub const LEASE: Duration = Duration::from_secs(15);
 /// Names with valid orders in one process.
 const NAMES_MAX: usize = 256;
 
-/// What a controlled request shall do. The default releases it.
+/// A request's breakpoint settings. The defaults release the request.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Orders {
     /// The breakpoints at which the request waits.
     pub wait_at: Vec<String>,
-    /// Whether a waiting request also stops the keep-alive of its lock.
+    /// Whether a waiting request also stops renewing its lock.
     pub pause: bool,
     /// The fault point at which one reply is lost.
     pub drop_reply_at: Option<String>,

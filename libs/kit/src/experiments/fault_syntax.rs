@@ -54,8 +54,8 @@ impl FromStr for Effect {
             _ => None,
         };
         known.ok_or_else(|| {
-            "an effect is delay=500ms, pause=6s (both up to 300s), error=503 (400 to 599), drop-reply, \
-             duplicate or exit"
+            "expected an effect such as delay=500ms, pause=6s (both up to 300s), error=503 (400 to 599), \
+             drop-reply, duplicate or exit"
                 .to_owned()
         })
     }
@@ -88,9 +88,17 @@ pub struct FaultSpec {
 impl FromStr for FaultSpec {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
-        let form = || {
-            "a fault is <point>=<effect>[@percent], such as billing.after-capture=drop-reply@50".to_owned()
-        };
+        let form =
+            || "expected <point>=<effect>[@percent], such as billing.after-capture=drop-reply@50".to_owned();
+        if let Ok(effect) = text.rsplit_once('@').map_or(text, |(effect, _)| effect).parse() {
+            let point = match effect {
+                Effect::Duplicate => "checkout.payment-request",
+                _ => "inventory.critical-section",
+            };
+            return Err(format!(
+                "{text} needs a fault point, as in {point}={text}; GET /v1/faults lists the points"
+            ));
+        }
         let (point, rest) = text.split_once('=').ok_or_else(form)?;
         if point.is_empty()
             || !point.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'-' | b'/'))

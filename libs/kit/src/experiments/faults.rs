@@ -36,18 +36,18 @@ use crate::observing::telemetry::targets::INJECTED_FAULTS;
 use crate::serving::extract::{ApiJson, ApiPath, parse_header};
 use crate::serving::problem::Problem;
 
-/// What shall happen at a point; the body of `PUT /v1/faults/{point}`.
+/// The fault to inject at a point.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Rule {
     /// `delay=500ms`, `pause=6s`, `error=503`, `drop-reply`, `duplicate` or `exit`.
     #[schema(value_type = String, example = "delay=500ms")]
     pub effect: Effect,
-    /// How often, 1 to 100.
+    /// The percentage of requests affected, 1 to 100.
     #[serde(default)]
     #[schema(minimum = 1, maximum = 100)]
     pub percent: Percent,
-    /// The same seed fires at the same hits.
+    /// The random seed. The same seed selects the same hits.
     #[serde(default)]
     pub seed: u64,
     /// Limits the rule to one event, payment or purchase.
@@ -66,7 +66,7 @@ impl TryFrom<u64> for Percent {
     fn try_from(percent: u64) -> Result<Self, Self::Error> {
         match percent {
             1..=100 => Ok(Self(percent as u8)),
-            _ => Err("a percent is a whole number from 1 to 100"),
+            _ => Err("percent must be a whole number from 1 to 100"),
         }
     }
 }
@@ -348,7 +348,7 @@ pub fn kill_this_process() -> ! {
 
 fn injected(point: &str, status: u16) -> Problem {
     let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let mut problem = Problem::new(status, "injected-fault").detail(format!("armed at {point}"));
+    let mut problem = Problem::new(status, "injected-fault").detail(format!("fault injected at {point}"));
     // The work before such a point is done. The status alone would say that it is not.
     if point.contains(".after-") {
         problem = problem.with_unknown_outcome();

@@ -138,12 +138,12 @@ pub fn parse_header<T: FromStr<Err: Display>>(headers: &HeaderMap, name: &str) -
         return Ok(None);
     };
     if values.next().is_some() {
-        return Err(Problem::invalid("", format!("there is more than one header {name}")));
+        return Err(Problem::invalid("", format!("the {name} header must be sent only once")));
     }
     let Ok(text) = value.to_str() else {
-        return Err(Problem::invalid("", format!("the header {name} is not visible ASCII")));
+        return Err(Problem::invalid("", format!("the {name} header must be visible ASCII")));
     };
-    text.trim().parse().map(Some).map_err(|why| Problem::invalid("", format!("the header {name}: {why}")))
+    text.trim().parse().map(Some).map_err(|why| Problem::invalid("", format!("invalid {name} header: {why}")))
 }
 
 /// Whether the content type of a request is JSON.
@@ -167,14 +167,14 @@ pub(crate) async fn read_body_of(request: &Parts, body: Body) -> Result<Bytes, P
 async fn read_in_time(body: Body, len_max: usize) -> Result<Bytes, Problem> {
     tokio::time::timeout(BODY_READ_TIMEOUT, read(body, len_max))
         .await
-        .unwrap_or_else(|_| Err(Problem::invalid("", "the body did not arrive in time")))
+        .unwrap_or_else(|_| Err(Problem::invalid("", "timed out reading the request body")))
 }
 
 async fn read(mut body: Body, len_max: usize) -> Result<Bytes, Problem> {
     let mut kept = Vec::new();
     let mut len = 0;
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|_| Problem::invalid("", "the body could not be read to its end"))?;
+        let frame = frame.map_err(|_| Problem::invalid("", "the request body is incomplete"))?;
         let Ok(data) = frame.into_data() else { continue };
         len += data.len();
         if len <= len_max {
@@ -245,7 +245,7 @@ fn unsupported_media_type() -> Problem {
 
 fn too_large(len_max: usize) -> Problem {
     Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body-too-large")
-        .detail(format!("a body has at most {len_max} bytes"))
+        .detail(format!("the request body must be at most {len_max} bytes"))
 }
 
 #[cfg(test)]

@@ -157,7 +157,7 @@ impl Problem {
     pub fn internal() -> Self {
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal")
             .title("Internal error")
-            .detail("Something went wrong in this service. Its log has the cause.")
+            .detail("An unexpected error occurred. See the service's log for the cause.")
     }
 
     /// 503 with `Retry-After`: nothing was done.

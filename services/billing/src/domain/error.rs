@@ -8,7 +8,7 @@ use ticketing_types::billing::GATEWAY_HAS_REFUSED;
 pub(crate) enum PaymentError {
     #[error("this payment does not exist")]
     NotFound,
-    #[error("this payment was requested with another buyer, amount or card before")]
+    #[error("this payment id was already used with a different buyer, amount or card")]
     Mismatch,
     #[error("the card was declined")]
     Declined,
@@ -18,7 +18,7 @@ pub(crate) enum PaymentError {
     Captured,
     #[error("this payment is not authorized yet")]
     NotAuthorized,
-    #[error("this refund was requested with another amount before")]
+    #[error("this refund id was already used with a different amount")]
     RefundMismatch,
     #[error("the payment was made in another currency")]
     CurrencyMismatch,
@@ -26,7 +26,7 @@ pub(crate) enum PaymentError {
     OverRefund { refundable_minor: i64 },
     #[error("another request is working on this payment")]
     InProgress,
-    #[error("the card gateway has not answered; the payment may have been executed")]
+    #[error("the payment gateway did not respond; the payment may have been executed")]
     Unknown,
     #[error("{GATEWAY_HAS_REFUSED}: {0}")]
     GatewayRefused(String),

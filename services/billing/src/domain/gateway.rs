@@ -76,7 +76,7 @@ impl Failure {
                 tracing::warn!(
                     payment.id = %id,
                     %refusal,
-                    "the card gateway has refused a call, which is repeated"
+                    "the payment gateway rejected a call, which will be retried"
                 );
                 PaymentError::GatewayRefused(refusal.to_string())
             }
@@ -114,7 +114,7 @@ impl Payments {
 
             // 2. Pause, or give up.
             if !attempts.again().await {
-                tracing::warn!(path, %error, "the card gateway does not answer");
+                tracing::warn!(path, %error, "the payment gateway is not responding");
                 return Err(Failure::Unknown);
             }
 
@@ -125,7 +125,7 @@ impl Payments {
             if self.extend_claims_for(timeout, claimed).await.is_err() {
                 return Err(Failure::Unknown);
             }
-            tracing::debug!(path, %error, "calls the card gateway again");
+            tracing::debug!(path, %error, "retrying the payment gateway call");
         }
     }
 

@@ -65,7 +65,8 @@ impl AppState {
 #[derive(OpenApi)]
 #[openapi(info(
     title = "billing",
-    description = "Authorizes, captures, voids and refunds payments: once each, also after lost replies."
+    description = "Authorizes, captures, voids and refunds payments. With the default settings, every \
+        operation is idempotent."
 ))]
 struct ApiDoc;
 
@@ -81,7 +82,9 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(audit_ids))
 }
 
-/// Reserve money on a card. Safe to repeat: the client chooses the id.
+/// Authorize a payment.
+///
+/// Reserves the amount on the card. The client-chosen id makes the request idempotent.
 #[utoipa::path(
     put, path = "/v1/payments/{id}", tag = "billing", request_body = AuthorizePayment,
     params(
@@ -89,20 +92,21 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
         (
             "Charge-Strategy" = Option<String>,
             Header,
-            description = "How the payment is protected. The same header of the answer names what was used"
+            description = "The protection against double charges. The response header of the same name \
+                reports the one used"
         ),
     ),
     responses(
-        (status = 201, body = PaymentView, description = "The money is reserved"),
-        (status = 200, body = PaymentView, description = "It was reserved before"),
+        (status = 201, body = PaymentView, description = "Authorized"),
+        (status = 200, body = PaymentView, description = "Already authorized"),
         (status = 400, description = "`invalid-request`, `unknown-strategy`"),
-        (status = 402, description = "`payment-declined`, also for a retry"),
+        (status = 402, description = "`payment-declined`: retries are declined too"),
         (status = 409, description = "`payment-voided`"),
-        (status = 422, description = "`payment-mismatch`: same id, other body"),
+        (status = 422, description = "`payment-mismatch`: this id was used with a different body"),
         (
             status = 503,
             description = "`payment-unknown`, `outcome-unknown`, `payment-in-progress`, `database-busy`, \
-                `lock-unavailable`, `lock-wait-timeout`: send it again with the same id"
+                `lock-unavailable`, `lock-wait-timeout`: retry with the same id"
         ),
     )
 )]
@@ -115,7 +119,7 @@ async fn authorize(
     state.run(context, id, Operation::Authorize(request)).await
 }
 
-/// Show a payment.
+/// Get a payment.
 #[utoipa::path(
     get, path = "/v1/payments/{id}", tag = "billing",
     params(("id" = PaymentId, Path)),
@@ -130,16 +134,18 @@ async fn get_payment(
     Ok(Json(payment.view()))
 }
 
-/// Capture the reserved money. A retry gets the same answer, and captures nothing more.
+/// Capture a payment.
+///
+/// A retry gets the same response, and captures nothing more.
 #[utoipa::path(
     post, path = "/v1/payments/{id}/capture", tag = "billing",
     params(("id" = PaymentId, Path)),
     responses(
-        (status = 200, body = PaymentView, description = "The money is captured"),
+        (status = 200, body = PaymentView, description = "Captured"),
         (status = 402, description = "`payment-declined`"),
         (status = 404, description = "`payment-not-found`"),
         (status = 409, description = "`payment-voided`, `payment-not-authorized`"),
-        (status = 503, description = "As for authorizing"),
+        (status = 503, description = "The same errors as for authorization; retry the request"),
     )
 )]
 async fn capture(
@@ -150,15 +156,15 @@ async fn capture(
     state.run(context, id, Operation::Capture).await
 }
 
-/// Capture many payments at once.
+/// Capture a batch of payments.
 ///
-/// The answer has those that are captured now. For the others, a request for each one says why not.
+/// The response lists the captured payments. To learn why another one failed, capture it individually.
 #[utoipa::path(
     post, path = "/v1/captures", tag = "billing", request_body = PaymentIds,
     responses(
         (status = 200, body = PaymentIds),
         (status = 400, description = "`invalid-request`: more than 1,000 payments"),
-        (status = 503, description = "As for authorizing"),
+        (status = 503, description = "The same errors as for authorization; retry the request"),
     )
 )]
 async fn capture_many(
@@ -172,14 +178,16 @@ async fn capture_many(
     Ok(Json(PaymentIds { payment_ids }))
 }
 
-/// Release the reserved money. An unknown id is closed: it can never be authorized.
+/// Void a payment.
+///
+/// Releases the authorization. Voiding an unknown id prevents it from being authorized later.
 #[utoipa::path(
     post, path = "/v1/payments/{id}/void", tag = "billing",
     params(("id" = PaymentId, Path)),
     responses(
         (status = 200, body = PaymentView, description = "No money is reserved"),
         (status = 409, description = "`payment-captured`: refund it instead"),
-        (status = 503, description = "As for authorizing"),
+        (status = 503, description = "The same errors as for authorization; retry the request"),
     )
 )]
 async fn void(
@@ -190,13 +198,15 @@ async fn void(
     state.run(context, id, Operation::Void).await
 }
 
-/// Refund an amount, or all that is left. Safe to repeat: the client chooses the id.
+/// Refund a payment, fully or in part.
+///
+/// The client-chosen refund id makes the request idempotent.
 #[utoipa::path(
     post, path = "/v1/payments/{id}/refunds", tag = "billing", request_body = RefundPayment,
     params(("id" = PaymentId, Path)),
     responses(
         (status = 201, body = RefundView, description = "Refunded"),
-        (status = 200, body = RefundView, description = "Refunded before, or nothing is left to refund"),
+        (status = 200, body = RefundView, description = "Already refunded, or nothing is left to refund"),
         (status = 400, description = "`invalid-request`"),
         (status = 404, description = "`payment-not-found`"),
         (
@@ -205,8 +215,8 @@ async fn void(
         ),
         (
             status = 503,
-            description = "`payment-unknown`, `payment-in-progress`, `outcome-unknown`: send it again with \
-                the same id"
+            description = "`payment-unknown`, `payment-in-progress`, `outcome-unknown`: retry with the \
+                same id"
         ),
     )
 )]
@@ -217,7 +227,7 @@ async fn refund(
     ApiJson(request): ApiJson<RefundPayment>,
 ) -> Result<(StatusCode, Json<RefundView>), Problem> {
     if request.amount.is_some_and(|amount| amount.amount_minor() == 0) {
-        return Err(Problem::invalid("/amount/amount_minor", "a refund is 1 or more"));
+        return Err(Problem::invalid("/amount/amount_minor", "a refund amount must be at least 1"));
     }
     tracing::Span::current().record("payment.id", id.as_str());
     let (view, is_new) = state.payments.refund(context, id, request).await?;
@@ -225,7 +235,7 @@ async fn refund(
     Ok((status, Json(view)))
 }
 
-/// Show what billing has stored about these payments.
+/// Look up payment records for the audit.
 #[utoipa::path(
     post, path = "/v1/audit-records", tag = "audit", request_body = PaymentIds,
     responses(
@@ -242,7 +252,7 @@ async fn audit_records(
     Ok(Json(records))
 }
 
-/// List the ids of all payments, for the audit of the whole shop.
+/// List all payment ids for the whole-shop audit.
 #[utoipa::path(get, path = "/v1/audit-ids", tag = "audit", responses((status = 200, body = StoredIds)))]
 async fn audit_ids(State(state): State<AppState>) -> Result<Json<StoredIds>, Problem> {
     Ok(Json(state.payments.store.stored_ids().await.map_err(PaymentError::NothingDone)?))
@@ -251,6 +261,6 @@ async fn audit_ids(State(state): State<AppState>) -> Result<Json<StoredIds>, Pro
 fn check_count(payment_ids: &[PaymentId]) -> Result<(), Problem> {
     match payment_ids.len() {
         0..=PAYMENTS_MAX => Ok(()),
-        _ => Err(Problem::invalid("/payment_ids", "up to 1000 payments can be named at once")),
+        _ => Err(Problem::invalid("/payment_ids", "a batch can have at most 1000 payments")),
     }
 }

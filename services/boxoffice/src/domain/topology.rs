@@ -38,7 +38,7 @@ pub(crate) struct InstanceView {
     /// Why the instance is not up, or why it cannot sell although it is up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) detail: Option<String>,
-    /// Whether the URL is wrong. `detail` says so, too.
+    /// Whether the URL points to a different service.
     #[serde(skip)]
     pub(crate) is_other_service: bool,
 }
@@ -61,8 +61,8 @@ pub(crate) struct NodeView {
     /// Missing if the member does not respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) status: Option<ClusterStatus>,
-    /// The instance that hosts the member, or `last-ticket` if the whole shop is one process. Missing if the
-    /// member is a program of its own, or has never responded.
+    /// The instance that hosts the member, or `last-ticket` if the whole shop is one process. Absent if the
+    /// member runs standalone, or has never responded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) hosted_by: Option<String>,
 }
@@ -76,17 +76,18 @@ impl NodeView {
 /// The lock cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct ClusterView {
-    /// The leader of the highest term. It can grant locks only if `connected` is a majority of `voters`.
+    /// The leader of the highest term. It can grant locks only if `connected` is a quorum of `voters`.
     pub(crate) leader: Option<u64>,
     /// The highest term of any member.
     pub(crate) term: u64,
-    /// The leader and the voters that answer it. Without a leader, the voters that are not known to be down.
+    /// The number of voters in contact with the leader, including the leader. Without a leader, the number
+    /// not known to be down.
     pub(crate) connected: usize,
-    /// The ids of the leader and of the voters that answer it. Empty if no member of the highest term says
-    /// that it leads.
+    /// The ids of the leader and the voters in contact with it. Empty if no member claims leadership in the
+    /// highest term.
     #[serde(default)]
     pub(crate) connected_ids: Vec<u64>,
-    /// The members that vote.
+    /// The number of voting members.
     pub(crate) voters: usize,
     pub(crate) nodes: Vec<NodeView>,
 }
@@ -131,7 +132,7 @@ impl Topology {
     /// Returns what a purchase still needs; nothing if it would succeed.
     pub(crate) fn missing(&self) -> Vec<String> {
         if self.services.is_empty() {
-            return vec!["the instances are not checked yet".to_owned()];
+            return vec!["the instances have not been checked yet".to_owned()];
         }
         let is_up = |service: &ServiceView| service.instances.iter().any(|i| i.health == Health::Up);
         let down = self.services.iter().filter(|service| !is_up(service));

@@ -28,17 +28,19 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct AuditQuery {
-    /// Waits this long, at most `2m`, until nothing is `unknown`. The money of a sale is captured after its
-    /// answer.
+    /// How long to wait until no verdict is `unknown`, at most `2m`. Use it right after a sale, because
+    /// payments are captured after the response.
     #[param(example = "5s")]
     wait: Option<Wait>,
 }
 
-/// Audit an event: read the records of every service and the card gateway's ledger, and judge each promise.
+/// Audit an event.
 ///
-/// `docs/reference/api.md` lists the promises. The services are read in sequence, so a purchase that changes
-/// meanwhile counts as pending. A service has 10 seconds for each answer. The audit searches the carts of all
-/// purchases, so it takes longer in a full shop.
+/// Compares every service's records with the payment gateway's ledger, and checks each invariant in
+/// `docs/reference/api.md`.
+///
+/// The services are read in sequence, each with a 10-second request timeout, so a purchase that changes
+/// meanwhile counts as pending.
 #[utoipa::path(
     get, path = "/v1/audit/{event_id}", tag = "audit", operation_id = "audit_event",
     params(("event_id" = EventId, Path, example = "example-gala"), AuditQuery),
@@ -46,9 +48,10 @@ pub(super) struct AuditQuery {
         (
             status = 200,
             body = AuditReport,
-            description = "The verdict; what is in progress or could not be read is `unknown`"
+            description = "The report. A verdict is `unknown` if purchases are pending or records could \
+                not be read"
         ),
-        (status = 404, description = "`event-not-found`: inventory knows no such event"),
+        (status = 404, description = "`event-not-found`"),
         (status = 503, description = "`too-many-audits`"),
     )
 )]
@@ -62,17 +65,18 @@ pub(super) async fn show(
 
 /// Audit the whole shop.
 ///
-/// It checks every event, and the records that belong to no event, such as a payment without a purchase.
+/// Audits every event, and finds orphaned records, such as a payment without a purchase.
 ///
-/// It begins no further event after 5 minutes; what it has not read is `unknown`. An event that an experiment
-/// has oversold makes it fail, and so does a payment that was made on billing's own port.
+/// After 5 minutes, the remaining events are skipped and count as `unknown`. The audit fails if an experiment
+/// has oversold an event, or if a payment was made directly on billing's port.
 #[utoipa::path(
     get, path = "/v1/audit", tag = "audit", operation_id = "audit_shop", params(AuditQuery),
     responses(
         (
             status = 200,
             body = ShopReport,
-            description = "The verdict; what is in progress or could not be read is `unknown`"
+            description = "The report. A verdict is `unknown` if purchases are pending or records could \
+                not be read"
         ),
         (status = 503, description = "`too-many-audits`"),
     )
@@ -87,13 +91,15 @@ pub(super) async fn show_shop(
     repeat(&state, wait, || audit_shop(&state), is_known).await.map(Json)
 }
 
-/// Show the card statement of each buyer of an event, from the card gateway's ledger.
+/// List the card statements of an event's buyers.
+///
+/// Shows each buyer's charges and refunds, according to the payment gateway's ledger.
 #[utoipa::path(
     get, path = "/v1/audit/{event_id}/statements", tag = "audit", operation_id = "list_statements",
     params(("event_id" = EventId, Path, example = "example-gala")),
     responses(
         (status = 200, body = Statements, description = "The first 100 buyers whose card was charged"),
-        (status = 404, description = "`event-not-found`: inventory knows no such event"),
+        (status = 404, description = "`event-not-found`"),
         (status = 503, description = "`too-many-audits`, `instances-unavailable`"),
     )
 )]
@@ -156,6 +162,6 @@ async fn turn(state: &AppState) -> Result<SemaphorePermit<'_>, Problem> {
         ProblemKind::TooManyAudits
             .problem()
             .retry_after(Duration::from_secs(5))
-            .detail("other audits are running")
+            .detail("too many audits are running; retry later")
     })
 }

@@ -19,10 +19,11 @@ use crate::upstream;
 /// How long one instance may take. Much less than the lease of the orders.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Say where a purchase with the header `Breakpoints: <name>` waits.
+/// Set a purchase's breakpoints.
 ///
-/// Send the orders before the purchase. They are valid for 15 seconds; send them again to keep the purchase
-/// waiting. Send `{}` to release it. Breakpoints exist only where faults are enabled.
+/// Set them first, then send the purchase with the header `Breakpoints: <name>`. They expire after 15
+/// seconds, so repeat this request to keep the purchase waiting, or send `{}` to release it. Requires fault
+/// injection to be enabled.
 ///
 /// While inventory has breakpoints, a cart with several events waits at most 250 ms for its locks, and then
 /// gets 503 `lock-wait-timeout`. Otherwise a stopped purchase could block the buyers of other events.
@@ -39,7 +40,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
         (
             status = 200,
             body = Option<Step>,
-            description = "The step behind which the purchase waits, or null"
+            description = "The last step that the waiting purchase finished, or null"
         ),
         (status = 403, description = "`faults-disabled`"),
         (status = 404, description = "`not-found`: the name does not begin with a service"),
@@ -51,7 +52,7 @@ pub(super) async fn order(
     request: Request,
 ) -> Result<Json<Option<Step>>, Problem> {
     let service = name.split_once('.').and_then(|(service, _)| state.upstream(service)).ok_or_else(|| {
-        Problem::not_found("the name of breakpoints begins with a service and a dot, as in inventory.ana")
+        Problem::not_found("a breakpoint name must begin with a service and a dot, as in inventory.ana")
     })?;
     let request = upstream::copy(request).await?;
     let instances = service.backends();
@@ -65,7 +66,7 @@ pub(super) async fn order(
         steps.push(serde_json::from_slice::<Option<Step>>(response.body()).ok().flatten());
     }
     if steps.is_empty() {
-        let detail = format!("no instance of {} has responded; repeat the request", service.name);
+        let detail = format!("no instance of {} responded; retry the request", service.name);
         return Err(ProblemKind::InstancesUnavailable
             .problem()
             .retry_after(Duration::from_secs(1))

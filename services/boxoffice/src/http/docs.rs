@@ -20,7 +20,7 @@ pub(super) fn pages<S: Clone + Send + Sync + 'static>() -> Router<S> {
         Url::new("inventory", "/openapi/inventory.json"),
         Url::new("billing", "/openapi/billing.json"),
         Url::new("lock cluster", "/openapi/lock-cluster.json"),
-        Url::new("card gateway", "/openapi/gateway.json"),
+        Url::new("payment gateway", "/openapi/gateway.json"),
     ])
     // No "Execute": a browser cannot call the ports of these services.
     .supported_submit_methods(Vec::<String>::new())
@@ -33,10 +33,11 @@ pub(super) fn pages<S: Clone + Send + Sync + 'static>() -> Router<S> {
         .merge(SwaggerUi::new("/docs/services").config(services))
 }
 
-/// Explain an error of the shop or of the lock cluster.
+/// Explain an error type.
 #[utoipa::path(
     get, path = "/problems/{name}", tag = "service", operation_id = "explain_problem",
-    params(("name" = String, Path, example = "sold-out", description = "The end of the error's `type`")),
+    params(("name" = String, Path, example = "sold-out", description = "The last segment of the error's \
+        `type`")),
     responses(
         (status = 200, body = String, description = "What it means, and what to do"),
         (status = 404, description = "`not-found`"),
@@ -46,7 +47,7 @@ pub(super) async fn problem(ApiPath(name): ApiPath<String>) -> Result<String, Pr
     explain(&name).ok_or_else(|| Problem::not_found(format!("no error has the name {name:?}")))
 }
 
-/// Show the OpenAPI document of one service.
+/// Get an internal service's OpenAPI document.
 #[utoipa::path(
     get, path = "/openapi/{document}", tag = "service",
     params(("document" = String, Path, example = "checkout.json")),

@@ -1,21 +1,22 @@
 //! Events: describes the public routes of inventory, and passes their requests on.
 
+use axum::Router;
 use axum::extract::{Request, State};
 use axum::response::Response;
+use axum::routing::MethodRouter;
 use service_kit::{Problem, extract};
-use ticketing_types::EventId;
 use ticketing_types::inventory::{CreateEvent, EventList, EventView, StrategyList};
+use ticketing_types::{EventId, ProblemKind, examples};
 
 use super::ignored::Parsed;
 use crate::state::AppState;
 use crate::{example, upstream};
 
-/// List events in pages, the newest first.
+/// List events, newest first.
 ///
-/// If there are more, the answer has `next`. Send it as `after`, with the same `prefix`.
+/// If there are more pages, the response has a `next` cursor. Pass it as `after`, with the same `prefix`.
 ///
-/// Pages neither skip nor repeat an event, also while others are created. An `after` that names no event
-/// gets 400.
+/// Pagination never skips or repeats an event, even while new ones are created.
 #[utoipa::path(
     get, path = "/v1/events", tag = "events", operation_id = "list_events",
     params(
@@ -25,16 +26,16 @@ use crate::{example, upstream};
             minimum = 1,
             maximum = 500,
             example = 100,
-            description = "At most this many (default: 100)"
+            description = "The page size (default: 100)"
         ),
         ("after" = Option<String>, Query, nullable = false, pattern = r"^([a-z0-9-]{1,64})?$", example = "",
-         description = "Begins behind this event: `next` of the page before. Empty for the first page"),
+         description = "The previous page's `next` cursor; empty for the first page"),
         ("prefix" = Option<String>, Query, nullable = false, pattern = r"^([a-z0-9-]{1,64})?$", example = "",
-         description = "Only events whose id begins like this"),
+         description = "Filter by id prefix"),
     ),
     responses(
         (status = 200, body = EventList, description = "One page of events"),
-        (status = 400, description = "`invalid-request`: also if no event has the id in `after`"),
+        (status = 400, description = "`invalid-request`: for example, the cursor is not an event's id"),
     )
 )]
 pub(super) async fn list(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
@@ -43,7 +44,7 @@ pub(super) async fn list(State(state): State<AppState>, request: Request) -> Res
 
 /// Create an event.
 ///
-/// The other examples use the event of this one.
+/// Events cannot be changed or deleted. The other examples use the event that this one creates.
 #[utoipa::path(
     post, path = "/v1/events", tag = "events", operation_id = "create_event",
     request_body(content = CreateEvent, example = json!(example::gala())),
@@ -52,9 +53,10 @@ pub(super) async fn list(State(state): State<AppState>, request: Request) -> Res
             status = 201,
             body = EventView,
             description = "Created",
+            example = json!(examples::event(0)),
             headers(("Location" = String, description = "The path of the new event"))
         ),
-        (status = 200, body = EventView, description = "Created by the same request before"),
+        (status = 200, body = EventView, description = "An identical event already exists"),
         (status = 409, description = "`event-exists`: another event has this id"),
     )
 )]
@@ -69,7 +71,7 @@ pub(super) async fn create(State(state): State<AppState>, request: Request) -> R
     })
 }
 
-/// Show an event with its stock.
+/// Get an event and its stock.
 #[utoipa::path(
     get, path = "/v1/events/{id}", tag = "events", operation_id = "show_event",
     params(("id" = EventId, Path, example = "example-gala")),
@@ -82,7 +84,20 @@ pub(super) async fn show(State(state): State<AppState>, request: Request) -> Res
     state.inventory().forward(request).await
 }
 
-/// List the strategies for which the shop has the server or the database.
+/// Handles attempts to change or delete an event. It needs no token, because a token would not help.
+pub(super) fn other_methods() -> Router {
+    Router::new().route("/v1/events/{id}", MethodRouter::new().fallback(method_not_allowed))
+}
+
+async fn method_not_allowed(request: Request) -> Problem {
+    ProblemKind::MethodNotAllowed.problem().detail(format!(
+        "{} is not allowed, because events cannot be changed or deleted. Create a new event with \
+         POST /v1/events and another id",
+        request.method()
+    ))
+}
+
+/// List the available strategies.
 #[utoipa::path(
     get, path = "/v1/strategies", tag = "page", operation_id = "list_strategies",
     responses((status = 200, body = StrategyList, description = "The strategies"))

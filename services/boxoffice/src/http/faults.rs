@@ -22,13 +22,13 @@ use crate::upstream::{self, Upstream};
 /// How long one instance may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A fault point. In a response, the sum over all instances that have it.
+/// A fault point, aggregated over all instances that have it.
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub(super) struct PointView {
     /// `<service>.<place>`.
     point: String,
-    /// What happens there, if it is armed.
+    /// The active fault, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Object>)]
     rule: Option<serde_json::Value>,
@@ -38,7 +38,7 @@ pub(super) struct PointView {
     fired: u64,
     /// How many instances have the point.
     instances: u64,
-    /// On how many instances it is armed.
+    /// How many instances have an active fault there.
     armed: u64,
 }
 
@@ -54,7 +54,7 @@ pub(super) struct FaultsView {
     unreachable: Vec<String>,
 }
 
-/// Show the state of all fault points.
+/// List the fault points.
 #[utoipa::path(
     get, path = "/v1/faults", tag = "faults", operation_id = "list_faults",
     responses((status = 200, body = FaultsView, description = "The points of all instances"))
@@ -97,7 +97,9 @@ pub(super) async fn list(State(state): State<AppState>) -> Json<FaultsView> {
     Json(all)
 }
 
-/// Arm a fault point on every instance that has it.
+/// Inject a fault.
+///
+/// Arms the fault point on every instance that has it.
 #[utoipa::path(
     put, path = "/v1/faults/{*point}", tag = "faults",
     params(
@@ -111,7 +113,7 @@ pub(super) async fn list(State(state): State<AppState>) -> Json<FaultsView> {
     ),
     request_body(content = Rule, example = json!({"effect": "delay=500ms", "scope": "example-gala"})),
     responses(
-        (status = 200, body = FaultsView, description = "Armed; the points of one instance"),
+        (status = 200, body = FaultsView, description = "Armed. Lists one instance's fault points"),
         (status = 403, description = "`faults-disabled`"),
         (status = 404, description = "`unknown-fault-point`"),
     )
@@ -126,7 +128,9 @@ pub(super) async fn arm(
     send_to_all(state, stage, point, page.owner(), request).await
 }
 
-/// Disarm a fault point on every instance that has it.
+/// Remove a fault.
+///
+/// Disarms the fault point on every instance that has it.
 #[utoipa::path(
     delete, path = "/v1/faults/{*point}", tag = "faults",
     params((
@@ -165,7 +169,7 @@ async fn send_to_all(
         return Err(ProblemKind::UnknownFaultPoint
             .problem()
             .detail(format!(
-                "{point:?} does not begin with the name of a service; a point is <service>.<place>"
+                "unknown fault point {point:?}; expected <service>.<place>, as listed by GET /v1/faults"
             ))
             .with("known", known));
     };
@@ -202,7 +206,7 @@ async fn send_to_all(
             .problem()
             .retry_after(Duration::from_secs(1))
             .detail(format!(
-                "{} did not respond; repeat the request",
+                "{} did not respond; retry the request",
                 if instances.is_empty() { upstream.name.to_owned() } else { unreachable.join(", ") }
             ))
             .with("unreachable", unreachable)),

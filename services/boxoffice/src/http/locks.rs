@@ -24,19 +24,19 @@ const PAYMENT: &str = "payment/";
 /// How long one member may take.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How a member sees the cluster, and where it runs.
+/// A member's view of the cluster, and its host.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub(super) struct NodeStatus {
     #[serde(flatten)]
     status: ClusterStatus,
     /// The program that hosts the member.
     hosted_by: Option<String>,
-    /// How far the other members are from this one. Empty if it has not measured that.
+    /// Round-trip times to the other members. Empty if not measured.
     #[serde(default)]
     round_trips: Vec<MemberRoundTrip>,
 }
 
-/// The time of a message to another member and of its answer.
+/// The round-trip time to another member.
 #[derive(Serialize, Deserialize, ToSchema)]
 struct MemberRoundTrip {
     id: u64,
@@ -50,7 +50,9 @@ pub(super) struct Search {
     prefix: String,
 }
 
-/// Show the lock cluster as its leader sees it, or another member if there is no leader.
+/// Get the lock cluster's status.
+///
+/// Returns the leader's view, or another member's if there is no leader.
 #[utoipa::path(
     get, path = "/v1/cluster", tag = "locks", operation_id = "show_cluster",
     responses((status = 200, body = NodeStatus, description = "Members, log and counts"))
@@ -62,27 +64,27 @@ pub(super) async fn cluster(
     read(&state, request).await.map(Json)
 }
 
-/// List the locks that are held or waited for.
+/// List the locks that have a holder or waiters.
 ///
-/// The id of a purchase is enough to cancel it. So the list shows only the last six characters of the id in
-/// billing's locks, which are named `payment/<purchase id>`.
+/// Billing's locks are named `payment/<purchase id>`. Only the id's last six characters are shown, because
+/// anyone who knows the id can cancel the purchase.
 #[utoipa::path(
     get, path = "/v1/locks", tag = "locks", operation_id = "list_locks",
     params(
         ("prefix" = Option<String>, Query, example = "",
-         description = "Only names that begin with this; nothing may follow `payment/`"),
+         description = "Filter by name prefix; nothing may follow `payment/`"),
         ("name" = Option<String>, Query, min_length = 1, max_length = 256, example = "event/example-gala",
-         description = "Only the lock with this name"),
+         description = "Filter by exact name"),
         (
             "limit" = Option<u32>,
             Query,
             minimum = 1,
             maximum = 1000,
             example = 100,
-            description = "At most this many (default: 100)"
+            description = "The maximum number of results (default: 100)"
         ),
     ),
-    responses((status = 200, body = LockList, description = "The locks; the ids of payments are shortened"))
+    responses((status = 200, body = LockList, description = "The locks, with payment ids shortened"))
 )]
 pub(super) async fn list(
     State(state): State<AppState>,
@@ -91,7 +93,7 @@ pub(super) async fn list(
 ) -> Result<Json<LockList>, Problem> {
     // Each answer would confirm one more character of an id.
     if prefix.strip_prefix(PAYMENT).is_some_and(|id| !id.is_empty()) {
-        let reason = format!("the ids of payments are secret; search for {PAYMENT} or give a whole name");
+        let reason = format!("payment ids are secret; use the prefix {PAYMENT} or an exact name");
         return Err(Problem::invalid("/prefix", reason));
     }
     let mut list: LockList = read(&state, request).await?;
@@ -101,7 +103,7 @@ pub(super) async fn list(
     Ok(Json(list))
 }
 
-/// Show a lock.
+/// Get a lock.
 #[utoipa::path(
     get, path = "/v1/locks/{*name}", tag = "locks", operation_id = "show_lock",
     params(("name" = String, Path, min_length = 1, max_length = 256,
@@ -134,7 +136,7 @@ async fn read<T: DeserializeOwned>(state: &AppState, request: Request) -> Result
         let cause = match node.send(&request, TIMEOUT).await {
             Ok(response) if response.status().is_success() => match serde_json::from_slice(response.body()) {
                 Ok(answer) => return Ok(answer),
-                Err(_) => "not the answer of a member".to_owned(),
+                Err(_) => "not a lock cluster response".to_owned(),
             },
             Ok(response) => match Problem::decode(response.status(), response.headers(), response.body()) {
                 problem if problem.status == StatusCode::BAD_REQUEST => return Err(problem),
@@ -147,5 +149,5 @@ async fn read<T: DeserializeOwned>(state: &AppState, request: Request) -> Result
     Err(ProblemKind::LockClusterUnavailable
         .problem()
         .retry_after(Duration::from_secs(1))
-        .detail(format!("no member of the lock cluster could answer ({})", causes.join("; "))))
+        .detail(format!("no lock cluster member could serve the request ({})", causes.join("; "))))
 }

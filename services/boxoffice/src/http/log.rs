@@ -19,7 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct LogQuery {
-    /// Also shows up to 8 entries from this index on, to see what has replaced an entry.
+    /// Also return up to 8 entries starting at this index, to see what replaced an entry.
     #[param(minimum = 0, example = 0)]
     from: Option<i64>,
 }
@@ -27,24 +27,24 @@ pub(super) struct LogQuery {
 /// The logs of the lock cluster's members.
 #[derive(Serialize, ToSchema)]
 pub(super) struct Logs {
-    /// Without the members that did not answer.
+    /// Omits members that did not respond.
     nodes: Vec<LogTail>,
 }
 
-/// Show the end of the log of each member of the lock cluster.
+/// Get the tail of each member's Raft log.
 ///
-/// These are its last 16 entries that change a lock, the leader or the members, and up to 8 that it has not
-/// applied yet. An entry shows only one of its actions, so you may not see the release of a lock.
+/// Returns the last 16 entries that change a lock, the leader or the membership, plus up to 8 unapplied
+/// entries. Only one action per entry is shown, so a lock's release may be missing.
 #[utoipa::path(
     get, path = "/v1/cluster/log", tag = "locks", operation_id = "show_logs", params(LogQuery),
-    responses((status = 200, body = Logs, description = "The logs; ids in the names of locks are shortened"))
+    responses((status = 200, body = Logs, description = "The logs, with ids in lock names shortened"))
 )]
 pub(super) async fn show(
     State(state): State<AppState>,
     ApiQuery(LogQuery { from }): ApiQuery<LogQuery>,
 ) -> Result<Json<Logs>, Problem> {
     if from.is_some_and(i64::is_negative) {
-        return Err(Problem::invalid("/from", "an index is 0 or more"));
+        return Err(Problem::invalid("/from", "an index must be 0 or more"));
     }
     let query = from.map(|index| format!("?from={index}")).unwrap_or_default();
     let request = Outgoing::get(format!("/v1/cluster/log{query}"));

@@ -3,6 +3,7 @@
 mod audit;
 mod breakpoints;
 mod docs;
+mod error_examples;
 mod events;
 mod faults;
 mod ignored;
@@ -93,23 +94,25 @@ pub(crate) fn router(
     let page = page::routes(files, app.public_url.clone());
     let router = router.with_state(Shared { app, stage }).merge(docs::pages()).merge(page);
     let guarded = router.layer(from_fn_with_state(token, presenter::admit));
-    (guarded.merge(page::typed_addresses()).merge(purchases::other_methods()), document)
+    let open = page::typed_addresses().merge(events::other_methods()).merge(purchases::other_methods());
+    (guarded.merge(open), document)
 }
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 struct TopologyQuery {
-    /// Answers at the end of the next check, or after 5 seconds.
+    /// Wait for the next health check, for up to 5 seconds.
     #[param(example = false)]
     fresh: Option<bool>,
 }
 
-/// Show the instances of all services and the members of the lock cluster, as the last check found them.
+/// Get the health of all service instances and lock cluster members.
 ///
-/// A member of the cluster counts as connected for 1.5 seconds after its last answer to the leader.
+/// Reports the latest health check. A member counts as connected for 1.5 seconds after its last response to
+/// the leader.
 #[utoipa::path(
     get, path = "/v1/topology", tag = "page", params(TopologyQuery),
-    responses((status = 200, body = Topology, description = "All parts and their health"))
+    responses((status = 200, body = Topology, description = "All instances and members"))
 )]
 async fn topology(State(state): State<AppState>, ApiQuery(query): ApiQuery<TopologyQuery>) -> Json<Topology> {
     if query.fresh == Some(true) {

@@ -4,12 +4,13 @@
 //! (`domain/route.rs`), the errors that any request can get, and the routes that every service has.
 
 use axum::http::{HeaderMap, Method};
-use service_kit::{FieldError, problem};
+use service_kit::problem;
 use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 use utoipa::openapi::path::{HttpMethod, Operation, OperationBuilder};
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
-use utoipa::openapi::{Content, OpenApi, Ref, RefOr, Response, ResponseBuilder, Schema};
+use utoipa::openapi::{Content, OpenApi, RefOr, Response, ResponseBuilder, Schema};
 
+use super::error_examples::{self, Problem};
 use crate::domain::route::{Caller, caller};
 use crate::domain::wait::Wait;
 
@@ -37,46 +38,23 @@ const PRESENTER: &str = "presenter";
             The services behind the front door have [their own documents](/docs/services/)."
     ),
     tags(
-        (name = "events", description = "What is for sale"),
-        (name = "purchases", description = "Buy and cancel"),
-        (name = "audit", description = "Was a seat sold twice, or a card charged twice?"),
+        (name = "events", description = "Events and their stock"),
+        (name = "purchases", description = "Buy tickets and cancel purchases"),
+        (name = "audit", description = "Check for oversold seats and double charges"),
         (
             name = "locks",
-            description = "The lock cluster, to read. To take a lock, use the port of a member."
+            description = "Inspect the lock cluster. To acquire a lock, call a member directly."
         ),
-        (name = "rounds", description = "Many buyers at once, with a verdict"),
-        (name = "faults", description = "Delays, errors and crashes on purpose"),
-        (name = "scene", description = "Two purchases, step by step"),
-        (name = "audience", description = "A question for the phones, and their answers"),
-        (name = "page", description = "What the page shows"),
+        (name = "rounds", description = "Short load tests with concurrent buyers"),
+        (name = "faults", description = "Fault injection: delays, errors and crashes"),
+        (name = "scene", description = "Step through a race between two purchases"),
+        (name = "audience", description = "Audience polls"),
+        (name = "page", description = "State and live updates for the web page"),
         (name = "service", description = "Health, metrics and documentation"),
     ),
     components(schemas(Problem, Strategy, ChargeStrategy, PaymentKey, Wait))
 )]
 pub(super) struct Outline;
-
-/// An error (RFC 9457). Some kinds have more members.
-#[derive(utoipa::ToSchema)]
-#[expect(dead_code, reason = "only describes what `service_kit::Problem` writes")]
-struct Problem {
-    /// The kind of error. The front door explains it at this address.
-    #[schema(example = "/problems/sold-out")]
-    r#type: String,
-    /// The kind in words.
-    title: String,
-    /// The HTTP status.
-    status: u16,
-    /// What happened to this request.
-    detail: Option<String>,
-    /// The path of the request, or of the purchase.
-    instance: Option<String>,
-    /// The invalid fields, with `invalid-request`.
-    errors: Option<Vec<FieldError>>,
-    /// A valid request to the same path, as a command for bash or zsh.
-    example: Option<String>,
-    /// Says that this refusal of a purchase is stored, so that each retry with its key gets it again.
-    note: Option<String>,
-}
 
 /// Completes the document that the handlers have filled.
 pub(super) fn complete(mut document: OpenApi, has_token: bool) -> OpenApi {
@@ -137,10 +115,10 @@ fn add_errors(operation: &mut Operation) {
     let responses = &mut operation.responses.responses;
     for (is_possible, status, description) in [
         (has_body || operation.parameters.is_some(), "400", "`invalid-request`"),
-        (operation.security.is_some(), "401", "`unauthorized`: this needs the presenter's token"),
+        (operation.security.is_some(), "401", "`unauthorized`: the presenter's token is missing or wrong"),
         (has_body, "413", "`body-too-large`"),
         (has_body, "415", "`unsupported-media-type`"),
-        (true, "503", "A part of the shop is busy or down. Send the same request again after `Retry-After`"),
+        (true, "503", "`overloaded`, or a service is unavailable: retry after `Retry-After`"),
     ] {
         if is_possible {
             responses.entry(status.to_owned()).or_insert_with(|| Response::new(description).into());
@@ -150,7 +128,7 @@ fn add_errors(operation: &mut Operation) {
         if status.starts_with(['4', '5'])
             && let RefOr::T(response) = response
         {
-            let body = Content::new(Some(Ref::from_schema_name("Problem")));
+            let body = error_examples::content(&response.description);
             response.content.insert(problem::MEDIA_TYPE.to_owned(), RefOr::T(body));
         }
     }
@@ -159,14 +137,17 @@ fn add_errors(operation: &mut Operation) {
 /// Describes the routes that [`service_kit::HttpService`] adds.
 fn add_health(document: &mut OpenApi) {
     for (name, summary, media_type) in [
-        ("healthz", "Check that the front door runs.", "application/json"),
-        ("readyz", "Check that the shop can sell.", "application/json"),
-        ("metrics", "Show the metrics of the front door, for Prometheus.", "text/plain"),
+        ("healthz", "Check liveness: the front door is running.", "application/json"),
+        ("readyz", "Check readiness: the shop can sell tickets.", "application/json"),
+        ("metrics", "Get the front door's Prometheus metrics.", "text/plain"),
     ] {
-        let answer = ResponseBuilder::new().description("The state").content(media_type, Content::default());
+        let answer = ResponseBuilder::new().description("OK").content(media_type, Content::default());
         let operation =
             OperationBuilder::new().tag("service").operation_id(Some(name)).summary(Some(summary));
         let mut operation = operation.response("200", answer).build();
+        if name == "readyz" {
+            operation.responses.responses.insert("503".to_owned(), Response::new("`not-ready`").into());
+        }
         add_errors(&mut operation);
         document.paths.add_path_operation(format!("/{name}"), vec![HttpMethod::Get], operation);
     }

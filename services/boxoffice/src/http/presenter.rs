@@ -18,8 +18,8 @@ use crate::domain::route::{Caller, caller};
 use crate::state::AppState;
 
 const WHERE_THE_TOKEN_IS: &str = "Under Docker Compose, `docker compose exec boxoffice cat \
-    /secrets/presenter` prints the token. On Kubernetes, `helm status` shows how to get it. Otherwise it is \
-    that of PRESENTER_TOKEN or --presenter-token-file; without these, the start message of the shop says \
+    /secrets/presenter` prints the token. On Kubernetes, `helm status` shows how to get it. Otherwise it \
+    is set by PRESENTER_TOKEN or --presenter-token-file; without these, the shop's startup message says \
     where it is";
 
 /// Responds 401 to a presenter's request without the token. A front door that has no token admits every
@@ -53,7 +53,7 @@ fn warn_of_proxy(headers: &HeaderMap) {
     }
 }
 
-/// Check whether the caller may present.
+/// Check whether the caller has presenter access.
 #[utoipa::path(
     get, path = "/v1/presenter", tag = "page", operation_id = "check_presenter",
     responses((status = 204, description = "The request has the presenter's token, or the shop needs none"))
@@ -69,13 +69,14 @@ struct SignedIn {
     token: String,
 }
 
-/// Exchange the code of the presenter's link for the presenter's token.
+/// Exchange a sign-in code for the presenter's token.
 ///
-/// The code is the text after `#code=`. It works once, within an hour after the start of the front door.
+/// The code follows `#code=` in the presenter's link. It works once, within an hour of the front door's
+/// startup.
 #[utoipa::path(
     post, path = "/v1/sign-in", tag = "page", security(("link" = [])),
     responses(
-        (status = 200, body = SignedIn, description = "The link is now used"),
+        (status = 200, body = SignedIn, description = "The token. The code is no longer valid"),
         (status = 401, description = "`unauthorized`: the code is wrong, used or expired")
     )
 )]

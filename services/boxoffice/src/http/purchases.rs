@@ -23,14 +23,14 @@ use crate::{example, upstream};
 /// The size limit for a purchase response.
 const SALE_LEN_MAX: usize = 1024 * 1024;
 
-/// Buy all tickets of a cart, or none.
+/// Buy tickets.
 ///
-/// A request with the same buyer and key is the same purchase: change the key to buy again. A fault, and each
-/// setting that can oversell or charge twice, is for the presenter only.
+/// Buys the whole cart or nothing. Requests with the same buyer and `Idempotency-Key` are the same purchase,
+/// so use a new key to buy again. Only the presenter may inject a fault, or choose a setting that can
+/// oversell or charge twice.
 ///
-/// The example events need no preparation, because the first purchase that names one creates it.
-/// `example-gala` has 100 seats. `example-last-ticket` has one, and so has the numbered event in the start
-/// message.
+/// The example events are created on their first purchase. `example-gala` has 100 seats.
+/// `example-last-ticket` has one, as does the numbered event in the startup message.
 #[utoipa::path(
     post, path = "/v1/purchases", tag = "purchases", operation_id = "buy_tickets",
     security((), ("presenter" = [])),
@@ -100,21 +100,21 @@ pub(super) fn other_methods() -> Router {
 
 async fn method_not_allowed(request: Request) -> Problem {
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed").detail(format!(
-        "{} is not possible at /v1/purchases. There is no public list, because anyone who knows a purchase's \
-         id can read and cancel it. To read your own purchase, GET the `Location` of its response, or send \
-         the same POST again with the same Idempotency-Key",
+        "{} is not allowed at /v1/purchases. There is no public list, because anyone who knows a \
+         purchase's id can read and cancel it. To read your own purchase, GET the `Location` of its \
+         response, or send the same POST again with the same Idempotency-Key",
         request.method()
     ))
 }
 
-/// Show a purchase.
+/// Get a purchase.
 #[utoipa::path(
     get, path = "/v1/purchases/{id}", tag = "purchases", operation_id = "show_purchase",
     params((
         "id" = PurchaseId,
         Path,
         example = "id-of-your-purchase",
-        description = "From the answer to `POST /v1/purchases`"
+        description = "The id returned by `POST /v1/purchases`"
     )),
     responses(
         (status = 200, body = PurchaseView, description = "The purchase"),
@@ -127,25 +127,35 @@ pub(super) async fn show(State(state): State<AppState>, request: Request) -> Res
 
 /// Cancel a purchase.
 ///
-/// Before the tickets exist it is undone. Afterwards it is refunded in full, and its tickets are invalid.
-/// Only an event with `resell_cancelled` sells their seats again.
+/// If no tickets were issued yet, the purchase is rolled back. Otherwise it is refunded in full, and its
+/// tickets become invalid. Their seats go back on sale only if the event has `resell_cancelled`.
 #[utoipa::path(
     post, path = "/v1/purchases/{id}/cancel", tag = "purchases", operation_id = "cancel_purchase",
     params((
         "id" = PurchaseId,
         Path,
         example = "id-of-your-purchase",
-        description = "From the answer to `POST /v1/purchases`"
+        description = "The id returned by `POST /v1/purchases`"
     ), (
         "Fault" = Option<String>,
         Header,
         nullable = false,
         example = "",
-        description = "A fault for this request alone; empty for none"
+        description = "A fault to inject into this request, as `<point>=<effect>`; empty for none"
     )),
     responses(
-        (status = 200, body = PurchaseView, description = "It is `cancelled`, or was `rejected` before"),
-        (status = 202, body = PurchaseView, description = "It will be cancelled: look at `Location`"),
+        (
+            status = 200,
+            body = PurchaseView,
+            description = "The purchase is `cancelled`, or `rejected` if it never got tickets",
+            example = json!(ticketing_types::examples::cancelled_purchase())
+        ),
+        (
+            status = 202,
+            body = PurchaseView,
+            description = "Cancellation is in progress; poll `Location`",
+            example = json!(ticketing_types::examples::pending_purchase())
+        ),
         (status = 404, description = "`purchase-not-found`"),
     )
 )]
@@ -172,9 +182,8 @@ fn add_room_strategies(headers: &mut HeaderMap, cart: &Cart) {
 async fn read(response: Response) -> Result<(Parts, Bytes), Problem> {
     let (head, body) = response.into_parts();
     let body = to_bytes(body, SALE_LEN_MAX).await.map_err(|error| {
-        Problem::outcome_unknown().detail(format!(
-            "the response of checkout was lost ({error}); send the request again with the same key"
-        ))
+        Problem::outcome_unknown()
+            .detail(format!("checkout's response was lost ({error}); retry with the same key"))
     })?;
     Ok((head, body))
 }

@@ -33,7 +33,7 @@ pub(crate) async fn copy(request: Request) -> Result<Outgoing, Problem> {
     // The front door checked this path. A URL with `..` or `\` would reach another one at the service.
     let url = Url::parse(&format!("http://instance{target}"));
     if url.is_ok_and(|url| url.path() != parts.uri.path()) {
-        return Err(Problem::not_found(format!("there is nothing at {}", parts.uri.path())));
+        return Err(Problem::not_found(format!("no route matches {}", parts.uri.path())));
     }
     let headers = only(&parts.headers, &REQUEST_HEADERS);
     Ok(Outgoing { method: parts.method, target, headers, body: read_body(body).await? })

@@ -72,7 +72,7 @@ pub(super) struct Permits {
 pub(super) enum NotAdmitted {
     #[error("too many buyers are waiting")]
     QueueFull,
-    #[error("earlier buyers were being served for the whole wait")]
+    #[error("the wait in the admission queue timed out")]
     WaitedTooLong,
     #[error("this instance of checkout is stopping")]
     Stopping,

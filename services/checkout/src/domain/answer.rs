@@ -43,12 +43,21 @@ pub(crate) fn answer_of(purchase: &Purchase) -> Option<(u16, String)> {
     };
     // The first request and each retry get the same bytes, so the note must be true for both. It begins with
     // the cause, or a reader of the first answer would blame the key.
-    let condition = match ProblemKind::of(&problem) {
-        Some(ProblemKind::SoldOut) => "If seats become free",
-        _ => "When the cause has gone",
+    let advice = match ProblemKind::of(&problem) {
+        Some(ProblemKind::SoldOut) => "If seats become free, or to buy fewer, use a new Idempotency-Key",
+        Some(ProblemKind::PaymentDeclined) => "Use another card and a new Idempotency-Key",
+        Some(ProblemKind::LimitReached) => "Stay within the per-buyer limit, and use a new Idempotency-Key",
+        Some(ProblemKind::UnknownEvent) => {
+            "Create the event or correct its id, then use a new Idempotency-Key"
+        }
+        Some(ProblemKind::MixedCurrencies) => "Place one order per currency, each with a new Idempotency-Key",
+        Some(ProblemKind::HoldExpired | ProblemKind::PurchaseCancelled) => {
+            "To order again, use a new Idempotency-Key"
+        }
+        _ => "Fix the cause, then use a new Idempotency-Key",
     };
     let time = purchase.created_at.format("%F %T UTC");
-    let note = format!("{condition}, order with a new key. A retry only repeats this answer of {time}.");
+    let note = format!("{advice}. The same key replays this response from {time}.");
     let problem = problem.with("note", note).instance(path(&purchase.id)).with("purchase_id", &purchase.id);
     Some((problem.status.as_u16(), problem.to_body()))
 }

@@ -10,12 +10,12 @@ use super::saga::Rejection;
 #[derive(Debug, thiserror::Error)]
 pub enum CheckoutError {
     #[error(
-        "this buyer has used this Idempotency-Key for another cart or card, and that order may be paid. To \
-         learn its outcome, send it again unchanged, with the cart's lines in the same order. Use a new key \
-         only if it was refused, or to buy and pay again"
+        "this buyer already used this Idempotency-Key with a different cart or card, and that order may be \
+         paid. To learn its outcome, send it again unchanged, with the items in the same order. Use a new \
+         key only if it was rejected, or to buy and pay again"
     )]
     KeyReused,
-    #[error("the same request is in progress; send it again to get its answer")]
+    #[error("this purchase is still in progress; retry with the same key to get its result")]
     InProgress(PurchaseId),
     /// Nothing was done, and the key can be used again.
     #[error("{}", .0.detail)]

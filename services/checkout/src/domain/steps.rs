@@ -169,7 +169,7 @@ fn failed(purchase: &mut Purchase, error: CallError) -> Outcome {
         // Nothing was done, and the same request can succeed. So the buyer gets "busy", not a rejection.
         (_, Some(Refusal::LockLost)) => Outcome::Busy(Rejection::for_now(
             ProblemKind::LockUnavailable,
-            "the lock was lost during each try; no seats were held",
+            "the lock was lost during every attempt; no seats were held",
         )),
         // Nothing was done, and the buyer is not at fault. The next attempt can go to another instance.
         (State::PlacingHold | State::Authorizing, Some(Refusal::Misrouted)) => {

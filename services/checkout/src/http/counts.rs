@@ -12,7 +12,7 @@ use crate::domain::Checkout;
 /// Ids in one lookup.
 const IDS_MAX: usize = 1000;
 
-/// Count the purchases that have not ended.
+/// Count pending purchases.
 #[utoipa::path(
     get,
     path = "/v1/counts/pending",
@@ -23,7 +23,7 @@ pub(super) async fn pending(State(checkout): State<Checkout>) -> Result<Json<Pen
     checkout.store.count_pending().await.map(Json).map_err(|error| problem(&error))
 }
 
-/// List the ids of the purchases that have the same buyer and key as another one.
+/// List the purchases that share a buyer and idempotency key.
 #[utoipa::path(
     get,
     path = "/v1/counts/repeated",
@@ -34,7 +34,7 @@ pub(super) async fn repeated(State(checkout): State<Checkout>) -> Result<Json<Ve
     checkout.store.repeated_purchases().await.map(Json).map_err(|error| problem(&error))
 }
 
-/// Look up the buyer, the key and the charge strategy of payments.
+/// Look up each payment's buyer, idempotency key and charge strategy.
 #[utoipa::path(
     post, path = "/v1/counts/terms", tag = "audit", request_body = PaymentIds,
     responses((status = 200, body = Vec<ChargeTerms>), (status = 400, description = "`invalid-request`"))

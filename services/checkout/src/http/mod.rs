@@ -19,8 +19,9 @@ use crate::domain::Checkout;
 #[openapi(
     info(
         title = "checkout",
-        description = "Buys tickets: holds the seats, reserves the money, confirms, captures. A purchase \
-            that has begun is completed or undone, also without its client."
+        description = "Runs each purchase as a saga: hold the seats, authorize the payment, confirm the \
+            hold, capture the payment. Once started, a purchase is completed or compensated, even if its \
+            client disconnects."
     ),
     components(schemas(Strategy, ChargeStrategy, PaymentKey))
 )]

@@ -22,7 +22,9 @@ use crate::domain::buy::{Bought, CheckoutError};
 const LIST_LIMIT_MAX: u32 = 100;
 const LIST_LIMIT_DEFAULT: u32 = 20;
 
-/// Buy all tickets of a cart, or none. A request with the same key is the same purchase.
+/// Buy tickets.
+///
+/// Buys the whole cart or nothing. Requests with the same buyer and idempotency key are the same purchase.
 #[utoipa::path(
     post, path = "/v1/purchases", tag = "checkout", request_body = BuyTickets,
     params(PurchaseHeaders), responses(PurchaseAnswers)
@@ -65,17 +67,17 @@ fn ignored_fault(headers: &HeaderMap, context: &CallContext) -> Option<[(&'stati
 #[derive(Debug, serde::Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct ListQuery {
-    /// Only purchases of this buyer.
+    /// Filter by buyer.
     buyer: Option<Buyer>,
-    /// At most this many, 1 to 100.
+    /// The maximum number of results, 1 to 100 (default: 20).
     #[param(minimum = 1, maximum = 100)]
     limit: Option<u32>,
 }
 
 /// List the newest purchases.
 ///
-/// Each listed id stays valid. So a listed purchase that does not get its seats in time continues, and its
-/// buyer gets 202 in place of 503.
+/// Listed ids stay valid: if a listed purchase times out waiting for its seats, it keeps running, and its
+/// buyer gets 202 instead of 503.
 #[utoipa::path(
     get, path = "/v1/purchases", tag = "checkout", params(ListQuery),
     responses((status = 200, body = PurchaseList), (status = 400, description = "`invalid-request`"))
@@ -86,14 +88,14 @@ pub(super) async fn list(
 ) -> Result<Json<PurchaseList>, Problem> {
     let limit = query.limit.unwrap_or(LIST_LIMIT_DEFAULT);
     if !(1..=LIST_LIMIT_MAX).contains(&limit) {
-        return Err(Problem::invalid("/limit", "a limit is a whole number from 1 to 100"));
+        return Err(Problem::invalid("/limit", "limit must be a whole number from 1 to 100"));
     }
     let purchases = checkout.list(query.buyer.as_ref(), limit).await.map_err(CheckoutError::Database)?;
     let purchases = purchases.iter().map(|purchase| purchase.view()).collect();
     Ok(Json(PurchaseList { purchases }))
 }
 
-/// Show a purchase.
+/// Get a purchase.
 #[utoipa::path(
     get, path = "/v1/purchases/{id}", tag = "checkout",
     params(("id" = PurchaseId, Path, description = "The purchase")),
@@ -110,14 +112,24 @@ pub(super) async fn get(
 
 /// Cancel a purchase.
 ///
-/// Before the tickets exist it is undone; afterwards the rest of its charge is refunded, and its tickets are
-/// invalid.
+/// If no tickets were issued yet, the purchase is rolled back. Otherwise the remaining charge is refunded,
+/// and the tickets become invalid.
 #[utoipa::path(
     post, path = "/v1/purchases/{id}/cancel", tag = "checkout",
     params(("id" = PurchaseId, Path, description = "The purchase")),
     responses(
-        (status = 200, body = PurchaseView, description = "It is `cancelled`, or was `rejected` before"),
-        (status = 202, body = PurchaseView, description = "It will be cancelled: look at `Location`"),
+        (
+            status = 200,
+            body = PurchaseView,
+            description = "The purchase is `cancelled`, or `rejected` if it never got tickets",
+            example = json!(ticketing_types::examples::cancelled_purchase())
+        ),
+        (
+            status = 202,
+            body = PurchaseView,
+            description = "Cancellation is in progress; poll `Location`",
+            example = json!(ticketing_types::examples::pending_purchase())
+        ),
         (status = 404, description = "`purchase-not-found`"),
     )
 )]
@@ -146,7 +158,7 @@ fn in_progress(view: PurchaseView) -> Response {
     (StatusCode::ACCEPTED, headers, Json(view)).into_response()
 }
 
-/// Show every purchase whose cart contains the event, for the audit.
+/// Get an event's purchase records for the audit.
 #[utoipa::path(
     get, path = "/v1/audit-records/{event_id}", tag = "audit",
     params(("event_id" = EventId, Path, description = "The event")),
@@ -159,7 +171,7 @@ pub(super) async fn records(
     Ok(Json(checkout.store.records(&event_id).await.map_err(CheckoutError::Database)?))
 }
 
-/// List the purchases that got seats, and their events, for the audit of the whole shop.
+/// List the purchases that got seats, and their events, for the whole-shop audit.
 #[utoipa::path(get, path = "/v1/audit-ids", tag = "audit", responses((status = 200, body = StoredIds)))]
 pub(super) async fn audit_ids(State(checkout): State<Checkout>) -> Result<Json<StoredIds>, Problem> {
     Ok(Json(checkout.store.stored_ids().await.map_err(CheckoutError::Database)?))

@@ -13,10 +13,10 @@ use crate::domain::Checkout;
 use crate::domain::error::CheckoutError;
 use crate::domain::purchase::Order;
 
-/// Show the row that a purchase with this body and key reads and writes. Changes nothing.
+/// Look up the `fence` row for a buyer and idempotency key (read-only).
 #[utoipa::path(
     post, path = "/v1/fence/lookup", tag = "audit", request_body = BuyTickets,
-    params(("Idempotency-Key" = String, Header, description = "The key of the purchase")),
+    params(("Idempotency-Key" = String, Header, description = "The purchase's idempotency key")),
     responses(
         (status = 200, body = GuardedRow, description = "The row and the name of its lock"),
         (

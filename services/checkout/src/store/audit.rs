@@ -197,7 +197,7 @@ impl Row {
         } else if !is_in_cart(event_id) {
             Some("is listed for this event, but its cart does not have it")
         } else if !order.fits_fingerprint() {
-            Some("has a fingerprint that is not that of its buyer, cart and card")
+            Some("has a fingerprint that does not match its buyer, cart and card")
         } else if self.status != status || saga.state() == State::Busy {
             Some("has one status in its row, and another in its saga")
         } else if !saga.tickets().iter().all(was_bought) {
@@ -214,7 +214,7 @@ impl Row {
         } else if self.purchase.cancel_requested && status != PurchaseStatus::Completed {
             Some("has ended, but its row still asks to cancel it")
         } else if !self.fits_answer() {
-            Some("has ended in another way than its stored answer says")
+            Some("has an outcome that contradicts its stored response")
         } else {
             None
         }

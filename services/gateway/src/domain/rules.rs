@@ -64,11 +64,11 @@ impl Call {
 /// Why a call is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refusal {
-    #[error("this key was used for another call")]
+    #[error("this idempotency key was used for a different request")]
     KeyReused,
     #[error("this reference was voided: it accepts no more authorizations")]
     ReferenceClosed,
-    #[error("there is no such authorization of this reference")]
+    #[error("this reference has no such authorization")]
     AuthorizationNotFound,
     #[error("this authorization was voided or has expired")]
     AuthorizationVoided,
@@ -76,11 +76,11 @@ pub(crate) enum Refusal {
     AlreadyCaptured,
     #[error("a capture cannot exceed its authorization")]
     ExceedsAuthorization,
-    #[error("the currency is not the one of the authorization")]
+    #[error("the currency does not match the authorization")]
     CurrencyMismatch,
     #[error("only {refundable_minor} minor units can still be refunded")]
     OverRefund { refundable_minor: i64 },
-    #[error("the card gateway is not available; nothing was charged")]
+    #[error("the payment gateway is unavailable; nothing was charged")]
     FailedBeforeCharging,
 }
 

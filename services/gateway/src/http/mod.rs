@@ -52,7 +52,7 @@ pub(crate) struct AppState {
 #[derive(OpenApi)]
 #[openapi(info(
     title = "card-gateway",
-    description = "A simulated card gateway. It recognizes a retry by its key only."
+    description = "A simulated payment gateway. It deduplicates requests by idempotency key only."
 ))]
 struct ApiDoc;
 
@@ -70,15 +70,15 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(lines))
 }
 
-/// Reserve money on a card.
+/// Authorize an amount on a card.
 #[utoipa::path(
     post, path = "/v1/authorizations", tag = "gateway", request_body = Authorize,
     responses(
-        (status = 201, body = LedgerEntry, description = "Reserved"),
-        (status = 200, body = LedgerEntry, description = "This key was used before: the same line"),
+        (status = 201, body = LedgerEntry, description = "Authorized"),
+        (status = 200, body = LedgerEntry, description = "A replay: the original entry for this key"),
         (status = 402, description = "`card-declined`"),
         (status = 409, description = "`reference-closed`: the reference was voided"),
-        (status = 422, description = "`key-reused`: the key came with another body before"),
+        (status = 422, description = "`key-reused`: this key was used with a different body"),
         (
             status = 503,
             description = "`processor-unavailable`, `database-busy`: nothing was charged; `outcome-unknown`: \
@@ -94,12 +94,14 @@ async fn authorize(
     execute(&state, &context, Call::Authorize(call)).await
 }
 
-/// Charge reserved money. A new key charges it again.
+/// Capture an authorization.
+///
+/// A request with a new idempotency key charges the card again.
 #[utoipa::path(
     post, path = "/v1/captures", tag = "gateway", request_body = Capture,
     responses(
-        (status = 201, body = LedgerEntry, description = "Charged"),
-        (status = 200, body = LedgerEntry, description = "This key was used before: the same line"),
+        (status = 201, body = LedgerEntry, description = "Captured"),
+        (status = 200, body = LedgerEntry, description = "A replay: the original entry for this key"),
         (status = 404, description = "`authorization-not-found`"),
         (status = 409, description = "`authorization-voided`"),
         (status = 422, description = "`key-reused`, `currency-mismatch`, `exceeds-authorization`"),
@@ -117,9 +119,9 @@ async fn capture(
     execute(&state, &context, Call::Capture(call)).await
 }
 
-/// Charge reserved money of many authorizations.
+/// Capture a batch of authorizations.
 ///
-/// The answer leaves out what was not charged: a single call says why.
+/// The response omits failed captures. To learn why one failed, send it individually.
 #[utoipa::path(
     post, path = "/v1/captures/many", tag = "gateway", request_body = Captures,
     responses(
@@ -144,14 +146,14 @@ async fn capture_many(
     Ok(Json(lines.into_iter().map(LedgerEntry::from).collect()))
 }
 
-/// Release reserved money.
+/// Void an authorization.
 ///
-/// Without an authorization id it releases all of the reference, and closes the reference.
+/// Without `authorization_id`, this voids all of the reference's authorizations and closes the reference.
 #[utoipa::path(
     post, path = "/v1/voids", tag = "gateway", request_body = Void,
     responses(
-        (status = 201, body = LedgerEntry, description = "Released"),
-        (status = 200, body = LedgerEntry, description = "This key was used before: the same line"),
+        (status = 201, body = LedgerEntry, description = "Voided"),
+        (status = 200, body = LedgerEntry, description = "A replay: the original entry for this key"),
         (status = 404, description = "`authorization-not-found`"),
         (status = 409, description = "`already-captured`: refund it instead"),
         (status = 422, description = "`key-reused`"),
@@ -169,12 +171,12 @@ async fn void(
     execute(&state, &context, Call::Void(call)).await
 }
 
-/// Refund charged money.
+/// Refund a captured amount.
 #[utoipa::path(
     post, path = "/v1/refunds", tag = "gateway", request_body = Refund,
     responses(
         (status = 201, body = LedgerEntry, description = "Refunded"),
-        (status = 200, body = LedgerEntry, description = "This key was used before: the same line"),
+        (status = 200, body = LedgerEntry, description = "A replay: the original entry for this key"),
         (status = 422, description = "`key-reused`, `currency-mismatch`, `over-refund` with `refundable`"),
         (
             status = 503,
@@ -218,11 +220,11 @@ fn check_key(key: &str) -> Result<(), Problem> {
     if (1..=KEY_LEN_MAX).contains(&key.len()) && key.bytes().all(|byte| byte.is_ascii_graphic()) {
         Ok(())
     } else {
-        Err(Problem::invalid("/key", "a key is 1 to 255 visible ASCII characters"))
+        Err(Problem::invalid("/key", "a key must be 1 to 255 visible ASCII characters"))
     }
 }
 
-/// Return the sums and the entries of these references. Unknown ones are left out.
+/// Look up ledger totals and entries by reference.
 #[utoipa::path(
     post, path = "/v1/ledger/lookup", tag = "gateway", request_body = LedgerLookup,
     responses(
@@ -240,13 +242,13 @@ async fn lookup(
     state.ledger.store.lookup(&lookup.references).await.map(Json).map_err(|error| service_db::problem(&error))
 }
 
-/// List all references, for the audit of the whole shop.
+/// List all references for the whole-shop audit.
 #[utoipa::path(get, path = "/v1/audit-ids", tag = "gateway", responses((status = 200, body = StoredIds)))]
 async fn audit_ids(State(state): State<AppState>) -> Result<Json<StoredIds>, Problem> {
     state.ledger.store.stored_ids().await.map(Json).map_err(|error| service_db::problem(&error))
 }
 
-/// Return all ledger lines of a reference, oldest first.
+/// List a reference's ledger entries, oldest first.
 #[utoipa::path(
     get, path = "/v1/ledger/{reference}", tag = "gateway",
     params(("reference" = PaymentId, Path, description = "The payment's id")),

@@ -7,9 +7,12 @@ use ticketing_types::inventory::ShortLine;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum InventoryError {
-    #[error("the event {0} does not exist")]
+    #[error("the event {0} does not exist; GET /v1/events lists the events")]
     EventNotFound(EventId),
-    #[error("another event has this id")]
+    #[error(
+        "an event with this id already exists, and events cannot be changed. Choose another id, or \
+        omit it to have one generated"
+    )]
     EventExists,
 
     #[error("the cart contains the event {0}, which does not exist")]

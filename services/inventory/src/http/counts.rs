@@ -7,7 +7,7 @@ use ticketing_types::counts::SeatCounts;
 
 use super::AppState;
 
-/// Count the sold and the oversold seats of all events.
+/// Count sold and oversold seats across all events.
 #[utoipa::path(get, path = "/v1/counts/seats", tag = "audit", responses((status = 200, body = SeatCounts)))]
 pub(super) async fn seats(State(state): State<AppState>) -> Result<Json<SeatCounts>, Problem> {
     state.inventory.store.count_seats().await.map(Json).map_err(|error| service_db::problem(&error))

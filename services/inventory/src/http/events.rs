@@ -21,13 +21,13 @@ const LIMIT_MAX: u32 = 500;
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct ListQuery {
-    /// At most this many, 1 to 500 (default 100).
+    /// The page size, 1 to 500 (default: 100).
     #[param(minimum = 1, maximum = 500)]
     limit: Option<u32>,
-    /// Begins behind this event: `next` of the page before. Empty for the first page.
+    /// The previous page's `next` cursor. Empty for the first page.
     #[serde(default, deserialize_with = "id_unless_empty")]
     after: Option<EventId>,
-    /// Only events whose id begins like this.
+    /// Filter by id prefix.
     #[serde(default, deserialize_with = "id_unless_empty")]
     prefix: Option<EventId>,
 }
@@ -49,9 +49,10 @@ fn id_unless_empty<'de, D: serde::Deserializer<'de>>(query: D) -> Result<Option<
             status = 201,
             body = EventView,
             description = "Created",
+            example = json!(ticketing_types::examples::event(0)),
             headers(("Location" = String, description = "The path of the new event"))
         ),
-        (status = 200, body = EventView, description = "Created by the same request before"),
+        (status = 200, body = EventView, description = "An identical event already exists"),
         (status = 400, description = "`invalid-request`"),
         (status = 409, description = "`event-exists`: another event has this id"),
     )
@@ -79,7 +80,7 @@ pub(super) async fn create(
     if is_same { Ok(Json(event).into_response()) } else { Err(InventoryError::EventExists.into()) }
 }
 
-/// List events in pages, the newest first.
+/// List events, newest first.
 #[utoipa::path(
     get, path = "/v1/events", tag = "inventory", params(ListQuery),
     responses(
@@ -93,7 +94,10 @@ pub(super) async fn list(
 ) -> Result<Json<EventList>, Problem> {
     let limit = query.limit.unwrap_or(LIMIT_DEFAULT);
     if !(1..=LIMIT_MAX).contains(&limit) {
-        return Err(Problem::invalid("/limit", format!("a limit is a whole number from 1 to {LIMIT_MAX}")));
+        return Err(Problem::invalid(
+            "/limit",
+            format!("limit must be a whole number from 1 to {LIMIT_MAX}"),
+        ));
     }
     let store = &state.inventory.store;
     let after = query.after.as_ref();
@@ -102,7 +106,7 @@ pub(super) async fn list(
     {
         return Err(Problem::invalid(
             "/after",
-            format!("there is no event {id}; use `next` of the page before"),
+            format!("there is no event {id}; use `next` from the previous page"),
         ));
     }
     // One more shows whether there is a next page.
@@ -114,7 +118,7 @@ pub(super) async fn list(
     Ok(Json(EventList { events, next }))
 }
 
-/// Show an event with its stock.
+/// Get an event and its stock.
 #[utoipa::path(
     get, path = "/v1/events/{id}", tag = "inventory", params(("id" = EventId, Path)),
     responses(
@@ -130,7 +134,7 @@ pub(super) async fn show(
     Ok(Json(event.ok_or(InventoryError::EventNotFound(id))?))
 }
 
-/// Show everything that is stored about an event, for the audit.
+/// Get an event's records for the audit.
 #[utoipa::path(
     get, path = "/v1/audit-records/{id}", tag = "audit", params(("id" = EventId, Path)),
     responses(
@@ -146,7 +150,7 @@ pub(super) async fn records(
     Ok(Json(records.ok_or(InventoryError::EventNotFound(id))?))
 }
 
-/// List the ids of all events, for the audit of the whole shop.
+/// List all event ids for the whole-shop audit.
 #[utoipa::path(get, path = "/v1/audit-ids", tag = "audit", responses((status = 200, body = StoredIds)))]
 pub(super) async fn audit_ids(State(state): State<AppState>) -> Result<Json<StoredIds>, Problem> {
     Ok(Json(state.inventory.store.stored_ids().await.map_err(InventoryError::from)?))

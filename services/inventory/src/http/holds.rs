@@ -15,7 +15,9 @@ use super::AppState;
 use crate::domain::request::HoldRequest;
 use crate::domain::retry::Placed;
 
-/// Hold all seats of a cart for a limited time, or none.
+/// Place a hold.
+///
+/// Temporarily reserves all of a cart's seats, or none.
 #[utoipa::path(
     put, path = "/v1/holds/{id}", tag = "inventory", params((
         "id" = HoldId,
@@ -24,7 +26,7 @@ use crate::domain::retry::Placed;
     )), request_body = PlaceHold,
     responses(
         (status = 201, body = HoldView, description = "The seats are held"),
-        (status = 200, body = HoldView, description = "Held by the same request before"),
+        (status = 200, body = HoldView, description = "An identical hold already exists"),
         (status = 400, description = "`invalid-request`, `unknown-strategy`"),
         (
             status = 409,
@@ -35,8 +37,8 @@ use crate::domain::retry::Placed;
         (
             status = 503,
             description = "`lock-wait-timeout`, `lock-unavailable`, `strategy-unavailable`, `contended`, \
-                `database-busy`: no seats were held, send it again after `Retry-After`; `outcome-unknown`: \
-                they may be held, send the same request again"
+                `database-busy`: no seats were held, so retry after `Retry-After`; `outcome-unknown`: \
+                seats may be held, so retry with the same id"
         ),
     )
 )]
@@ -57,7 +59,7 @@ pub(super) async fn place(
     }
 }
 
-/// Turn a hold into tickets.
+/// Confirm a hold and issue its tickets.
 #[utoipa::path(
     post, path = "/v1/holds/{id}/confirm", tag = "inventory", params((
         "id" = HoldId,
@@ -65,13 +67,12 @@ pub(super) async fn place(
         description = "Chosen by the client"
     )),
     responses(
-        (status = 200, body = ConfirmedHold, description = "The tickets; a retry gets the same"),
+        (status = 200, body = ConfirmedHold, description = "The tickets; a retry returns the same ones"),
         (status = 404, description = "`hold-not-found`"),
         (status = 409, description = "`hold-expired`, `hold-closed`: there are no tickets"),
         (
             status = 503,
-            description = "`database-busy`: nothing was done; `outcome-unknown`: there may be tickets, send \
-                it again"
+            description = "`database-busy`: nothing was done; `outcome-unknown`: retry to learn the outcome"
         ),
     )
 )]
@@ -84,9 +85,9 @@ pub(super) async fn confirm(
     Ok(Json(state.inventory.confirm(id, &context).await?))
 }
 
-/// Cancel the tickets of a hold.
+/// Cancel a hold's tickets.
 ///
-/// They do not count against the buyer's limit, and events with `resell_cancelled` get their seats back.
+/// They no longer count against the buyer's limit. With `resell_cancelled`, their seats go back on sale.
 #[utoipa::path(
     post, path = "/v1/holds/{id}/cancel", tag = "inventory", params((
         "id" = HoldId,
@@ -94,12 +95,11 @@ pub(super) async fn confirm(
         description = "Chosen by the client"
     )),
     responses(
-        (status = 204, description = "Cancelled, now or before"),
+        (status = 204, description = "Cancelled, by this request or an earlier one"),
         (status = 404, description = "`hold-not-found`: there are no tickets"),
         (
             status = 503,
-            description = "`database-busy`: nothing was done; `outcome-unknown`: they may be cancelled, send \
-                it again"
+            description = "`database-busy`: nothing was done; `outcome-unknown`: retry to learn the outcome"
         ),
     )
 )]
@@ -112,7 +112,9 @@ pub(super) async fn cancel(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Release a hold. An id that was never used is closed: it can never be placed.
+/// Release a hold.
+///
+/// Releasing an unknown id prevents it from being placed later.
 #[utoipa::path(
     delete, path = "/v1/holds/{id}", tag = "inventory", params((
         "id" = HoldId,
@@ -120,12 +122,11 @@ pub(super) async fn cancel(
         description = "Chosen by the client"
     )),
     responses(
-        (status = 204, description = "Released, now or before"),
+        (status = 204, description = "Released, by this request or an earlier one"),
         (status = 409, description = "`hold-confirmed`: its seats are sold"),
         (
             status = 503,
-            description = "`database-busy`: nothing was done; `outcome-unknown`: it may be released, send it \
-                again"
+            description = "`database-busy`: nothing was done; `outcome-unknown`: retry to learn the outcome"
         ),
     )
 )]

@@ -26,8 +26,8 @@ pub(crate) struct AppState {
 #[derive(OpenApi)]
 #[openapi(info(
     title = "inventory",
-    description = "Events with their stock, holds and tickets. Headers: `Lock-Strategy` names how the \
-        critical section is guarded, `Fault` makes something go wrong."
+    description = "Manages events, stock, holds and tickets. The `Lock-Strategy` header selects the \
+        critical section's protection, and `Fault` injects a failure."
 ))]
 struct ApiDoc;
 

@@ -11,7 +11,7 @@ use super::AppState;
 use crate::domain::error::InventoryError;
 use crate::domain::waiting::lock_name;
 
-/// List the strategies for which this instance has the server or the database.
+/// List the strategies available on this instance.
 #[utoipa::path(
     get, path = "/v1/strategies", tag = "inventory",
     responses((status = 200, body = StrategyList, description = "The strategies"))
@@ -21,7 +21,7 @@ pub(super) async fn strategies(State(state): State<AppState>) -> Json<StrategyLi
     Json(StrategyList { strategies: offered.collect() })
 }
 
-/// Show the row of an event as it is stored.
+/// Get an event's database row.
 #[utoipa::path(
     get, path = "/v1/events/{id}/row", tag = "audit", params(("id" = EventId, Path)),
     responses(

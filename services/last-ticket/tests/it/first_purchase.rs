@@ -101,7 +101,8 @@ async fn a_stored_refusal_says_that_a_retry_only_repeats_it() {
     let again = buy("k").await.problem(422, "unknown-event");
     assert_eq!(again.body, first.body);
     let note = again.body["note"].as_str().unwrap();
-    assert!(note.contains("repeats this answer of 2") && note.contains("new key"), "{note}");
+    assert!(note.contains("replays this response from 2"), "{note}");
+    assert!(note.contains("new Idempotency-Key"), "{note}");
     buy("new").await.is(201);
 }
 
@@ -132,7 +133,7 @@ async fn a_retry_with_reordered_lines_is_led_to_its_first_answer() {
     let first = buy(&["line-a", "line-b"]).await.is(201);
     let refusal = buy(&["line-b", "line-a"]).await.problem(422, "idempotency-key-reused");
     let advice = refusal.body["detail"].as_str().unwrap();
-    assert!(advice.contains("lines in the same order"), "{advice}");
-    assert!(advice.contains("Use a new key only if it was refused, or to buy and pay again"), "{advice}");
+    assert!(advice.contains("items in the same order"), "{advice}");
+    assert!(advice.contains("Use a new key only if it was rejected, or to buy and pay again"), "{advice}");
     assert_eq!(buy(&["line-a", "line-b"]).await.text, first.text);
 }

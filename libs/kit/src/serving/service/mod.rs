@@ -185,12 +185,12 @@ async fn scrape(metrics: &Metrics, request: &HeaderMap) -> impl IntoResponse + u
 }
 
 async fn unknown_path(request: Request, docs: &str) -> Problem {
-    Problem::not_found(format!("there is nothing at {}; {docs} lists all requests", request.uri().path()))
+    Problem::not_found(format!("no route matches {}; see {docs} for all routes", request.uri().path()))
 }
 
 async fn method_not_allowed(request: Request) -> Problem {
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed").detail(format!(
-        "{} is not possible at {}",
+        "{} is not allowed at {}; the Allow header lists the supported methods",
         request.method(),
         request.uri().path()
     ))

@@ -43,7 +43,7 @@ pub(super) fn records_agree(view: &View<'_>) -> Invariant {
         compare_purchases(view, &mut findings);
     }
     findings.verdict(format!(
-        "{}, each in agreement with its hold, its payment and the ledger",
+        "{}, each consistent with its hold, its payment and the ledger",
         plural(view.purchases().len(), "purchase")
     ))
 }
@@ -77,7 +77,7 @@ fn compare_purchases(view: &View<'_>, findings: &mut Findings) {
     }
     if without_details > 0 {
         findings.open(format!(
-            "a service of an older version sent too little about {}",
+            "a service running an older version sent incomplete records of {}",
             plural(without_details, "purchase")
         ));
     }
@@ -180,13 +180,13 @@ impl<'a> Case<'a> {
         let names_authorization = entry.authorization_id.as_ref().map(|id| self.has_authorization(id));
         require(
             names_authorization.unwrap_or(entry.kind != EntryKind::Capture),
-            "an entry of the ledger names an authorization that the ledger does not have",
+            "a ledger entry refers to an authorization that does not exist",
         )?;
         match entry.card {
             Some(card) => same("card", ["checkout", "the ledger"], self.details.card, card)?,
             None => require(
                 matches!(entry.kind, EntryKind::Void | EntryKind::Refund),
-                "checkout has its card, but an entry of the ledger has none",
+                "checkout has its card, but a ledger entry has none",
             )?,
         }
         if entry.kind == EntryKind::Void && entry.amount.amount_minor() == 0 {
@@ -283,7 +283,7 @@ impl<'a> Case<'a> {
     fn needs_no_payment(&self) -> Agreement {
         let was_asked = self.purchase.status != PurchaseStatus::Rejected
             || self.purchase.problem_kind() == Some(ProblemKind::PaymentDeclined);
-        require(!was_asked, "checkout has the answer of its payment, but billing has no payment")?;
+        require(!was_asked, "checkout has a payment response, but billing has no payment")?;
         require(self.entries.is_empty(), "the ledger has entries for it, but billing has no payment")
     }
 

@@ -32,7 +32,11 @@ impl Findings {
 
     /// Numbers of two services differ. That is wrong only if the sale is at rest.
     pub(super) fn differ(&mut self, at_rest: bool, what: String) {
-        if at_rest { self.wrong(what) } else { self.open(format!("{what}, but the sale is not at rest")) }
+        if at_rest {
+            self.wrong(what)
+        } else {
+            self.open(format!("{what}, but the sale is still in progress"))
+        }
     }
 
     /// Returns the verdict. `kept` says how the promise was kept, if nothing was found.

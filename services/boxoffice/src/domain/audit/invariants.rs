@@ -40,7 +40,7 @@ fn stock_adds_up(view: &View<'_>) -> Invariant {
                 .wrong(format!("{equation} = {sum}, but the event has {}", plural(event.capacity, "seat")));
         }
         if event.available < 0 || event.held < 0 || event.sold < 0 {
-            findings.wrong(format!("a number is below 0: {equation}"));
+            findings.wrong(format!("a count is negative: {equation}"));
         }
         kept = format!("{} = {equation}", plural(event.capacity, "seat"));
     }
@@ -154,18 +154,22 @@ fn one_purchase_per_key(view: &View<'_>) -> Invariant {
             // A retry would not find this purchase, or the key has also bought tickets of another event.
             let owner = details.key_owner.as_deref().unwrap_or("no purchase");
             findings.wrong(format!(
-                "checkout has the purchase {id}, but its table fence gives the key to {owner}"
+                "checkout has the purchase {id}, but the fence table assigns its key to {owner}"
             ));
         }
     }
-    findings.verdict(format!("{}, each with one purchase and at most one charge", plural(keys, "key")))
+    findings.verdict(format!(
+        "{}, each with one purchase and at most one charge",
+        plural(keys, "idempotency key")
+    ))
 }
 
 fn refunds_within_charges(view: &View<'_>) -> Invariant {
     let mut findings = view.check(&["gateway", "billing"]);
     let ledger = view.records.gateway.iter().flat_map(|ledger| &ledger.totals);
-    let ledger = ledger
-        .map(|totals| ("the card gateway", &totals.reference, totals.refunded_minor, totals.captured_minor));
+    let ledger = ledger.map(|totals| {
+        ("the payment gateway", &totals.reference, totals.refunded_minor, totals.captured_minor)
+    });
     let billing = view.records.billing.iter().flat_map(|records| &records.payments);
     let billing =
         billing.map(|payment| ("billing", &payment.id, payment.refunded_minor, payment.captured_minor));
@@ -184,7 +188,7 @@ fn nothing_unfinished(view: &View<'_>) -> Invariant {
     let mut young = 0;
     for purchase in view.pending() {
         if purchase.reason.as_deref() == Some(NEEDS_DECISION) {
-            findings.wrong(format!("{} needs the decision of a person: its `detail` says why", purchase.id));
+            findings.wrong(format!("{} needs an operator's decision; see its `detail`", purchase.id));
         } else if view.now > view.deadline(purchase) {
             let since = (view.now - purchase.updated_at).num_seconds();
             findings.wrong(format!("{} is pending, without progress for {since} s", purchase.id));
@@ -270,15 +274,15 @@ fn tokens_never_fall(view: &View<'_>) -> Invariant {
     let mut findings = view.check(&["inventory"]);
     let tokens = view.records.inventory.as_ref().map_or(&[][..], |records| &records.accepted_tokens);
     for pair in tokens.windows(2).filter(|pair| pair[1] < pair[0]) {
-        findings.wrong(format!("token {} was accepted after {}", pair[1], pair[0]));
+        findings.wrong(format!("fencing token {} was accepted after {}", pair[1], pair[0]));
     }
     findings.verdict(match tokens {
-        [] => "no write had a token".to_owned(),
+        [] => "no write had a fencing token".to_owned(),
         [first, ..] => {
             let last = tokens.last().unwrap_or(first);
             let refused = view.records.inventory.as_ref().map_or(0, |records| records.stale_tokens_rejected);
             format!(
-                "{} with tokens {first} to {last}, in order; {refused} stale ones refused",
+                "{} with fencing tokens {first} to {last}, in order; {refused} rejected as stale",
                 plural(tokens.len(), "write")
             )
         }
@@ -293,13 +297,15 @@ fn no_free_seat_refused(view: &View<'_>) -> Invariant {
     let undersold = view.undersold();
     let seats = if left == 1 { "1 seat is".to_owned() } else { format!("{left} seats are") };
     if undersold > 0 {
-        findings.wrong(format!("{seats} left, but {undersold} were refused as sold out"));
+        findings.wrong(format!("{seats} left, but {undersold} were rejected as sold out"));
     } else if left > 0 && refused > 0 && !view.at_rest() {
-        findings.open(format!("{seats} left, buyers of {refused} were refused, and the sale is not at rest"));
+        findings.open(format!(
+            "{seats} left and orders for {refused} were rejected, but the sale is still in progress"
+        ));
     }
     findings.verdict(match (left, refused) {
         (0, _) => "every seat is sold".to_owned(),
-        (_, 0) => format!("{seats} left, and no buyer was refused"),
-        _ => format!("{seats} left; they were taken, or too few, when buyers of {refused} were refused"),
+        (_, 0) => format!("{seats} left, and no buyer was rejected as sold out"),
+        _ => format!("{seats} left, but too few were free when orders for {refused} were rejected"),
     })
 }

@@ -69,8 +69,10 @@ impl ShopAudit {
         let mut invariants = BTreeMap::from([("I12".to_owned(), findings.verdict(kept.to_owned()))]);
         let events = self.reports.len();
         for (name, findings) in self.findings_of_events() {
-            invariants
-                .insert(name.to_owned(), findings.verdict(format!("kept in {}", plural(events, "event"))));
+            invariants.insert(
+                name.to_owned(),
+                findings.verdict(format!("satisfied in {}", plural(events, "event"))),
+            );
         }
         let failed = self.reports.iter().filter(|report| report.verdict == Verdict::Fail);
         ShopReport {

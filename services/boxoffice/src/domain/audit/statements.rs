@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use chrono::DateTime;
 use serde::Serialize;
-use ticketing_types::{Buyer, Money};
+use ticketing_types::{Buyer, Money, examples};
 use utoipa::ToSchema;
 
 use super::records::{Records, View};
@@ -14,17 +14,24 @@ const BUYERS_MAX: usize = 100;
 
 /// The card statements of an event's buyers.
 #[derive(Debug, Serialize, ToSchema)]
+#[schema(example = json!({"statements": [
+    {"buyer": "alice", "charges": [examples::price()]},
+    {"buyer": "bob", "charges": [examples::price()], "refunded": examples::price()}
+]}))]
 pub(crate) struct Statements {
-    /// In the order of the names.
+    /// Sorted by buyer.
     pub(crate) statements: Vec<Statement>,
 }
 
-/// What the card gateway has charged one buyer.
+/// One buyer's charges and refunds at the payment gateway.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 pub(crate) struct Statement {
     buyer: Buyer,
-    /// An authorization counts, also if it is never captured. Refunds are not shown.
+    /// All charges, including refunded ones. An authorization counts even if it is voided or never captured.
     charges: Vec<Money>,
+    /// The total refunded. Absent if nothing was refunded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refunded: Option<Money>,
 }
 
 impl Statements {
@@ -36,9 +43,10 @@ impl Statements {
         // Nothing here depends on the time.
         let view = View::of(records, DateTime::UNIX_EPOCH);
         let mut by_buyer: BTreeMap<&Buyer, Vec<Money>> = BTreeMap::new();
+        let mut refunded_minor: BTreeMap<&Buyer, i64> = BTreeMap::new();
+        let price = inventory.event.price;
         for purchase in view.purchases() {
             // Checkout saves the amount only with the sale, after the card was charged.
-            let price = inventory.event.price;
             let amount = match purchase.amount_minor {
                 Some(amount_minor) => Money::new(amount_minor, price.currency()).ok(),
                 None => u32::try_from(purchase.quantity).ok().and_then(|quantity| price.times(quantity)),
@@ -46,8 +54,16 @@ impl Statements {
             for _ in 0..view.charges(purchase) {
                 by_buyer.entry(&purchase.buyer).or_default().extend(amount);
             }
+            if let Some(totals) = view.ledger(purchase).filter(|totals| totals.refunded_minor > 0) {
+                let sum = refunded_minor.entry(&purchase.buyer).or_default();
+                *sum = sum.saturating_add(totals.refunded_minor);
+            }
         }
-        let statement = |(buyer, charges): (&Buyer, _)| Statement { buyer: buyer.clone(), charges };
+        let statement = |(buyer, charges): (&Buyer, _)| Statement {
+            buyer: buyer.clone(),
+            charges,
+            refunded: refunded_minor.get(buyer).and_then(|&sum| Money::new(sum, price.currency()).ok()),
+        };
         Some(Self { statements: by_buyer.into_iter().take(BUYERS_MAX).map(statement).collect() })
     }
 }

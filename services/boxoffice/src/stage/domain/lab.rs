@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 
 use super::question::Question;
 
-/// What the page shows of a lab, in the language of the lab.
+/// A lab as the page displays it, in the lab's language.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct LabView {
@@ -14,7 +14,7 @@ pub(crate) struct LabView {
     title: String,
     question: String,
     guesses: Vec<String>,
-    /// The rows of a table, the heads first. Empty until the experiment has ended.
+    /// The result table's rows, header first. Empty until the experiment has ended.
     #[serde(default)]
     result: Vec<Vec<String>>,
     /// The explanation of the result.
@@ -23,10 +23,10 @@ pub(crate) struct LabView {
     /// Whether the page shows the lock cluster's log in place of the question, while the experiment runs.
     #[serde(default)]
     shows_log: bool,
-    /// Whether the experiment runs, so that the phones can no longer answer.
+    /// Whether the experiment is running, which closes the poll.
     #[serde(default)]
     is_running: bool,
-    /// The index of the guess that the experiment has confirmed, from 0. Null if it has confirmed none.
+    /// The zero-based index of the guess that the experiment confirmed, or null.
     right: Option<usize>,
     /// The sales that the experiment has run step by step.
     #[serde(default)]

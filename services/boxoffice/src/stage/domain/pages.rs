@@ -18,8 +18,8 @@ const GRACE: Duration = Duration::from_secs(5);
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct ForPage {
-    /// Undoes this request when no `GET /v1/stream` with the same `page` has been open for 5 seconds. Empty
-    /// for none.
+    /// A page's id. The request is undone once that page has had no open `GET /v1/stream` for 5 seconds.
+    /// Empty for none.
     #[param(example = "")]
     page: Option<String>,
 }

@@ -17,7 +17,7 @@ const WHY_LEN_MAX: usize = 1000;
 #[derive(Debug, Clone, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Question {
-    /// The same id with the same number of options keeps the answers.
+    /// Reusing an id with the same number of options keeps the answers.
     #[schema(min_length = 1, max_length = 64)]
     pub(super) id: String,
     #[schema(min_length = 1, max_length = 500)]
@@ -25,10 +25,10 @@ pub(crate) struct Question {
     /// Each has 1 to 200 characters.
     #[schema(min_items = 2, max_items = 6)]
     pub(super) options: Vec<String>,
-    /// Refuses further answers.
+    /// Whether further answers are rejected.
     #[serde(default)]
     pub(super) is_closed: bool,
-    /// The index of the right option, from 0. It closes the poll, and shows the tally.
+    /// The zero-based index of the correct option. Setting it closes the poll and reveals the tally.
     pub(super) right: Option<usize>,
     /// The explanation of the result. Phones get it when the poll is closed.
     #[schema(max_length = 1000)]
@@ -42,17 +42,17 @@ pub(crate) struct PollAnswer {
     /// The id of the poll, so that a late answer does not count for the next question.
     #[schema(min_length = 1, max_length = 64)]
     pub(super) poll: String,
-    /// A random name. A later answer with the same name replaces this one.
+    /// A random client id. A later answer with the same id replaces this one.
     #[schema(min_length = 1, max_length = 64)]
     pub(super) phone: String,
     /// The index of the chosen option, from 0.
     pub(super) option: usize,
 }
 
-/// The phones and their question. Everyone may read this, so it has no name of a phone.
+/// The audience size and the current poll. It is public, so it omits the phones' ids.
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct AudienceView {
-    /// How many phones have called in the last two minutes, up to 2,000.
+    /// The number of phones seen in the last two minutes, up to 2,000.
     pub(super) phones: usize,
     pub(super) poll: Option<PollView>,
 }
@@ -85,7 +85,7 @@ impl Question {
         check_length("/id", &self.id, ID_LEN_MAX)?;
         check_length("/question", &self.question, QUESTION_LEN_MAX)?;
         if !(2..=OPTIONS_MAX).contains(&self.options.len()) {
-            return Err(Problem::invalid("/options", format!("a poll has 2 to {OPTIONS_MAX} options")));
+            return Err(Problem::invalid("/options", format!("a poll must have 2 to {OPTIONS_MAX} options")));
         }
         for (at, option) in self.options.iter().enumerate() {
             check_length(&format!("/options/{at}"), option, OPTION_LEN_MAX)?;
@@ -99,14 +99,17 @@ impl Question {
 
 pub(super) fn check_option(pointer: &str, index: usize, options: usize) -> Result<(), Problem> {
     if index >= options {
-        return Err(Problem::invalid(pointer, format!("the index of an option, from 0 to {}", options - 1)));
+        return Err(Problem::invalid(
+            pointer,
+            format!("must be an option's index, from 0 to {}", options - 1),
+        ));
     }
     Ok(())
 }
 
 pub(super) fn check_length(pointer: &str, text: &str, max: usize) -> Result<(), Problem> {
     if !(1..=max).contains(&text.chars().count()) {
-        return Err(Problem::invalid(pointer, format!("a text of 1 to {max} characters")));
+        return Err(Problem::invalid(pointer, format!("must be 1 to {max} characters")));
     }
     Ok(())
 }

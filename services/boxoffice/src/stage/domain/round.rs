@@ -22,31 +22,31 @@ pub(crate) struct StartRound {
     /// How inventory protects the seats: `none`, `process`, `raft`, …
     #[schema(value_type = ticketing_types::Strategy)]
     pub(crate) strategy: String,
-    /// How checkout and billing protect the money: `none`, `process`, `raft`, `raft-unfenced` or `unique`
-    /// (default: that of the strategy).
+    /// How checkout and billing prevent double charges: `none`, `process`, `raft`, `raft-unfenced` or
+    /// `unique`. The default depends on `strategy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<ticketing_types::ChargeStrategy>)]
     pub(crate) charge_strategy: Option<String>,
-    /// Seats.
+    /// The number of seats.
     #[schema(minimum = 1, maximum = 1000, example = 5)]
     pub(crate) capacity: u32,
-    /// Buyers, released together.
+    /// The number of concurrent buyers.
     #[schema(minimum = 1, maximum = 2000, example = 20)]
     pub(crate) buyers: u32,
-    /// How often each buyer sends the purchase at the same moment: 2 is a double click (default: 1).
+    /// Concurrent copies of each purchase request: 2 is a double click (default: 1).
     #[serde(default = "one")]
     #[schema(minimum = 1, maximum = 2)]
     pub(crate) clicks: u32,
-    /// Whether one purchase tests the strategy before the buyers come (default: yes).
+    /// Whether to test the strategy with one purchase first (default: true).
     #[serde(default = "yes")]
     pub(crate) probe: bool,
-    /// Whether a retry storm follows the burst (default: yes).
+    /// Whether a retry storm follows the burst (default: true).
     #[serde(default = "yes")]
     pub(crate) retry_storm: bool,
     /// `stable` or `fresh` (default: `stable`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) payment_key: Option<PaymentKey>,
-    /// Repeats the same buyers (default: 1).
+    /// The random seed. The same seed generates the same buyers (default: 1).
     #[serde(default = "one")]
     pub(crate) seed: u64,
     /// A second round, which starts as soon as this one has ended. Clearing the stage before that cancels it.
@@ -54,13 +54,13 @@ pub(crate) struct StartRound {
     pub(crate) then: Option<Then>,
 }
 
-/// What differs in the second of two rounds.
+/// The settings that differ in the second round.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Then {
     #[schema(value_type = ticketing_types::Strategy)]
     strategy: String,
-    /// Default: that of the strategy.
+    /// The default depends on `strategy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<ticketing_types::ChargeStrategy>)]
     charge_strategy: Option<String>,
@@ -94,7 +94,7 @@ impl StartRound {
             ("/clicks", self.clicks, CLICKS_MAX),
         ] {
             if !(1..=max).contains(&value) {
-                let reason = format!("a whole number from 1 to {max}");
+                let reason = format!("must be a whole number from 1 to {max}");
                 errors.push(FieldError { pointer: pointer.into(), reason });
             }
         }
@@ -133,7 +133,7 @@ pub(crate) enum RoundStatus {
 pub(crate) struct RoundView {
     pub(crate) id: String,
     pub(crate) status: RoundStatus,
-    /// What was asked for.
+    /// The requested settings.
     pub(crate) request: StartRound,
     /// The event it sells.
     pub(crate) event_id: EventId,

@@ -13,16 +13,16 @@ use ticketing_types::checkout::PurchaseView;
 use ticketing_types::inventory::EventView;
 use utoipa::ToSchema;
 
-/// The body of `GET /v1/room`. All phones get the same one, so it has no id of a purchase.
+/// The audience's sale. It is public, so it omits purchase ids.
 #[derive(Debug, Clone, Serialize, ToSchema)]
 pub(crate) struct RoomView {
     /// The newest room. Null if there is none, or if the stage was cleared after it was created.
     pub(crate) event: Option<EventView>,
     /// When the stage was last cleared.
     pub(crate) cleared_at: Option<DateTime<Utc>>,
-    /// When the reading began.
+    /// When this snapshot was started.
     pub(crate) read_at: DateTime<Utc>,
-    /// Whether the room's strategy promises that no seat is sold twice.
+    /// Whether the room's strategy guarantees that no seat is sold twice.
     pub(crate) is_protected: bool,
     /// How many tickets were compared. While this is less than `event.sold`, `repeated` may be incomplete.
     pub(crate) counted: i64,

@@ -19,12 +19,12 @@ use crate::stage::state::Stage;
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct Join {
-    /// A random name. That phone counts as joined for two minutes.
+    /// A random client id. The phone counts as connected for two minutes.
     #[param(min_length = 1, max_length = 64, example = "example-phone")]
     phone: Option<String>,
 }
 
-/// Show the number of phones, and their question.
+/// Get the audience size and the current poll.
 #[utoipa::path(
     get, path = "/v1/audience", tag = "audience", operation_id = "show_audience", params(Join),
     responses((status = 200, body = AudienceView, description = "The phones, and the poll if there is one"))
@@ -41,10 +41,10 @@ pub(super) async fn show(
     Ok(([(header::CACHE_CONTROL, "no-store")], Json(audience.view())))
 }
 
-/// Ask the phones a question, close it, or name its right option.
+/// Open or close a poll, or reveal its correct answer.
 ///
-/// There is one poll at a time, and a restart of the front door ends it. If its `page` comes back after a
-/// disconnection and sends the same poll, the answers still count.
+/// Only one poll runs at a time, and restarting the front door ends it. If its `page` reconnects and sends
+/// the same poll, the answers are kept.
 #[utoipa::path(
     put, path = "/v1/poll", tag = "audience", operation_id = "ask_poll", params(ForPage),
     request_body(content = Question, example = json!({
@@ -64,9 +64,9 @@ pub(super) async fn ask(
 
 /// Answer the poll.
 ///
-/// The front door keeps 2,000 phones and 2,000 answers. In a full list, a new entry replaces one from the
-/// client (address and connection) that has sent the most. So a client that invents names can distort the
-/// tally, but cannot stop the others from answering.
+/// The front door keeps up to 2,000 phones and 2,000 answers. Beyond that, a new entry evicts one from the
+/// client (address and connection) that has sent the most. A client that invents ids can therefore distort
+/// the tally, but cannot lock others out.
 #[utoipa::path(
     post, path = "/v1/poll/answers", tag = "audience", operation_id = "answer_poll",
     request_body(

@@ -7,15 +7,15 @@ use chrono::Utc;
 use crate::stage::state::Stage;
 use crate::stage::workers::page_faults;
 
-/// Clear the stage.
+/// Reset the presentation.
 ///
-/// Forget the finished rounds, the last sales, the room, the lab, the poll and the scene, and disarm the
-/// faults of pages.
+/// Clears the finished rounds, recent sales, room, lab, poll and scene, and removes the faults that pages
+/// injected.
 ///
 /// Events and purchases stay in the databases.
 #[utoipa::path(
     delete, path = "/v1/stage", tag = "page", operation_id = "clear_stage",
-    responses((status = 204, description = "The pages are empty"))
+    responses((status = 204, description = "Cleared"))
 )]
 pub(super) async fn clear(State(stage): State<Stage>) -> StatusCode {
     stage.scenes.end(&stage.app).await;

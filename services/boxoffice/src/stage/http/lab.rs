@@ -10,7 +10,7 @@ use crate::stage::state::Stage;
 
 /// Show a lab on all open pages, until the next lab or round.
 ///
-/// Its question becomes the poll of the phones, if it is within the limits of `PUT /v1/poll`.
+/// Its question becomes the audience poll, if it fits the limits of `PUT /v1/poll`.
 #[utoipa::path(
     put, path = "/v1/lab", tag = "page", operation_id = "show_lab",
     request_body(content = LabView, example = json!({

@@ -7,7 +7,7 @@ use service_kit::Problem;
 use crate::stage::domain::tally::RoomView;
 use crate::stage::state::Stage;
 
-/// Show the sale for the phones, with the seats that were sold more than once.
+/// Get the audience's sale, including seats sold more than once.
 ///
 /// A room is an event with the id `room-<strategy>-<word>`. It lets buyers without the presenter's token use
 /// a strategy that oversells. A purchase without `Lock-Strategy` gets that strategy if its cart has only
@@ -18,7 +18,7 @@ use crate::stage::state::Stage;
 /// until a cancelled seat has returned.
 #[utoipa::path(
     get, path = "/v1/room", tag = "page", operation_id = "show_room",
-    responses((status = 200, body = RoomView, description = "A reading that ended at most half a second ago"))
+    responses((status = 200, body = RoomView, description = "A snapshot, cached for up to half a second"))
 )]
 pub(super) async fn show(State(stage): State<Stage>) -> Result<Json<RoomView>, Problem> {
     stage.room.view(&stage.app, &stage.cleared_at).await.map(Json)

@@ -9,7 +9,9 @@ use service_kit::{ApiJson, ApiPath, Problem};
 use crate::stage::domain::round::{RoundList, RoundView, StartRound};
 use crate::stage::state::Stage;
 
-/// Run one round in the background: a burst of buyers, a retry storm, an audit, a verdict.
+/// Start a load test round.
+///
+/// The round runs in the background: a burst of concurrent buyers, an optional retry storm, and an audit.
 #[utoipa::path(
     post, path = "/v1/rounds", tag = "rounds", operation_id = "start_round",
     request_body(
@@ -17,7 +19,7 @@ use crate::stage::state::Stage;
         example = json!({"strategy": "none", "capacity": 5, "buyers": 20, "retry_storm": false})
     ),
     responses(
-        (status = 202, body = RoundView, description = "Started; `Location` has the address of the round"),
+        (status = 202, body = RoundView, description = "Started; poll `Location` for the result"),
         (status = 400, description = "`invalid-request`, `unknown-strategy`"),
         (status = 409, description = "`round-running`: one round at a time"),
     )
@@ -33,7 +35,7 @@ pub(super) async fn start(
     Ok((StatusCode::ACCEPTED, [(header::LOCATION, location)], Json(round)))
 }
 
-/// List the last rounds, newest first.
+/// List recent rounds, newest first.
 #[utoipa::path(
     get, path = "/v1/rounds", tag = "rounds", operation_id = "list_rounds",
     responses((status = 200, body = RoundList, description = "Up to 50 rounds"))
@@ -42,14 +44,14 @@ pub(super) async fn list(State(stage): State<Stage>) -> Json<RoundList> {
     Json(RoundList { rounds: stage.rounds.list() })
 }
 
-/// Show one round: its progress, and its result.
+/// Get a round's progress and result.
 #[utoipa::path(
     get, path = "/v1/rounds/{id}", tag = "rounds", operation_id = "show_round",
     params((
         "id" = String,
         Path,
         example = "id-of-your-round",
-        description = "From the answer to `POST /v1/rounds`"
+        description = "The id returned by `POST /v1/rounds`"
     )),
     responses(
         (status = 200, body = RoundView, description = "The round"),

@@ -27,7 +27,7 @@ pub(super) struct WithVote {
     vote: Option<bool>,
 }
 
-/// Show the scene.
+/// Get the current scene.
 #[utoipa::path(
     get, path = "/v1/scene", tag = "scene", operation_id = "show_scene",
     responses((status = 200, body = SceneView, description = "The scene, if there is one"))
@@ -36,12 +36,12 @@ pub(super) async fn show(State(stage): State<Stage>) -> Json<SceneView> {
     Json(stage.scenes.view())
 }
 
-/// Start a scene on a new event, in place of the one before.
+/// Start a scene.
 ///
-/// It ends after 5 minutes without an action, and after 30 minutes in all.
+/// A scene is two real purchases of a new event that wait at breakpoints. It replaces the previous scene.
 ///
-/// A scene is two real purchases that wait at breakpoints. When it ends, they run to their end. Between the
-/// steps write and charge, a seat is held for 10 minutes.
+/// It ends after 5 idle minutes, or 30 minutes in total, and its purchases then run to completion. Between
+/// the write and charge steps, a seat is held for 10 minutes.
 ///
 /// The protections `transaction` and `serializable` need PostgreSQL and the challenge `sell-twice`. Their
 /// transaction lasts from the read to the write, and PostgreSQL's error 40001 appears as the step
@@ -71,7 +71,7 @@ pub(super) async fn start(
     Ok(Json(stage.scenes.view()))
 }
 
-/// Start the next step of a purchase, let the lock expire, or lose the card gateway's reply.
+/// Advance a purchase, expire the lock, or drop the payment gateway's response.
 #[utoipa::path(
     post, path = "/v1/scene/actions", tag = "scene", operation_id = "act_in_scene",
     request_body(content = Act, example = json!({"action": "step-first"})),
@@ -88,7 +88,7 @@ pub(super) async fn act(
     Ok(Json(stage.scenes.view()))
 }
 
-/// Guess whether the challenge will succeed.
+/// Vote on whether the challenge will succeed.
 ///
 /// The vote has the limits of a poll. If a page disconnects, and starts the same scene again within 5
 /// minutes, the votes still count.

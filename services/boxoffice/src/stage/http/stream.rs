@@ -48,25 +48,25 @@ pub(super) struct Watch {
     /// The event whose stock is sent; without it, no stock is sent.
     #[param(example = "example-gala")]
     event_id: Option<EventId>,
-    /// Ends the stream after this time, at most `2m`, for clients that show only complete answers.
+    /// Close the stream after this time, at most `2m`, for clients that show only complete responses.
     #[param(example = "1s")]
     end_after: Option<Wait>,
-    /// The name of a page. Its faults, its scene and its poll last while such a stream is open.
+    /// A page's id. Its faults, scene and poll last as long as it has an open stream.
     #[param(example = "")]
     page: Option<String>,
 }
 
-/// Watch the shop.
+/// Stream live updates (server-sent events).
 ///
-/// The answer is a stream of the server-sent events `topology`, `locks`, `stock`, `lab`, `cleared`, `scene`,
-/// `audience` and `round`, each when it has changed, new `sales`, and `alive` once per second.
+/// Sends `topology`, `locks`, `stock`, `lab`, `cleared`, `scene`, `audience` and `round` whenever they
+/// change, `sales` for new sales, and an `alive` heartbeat every second.
 #[utoipa::path(
     get, path = "/v1/stream", tag = "page", params(Watch),
     responses(
         (
             status = 200,
             content_type = "text/event-stream",
-            description = "The present state, then its changes"
+            description = "The current state, followed by updates"
         ),
     )
 )]

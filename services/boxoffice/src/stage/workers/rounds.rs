@@ -43,7 +43,7 @@ impl Rounds {
         if let Some((running, _)) = kept.iter().find(|(round, _)| round.status == RoundStatus::Running) {
             return Err(ProblemKind::RoundRunning
                 .problem()
-                .detail("a round is running; two at the same time would measure each other")
+                .detail("another round is running; wait for it to finish")
                 .with("round", &running.id)
                 .retry_after(RETRY_AFTER));
         }

@@ -62,7 +62,7 @@ testkit::for_each_engine! {
                 "completed",
                 "billing",
                 "delete from payment where payment_id = ID",
-                "is completed, and checkout has the answer of its payment, but billing has no payment",
+                "is completed, and checkout has a payment response, but billing has no payment",
             ),
             (
                 "completed",

@@ -31,7 +31,7 @@ async fn a_cancellation_that_billing_refuses_asks_for_a_person_and_ends_after_th
     );
     let audit = door.get(&format!("/v1/audit/{}", purchase.name)).await.body;
     assert!(
-        audit["invariants"]["I6"]["detail"].as_str().unwrap().contains("needs the decision of a person"),
+        audit["invariants"]["I6"]["detail"].as_str().unwrap().contains("needs an operator's decision"),
         "{audit}"
     );
     eventually(DEADLINE, "the metric", async || {

@@ -10,12 +10,18 @@
 //! | [`keys`] | the `Idempotency-Key` |
 //! | [`carts`] | carts with the same events in opposite orders |
 //! | [`limit`] | one buyer, many purchases, a limit |
+//! | [`advice`] | errors that say what to do next |
+//! | [`statements`] | refunds on card statements |
+//! | [`openapi_files`], [`openapi_examples`] | the OpenAPI documents and their examples |
 
+mod advice;
 mod bad_input;
 mod carts;
 mod conventions;
 mod ignored;
 mod keys;
 mod limit;
+mod openapi_examples;
 mod openapi_files;
+mod statements;
 mod typed_input;

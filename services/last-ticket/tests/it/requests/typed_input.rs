@@ -51,7 +51,7 @@ async fn what_would_be_misread_is_refused_with_its_cause() {
     for (request, cause) in [
         (with("strategy", "none"), "Lock-Strategy"),
         (with("paymentKey", "fresh"), "Payment-Key"),
-        (with("buyer", "   "), "spaces"),
+        (with("buyer", "   "), "blank"),
         (
             with("buyer", "ana").header("fault", "inventory.critical-secton=delay=1s"),
             "inventory.critical-section",

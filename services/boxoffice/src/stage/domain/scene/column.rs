@@ -26,10 +26,9 @@ pub(crate) struct Column {
     /// happened.
     #[schema(value_type = Vec<Option<usize>>)]
     numbers: [Option<usize>; 5],
-    /// The statement that the database has accepted or refused, as the service has reported it.
+    /// The SQL statement that the database accepted or rejected, as reported by the service.
     sql: Option<String>,
-    /// The statement that follows the read, as the service has reported it there. Null if the read ends the
-    /// purchase.
+    /// The SQL statement that will follow the read. Null if the read ends the purchase.
     next_sql: Option<String>,
     #[serde(skip)]
     happened_at: [Option<Instant>; 5],
@@ -37,9 +36,9 @@ pub(crate) struct Column {
     #[serde(skip)]
     pub(super) started_at: Option<Instant>,
     pub(super) keep_alive: KeepAlive,
-    /// Whether the card gateway's first reply gets lost.
+    /// Whether the payment gateway's first response is dropped.
     pub(super) loses_reply: bool,
-    /// How the request has ended: `ticket`, `pending`, or the name of an error.
+    /// The outcome: `ticket`, `pending`, or an error's name.
     pub(crate) answer: Option<String>,
 }
 

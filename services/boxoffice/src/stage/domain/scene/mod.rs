@@ -71,7 +71,7 @@ pub(crate) struct Scene {
 enum LockState {
     /// The protection has no lock.
     Unused,
-    /// The lock cluster did not answer.
+    /// The lock cluster did not respond.
     Unknown,
     Free,
     Held {

@@ -22,7 +22,7 @@ pub(super) const OPTIONS: usize = 2;
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Vote {
-    /// A random name. A later vote with the same name replaces this one.
+    /// A random client id. A later vote with the same id replaces this one.
     #[schema(min_length = 1, max_length = 64)]
     voter: String,
     /// Whether the challenge will succeed.
@@ -33,7 +33,10 @@ impl Vote {
     /// Counts this vote, which has arrived on the connection `from`.
     pub(crate) fn add_to(self, poll: &mut Poll, from: SocketAddr) -> Result<(), Problem> {
         if !(1..=VOTER_LEN_MAX).contains(&self.voter.chars().count()) {
-            return Err(Problem::invalid("/voter", format!("a voter is 1 to {VOTER_LEN_MAX} characters")));
+            return Err(Problem::invalid(
+                "/voter",
+                format!("a voter must be 1 to {VOTER_LEN_MAX} characters"),
+            ));
         }
         poll.answer(self.voter, self.guess.into(), from, "the result is known")
     }

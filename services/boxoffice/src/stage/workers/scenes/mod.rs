@@ -34,10 +34,10 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// A scene ends after this time without an action.
 const IDLE_MAX: Duration = Duration::from_secs(5 * 60);
 
-/// The scene at one moment.
+/// A snapshot of the scene.
 #[derive(Debug, Clone, Default, Serialize, ToSchema)]
 pub(crate) struct SceneView {
-    /// Grows with each change. A page gets views as responses and from its stream, in any order.
+    /// Increases with each change, so that a client can discard snapshots that arrive out of order.
     revision: i64,
     /// Null if no scene was started, or if it was ended before its result.
     scene: Option<Scene>,
@@ -80,7 +80,7 @@ impl Scenes {
         if cart.lines().iter().all(|line| line.event_id != *event_id) {
             return Ok(());
         }
-        let detail = format!("the presenter sells {event_id} step by step; nothing was done");
+        let detail = format!("the presenter is selling {event_id} step by step; nothing was done");
         Err(ProblemKind::EventOnStage
             .problem()
             .retry_after(RETRY_AFTER)
