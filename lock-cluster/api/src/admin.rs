@@ -6,47 +6,47 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
-/// The locks that are held or waited for.
+/// Locks that have a holder or waiters.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct LockList {
-    /// In the order of their names.
+    /// Sorted by name.
     pub locks: Vec<Lock>,
 }
 
-/// One lock.
+/// A lock with its holder and waiters.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Lock {
-    /// Its name, literally.
+    /// Lock name.
     pub name: String,
-    /// The session that holds it; null if it is free.
+    /// Current holder; null if there is none.
     pub holder: Option<Holder>,
-    /// The sessions that wait, the next one first: at most 100, and at most 1,000 in one list.
+    /// Waiters in queue order: at most 100 per lock, and 1,000 per response.
     pub waiters: Vec<Waiter>,
-    /// How many wait altogether.
+    /// Total number of waiters, including those not listed.
     pub waiters_total: usize,
 }
 
-/// The holder of a lock. Its session id is a secret: with it, any client could end the session.
+/// A lock's holder. The session id is omitted, because it would let any client close the session.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Holder {
-    /// The number of the request in its session.
+    /// Id of the acquisition within its session.
     #[serde(default)]
     pub acquire_id: u64,
-    /// The label of its session.
+    /// Session label.
     pub label: String,
-    /// The token of the grant.
+    /// Fencing token of the grant.
     pub fencing_token: u64,
-    /// For how long it has held the lock, in cluster time.
+    /// Time since the grant, in milliseconds of cluster time.
     pub held_ms: u64,
 }
 
-/// A session that waits for a lock.
+/// A session waiting for a lock.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Waiter {
-    /// The number of the request in its session.
+    /// Id of the acquisition within its session.
     #[serde(default)]
     pub acquire_id: u64,
-    /// The label of the session.
+    /// Session label.
     pub label: String,
 }
 
@@ -70,24 +70,24 @@ impl From<lock_core::LockView> for Lock {
     }
 }
 
-/// Takes a lock away from its holder.
+/// A request to force the release of a lock.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Break {
-    /// The token of the grant to break. If the lock was granted again since, nothing happens.
+    /// The holder's fencing token. If the lock is no longer held with this token, the request fails.
     pub fencing_token: u64,
 }
 
 /// A grant that was broken.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Broken {
-    /// The number of the request in its session.
+    /// Id of the acquisition within its session.
     #[serde(default)]
     pub acquire_id: u64,
-    /// All names of the grant: what was granted together is broken together.
+    /// All locks of the grant, which are released together.
     pub names: Vec<String>,
 }
 
-/// The role of a member in the cluster.
+/// A member's Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
@@ -105,61 +105,61 @@ pub enum Role {
     Stopped,
 }
 
-/// How one member sees the cluster.
+/// One member's view of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ClusterStatus {
-    /// The member that answers.
+    /// Id of the responding member.
     pub id: u64,
-    /// The cluster that it belongs to; null until the member has received some of its log.
+    /// Cluster id; null until this member has received log entries.
     pub cluster_id: Option<Uuid>,
-    /// The role of the member that answers.
+    /// This member's role.
     pub role: Role,
-    /// The highest Raft term that it has seen.
+    /// Highest Raft term that this member has seen.
     pub term: u64,
-    /// The member that leads, if known. A leader that no majority answers does not name itself.
+    /// Id of the leader; null if unknown, or if this member is a leader without a quorum.
     pub leader: Option<u64>,
-    /// Index of the last entry in its log.
+    /// Index of the last log entry.
     pub last_log_index: Option<u64>,
-    /// Index up to which it knows entries to be committed.
+    /// Index of the last entry known to be committed.
     pub committed_index: Option<u64>,
-    /// Index of the last entry that it has applied.
+    /// Index of the last applied entry.
     pub applied_index: Option<u64>,
-    /// Index of the last entry in its snapshot.
+    /// Index of the last entry in the snapshot.
     pub snapshot_index: Option<u64>,
-    /// All members, in the order of their ids.
+    /// All members, sorted by id.
     pub members: Vec<MemberStatus>,
-    /// Whether a change of members is in progress. It needs a majority of the new voters, and may need one of
-    /// the old.
+    /// Whether a membership change is in progress. It needs a quorum of the new voters, and possibly of the
+    /// old ones too.
     pub changing_members: bool,
-    /// The progress of the other members; empty unless this member leads.
+    /// Replication progress of the other members; empty except on the leader.
     pub replication: Vec<Replication>,
     /// Open sessions.
     pub sessions: usize,
-    /// Names that are held or waited for.
+    /// Locks that have a holder or waiters.
     pub locks: usize,
     /// Acquisitions that hold locks.
     pub holders: usize,
-    /// Acquisitions that wait.
+    /// Acquisitions waiting for locks.
     pub waiters: usize,
-    /// Cluster time as of the last applied command, in ms since the cluster was founded.
+    /// Cluster time of the last applied command, in milliseconds since the cluster was created.
     pub cluster_time_ms: u64,
-    /// Requests at this member that wait for a lock.
+    /// Requests waiting for a lock on this member.
     pub requests_waiting: usize,
-    /// Commands at this member that wait to be put into the log.
+    /// Commands waiting to be proposed on this member.
     pub commands_queued: usize,
 }
 
-/// How a member sees the cluster, where it runs, and how far away the other members are.
+/// A member's view of the cluster, its host process, and round-trip times to its peers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct NodeStatus {
-    /// Its view of the cluster.
+    /// This member's view of the cluster.
     #[serde(flatten)]
     pub status: ClusterStatus,
-    /// The program that hosts this member; null if none has given its name.
+    /// Name of the instance that embeds this member; null if none is set.
     #[schema(example = "inventory-1")]
     pub hosted_by: Option<String>,
-    /// Its last round trip to each other member that answers. It measures them once a second.
+    /// Latest round-trip time to each reachable peer, measured once per second.
     #[serde(default)]
     pub round_trips: Vec<RoundTrip>,
 }
@@ -177,67 +177,68 @@ impl NodeStatus {
     }
 }
 
-/// The time from a question to another member until its answer.
+/// Round-trip time to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct RoundTrip {
-    /// The other member.
+    /// The peer's member id.
     pub id: u64,
-    /// The time in milliseconds. It does not include a write to the disk.
+    /// Round-trip time in milliseconds, excluding disk writes.
     pub round_trip_ms: f64,
 }
 
 /// A member of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MemberStatus {
-    /// Its id.
+    /// Member id.
     pub id: u64,
-    /// `host:port` for the other members.
+    /// Address that other members connect to, as `host:port`.
     pub peer_addr: String,
     /// Base URL for clients.
     pub client_url: String,
-    /// Whether it votes. A learner does not.
+    /// True for a voting member, false for a learner.
     pub voter: bool,
-    /// Whether the log records its disk. From then on the member cannot return with another disk.
+    /// Whether the member's disk id is recorded in the log. Once it is, the member cannot rejoin with a
+    /// different data directory.
     pub disk_recorded: bool,
 }
 
-/// How much of the leader's log a member has.
+/// A member's replication progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Replication {
-    /// The member.
+    /// Member id.
     pub id: u64,
-    /// The last log index that is known to be on its disk.
+    /// Highest log index known to be stored on the member.
     pub matched_index: Option<u64>,
-    /// How many entries it is behind the leader.
+    /// Number of entries by which the member trails the leader.
     pub lag: u64,
-    /// How long ago it last answered the leader.
+    /// Milliseconds since the member last responded to the leader.
     pub silent_ms: Option<u64>,
 }
 
-/// Adds a member.
+/// A request to add a member.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct AddMember {
-    /// Its id, which no other member has.
+    /// Member id, unique within the cluster.
     pub id: u64,
-    /// `host:port` for the other members.
+    /// Address that other members connect to, as `host:port`.
     #[schema(example = "lock-4:8604")]
     pub peer_addr: String,
-    /// `host:port` for clients.
+    /// Address that clients connect to, as `host:port`.
     #[schema(example = "lock-4:8504")]
     pub client_addr: String,
-    /// Whether it becomes a voter as soon as it has received the log.
+    /// Whether to promote the member to a voter once it has caught up. Otherwise it stays a learner.
     #[serde(default)]
     pub voter: bool,
 }
 
-/// A backup: what a new cluster needs to know of one that was lost.
+/// A cluster backup, which contains only the latest fencing token.
 ///
-/// The sessions and locks of the lost cluster are over. Its fencing tokens are still in the databases that it
-/// protected, so the tokens of the new cluster must be higher.
+/// Sessions and locks are not saved. Databases still store a lost cluster's fencing tokens, so its
+/// replacement must issue higher ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Backup {
-    /// The highest fencing token that was granted by then.
+    /// Highest fencing token at the time of the backup.
     pub last_token: u64,
 }
 

@@ -52,7 +52,10 @@ impl<Io: AsyncRead + Unpin> FrameReader<Io> {
                 return if self.buffer.is_empty() {
                     Ok(None)
                 } else {
-                    Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the other end hung up inside a frame"))
+                    Err(io::Error::new(
+                        io::ErrorKind::UnexpectedEof,
+                        "the peer closed the connection in the middle of a frame",
+                    ))
                 };
             }
         }
@@ -60,7 +63,7 @@ impl<Io: AsyncRead + Unpin> FrameReader<Io> {
 
     /// The next frame, which must come.
     pub async fn expect(&mut self, bytes_max: usize) -> io::Result<Bytes> {
-        let hung_up = || io::Error::new(io::ErrorKind::UnexpectedEof, "the other end hung up");
+        let hung_up = || io::Error::new(io::ErrorKind::UnexpectedEof, "the peer closed the connection");
         self.next(bytes_max).await?.ok_or_else(hung_up)
     }
 
@@ -77,7 +80,7 @@ pub fn take(buffer: &mut BytesMut, bytes_max: usize) -> io::Result<Option<Bytes>
     };
     let length = u32::from_le_bytes(*length) as usize;
     if length > bytes_max {
-        let message = format!("a frame of {length} bytes, {bytes_max} are allowed here");
+        let message = format!("a frame of {length} bytes exceeds the limit of {bytes_max}");
         return Err(io::Error::new(io::ErrorKind::InvalidData, message));
     }
     if buffer.len() < LENGTH_BYTES + length {
@@ -113,7 +116,7 @@ fn close(out: &mut BytesMut, start: usize, bytes_max: usize) -> io::Result<()> {
         out.truncate(start);
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
-            format!("a frame of {length} bytes is larger than the other end accepts"),
+            format!("a frame of {length} bytes exceeds the peer's limit"),
         ));
     }
     let length = u32::try_from(length).map_err(io::Error::other)?;
@@ -124,7 +127,7 @@ fn close(out: &mut BytesMut, start: usize, bytes_max: usize) -> io::Result<()> {
 /// Decodes the value in a frame.
 pub fn decode<T: serde::de::DeserializeOwned>(frame: &[u8]) -> io::Result<T> {
     postcard::from_bytes(frame).map_err(|error| {
-        io::Error::new(io::ErrorKind::InvalidData, format!("a frame is unreadable: {error}"))
+        io::Error::new(io::ErrorKind::InvalidData, format!("cannot decode a frame: {error}"))
     })
 }
 

@@ -6,43 +6,42 @@ use utoipa::ToSchema;
 /// The last entries of one member's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LogTail {
-    /// The member that answers.
+    /// Id of the responding member.
     pub id: u64,
-    /// Index of the last entry in its log.
+    /// Index of the last log entry.
     pub last_index: Option<u64>,
-    /// In the order of their indexes. Committed entries without actions are left out, unless the request
-    /// names them.
+    /// Sorted by index. Committed entries without actions are omitted, unless selected with `from`.
     pub entries: Vec<LoggedEntry>,
 }
 
-/// One entry of the log.
+/// A Raft log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LoggedEntry {
-    /// Its position in the log.
+    /// Log index.
     pub index: u64,
-    /// The term of the leader that has written it.
+    /// Term in which the entry was created.
     pub term: u64,
     /// Whether this member knows that the entry is committed. Until then, another leader can replace it.
     pub committed: bool,
-    /// One of its actions, if possible not a release. Null if it changes no lock, as keep-alives and health
-    /// checks do.
+    /// One of the entry's actions, preferably not a release. Null if it has none, as with keep-alives and
+    /// health checks.
     pub action: Option<LoggedAction>,
-    /// How many more actions it has.
+    /// Number of further actions in the entry.
     pub more: usize,
 }
 
-/// What an entry does.
+/// An action in a log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LoggedAction {
-    /// What happens.
+    /// Action type.
     pub kind: ActionKind,
-    /// The lock, or the first one of several.
+    /// Lock name; the first one if there are several.
     pub name: Option<String>,
-    /// The fencing token. An acquire has none before it is committed, and none if the lock was not free.
+    /// Fencing token. Null for an acquire that is uncommitted or was not granted immediately.
     pub token: Option<u64>,
 }
 
-/// The kind of a [`LoggedAction`].
+/// The type of an action in a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ActionKind {

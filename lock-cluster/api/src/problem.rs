@@ -19,12 +19,12 @@ pub struct Problem {
     pub leader: Option<Leader>,
 }
 
-/// The member that leads.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The current leader.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Leader {
-    /// Its member id.
+    /// Member id.
     pub id: u64,
-    /// Its base URL for clients.
+    /// Base URL for clients.
     pub client_url: String,
 }
 
@@ -158,7 +158,7 @@ impl Problem {
 
     /// `leader` leads, not the member that was asked.
     pub fn not_leader(leader: Leader) -> Self {
-        let detail = format!("member {} leads; ask it", leader.id);
+        let detail = format!("member {} is the leader; send the request there", leader.id);
         Self { leader: Some(leader), ..Self::new(Reason::NotLeader, detail) }
     }
 }
@@ -168,17 +168,18 @@ impl From<Reason> for Problem {
     fn from(reason: Reason) -> Self {
         let detail = match reason {
             Reason::NoLeader => {
-                "no leader is known: an election is in progress, or a majority of the members is missing"
+                "no leader is known: an election is in progress, or the cluster has no quorum"
             }
-            Reason::Overloaded => "too many requests are waiting; nothing was done for this one",
-            Reason::OutcomeUnknown => "the command may have been carried out; repeat it with the same ids",
+            Reason::Overloaded => "too many requests are queued, so this one was not executed; retry later",
+            Reason::OutcomeUnknown => "the request may or may not have taken effect; retry with the same ids",
             Reason::ShuttingDown => {
-                "this member is stopping, and may have carried out the command; ask another with the same ids"
+                "this member is shutting down, and the request may have taken effect; retry on another \
+                 member with the same ids"
             }
-            Reason::LockHeld => "another session holds the lock, or waits for it",
-            Reason::LockWaitTimeout => "the lock was not granted in time; the acquisition is over",
+            Reason::LockHeld => "the lock is held, or another request is waiting for it",
+            Reason::LockWaitTimeout => "the lock was not granted in time; use a new acquire_id to try again",
             Reason::LastMember => "the last voter cannot be removed",
-            Reason::Internal => "something went wrong in this member; its log says more",
+            Reason::Internal => "internal error; see this member's log",
             _ => "",
         };
         Self::new(reason, detail)

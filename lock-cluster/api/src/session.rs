@@ -59,18 +59,18 @@ pub enum Done {
     Released,
 }
 
-/// Opens a session.
+/// A request to open a session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct OpenSession {
-    /// How long the session lives after each keep-alive.
+    /// Time to live (TTL) in milliseconds: the session expires this long after its last keep-alive.
     #[schema(value_type = u64, minimum = 500, maximum = 300_000, example = 5000)]
     pub ttl_ms: TtlMs,
-    /// A name of the client, for people; at most 128 bytes.
+    /// Client name shown in lock listings; at most 128 bytes.
     #[serde(default)]
     #[schema(value_type = String, example = "inventory-1")]
     pub label: Label,
-    /// The highest fencing token that the client's storage has seen, up to 2^61. All later tokens are higher.
-    /// So a cluster that has lost its data continues above the tokens that it granted before.
+    /// Highest fencing token that the client's storage has seen, up to 2^61. All later tokens are higher,
+    /// even if the cluster has lost its data.
     #[serde(default)]
     #[schema(value_type = Option<u64>, example = 0)]
     pub token_floor: Option<FencingToken>,
@@ -79,62 +79,64 @@ pub struct OpenSession {
 /// An open session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Opened {
-    /// How long the session lives after each keep-alive: as the first open said.
+    /// Session TTL in milliseconds, as set when the session was first opened.
     #[schema(value_type = u64, example = 5000)]
     pub ttl_ms: TtlMs,
-    /// False if the session was open before.
+    /// False if the session was already open.
     pub created: bool,
 }
 
-/// Keeps a session alive.
+/// A request to renew a session.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct KeepAlive {
-    /// The client has finished with this acquire id and all lower ones: the cluster may forget their answers.
+    /// Acknowledges all acquire ids up to and including this one, so the cluster can discard their stored
+    /// results.
     #[serde(default)]
     #[schema(value_type = Option<u64>)]
     pub acknowledged: Option<AcquireId>,
 }
 
-/// A session that was kept alive.
+/// A renewed session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct KeptAlive {
-    /// How long the session lives from now.
+    /// Milliseconds until the session expires without another keep-alive.
     #[schema(value_type = u64, example = 5000)]
     pub ttl_ms: TtlMs,
-    /// Acquisitions that an administrator broke and that are not released yet.
+    /// Ids of acquisitions that an administrator broke and the client has not yet released.
     #[schema(value_type = Vec<u64>)]
     pub broken: Vec<AcquireId>,
 }
 
-/// Acquires locks.
+/// A request to acquire locks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Acquire {
-    /// The number of this attempt. The client increases it with each attempt, and repeats it with each retry.
+    /// Id of the acquisition within its session. Increase it for each new acquisition, and reuse it for
+    /// retries.
     #[schema(value_type = u64, example = 1)]
     pub acquire_id: AcquireId,
-    /// The locks to hold, together or not at all; each name has 1 to 256 bytes.
-    #[schema(value_type = Vec<String>, min_items = 1, max_items = 16)]
+    /// Lock names, 1 to 256 bytes each. They are acquired all or none.
+    #[schema(value_type = Vec<String>, min_items = 1, max_items = 16, example = json!(["door/7"]))]
     pub names: LockNames,
-    /// How long to wait for them; 0 means not to wait.
+    /// Maximum wait in milliseconds; with 0, the request fails at once unless all locks are free.
     #[schema(value_type = u64, minimum = 0, maximum = 60_000, example = 30_000)]
     pub wait_ms: WaitMs,
-    /// The caller's trace, to which the leader adds its part (W3C Trace Context).
+    /// W3C Trace Context of the caller. The leader adds its span to this trace.
     #[serde(default)]
     #[schema(example = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01")]
     pub traceparent: Option<String>,
 }
 
-/// Locks that are held.
+/// A grant of one or more locks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Granted {
-    /// The attempt that was granted.
-    #[schema(value_type = u64)]
+    /// Id of the granted acquisition.
+    #[schema(value_type = u64, example = 1)]
     pub acquire_id: AcquireId,
-    /// Higher than the token of every earlier grant in the cluster.
-    #[schema(value_type = u64)]
+    /// Fencing token, higher than that of every earlier grant in the cluster.
+    #[schema(value_type = u64, example = 17)]
     pub fencing_token: FencingToken,
-    /// The locks, in the order of the first request.
-    #[schema(value_type = Vec<String>)]
+    /// Lock names, in the order of the original request.
+    #[schema(value_type = Vec<String>, example = json!(["door/7"]))]
     pub names: LockNames,
 }
 

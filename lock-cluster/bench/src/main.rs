@@ -28,22 +28,25 @@ use service_kit::profile;
 use crate::cluster::{Cluster, Kind};
 use crate::load::Point;
 
-/// Compares the lock cluster with etcd: cycles of acquire and release, and the time to replace a killed
-/// leader.
+/// Benchmark the lock cluster against etcd: throughput, latency and failover time.
 #[derive(Debug, Parser)]
 #[command(
     version,
     after_help = "\
 Examples:
-  cargo build --release -p lock-node -p lock-bench
-  target/release/lock-bench                                       the whole comparison, about five minutes
-  target/release/lock-bench --rounds 1 --clients 64 --failovers 0 a first impression
-  target/release/lock-bench --round-trip 150ms --rounds 0         only failovers, with members far apart
+  Build, then run the full comparison (about five minutes):
+    cargo build --release -p lock-node -p lock-bench
+    target/release/lock-bench
+  Run one round:
+    target/release/lock-bench --rounds 1 --clients 64 --failovers 0
+  Measure only failover, with distant members:
+    target/release/lock-bench --round-trip 150ms --rounds 0
 
-A ratio above 1 means that lock-node completed more cycles per second than etcd in the same round."
+A cycle is one acquire and its release. A ratio above 1 means that lock-node
+completed more cycles per second than etcd in the same round."
 )]
 struct Args {
-    /// Number of rounds; the table shows medians, and 0 leaves it out
+    /// Number of rounds; the table shows their medians. 0 skips the table
     #[arg(
         long,
         env = "LOCK_BENCH_ROUNDS",
@@ -51,7 +54,7 @@ struct Args {
         value_parser = clap::value_parser!(u32).range(0..=100)
     )]
     rounds: u32,
-    /// Numbers of clients, each with its own lock
+    /// Client counts to test, comma-separated; each client uses its own lock
     #[arg(
         long,
         env = "LOCK_BENCH_CLIENTS",
@@ -60,7 +63,7 @@ struct Args {
         value_parser = clap::value_parser!(u32).range(1..=4096)
     )]
     clients: Vec<u32>,
-    /// Number of clients that wait for the same lock; 0 leaves this row out
+    /// Number of clients contending for one lock; 0 skips this test
     #[arg(
         long,
         env = "LOCK_BENCH_WAITERS",
@@ -68,7 +71,8 @@ struct Args {
         value_parser = clap::value_parser!(u32).range(0..=4096)
     )]
     waiters: u32,
-    /// Adds rows in which this many cycles begin per second, at random times and each with its own lock
+    /// Arrival rates to test, in cycles per second, comma-separated. Cycles start at random times, each on
+    /// its own lock
     #[arg(
         long,
         env = "LOCK_BENCH_RATES",
@@ -76,7 +80,8 @@ struct Args {
         value_parser = clap::value_parser!(u32).range(1..=10_000)
     )]
     rates: Vec<u32>,
-    /// Round trip between the members, such as 45ms; clients are not delayed [default: direct connections]
+    /// Simulated round-trip time between members, such as 45ms; client traffic is not delayed [default: no
+    /// delay]
     #[arg(
         long,
         env = "LOCK_BENCH_ROUND_TRIP",
@@ -84,7 +89,7 @@ struct Args {
         value_parser = service_kit::args::ms(0..=2_000)
     )]
     round_trip: Option<Duration>,
-    /// Leaves the new clusters without clients for this time, such as 10s, and then measures a first cycle
+    /// Leave the new clusters idle for this long, such as 10s, then time the first cycle
     #[arg(
         long,
         env = "LOCK_BENCH_IDLE",
@@ -92,16 +97,16 @@ struct Args {
         value_parser = service_kit::args::ms(0..=600_000)
     )]
     idle: Option<Duration>,
-    /// How long each row of the table is measured in each round, in milliseconds; a third of it is added as
-    /// warm-up
+    /// Measurement time per test and round, in milliseconds; warm-up adds a third
     #[arg(
         long = "measure-ms",
         env = "LOCK_BENCH_MEASURE_MS",
+        value_name = "MS",
         default_value = "3000",
         value_parser = service_kit::args::ms(100..=1_800_000)
     )]
     measure: Duration,
-    /// How often the leader of each cluster is killed after the rounds
+    /// Number of times to kill each cluster's leader after the rounds
     #[arg(
         long,
         env = "LOCK_BENCH_FAILOVERS",
@@ -109,19 +114,19 @@ struct Args {
         value_parser = clap::value_parser!(u32).range(0..=1000)
     )]
     failovers: u32,
-    /// The lock-node program [default: the one in the folder of lock-bench]
+    /// Path to lock-node [default: next to lock-bench]
     #[arg(long, env = "LOCK_BENCH_LOCK_NODE", value_name = "FILE")]
     lock_node: Option<PathBuf>,
-    /// The etcd program [default: the one on the PATH; without it, only lock-node is measured]
+    /// Path to etcd [default: search PATH, and skip etcd if not found]
     #[arg(long, env = "LOCK_BENCH_ETCD", value_name = "FILE")]
     etcd: Option<PathBuf>,
-    /// Does not start etcd
+    /// Benchmark only lock-node
     #[arg(long, env = "LOCK_BENCH_NO_ETCD", value_parser = clap::builder::FalseyValueParser::new())]
     no_etcd: bool,
-    /// Another lock-node program to compare with, instead of etcd; the results call it "baseline"
+    /// Compare with this lock-node binary instead of etcd; reported as "baseline"
     #[arg(long, env = "LOCK_BENCH_AGAINST", value_name = "FILE")]
     against: Option<PathBuf>,
-    /// Folder for the data of both clusters, on the disk to measure [default: the system's temporary folder]
+    /// Directory for both clusters' data, on the disk to test [default: the system's temporary directory]
     #[arg(long, env = "LOCK_BENCH_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
 }
@@ -130,7 +135,7 @@ struct Args {
 async fn main() -> anyhow::Result<()> {
     let args = Args::try_parse().unwrap_or_else(|error| removed::explain(error).exit());
     // Each client needs a connection on both sides.
-    rlimit::increase_nofile_limit(u64::MAX).context("raising the limit of open files")?;
+    rlimit::increase_nofile_limit(u64::MAX).context("raising the open file limit")?;
     // Whichever ends first, the other is dropped: that kills the servers and deletes their data.
     tokio::select! {
         // The signal is watched before the first server starts. Otherwise it could leave them running.
@@ -145,11 +150,11 @@ async fn run(args: &Args) -> anyhow::Result<()> {
         Some(parent) => tempfile::tempdir_in(parent),
         None => tempfile::tempdir(),
     };
-    let dir = dir.context("creating a folder for the data")?;
+    let dir = dir.context("creating the data directory")?;
     let mut clusters = start_clusters(args, dir.path()).await?;
     let of_node = clusters[0].profile().await;
     if of_node == "debug" || profile::NAME == "debug" {
-        eprintln!("this is a debug build: its results mean nothing");
+        eprintln!("this is a debug build, so its results are not representative; build with --release");
     }
 
     if let Some(round_trip) = args.round_trip {
@@ -191,7 +196,7 @@ async fn start_clusters(args: &Args, dir: &Path) -> anyhow::Result<Vec<Cluster>>
     } else if !args.no_etcd {
         match etcd(args) {
             Some(etcd) => clusters.push(start("etcd", Kind::Etcd, etcd).await?),
-            None => eprintln!("skipped: there is no etcd on the PATH (name one with --etcd)"),
+            None => eprintln!("skipped: etcd was not found in PATH (set its path with --etcd)"),
         }
     }
     Ok(clusters)

@@ -54,8 +54,8 @@ impl LockClient {
     }
 
     pub(crate) fn with_transport(transport: Transport, config: &ClientConfig) -> Result<Self, LockError> {
-        let ttl = TtlMs::new(millis(config.ttl)).map_err(out_of_range("the time to live"))?;
-        let label = Label::parse(&config.label).map_err(out_of_range("the label"))?;
+        let ttl = TtlMs::new(millis(config.ttl)).map_err(out_of_range("session TTL"))?;
+        let label = Label::parse(&config.label).map_err(out_of_range("session label"))?;
         Ok(Self { shared: Arc::new(Shared::new(transport, ttl, label, config.token_floor)) })
     }
 
@@ -82,8 +82,8 @@ impl LockClient {
         wait: Duration,
         traceparent: Option<String>,
     ) -> Result<Grant, LockError> {
-        WaitMs::new(millis(wait)).map_err(out_of_range("the wait"))?;
-        let names = LockNames::parse(names).map_err(out_of_range("the names"))?;
+        WaitMs::new(millis(wait)).map_err(out_of_range("wait timeout"))?;
+        let names = LockNames::parse(names).map_err(out_of_range("lock names"))?;
         let begun = Instant::now();
         // A far cluster needs time for three log entries: the session, the acquire and the end of its wait.
         let deadline = || begun + wait + ANSWER_GRACE + 3 * self.answer_time();
@@ -129,7 +129,7 @@ impl LockClient {
     pub async fn check(&self, within: Duration) -> Result<(), LockError> {
         let deadline = Instant::now() + within;
         let attempt = Attempt::begin(&self.shared, deadline).await?;
-        let late = |_| LockError::unavailable("no answer in time");
+        let late = |_| LockError::unavailable("request timed out");
         timeout_at(deadline, attempt.release()).await.map_err(late)?
     }
 

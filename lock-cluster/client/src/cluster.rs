@@ -174,7 +174,7 @@ async fn exchange<T: DeserializeOwned>(request: RequestBuilder) -> Reply<T> {
         let body = response.bytes().await.map_err(root_cause)?;
         // An answer without a body is read as `()`.
         let json = if body.is_empty() { b"null" } else { &body[..] };
-        Ok(Ok(serde_json::from_slice(json).map_err(|error| format!("its answer is unreadable: {error}"))?))
+        Ok(Ok(serde_json::from_slice(json).map_err(|error| format!("cannot decode the response: {error}"))?))
     } else {
         Ok(Err(read_problem(response).await?))
     }

@@ -12,7 +12,7 @@ pub enum LockError {
     #[error("the lock was not granted in time")]
     WaitTimeout,
     /// No member gave an answer before the deadline. The attempt is given up in the background.
-    #[error("the lock cluster did not answer: {detail}")]
+    #[error("the lock cluster did not respond: {detail}")]
     Unavailable {
         /// What the last member answered, or why it could not be reached.
         detail: String,

@@ -23,7 +23,7 @@ const WAIT_MAX: Duration = Duration::from_millis(800);
 const NAMED_WAIT_MAX: Duration = Duration::from_millis(200);
 /// When the task gives up: after four round trips of the slowest network that the members support.
 const OPEN_MAX: Duration = Duration::from_secs(8);
-const TOO_SLOW: &str = "no connection in time";
+const TOO_SLOW: &str = "connection timed out";
 
 /// A pipe that is being opened, is open, or has failed.
 #[derive(Debug)]

@@ -183,7 +183,7 @@ async fn converse<Io: AsyncRead + AsyncWrite + Unpin, F: Future<Output = Option<
                 0 => return Err(io::ErrorKind::WriteZero.into()),
                 bytes => deadline.wrote(bytes),
             },
-            () = sleep_until(write_until), if !out.is_empty() => return timed_out("the member does not read"),
+            () = sleep_until(write_until), if !out.is_empty() => return timed_out("write timed out"),
             opened = async { opening.as_mut()?.await }, if opening.is_some() => match opened {
                 Some(new) => return Ok(new),
                 None => opening = None,
@@ -192,7 +192,7 @@ async fn converse<Io: AsyncRead + AsyncWrite + Unpin, F: Future<Output = Option<
                 silent_checks = if open.is_empty() { 0 } else { silent_checks + 1 };
                 idle_checks += 1;
                 if check_every * silent_checks >= SILENT_MAX {
-                    return timed_out("the member does not answer");
+                    return timed_out("the member is not responding");
                 }
                 if silent_checks > 1 {
                     noticed.notify_waiters();

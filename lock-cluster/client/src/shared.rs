@@ -118,7 +118,7 @@ impl Shared {
 
     fn no_session(&self) -> LockError {
         let failure = self.transport.last_failure();
-        LockError::unavailable(failure.as_deref().unwrap_or("no session could be opened in time"))
+        LockError::unavailable(failure.as_deref().unwrap_or("timed out opening a session"))
     }
 }
 
@@ -151,7 +151,7 @@ async fn open_session(
         () = unwanted => return Err(shared.no_session()),
     };
     let Done::Opened(opened) = answer? else {
-        return Err(LockError::unavailable("a member sent the answer to another call"));
+        return Err(LockError::unavailable("a member's response does not match the request"));
     };
     let session = Arc::new(SharedSession::new(rules::Session::new(id, opened.ttl_ms, sent_at)));
     let log = shared.log.clone();

@@ -186,7 +186,7 @@ impl Transport {
                     continue;
                 }
             };
-            let (node, reply) = replied.unwrap_or_else(|_| (node, Err("no answer in time".to_owned())));
+            let (node, reply) = replied.unwrap_or_else(|_| (node, Err("request timed out".to_owned())));
             failure = match &reply {
                 Ok(Ok(_)) => None,
                 Ok(Err(problem)) => Some(format!("{node}: {problem}")),
@@ -206,7 +206,7 @@ impl Transport {
                 let _ = timeout(pause, other_leader(&mut nodes, &node)).await;
             }
         }
-        Err(LockError::unavailable(failure.as_deref().unwrap_or("there was no time to ask")))
+        Err(LockError::unavailable(failure.as_deref().unwrap_or("timed out before sending the request")))
     }
 
     /// A request to one member.
@@ -232,7 +232,7 @@ impl Transport {
         };
         let sent_at = clock::now();
         let begun = Instant::now();
-        let answer = pipe.call(call).await.ok_or("the connection has ended")?;
+        let answer = pipe.call(call).await.ok_or("connection closed")?;
         if let Ok(Done::Opened(_) | Done::KeptAlive(_)) = answer {
             self.answer_time_ms.store(begun.elapsed().as_millis() as u64, Ordering::Relaxed);
         }
@@ -323,7 +323,7 @@ async fn upgrade(request: RequestBuilder) -> Reply<Upgraded> {
         StatusCode::SWITCHING_PROTOCOLS => Ok(Ok(response.upgrade().await.map_err(root_cause)?)),
         // All members have the same token.
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Ok(Err(read_problem(response).await?)),
-        _ => Err(format!("no {PROTOCOL}: {}", read_problem(response).await?)),
+        _ => Err(format!("cannot upgrade to {PROTOCOL}: {}", read_problem(response).await?)),
     }
 }
 
@@ -334,7 +334,7 @@ fn node_url(text: &str) -> Result<NodeUrl, LockError> {
     let url = if lacks_scheme { format!("http://{text}") } else { text.to_owned() };
     match reqwest::Url::parse(&url) {
         Ok(parsed) if matches!(parsed.scheme(), "http" | "https") => Ok(url.into()),
-        _ => Err(LockError::invalid("bad-url", "the URL of a member is written http://HOST:PORT")),
+        _ => Err(LockError::invalid("bad-url", "a member URL must have the form http://HOST:PORT")),
     }
 }
 
@@ -360,7 +360,7 @@ pub(crate) async fn read_problem(response: Response) -> Result<Problem, String> 
     let body = response.bytes().await.map_err(root_cause)?;
     let Body { r#type, mut detail, leader } = serde_json::from_slice(&body).unwrap_or_default();
     if detail.is_empty() {
-        detail = format!("an answer with status {status}");
+        detail = format!("unexpected HTTP status {status}");
     }
     let reason = Reason::read(r#type.rsplit('/').next().unwrap_or_default(), status.as_u16());
     Ok(Problem { reason, detail, leader })

@@ -20,7 +20,7 @@ use crate::limits::{LABEL_BYTES_MAX, NAME_BYTES_MAX, NAMES_PER_ACQUISITION_MAX};
 pub enum NameError {
     #[error("must have {min} to {max} bytes, not {bytes}")]
     Length { min: usize, max: usize, bytes: usize },
-    #[error("a request for locks needs at least one name")]
+    #[error("at least one lock name is required")]
     NoNames,
     #[error("a request can ask for at most {NAMES_PER_ACQUISITION_MAX} different locks")]
     ManyNames,
@@ -83,7 +83,7 @@ impl<const MIN: usize, const MAX: usize> Visitor<'_> for Reader<MIN, MAX> {
     type Value = Text<MIN, MAX>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "a text of {MIN} to {MAX} bytes")
+        write!(f, "a string of {MIN} to {MAX} bytes")
     }
 
     fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<Self::Value, E> {

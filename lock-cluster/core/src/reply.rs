@@ -63,17 +63,17 @@ pub enum AcquireAnswer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// There is no session with this id.
-    #[error("the session has ended or was never opened")]
+    #[error("the session has ended or was never opened; open a new session")]
     SessionExpired,
     /// To a release: the session does not hold these locks. If the id is new, it is closed now. So an acquire
     /// that arrives later cannot lock anything for a client that does not need it any more.
     #[error("this session holds no locks under this acquire id")]
     NotHeld,
     /// A request used the same id for other names. This is an error in the client.
-    #[error("this acquire id was used for other names")]
+    #[error("this acquire id was already used for different locks; use a new one")]
     NamesDiffer,
     /// The client has acknowledged this id, so its answer is forgotten.
-    #[error("this acquire id was acknowledged, and its answer is forgotten")]
+    #[error("this acquire id was acknowledged and its result discarded; use a higher one")]
     Acknowledged,
     /// See [`ACQUISITIONS_PER_SESSION_MAX`](crate::limits::ACQUISITIONS_PER_SESSION_MAX).
     #[error(
@@ -82,24 +82,24 @@ pub enum Refusal {
     )]
     TooManyUnacknowledged,
     /// See [`ACQUISITIONS_MAX`](crate::limits::ACQUISITIONS_MAX).
-    #[error("the cluster has too many requests for locks")]
+    #[error("the cluster has reached its acquisition limit; retry later")]
     TooManyAcquisitions,
     /// See [`SESSIONS_MAX`](crate::limits::SESSIONS_MAX).
-    #[error("the cluster has too many sessions")]
+    #[error("the cluster has reached its session limit; retry later")]
     TooManySessions,
     /// See [`NAMES_MAX`](crate::limits::NAMES_MAX).
-    #[error("the cluster has too many locks")]
+    #[error("the cluster has reached its lock limit; retry later")]
     TooManyNames,
     /// See [`WAITERS_PER_NAME_MAX`](crate::limits::WAITERS_PER_NAME_MAX).
-    #[error("too many requests wait for this lock")]
+    #[error("the lock's wait queue is full; retry later")]
     TooManyWaiters,
     /// A keep-alive acknowledged an id that was never answered. It does not extend the session.
-    #[error("only requests that were answered can be acknowledged")]
+    #[error("cannot acknowledge an acquire id that has had no response")]
     NeverAnswered,
     /// To `Break`: the lock is free, or it has another holder.
     #[error("no client holds this lock with this fencing token")]
     StaleToken,
     /// To `RaiseTokenFloor`.
-    #[error("tokens can be raised to 2^62 at most")]
+    #[error("the fencing token floor cannot exceed 2^62")]
     TokenFloorTooHigh,
 }

@@ -9,7 +9,7 @@ use clap::{Args as ClapArgs, Parser, Subcommand};
 use kit_text::{Secret, input};
 use lock_client::ClientConfig;
 
-/// Use and administer the lock cluster from a shell.
+/// Command-line client for the lock cluster.
 #[derive(Debug, Parser)]
 #[command(version, after_help = EXIT_CODES)]
 pub(crate) struct Args {
@@ -24,19 +24,19 @@ pub(crate) struct Args {
 
 const EXIT_CODES: &str = "\
 Exit codes:
-  0         done
-  1         refused, or not found
-  2         wrong usage, or a value out of range
-  69        the cluster did not answer, or cannot grant locks
-  70        the lock was lost; the command got SIGTERM, and SIGKILL 0.5 s later
-  75        the lock was not granted in time
-  126, 127  the command could not be run
-  other     the exit code of the command; 128 + n if signal n ended it";
+  0         success
+  1         request rejected, or not found
+  2         invalid usage, or a value out of range
+  69        cluster unreachable, or unable to grant locks
+  70        lock lost; the command got SIGTERM, then SIGKILL within 0.5 s
+  75        lock not acquired within --wait
+  126, 127  command not executable, or not found
+  other     the command's exit code, or 128 + N if signal N killed it";
 
 /// The cluster, and the token for it.
 #[derive(Debug, ClapArgs)]
 pub(crate) struct ClusterArgs {
-    /// Base URLs of the members' client ports
+    /// Client URLs of the members, comma-separated
     #[arg(
         long = "url",
         global = true,
@@ -46,111 +46,128 @@ pub(crate) struct ClusterArgs {
         default_value = "http://127.0.0.1:8501,http://127.0.0.1:8502,http://127.0.0.1:8503"
     )]
     urls: Vec<String>,
-    /// File with the bearer token for administrative calls (else the environment variable LOCK_ADMIN_TOKEN)
-    #[arg(long, global = true, env = "LOCK_ADMIN_TOKEN_FILE")]
+    /// File containing the admin token (or set LOCK_ADMIN_TOKEN to the token)
+    #[arg(long, global = true, env = "LOCK_ADMIN_TOKEN_FILE", value_name = "FILE")]
     token_file: Option<PathBuf>,
-    /// File with the bearer token of clients, if the members need one (else the environment variable
-    /// LOCK_CLIENT_TOKEN); an administrator's token works, too
-    #[arg(long, global = true, env = "LOCK_CLIENT_TOKEN_FILE")]
+    /// File containing the client token, if the cluster requires one (or set LOCK_CLIENT_TOKEN to the token).
+    /// The admin token takes precedence
+    #[arg(long, global = true, env = "LOCK_CLIENT_TOKEN_FILE", value_name = "FILE")]
     client_token_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Run a command while holding a lock
+    ///
+    /// The command receives LOCK_NAME and LOCK_FENCING_TOKEN in its environment. If the lock is lost, the
+    /// command is terminated.
     #[command(after_help = EXIT_CODES)]
     Lock(LockArgs),
-    /// List the locks that are held or waited for
+    /// List locks that have a holder or waiters
     List {
-        /// List only names that begin with this
+        /// List only locks with this name prefix
         #[arg(long, env = "LOCKCTL_PREFIX", default_value = "")]
         prefix: String,
-        /// List at most this many locks
-        #[arg(long, env = "LOCKCTL_LIMIT", default_value_t = 100)]
+        /// Maximum number of locks to list (1 to 1000)
+        #[arg(long, env = "LOCKCTL_LIMIT", value_name = "N", default_value_t = 100)]
         limit: usize,
     },
-    /// Show the holder and the waiters of a lock
+    /// Show a lock's holder and waiters
+    ///
+    /// Exits with 1 if the lock is free.
     Show {
-        /// The lock's name
+        /// Lock name
         name: String,
     },
-    /// Take a lock away from its holder
+    /// Force the release of a lock
+    ///
+    /// Also releases any locks that were acquired with it. The holder finds out at its next keep-alive.
+    /// Requires the admin token.
     Break {
-        /// The lock's name
+        /// Lock name
         name: String,
-        /// The token of the grant to break; if the lock was granted again since, nothing happens
-        #[arg(long, env = "LOCKCTL_FENCING_TOKEN")]
+        /// The holder's fencing token, from `lockctl show`. If the lock is no longer held with this token,
+        /// the command fails and changes nothing
+        #[arg(long, env = "LOCKCTL_FENCING_TOKEN", value_name = "N")]
         fencing_token: u64,
     },
-    /// Show the members, and check that they can grant locks
+    /// Show member status and check cluster health
     ///
-    /// The exit code is 0 only if the cluster has committed a log entry for this check within 8 seconds.
+    /// Commits a no-op log entry as a health check. Exits with 69 if that does not succeed within 8 seconds.
     Status,
-    /// Save the last fencing token, in case this cluster is lost
+    /// Save the latest fencing token to a file
+    ///
+    /// Sessions and locks are not saved. Requires the admin token.
     Backup {
-        /// The file to write. It may replace an earlier backup, unless that one has a higher token
+        /// File to write. An existing backup is overwritten, unless it has a higher fencing token
         file: PathBuf,
     },
-    /// Make a new cluster continue after a lost one
+    /// Restore a backup into a new cluster
     ///
-    /// Its fencing tokens are then higher than all that the lost one granted. First stop all old members and
-    /// all clients, and start empty members. Start the clients only after this command and a new backup.
+    /// Raises the new cluster's fencing tokens above those of the lost one. Sessions and locks are not
+    /// restored. Requires the admin token.
+    ///
+    /// First stop all clients and old members, and start the new members with empty data directories. After
+    /// restoring, make a new backup, and only then start the clients.
     Restore {
-        /// The backup of the lost cluster
+        /// File written by `lockctl backup`
         file: PathBuf,
-        /// All later tokens are higher than this one, which is at least the backup's [default: the backup's
-        /// plus 2^32, because more were granted after it]
-        #[arg(long, env = "LOCKCTL_TOKEN_FLOOR")]
+        /// Issue only fencing tokens above this value, which must be at least the backup's token [default:
+        /// the backup's token plus 2^32, to cover grants since the backup]
+        #[arg(long, env = "LOCKCTL_TOKEN_FLOOR", value_name = "N")]
         token_floor: Option<u64>,
     },
-    /// List or change the members of the cluster
+    /// List, add, promote or remove members
+    ///
+    /// Without a subcommand, lists the members. Changes require the admin token.
     Members {
         #[command(subcommand)]
         command: Option<MembersCommand>,
     },
-    /// Removed: it only names its replacement
+    /// Removed: use `watch lockctl list`
     #[command(hide = true, disable_help_flag = true)]
     Watch {
         #[arg(allow_hyphen_values = true)]
         _ignored: Vec<String>,
     },
-    /// Print the script that completes commands and flags in a shell
+    /// Generate a shell completion script
     Completions {
-        /// The shell
+        /// Shell to generate the script for
         shell: clap_complete::Shell,
     },
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MembersCommand {
-    /// List the members
+    /// List members and their replication lag
     List,
-    /// Add a member, which must be running
+    /// Add a running member to the cluster
     ///
-    /// Start it without --bootstrap, or with all members in --member: see `lock-node --help`.
+    /// First start the member without --bootstrap, or with all members in --member: see `lock-node --help`.
     Add {
-        /// Its id
+        /// Id of the new member
         id: u64,
-        /// host:port for the other members
-        #[arg(long, env = "LOCKCTL_PEER_ADDR")]
+        /// Address that other members connect to
+        #[arg(long, env = "LOCKCTL_PEER_ADDR", value_name = "HOST:PORT")]
         peer_addr: String,
-        /// host:port for clients
-        #[arg(long, env = "LOCKCTL_CLIENT_ADDR")]
+        /// Address that clients connect to
+        #[arg(long, env = "LOCKCTL_CLIENT_ADDR", value_name = "HOST:PORT")]
         client_addr: String,
-        /// The member receives the log and does not vote
+        /// Add the member as a learner, which receives the log but does not vote
         #[arg(long, env = "LOCKCTL_LEARNER", value_parser = clap::builder::FalseyValueParser::new())]
         learner: bool,
     },
-    /// Make a learner a voter
+    /// Promote a learner to a voting member
     Promote {
-        /// Its id
+        /// Member id
         id: u64,
     },
-    /// Remove a member, running or not
+    /// Remove a member from the cluster
     ///
-    /// Start its replacement without --bootstrap, or with all members in --member.
+    /// The member need not be running. Start any replacement without --bootstrap, or with all members in
+    /// --member.
     Remove {
-        /// Its id
+        /// Member id
         id: u64,
     },
 }
@@ -158,19 +175,19 @@ pub(crate) enum MembersCommand {
 /// `lockctl lock NAME -- CMD…`
 #[derive(Debug, ClapArgs)]
 pub(crate) struct LockArgs {
-    /// The locks to hold together: 1 to 16 names
+    /// Lock names (1 to 16), acquired all or none
     #[arg(required = true, num_args = 1..=16)]
     pub(crate) names: Vec<String>,
-    /// How long the lock outlives a machine that fails: 500ms to 300s
-    #[arg(long, env = "LOCKCTL_TTL", default_value = "5s", value_parser = duration)]
+    /// Session TTL: the lock expires this long after the last keep-alive (500ms to 300s)
+    #[arg(long, env = "LOCKCTL_TTL", value_name = "TIME", default_value = "5s", value_parser = duration)]
     pub(crate) ttl: Duration,
-    /// How long to wait for the lock: 0 to 60s
-    #[arg(long, env = "LOCKCTL_WAIT", default_value = "60s", value_parser = duration)]
+    /// Maximum time to wait for the lock (0 to 60s); with 0, fail at once if it is held
+    #[arg(long, env = "LOCKCTL_WAIT", value_name = "TIME", default_value = "60s", value_parser = duration)]
     pub(crate) wait: Duration,
-    /// The name of the holder in lists [default: user, host and process id]
+    /// Holder name shown by `list` and `show` [default: user, host and process id]
     #[arg(long, env = "LOCKCTL_LABEL")]
     pub(crate) label: Option<String>,
-    /// The command and its arguments
+    /// Command to run, with its arguments
     #[arg(last = true, required = true)]
     pub(crate) command: Vec<std::ffi::OsString>,
 }

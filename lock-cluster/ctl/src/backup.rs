@@ -28,7 +28,7 @@ pub(crate) async fn backup(cluster: &ClusterClient, file: &Path, json: bool) -> 
         say_json(&backup)?;
     } else {
         let token = backup.last_token;
-        say_line(format_args!("{} was written: the last fencing token is {token}", file.display()))?;
+        say_line(format_args!("saved backup to {}: the last fencing token is {token}", file.display()))?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -46,7 +46,9 @@ pub(crate) async fn restore(
     } else {
         let floor = restored.token_floor;
         let last = backup.last_token;
-        say_line(format_args!("fencing tokens continue above {floor} (the backup ends at {last})"))?;
+        say_line(format_args!(
+            "restored backup: fencing tokens continue above {floor} (the backup's last token is {last})"
+        ))?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -54,7 +56,7 @@ pub(crate) async fn restore(
 fn read(file: &Path) -> anyhow::Result<Backup> {
     let bytes = fs::read(file).with_context(|| format!("reading {}", file.display()))?;
     let backup = match bytes.strip_prefix(BINARY) {
-        Some(binary) => read_binary(binary).context("it is damaged"),
+        Some(binary) => read_binary(binary).context("the file is corrupt"),
         None => serde_json::from_slice(&bytes).map_err(anyhow::Error::from),
     };
     backup.with_context(|| format!("{} is not a backup", file.display()))
@@ -79,7 +81,7 @@ fn real_path(file: &Path) -> anyhow::Result<PathBuf> {
         let Ok(target) = fs::read_link(&path) else { return Ok(path) };
         path = path.with_file_name(target);
     }
-    bail!("it leads through more than {LINKS_MAX} symbolic links")
+    bail!("too many levels of symbolic links (more than {LINKS_MAX})")
 }
 
 /// Fails if the file has something that the new backup could not replace.
@@ -88,16 +90,16 @@ fn check_old(file: &Path, new: Backup) -> anyhow::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         old => old?,
     };
-    ensure!(old.is_file(), "it is not a plain file");
+    ensure!(old.is_file(), "not a regular file");
     if old.len() == 0 {
         return Ok(());
     }
-    let old = read(file).context("it was not replaced; delete it, or name another file")?;
+    let old = read(file).context("the existing file was not replaced; delete it, or choose another path")?;
     ensure!(
         old.last_token <= new.last_token,
-        "it was not replaced, because its last fencing token is {}, and that of the cluster is only {}. If \
-         the cluster has lost its data, run `lockctl restore` with this file. If it is another cluster, name \
-         another file",
+        "the existing backup was not replaced, because its fencing token ({}) is higher than the cluster's \
+         ({}). If the cluster has lost its data, run `lockctl restore` with this file. If the backup is \
+         from another cluster, choose another path",
         old.last_token,
         new.last_token
     );

@@ -2,9 +2,9 @@
 
 use kit_output::{Help, Summary};
 
-const URL: (&str, &str) = ("--url URLS", "The members [default: ports 8501 to 8503 here]");
+const URL: (&str, &str) = ("--url URLS", "Member URLs [default: 127.0.0.1:8501 to 8503]");
 const JSON: (&str, &str) = ("--json", "Print JSON instead of tables");
-const TOKEN: (&str, &str) = ("--token-file FILE", "File with the administrator's token");
+const TOKEN: (&str, &str) = ("--token-file FILE", "File containing the admin token");
 
 pub(crate) const HELP: Help = Help {
     summaries: &[
@@ -16,8 +16,8 @@ pub(crate) const HELP: Help = Help {
         Summary {
             command: "lockctl lock",
             flags: &[
-                ("--wait TIME", "How long to wait for the lock"),
-                ("--ttl TIME", "How long the lock outlives a failed machine"),
+                ("--wait TIME", "Maximum time to wait for the lock"),
+                ("--ttl TIME", "Lock expiry after the last keep-alive"),
                 URL,
             ],
             examples: &["lockctl lock nightly --wait 30s -- ./backup.sh"],
@@ -25,8 +25,8 @@ pub(crate) const HELP: Help = Help {
         Summary {
             command: "lockctl list",
             flags: &[
-                ("--prefix TEXT", "List only names that begin with this"),
-                ("--limit N", "List at most this many locks"),
+                ("--prefix TEXT", "List only locks with this name prefix"),
+                ("--limit N", "Maximum number of locks to list"),
                 URL,
                 JSON,
             ],
@@ -35,20 +35,28 @@ pub(crate) const HELP: Help = Help {
         Summary { command: "lockctl show", flags: &[URL, JSON], examples: &[] },
         Summary {
             command: "lockctl break",
-            flags: &[("--fencing-token N", "The holder's token, which `lockctl show` prints"), TOKEN, URL],
+            flags: &[("--fencing-token N", "The holder's fencing token, from `lockctl show`"), TOKEN, URL],
             examples: &["lockctl break nightly --fencing-token 17 --token-file admin-token"],
         },
         Summary { command: "lockctl status", flags: &[URL, JSON], examples: &[] },
-        Summary { command: "lockctl backup", flags: &[TOKEN, URL], examples: &[] },
-        Summary { command: "lockctl restore", flags: &[TOKEN, URL], examples: &[] },
+        Summary {
+            command: "lockctl backup",
+            flags: &[TOKEN, URL],
+            examples: &["lockctl backup locks.backup --token-file admin-token"],
+        },
+        Summary {
+            command: "lockctl restore",
+            flags: &[TOKEN, URL],
+            examples: &["lockctl restore locks.backup --token-file admin-token"],
+        },
         Summary { command: "lockctl members", flags: &[TOKEN, URL, JSON], examples: &[] },
         Summary { command: "lockctl members list", flags: &[URL, JSON], examples: &[] },
         Summary {
             command: "lockctl members add",
             flags: &[
-                ("--peer-addr H:P", "Its host:port for the other members"),
-                ("--client-addr H:P", "Its host:port for clients"),
-                ("--learner", "It receives the log and does not vote"),
+                ("--peer-addr ADDR", "HOST:PORT that other members connect to"),
+                ("--client-addr ADDR", "HOST:PORT that clients connect to"),
+                ("--learner", "Add as a non-voting member"),
                 TOKEN,
                 URL,
             ],
@@ -57,5 +65,5 @@ pub(crate) const HELP: Help = Help {
         Summary { command: "lockctl members promote", flags: &[TOKEN, URL], examples: &[] },
         Summary { command: "lockctl members remove", flags: &[TOKEN, URL], examples: &[] },
     ],
-    headings: &[("The cluster", "--url --token-file --client-token-file")],
+    headings: &[("Connection", "--url --token-file --client-token-file")],
 };

@@ -125,7 +125,7 @@ async fn hold(grant: &Grant, args: &LockArgs, signals: &mut Signals, owner: Pid)
 fn why_lost(grant: &Grant) -> &'static str {
     match grant.is_broken() {
         true => "the lock is lost (an administrator broke it)",
-        false => "the lock is lost (the lock cluster does not answer)",
+        false => "the lock is lost (the lock cluster is not responding)",
     }
 }
 

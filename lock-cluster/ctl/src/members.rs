@@ -12,8 +12,8 @@ use crate::show::age;
 use crate::status::{best_status, leads};
 use crate::table::{Table, known};
 
-const SAFE_START: &str = "without --bootstrap, or with all members in --member.\n\
-    Otherwise a member with an empty data directory can found a second cluster.";
+const SAFE_START: &str = "without --bootstrap, or with all members in --member.\nOtherwise a member with an \
+    empty data directory can create a second cluster.";
 
 pub(crate) async fn run(
     cluster: &ClusterClient,
@@ -48,7 +48,7 @@ pub(crate) async fn run(
 async fn list(cluster: &ClusterClient, json: bool) -> anyhow::Result<ExitCode> {
     let status = best_status(cluster).await?;
     if !leads(&status) {
-        errln!("no leader has answered, so this list from member {} may be outdated", status.id);
+        errln!("no leader responded, so this list from member {} may be outdated", status.id);
     }
     if json {
         say_json(&status.members)?;
@@ -74,7 +74,7 @@ async fn list(cluster: &ClusterClient, json: bool) -> anyhow::Result<ExitCode> {
     }
     say(table)?;
     if status.changing_members {
-        say_line("\na change of members is in progress; it needs a majority of the voters")?;
+        say_line("\na membership change is in progress; it needs a quorum to complete")?;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -56,7 +56,7 @@ pub(crate) async fn show(cluster: &ClusterClient, name: &str, json: bool) -> any
     }
     match &lock.holder {
         Some(holder) => say_line(format_args!(
-            "{} is held by {} for {} under fencing token {}",
+            "{} has been held by {} for {} with fencing token {}",
             printable(&lock.name),
             printable(&holder.label),
             age(holder.held_ms),
@@ -88,7 +88,10 @@ pub(crate) async fn break_lock(
     if json {
         say_json(&broken)?;
     } else {
-        say_line(format_args!("{} was taken from the holder with token {fencing_token}", printable(name)))?;
+        say_line(format_args!(
+            "broke lock {}, which was held with fencing token {fencing_token}",
+            printable(name)
+        ))?;
     }
     Ok(ExitCode::SUCCESS)
 }

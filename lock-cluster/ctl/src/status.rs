@@ -49,7 +49,8 @@ pub(crate) async fn run(cluster: &ClusterClient, json: bool) -> anyhow::Result<E
         Err(error) => error,
     };
     let answering = views(&answers).count();
-    let summary = format!("the cluster cannot grant locks ({answering} of {} members answer)", answers.len());
+    let summary =
+        format!("the cluster cannot grant locks ({answering} of {} members responded)", answers.len());
     if answering > 0 && views(&answers).all(|view| view.leader.is_none()) {
         // The client's error would only say that its request got no response.
         errln!(
@@ -146,7 +147,7 @@ async fn ask_all(cluster: &ClusterClient) -> Answers {
 
 /// The leader's view if it answers, because it knows the progress of the others; or another member's.
 pub(crate) async fn best_status(cluster: &ClusterClient) -> Result<ClusterStatus, LockError> {
-    let mut best = Err(LockError::Unavailable { detail: "no member was asked".to_owned() });
+    let mut best = Err(LockError::Unavailable { detail: "no member was contacted".to_owned() });
     for (_, answer) in ask_all(cluster).await {
         match answer.map(|node| node.status) {
             Ok(status) if leads(&status) => return Ok(status),

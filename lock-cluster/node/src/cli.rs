@@ -26,7 +26,7 @@ const NO_PEER_TLS: &str = "the --peer-tls-* flags and their variables were repla
 /// The flags of the `lock-node` program.
 #[derive(Clone, Debug, Args)]
 pub struct NodeArgs {
-    /// The id of this member
+    /// Member id, unique within the cluster
     #[arg(long, env = "LOCK_NODE_ID")]
     pub id: u64,
 
@@ -37,7 +37,7 @@ pub struct NodeArgs {
     #[command(flatten)]
     member: MemberArgs,
 
-    /// Allow faults to be injected (/v1/faults); never in production
+    /// Enable fault injection (/v1/faults). Do not use in production
     #[arg(long, env = "ENABLE_FAULTS", value_parser = clap::builder::FalseyValueParser::new())]
     pub enable_faults: bool,
 }
@@ -45,7 +45,7 @@ pub struct NodeArgs {
 /// The flags of a program that can host a member.
 #[derive(Clone, Debug, Args)]
 pub struct EmbeddedNodeArgs {
-    /// Host the member of the lock cluster with this id in this process [default: none]
+    /// Run the lock cluster member with this id inside this process [default: none]
     #[arg(long, env = "EMBED_LOCK_NODE", value_name = "ID", requires = "members")]
     pub embed_lock_node: Option<u64>,
 
@@ -56,51 +56,48 @@ pub struct EmbeddedNodeArgs {
 /// The flags that both have.
 #[derive(Clone, Debug, Args)]
 struct MemberArgs {
-    /// Address to listen at for clients (host:port) [default: this member's entry in --member, or
-    /// 127.0.0.1:8501]
-    #[arg(long, env = "LOCK_NODE_CLIENT_ADDR")]
+    /// Listen address for client traffic [default: from this member's --member entry, or 127.0.0.1:8501]
+    #[arg(long, env = "LOCK_NODE_CLIENT_ADDR", value_name = "HOST:PORT")]
     client_addr: Option<String>,
 
-    /// Address to listen at for the other members (host:port) [default: this member's entry in --member, or
-    /// 127.0.0.1:8601]
-    #[arg(long, env = "LOCK_NODE_PEER_ADDR")]
+    /// Listen address for peer traffic [default: from this member's --member entry, or 127.0.0.1:8601]
+    #[arg(long, env = "LOCK_NODE_PEER_ADDR", value_name = "HOST:PORT")]
     peer_addr: Option<String>,
 
-    /// A member of the cluster, as ID=PEER_HOST:PORT,CLIENT_HOST:PORT; once for each member, the same list on
-    /// all of them (in the environment, separated by spaces) [default: this member alone]
+    /// Cluster member, as ID=PEER_HOST:PORT,CLIENT_HOST:PORT. Repeat for each member, and use the same list
+    /// on all of them. In the environment variable, separate entries with spaces [default: only this member]
     #[arg(long = "member", env = "LOCK_NODE_MEMBERS", value_name = "MEMBER", value_delimiter = ' ')]
     members: Vec<Member>,
 
-    /// Directory of the log, the vote and the snapshots; a member that comes back without it is refused
+    /// Directory for the Raft log, vote and snapshots. A member that loses it must be removed and added again
     /// [default: data/lock-node-ID]
     #[arg(long, env = "LOCK_NODE_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
 
-    /// Create the cluster if there is none. This happens once, when all members have answered. Set it on
-    /// every founding member. Once a cluster exists, keep it only where --member lists all members: otherwise
-    /// an empty data directory can found a second cluster
+    /// Create the cluster on first start, once all members are reachable. Set it on every initial member.
+    /// Afterwards, keep it only if --member lists all members: otherwise a member with an empty data
+    /// directory can create a second cluster
     #[arg(long, env = "LOCK_NODE_BOOTSTRAP", value_parser = clap::builder::FalseyValueParser::new())]
     bootstrap: bool,
 
-    /// The longest round trip between two members, and the longest write to a disk, that you expect (at most
-    /// 2s). With a higher value, it takes longer to replace a failed leader; a lower one than the default
-    /// changes nothing
+    /// Maximum expected round-trip time between members, and maximum disk write latency (up to 2s). Higher
+    /// values slow down failover; values below the default have no effect
     #[arg(long, env = "LOCK_NODE_MAX_ROUND_TRIP", value_name = "TIME", default_value = "300ms")]
     max_round_trip: Timing,
 
-    /// File with the secret of the members (or the secret itself in LOCK_NODE_PEER_SECRET), which encrypts
-    /// their connections; needed unless all members are on this machine. It has at least 16 characters: make
-    /// one with openssl rand -hex 32
+    /// File containing the shared secret that encrypts peer traffic (or set LOCK_NODE_PEER_SECRET to the
+    /// secret). Required unless all peer addresses are loopback. At least 16 characters; generate one with
+    /// `openssl rand -hex 32`
     #[arg(long, env = "LOCK_NODE_PEER_SECRET_FILE", value_name = "FILE")]
     peer_secret_file: Option<PathBuf>,
 
-    /// File with the bearer token of administrators (or the token itself in LOCK_NODE_ADMIN_TOKEN); without
-    /// one, their calls are refused
+    /// File containing the admin token (or set LOCK_NODE_ADMIN_TOKEN to the token). Without one, the admin
+    /// API is disabled
     #[arg(long, env = "LOCK_NODE_ADMIN_TOKEN_FILE", value_name = "FILE")]
     admin_token_file: Option<PathBuf>,
 
-    /// File with the bearer token of clients (or the token itself in LOCK_NODE_CLIENT_TOKEN); without one,
-    /// all clients are answered
+    /// File containing the token that clients must send (or set LOCK_NODE_CLIENT_TOKEN to the token). Without
+    /// one, clients are not authenticated
     #[arg(long, env = "LOCK_NODE_CLIENT_TOKEN_FILE", value_name = "FILE")]
     client_token_file: Option<PathBuf>,
 
@@ -220,9 +217,10 @@ fn only_config(setup: NodeSetup) -> anyhow::Result<NodeConfig> {
 
 /// Resolves an address to listen at. In Docker Compose, this is the member's own host name.
 fn resolve(addr: &str) -> anyhow::Result<SocketAddr> {
-    let mut found =
-        addr.to_socket_addrs().with_context(|| format!("{addr:?} is not a host:port to listen at"))?;
-    found.next().with_context(|| format!("{addr:?} has no address"))
+    let mut found = addr
+        .to_socket_addrs()
+        .with_context(|| format!("invalid listen address {addr:?}: expected HOST:PORT"))?;
+    found.next().with_context(|| format!("{addr:?} does not resolve to an address"))
 }
 
 #[cfg(test)]

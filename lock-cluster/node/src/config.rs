@@ -216,13 +216,13 @@ fn host(addr: &str) -> &str {
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum ConfigError {
     /// The text is not `ID=PEER_HOST:PORT,CLIENT_HOST:PORT`.
-    #[error("a member is written ID=PEER_HOST:PORT,CLIENT_HOST:PORT, not {0:?}")]
+    #[error("expected ID=PEER_HOST:PORT,CLIENT_HOST:PORT, not {0:?}")]
     MalformedMember(String),
     /// The same id is listed twice.
     #[error("member {0} is listed twice")]
     MemberTwice(u64),
     /// The member's own id is not in the list.
-    #[error("this process has the id {id}, which is not among the members {members:?}")]
+    #[error("this member's id {id} is not among the members {members:?}")]
     NotAMember {
         /// The member's id.
         id: u64,
@@ -237,12 +237,11 @@ pub enum ConfigError {
     OpenPeerPort(String),
     /// The peer secret could be guessed.
     #[error(
-        "the peer secret has fewer than {PEER_SECRET_MIN} characters: make a random one with openssl rand \
-         -hex 32"
+        "the peer secret has fewer than {PEER_SECRET_MIN} characters: generate one with openssl rand -hex 32"
     )]
     ShortPeerSecret,
     /// An address to listen at is not an IP address with a port.
-    #[error("a member cannot listen at {0:?}: it takes an IP address and a port")]
+    #[error("invalid listen address {0:?}: expected an IP address and a port")]
     NoAddress(String),
 }
 

@@ -26,7 +26,7 @@ use service_kit::{TelemetryArgs, limits, shutdown, telemetry, traces};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// A member of the lock cluster: named locks with fencing tokens, replicated by Raft.
+/// Run a member of the lock cluster, a Raft-based distributed lock service.
 #[derive(Debug, Parser)]
 #[command(version, after_help = JOINING)]
 struct Args {
@@ -37,11 +37,12 @@ struct Args {
     #[command(flatten)]
     telemetry: TelemetryArgs,
 
-    /// Threads that run the member (the disk has its own). One is fastest as long as it is enough: a lock
-    /// passes through a dozen tasks, and changing threads costs more than the work
+    /// Number of worker threads, not counting disk I/O (1 to 64). One is fastest until it saturates a CPU
+    /// core
     #[arg(
         long,
         env = "LOCK_NODE_WORKER_THREADS",
+        value_name = "N",
         default_value_t = 1,
         value_parser = clap::value_parser!(u16).range(1..=64)
     )]
@@ -51,29 +52,34 @@ struct Args {
 // Not a field of `Args`, because it needs none of the flags that a member requires.
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Print the script that completes commands and flags in a shell
+    /// Generate a shell completion script
     Completions {
-        /// The shell
+        /// Shell to generate the script for
         shell: clap_complete::Shell,
     },
 }
 
-const JOINING: &str = "To add a member to a cluster: start lock-node with an empty directory, an id that no \
-    member has, --member for itself and for the others, and without --bootstrap; then run\n\n    lockctl \
-    members add ID --peer-addr HOST:PORT --client-addr HOST:PORT\n\n\
-    To replace a member whose disk is lost: remove it first, then add it again in the same way\n\n    \
-    lockctl members remove ID\n\n\
-    Start a replacement without --bootstrap, or with all members in --member. Otherwise it can found a \
-    second cluster.";
+const JOINING: &str = "\
+To add a member:
+  1. Start lock-node with an unused id, an empty data directory, and a --member
+     entry for every member, including itself. Omit --bootstrap.
+  2. Run: lockctl members add ID --peer-addr HOST:PORT --client-addr HOST:PORT
+
+To replace a member that has lost its data:
+  1. Run: lockctl members remove ID
+  2. Add it again as above.
+
+Start a replacement without --bootstrap, or with all members in --member.
+Otherwise it can create a second cluster (split brain).";
 
 const HELP: Help = Help {
     summaries: &[Summary {
         command: "lock-node",
         flags: &[
-            ("--id ID", "The number of this member"),
-            ("--bootstrap", "Create the cluster if there is none"),
-            ("--member MEMBER", "ID=PEER_HOST:PORT,CLIENT_HOST:PORT, for each member"),
-            ("--data-dir DIR", "Folder of the log [default: data/lock-node-ID]"),
+            ("--id ID", "Member id, unique within the cluster"),
+            ("--bootstrap", "Create the cluster on first start"),
+            ("--member MEMBER", "ID=PEER_HOST:PORT,CLIENT_HOST:PORT; repeat per member"),
+            ("--data-dir DIR", "Data directory [default: data/lock-node-ID]"),
         ],
         examples: &[
             "lock-node --id 1 --bootstrap",
@@ -83,10 +89,10 @@ const HELP: Help = Help {
         ],
     }],
     headings: &[
-        ("The cluster", "--id --bootstrap --member --data-dir --max-round-trip --bootstrap-all"),
-        ("Addresses", "--client-addr --peer-addr --allowed-hosts"),
-        ("Access", "--peer-secret-file --admin-token-file --client-token-file --enable-faults"),
-        ("Logs and threads", "--log-format --otlp-endpoint --worker-threads"),
+        ("Cluster", "--id --bootstrap --member --data-dir --max-round-trip --bootstrap-all"),
+        ("Network", "--client-addr --peer-addr --allowed-hosts"),
+        ("Security", "--peer-secret-file --admin-token-file --client-token-file --enable-faults"),
+        ("Logging and runtime", "--log-format --otlp-endpoint --worker-threads"),
     ],
 };
 

@@ -81,7 +81,7 @@ impl Timing {
 /// Says what to do if a round trip or a write usually takes this time.
 pub(crate) fn advice(time: Duration) -> String {
     match time > ROUND_TRIP_MAX {
-        true => format!("It must become faster: {SETTING} allows at most {ROUND_TRIP_MAX:?}"),
+        true => format!("Reduce the latency: {SETTING} allows at most {ROUND_TRIP_MAX:?}"),
         false => format!("If this is usual, raise {SETTING} on all members"),
     }
 }

@@ -11,26 +11,26 @@ use anyhow::{Context as _, ensure};
 use clap::{Args, Parser, Subcommand};
 use lock_sim::{Counts, Plan, Plant, Report, run};
 
-/// Simulates the lock cluster under faults, and checks what its clients see.
+/// Test the lock cluster in a deterministic simulation with fault injection.
 ///
-/// Members crash and lose writes that were not flushed. They stop and continue, and are disconnected.
-/// Messages are lost, late or repeated; connections become silent, and large messages do not pass. Members
-/// are up to 300 ms apart, disks are slow, clocks differ, clients die. A majority that can talk has to make
-/// progress. Then everything is repaired, and the cluster has to recover. The same seed always gives the same
-/// run.
+/// Members crash, lose unflushed writes, pause and are partitioned. Messages are dropped, delayed or
+/// duplicated; connections stall or drop large messages. Round trips take up to 300 ms, disks are slow,
+/// clocks drift and clients crash.
+///
+/// Each run checks that the clients' history is linearizable, that a connected quorum makes progress, and
+/// that the cluster recovers once the faults end.
 #[derive(Debug, Parser)]
 #[command(
     version,
     after_help = "\
 Examples:
-  lock-sim run                              seeds 1 to 100, three members
-  lock-sim run --seeds 1..5000 --nodes 5    thousands of seeds, five members
-  lock-sim replay --seed 42                 one seed, twice, to check that both runs are equal
-  lock-sim replay --seed 42 --trace         the same, with a line for each event
-  lock-sim run --plant expire-regardless    with a deliberate bug, which the checks have to find
+  lock-sim run                            Run seeds 1 to 100 with three members
+  lock-sim run --seeds 1..5000 --nodes 5  Run 5,000 seeds with five members
+  lock-sim replay --seed 42 --trace       Replay one seed, and print its events
+  lock-sim run --plant expire-regardless  Verify that the checks detect a bug
 
-The exit code is 1 if a check found something. The report then names the seed.
-A seed gives the same run only with the same flags and the same version of the program."
+Exits with 1 if a check fails, and prints the command to replay that seed.
+A seed is reproducible only with the same flags and program version."
 )]
 struct Cli {
     #[command(subcommand)]
@@ -39,9 +39,9 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run many seeds
+    /// Run the simulation for a range of seeds
     Run {
-        /// First and last seed
+        /// Range of seeds, inclusive
         #[arg(
             long,
             env = "LOCK_SIM_SEEDS",
@@ -50,15 +50,15 @@ enum Command {
             value_parser = seeds
         )]
         seeds: RangeInclusive<u64>,
-        /// Seeds that run at the same time [default: one per core]
+        /// Number of seeds to run in parallel [default: one per core]
         #[arg(long, env = "LOCK_SIM_THREADS")]
         threads: Option<usize>,
         #[command(flatten)]
         size: Size,
     },
-    /// Run one seed twice, and check that both runs are equal
+    /// Run one seed twice, and check that the runs are identical
     Replay {
-        /// The seed
+        /// Seed to replay
         #[arg(long, env = "LOCK_SIM_SEED")]
         seed: u64,
         /// Print a line for each event
@@ -71,7 +71,7 @@ enum Command {
 
 #[derive(Clone, Debug, Args)]
 struct Size {
-    /// Members of the cluster
+    /// Number of cluster members (1 to 7)
     #[arg(
         long,
         env = "LOCK_SIM_NODES",
@@ -79,7 +79,7 @@ struct Size {
         value_parser = clap::value_parser!(u64).range(1..=7)
     )]
     nodes: u64,
-    /// Clients, each with two attempts at the same time
+    /// Number of clients (1 to 50), each with two concurrent acquisitions
     #[arg(
         long,
         env = "LOCK_SIM_CLIENTS",
@@ -87,16 +87,17 @@ struct Size {
         value_parser = clap::value_parser!(u64).range(1..=50)
     )]
     clients: u64,
-    /// How long faults are injected, in virtual seconds
+    /// Duration of fault injection, in simulated seconds
     #[arg(
         long,
         env = "LOCK_SIM_VIRTUAL_SECONDS",
+        value_name = "SECONDS",
         default_value_t = 30,
         value_parser = clap::value_parser!(u64).range(1..=100_000)
     )]
     virtual_seconds: u64,
-    /// A deliberate bug
-    #[arg(long, env = "LOCK_SIM_PLANT")]
+    /// Inject a known bug, to verify that the checks detect it
+    #[arg(long, env = "LOCK_SIM_PLANT", value_name = "BUG")]
     plant: Option<Plant>,
 }
 
@@ -108,11 +109,11 @@ impl Size {
 }
 
 fn seeds(text: &str) -> anyhow::Result<RangeInclusive<u64>> {
-    let number = |text: &str| text.parse::<u64>().context("a seed is a number");
+    let number = |text: &str| text.parse::<u64>().context("a seed must be a non-negative integer");
     let (from, to) = text.split_once("..").unwrap_or((text, text));
     let from = number(from)?;
     let to = number(to.trim_start_matches('='))?;
-    ensure!(from <= to, "there is no seed from {from} to {to}");
+    ensure!(from <= to, "the range {from}..{to} is empty");
     Ok(from..=to)
 }
 
@@ -191,7 +192,7 @@ fn print_violations(plan: &Plan, report: &Report) {
     for violation in report.violations.iter().take(5) {
         println!("  {violation}");
     }
-    println!("  repeat it with: {}", plan.replay_command());
+    println!("  replay with: {}", plan.replay_command());
 }
 
 #[cfg(test)]

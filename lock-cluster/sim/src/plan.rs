@@ -42,13 +42,13 @@ impl Plan {
 /// in the code under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Plant {
-    /// The disk reports a flush before it is done, so locks are granted without a durable majority.
+    /// The disk acknowledges writes before flushing them, so grants are not durable.
     AcknowledgeBeforeFlush,
-    /// Snapshots do not contain the answers to finished acquires.
+    /// Snapshots omit the results of finished acquisitions.
     ForgetAnswersInSnapshots,
-    /// The leader ends each session a second after it first holds a lock, despite its keep-alives.
+    /// Sessions expire a second after their first grant, despite keep-alives.
     ExpireRegardless,
-    /// Each vote opens a new connection and may take 225 ms, and a heartbeat may take 100 ms.
+    /// Timeouts suit only loopback: 100 ms per heartbeat, and 225 ms per vote on a new connection.
     LoopbackDeadlines,
 }
 

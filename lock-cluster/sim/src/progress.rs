@@ -32,8 +32,8 @@ impl World {
         // A change of members can have ended that majority meanwhile.
         match (took, self.healthy_majority()) {
             (None, Some(nodes)) => Err(format!(
-                "progress: the members {nodes:?} can talk, but nothing was committed in the {PROGRESS_MAX:?} \
-                 before {:?}",
+                "progress: members {nodes:?} are connected, but nothing was committed in the \
+                 {PROGRESS_MAX:?} before {:?}",
                 self.elapsed()
             )),
             _ => Ok(()),

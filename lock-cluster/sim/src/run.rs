@@ -130,7 +130,7 @@ async fn acquire_all(world: &World, rng: &mut SmallRng) -> Result<(), String> {
             Ok(Some(answered)) => {
                 answered.answer.map_err(|problem| format!("{call:?} was rejected: {problem}"))
             }
-            _ => Err(format!("no answer to {call:?}")),
+            _ => Err(format!("no response to {call:?}")),
         }
     };
     let ttl_ms = TtlMs::new(60_000).expect("within the limits");

@@ -155,7 +155,7 @@ impl Session {
     pub fn acquired(&mut self, id: AcquireId, answer: Answer, in_doubt: bool) -> Acquired {
         let problem = match answer {
             Ok(Done::Granted(granted)) => return Acquired::Granted(granted),
-            Ok(other) => Problem::new(Reason::Other, format!("an acquire was answered with {other:?}")),
+            Ok(other) => Problem::new(Reason::Other, format!("unexpected response to an acquire: {other:?}")),
             Err(problem) => problem,
         };
         match problem.reason {

@@ -21,7 +21,7 @@ impl LockState {
     /// If a rule is broken. The message says which one.
     pub fn check_invariants(&self) {
         if let Some(violation) = self.violation() {
-            panic!("the lock state is wrong: {violation}");
+            panic!("lock state invariant violated: {violation}");
         }
     }
 

@@ -56,7 +56,7 @@ async fn what_is_not_a_backup_is_not_replaced() {
     std::os::unix::net::UnixListener::bind(path("socket")).expect("a socket");
     symlink("circle", path("circle")).expect("a link");
     for (name, why) in
-        [("notes", "is not a backup"), ("socket", "not a plain file"), ("circle", "symbolic links")]
+        [("notes", "is not a backup"), ("socket", "not a regular file"), ("circle", "symbolic links")]
     {
         let (code, error) = back_up(&shell, &path(name)).await;
         assert!(code == Some(1) && error.contains(why), "{error}");

@@ -40,5 +40,5 @@ async fn keeps_its_lock(shell: &Shell, offset_s: i64) {
     sleep(Duration::from_secs(6)).await;
     assert!(client.try_wait().expect("it can be waited for").is_none(), "offset {offset_s} s: it gave up");
     let lock = text(&shell.run(&["show", &name]).await.stdout);
-    assert!(lock.starts_with(&format!("{name} is held by")), "{lock}");
+    assert!(lock.starts_with(&format!("{name} has been held by")), "{lock}");
 }

@@ -48,7 +48,7 @@ async fn a_held_lock_is_shown_and_a_second_command_waits_or_gives_up() {
         shown.contains("PLACE").then_some(shown)
     })
     .await;
-    assert!(shown.starts_with("gate is held by "), "{shown}");
+    assert!(shown.starts_with("gate has been held by "), "{shown}");
     let list = text(&shell.run(&["list"]).await.stdout);
     assert!(list.starts_with("NAME  ") && list.contains("gate"), "{list}");
     let lock = shell.json(&["show", "gate"]).await;

@@ -25,7 +25,7 @@ async fn a_backup_is_written_whole_and_restored_and_a_damaged_one_is_refused() {
     assert!(text(&refused.stderr).contains("is not a backup"), "{refused:?}");
 
     let told = text(&shell.run(&["restore", &file, "--token-floor", "5000"]).await.stdout);
-    assert!(told.starts_with("fencing tokens continue above 5000"), "{told}");
+    assert!(told.starts_with("restored backup: fencing tokens continue above 5000"), "{told}");
     let output = shell.run(&["lock", "gate", "--", "sh", "-c", "echo $LOCK_FENCING_TOKEN"]).await;
     assert_eq!(text(&output.stdout), "5001\n");
 }

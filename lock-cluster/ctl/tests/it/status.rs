@@ -38,7 +38,7 @@ async fn status_succeeds_only_while_a_majority_runs() {
     let (code, table, error) = status(&cluster.urls()).await;
     assert_eq!(code, Some(69), "{table}");
     assert!(!table.contains("leader"), "{table}");
-    assert!(error.contains("cannot grant locks (1 of 3 members answer)"), "{error}");
+    assert!(error.contains("cannot grant locks (1 of 3 members responded)"), "{error}");
     assert!(error.contains("none has a leader with a quorum"), "{error}");
     let members = lockctl(&cluster.url(leader), &["members"]).output().await.expect("it runs");
     assert!(text(&members.stderr).contains("may be outdated") && !text(&members.stdout).contains("leader"));

@@ -89,7 +89,7 @@ async fn a_majority_of_empty_disks_founds_no_second_cluster_while_the_third_may_
     for at in [0, 2] {
         let why = tokio::time::timeout(DEADLINE, cluster.node(at).failed()).await;
         let why = why.expect("it notices in time");
-        assert!(why.contains("another disk"), "{why}");
+        assert!(why.contains("disk id differs"), "{why}");
     }
     let rest = cluster.service(1).status();
     assert_eq!(rest.cluster_id, Some(name));

@@ -54,10 +54,10 @@ async fn a_voter_that_has_just_died_is_not_counted_on_when_another_is_removed() 
             panic!("it was counted on: {removed:?}");
         };
         // Directly after a stall, no member has answered, and the leader gives that as its reason.
-        (!why.starts_with("no majority")).then_some(why)
+        (!why.starts_with("a membership change needs a quorum")).then_some(why)
     })
     .await;
-    assert!(why.contains("would stop"), "{why}");
+    assert!(why.contains("would lose its quorum"), "{why}");
     cluster.propose(Command::Expire).await.expect("two of three are enough");
     cluster.remove(dead).await.expect("the dead one can go");
 }
@@ -77,7 +77,7 @@ async fn a_change_that_waits_for_a_dead_voter_says_so_and_is_finished_when_it_is
         .await;
     changing.abort();
     // Directly after a stall, the answer also names the voter that runs.
-    let only_the_dead = format!("[{}] do not answer", dead + 1);
+    let only_the_dead = format!("[{}] are not responding", dead + 1);
     eventually(DEADLINE, &only_the_dead, async || {
         let problem = service.remove_member(leaves as u64 + 1).await.err()?;
         (problem.reason == Reason::MembershipPending && problem.detail.contains(&only_the_dead)).then_some(())
@@ -187,7 +187,7 @@ async fn a_leader_without_a_majority_says_that_a_removal_needs_one() {
     cluster.stop(one).await;
     cluster.stop(other).await;
     let problem = cluster.service(leader).remove_member(one as u64 + 1).await.unwrap_err();
-    assert!(problem.detail.contains("no majority of the voters answers in time"), "{problem}");
+    assert!(problem.detail.contains("too few voters responded in time"), "{problem}");
 }
 
 /// Gives a member new ports, from its next start.

@@ -13,6 +13,11 @@ use service_kit::{Secret, bearer};
 
 use super::{Api, ApiError};
 
+pub(super) const ADMIN_DISABLED: &str =
+    "the admin API is disabled; start this member with --admin-token-file to enable it";
+pub(super) const WRONG_ADMIN_TOKEN: &str =
+    "the admin token is missing or invalid; send it as Authorization: Bearer TOKEN";
+
 /// The tokens that a member accepts.
 #[derive(Debug)]
 pub(crate) struct Tokens {
@@ -28,7 +33,7 @@ pub(super) async fn clients_only(State(api): State<Api>, request: Request, next:
     if client.as_ref().is_none_or(shows) || admin.as_ref().is_some_and(shows) {
         return next.run(request).await;
     }
-    bearer::unauthorized("this member answers clients that show its token: Authorization: Bearer …")
+    bearer::unauthorized("the client token is missing or invalid; send it as Authorization: Bearer TOKEN")
 }
 
 /// An extractor that succeeds only for an administrator's request.
@@ -39,13 +44,12 @@ impl FromRequestParts<Api> for Admin {
 
     async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, Response> {
         let Some(expected) = &api.tokens.admin else {
-            let detail = "this member was started without an administrator's token (--admin-token-file)";
-            return Err(ApiError::from(Problem::new(Reason::AdminDisabled, detail)).into_response());
+            return Err(ApiError::from(Problem::new(Reason::AdminDisabled, ADMIN_DISABLED)).into_response());
         };
         if bearer::shows(&parts.headers, expected) {
             Ok(Self)
         } else {
-            Err(bearer::unauthorized("this call needs the administrator's token: Authorization: Bearer …"))
+            Err(bearer::unauthorized(WRONG_ADMIN_TOKEN))
         }
     }
 }

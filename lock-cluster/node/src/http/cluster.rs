@@ -11,9 +11,9 @@ use super::access::Admin;
 use super::{Api, ApiError};
 use crate::config::{ConfigError, Member};
 
-/// Show the cluster
+/// Get cluster status
 ///
-/// This member's own view, at once and without asking the others. A member without a leader answers, too.
+/// Returns this member's local view, which may be stale. Works on any member, even without a leader.
 #[utoipa::path(get, path = "/v1/cluster", tag = "cluster", responses((status = 200, body = NodeStatus)))]
 pub(crate) async fn status(State(api): State<Api>) -> Json<NodeStatus> {
     let hosted_by = api.host.as_deref().map(str::to_owned);
@@ -24,18 +24,19 @@ pub(crate) async fn status(State(api): State<Api>) -> Json<NodeStatus> {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct LogQuery {
-    /// Also shows up to 8 entries from this index on, unless a snapshot has replaced them.
+    /// Also return up to 8 entries starting at this index, unless they have been compacted into a snapshot.
     from: Option<u64>,
 }
 
-/// Show the end of the log
+/// Get recent log entries
 ///
-/// This member's own log: the last 16 applied entries that have an action, and up to 8 entries that are not
-/// applied yet.
+/// Returns entries from this member's Raft log: the last 16 applied entries that have an action, and up to 8
+/// that are not yet applied.
 #[utoipa::path(
     get, path = "/v1/cluster/log", tag = "cluster", params(LogQuery),
     responses(
-        (status = 200, body = LogTail), (status = 400, description = "invalid-request"),
+        (status = 200, body = LogTail),
+        (status = 400, description = "invalid-request"),
         (status = 503, description = "shutting-down"),
     )
 )]
@@ -48,15 +49,18 @@ pub(crate) async fn log(
 
 /// Add a member
 ///
-/// The member must be running. It receives the log first; with `voter` it votes once it has all of it.
-/// Repeating the request is safe.
+/// The member must be running. It joins as a learner; with `voter`, it is promoted once it has caught up.
+/// Safe to retry.
 #[utoipa::path(
     post, path = "/v1/cluster/members", tag = "cluster", request_body = AddMember, security(("admin" = [])),
     responses(
-        (status = 200, body = ClusterStatus), (status = 400, description = "invalid-request"),
-        (status = 401, description = "unauthorized"), (status = 403, description = "admin-disabled"),
-        (status = 409, description = "membership-refused"), (status = 421, description = "not-leader"),
-        (status = 503, description = "no-leader, membership-pending and others"),
+        (status = 200, body = ClusterStatus),
+        (status = 400, description = "invalid-request"),
+        (status = 401, description = "unauthorized"),
+        (status = 403, description = "admin-disabled"),
+        (status = 409, description = "membership-refused"),
+        (status = 421, description = "not-leader"),
+        (status = 503, description = "no-leader, membership-pending, shutting-down"),
     )
 )]
 pub(crate) async fn add_member(
@@ -75,19 +79,19 @@ pub(crate) async fn add_member(
     Ok(Json(api.service.status()))
 }
 
-/// Promote a member
+/// Promote a learner
 ///
-/// Makes a learner a voter, once it has received the log. Repeating the request is safe.
+/// Makes a learner a voting member once it has caught up with the log. Safe to retry.
 #[utoipa::path(
-    post, path = "/v1/cluster/members/{id}/promote", tag = "cluster", params(("id" = u64, Path)),
-    security(("admin" = [])),
+    post, path = "/v1/cluster/members/{id}/promote", tag = "cluster",
+    params(("id" = u64, Path, description = "Member id")), security(("admin" = [])),
     responses(
-        (status = 200, body = ClusterStatus), (status = 401, description = "unauthorized"),
-        (status = 403, description = "admin-disabled"), (status = 409, description = "membership-refused"),
-        (status = 421, description = "not-leader"), (
-            status = 503,
-            description = "no-leader, membership-pending and others"
-        ),
+        (status = 200, body = ClusterStatus),
+        (status = 401, description = "unauthorized"),
+        (status = 403, description = "admin-disabled"),
+        (status = 409, description = "membership-refused"),
+        (status = 421, description = "not-leader"),
+        (status = 503, description = "no-leader, membership-pending, shutting-down"),
     )
 )]
 pub(crate) async fn promote_member(
@@ -101,22 +105,19 @@ pub(crate) async fn promote_member(
 
 /// Remove a member
 ///
-/// Voter or not, running or not. The leader may remove itself, and hands over then. Refused if too few of the
-/// others answer. If one of them fails at that moment, the answer says for which member the change waits, and
-/// the leader completes it. Repeating the request is safe.
+/// Removes a voter or learner, which need not be running. A leader that removes itself transfers leadership.
+/// The request is rejected if the remaining voters would have no quorum. If a voter fails during the change,
+/// the `membership-pending` response names it, and the leader completes the change later. Safe to retry.
 #[utoipa::path(
-    delete, path = "/v1/cluster/members/{id}", tag = "cluster", params(("id" = u64, Path)),
-    security(("admin" = [])),
+    delete, path = "/v1/cluster/members/{id}", tag = "cluster",
+    params(("id" = u64, Path, description = "Member id")), security(("admin" = [])),
     responses(
-        (status = 200, body = ClusterStatus), (status = 401, description = "unauthorized"),
-        (status = 403, description = "admin-disabled"), (
-            status = 409,
-            description = "last-member, membership-refused"
-        ),
-        (status = 421, description = "not-leader"), (
-            status = 503,
-            description = "no-leader, membership-pending and others"
-        ),
+        (status = 200, body = ClusterStatus),
+        (status = 401, description = "unauthorized"),
+        (status = 403, description = "admin-disabled"),
+        (status = 409, description = "last-member, membership-refused"),
+        (status = 421, description = "not-leader"),
+        (status = 503, description = "no-leader, membership-pending, shutting-down"),
     )
 )]
 pub(crate) async fn remove_member(
@@ -130,12 +131,14 @@ pub(crate) async fn remove_member(
 
 /// Back up the cluster
 ///
-/// Returns what a new cluster needs if this one is lost: the highest fencing token.
+/// Returns the highest fencing token, which is all that a replacement cluster needs.
 #[utoipa::path(
     get, path = "/v1/cluster/backup", tag = "cluster", security(("admin" = [])),
     responses(
-        (status = 200, body = Backup), (status = 401, description = "unauthorized"),
-        (status = 403, description = "admin-disabled"), (status = 421, description = "not-leader"),
+        (status = 200, body = Backup),
+        (status = 401, description = "unauthorized"),
+        (status = 403, description = "admin-disabled"),
+        (status = 421, description = "not-leader"),
         (status = 503, description = "no-leader"),
     )
 )]
@@ -147,24 +150,27 @@ pub(crate) async fn backup(State(api): State<Api>, _admin: Admin) -> Result<Json
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct RestoreQuery {
-    /// All later tokens are higher than this one, which is at least the backup's [default: the backup's plus
-    /// 2^32].
+    /// Issue only fencing tokens above this value, which must be at least `last_token`. Defaults to
+    /// `last_token` plus 2^32.
     token_floor: Option<u64>,
 }
 
 /// Restore a backup
 ///
-/// Makes all later fencing tokens higher than those of the lost cluster, also than those that it granted
-/// after the backup. The sessions and locks of this cluster stay as they are. Repeating the request is safe,
-/// and so is a restore into a cluster that was in use: tokens only ever go up.
+/// Raises fencing tokens above those of the lost cluster, by default with a margin for grants since the
+/// backup. Existing sessions and locks are unaffected. Tokens never decrease, so it is safe to retry, or to
+/// restore into a cluster that has been used.
 #[utoipa::path(
     post, path = "/v1/cluster/restore", tag = "cluster", security(("admin" = [])), params(RestoreQuery),
     request_body = Backup,
     responses(
-        (status = 200, body = Restored), (status = 400, description = "invalid-request"),
-        (status = 401, description = "unauthorized"), (status = 403, description = "admin-disabled"),
-        (status = 409, description = "token-floor-too-high"), (status = 421, description = "not-leader"),
-        (status = 503, description = "no-leader and others"),
+        (status = 200, body = Restored),
+        (status = 400, description = "invalid-request"),
+        (status = 401, description = "unauthorized"),
+        (status = 403, description = "admin-disabled"),
+        (status = 409, description = "token-floor-too-high"),
+        (status = 421, description = "not-leader"),
+        (status = 503, description = "no-leader, overloaded, outcome-unknown, shutting-down"),
     )
 )]
 pub(crate) async fn restore(

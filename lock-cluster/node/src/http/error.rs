@@ -10,7 +10,7 @@ use lock_api::Problem;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// The error answer of a handler.
-pub(crate) struct ApiError(service_kit::Problem);
+pub(crate) struct ApiError(pub(super) service_kit::Problem);
 
 impl ApiError {
     /// Adds the member `reason`, if there is one.

@@ -32,12 +32,12 @@ const WAITERS_TOTAL_MAX: usize = 1_000;
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct ListQuery {
-    /// Only names that begin with this.
+    /// Return only locks with this name prefix.
     #[serde(default)]
     prefix: String,
-    /// Only the lock with exactly this name.
+    /// Return only the lock with this exact name.
     name: Option<String>,
-    /// At most this many, 1 to 1000 (100 unless given).
+    /// Maximum number of locks to return, 1 to 1000. Defaults to 100.
     limit: Option<usize>,
 }
 
@@ -45,18 +45,20 @@ pub(crate) struct ListQuery {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct BreakQuery {
-    /// For the names that cannot be in a path: `.` and `..`.
+    /// Lock name, for use with `/v1/locks/break`. Needed for `.` and `..`, which cannot appear in a path.
     name: Option<String>,
 }
 
 /// List locks
 ///
-/// Lists the locks that are held or waited for, in the order of their names. Linearizable.
+/// Returns the locks that have a holder or waiters, sorted by name. The read is linearizable.
 #[utoipa::path(
     get, path = "/v1/locks", tag = "locks", params(ListQuery),
     responses(
-        (status = 200, body = LockList), (status = 400, description = "invalid-request"),
-        (status = 421, description = "not-leader"), (status = 503, description = "no-leader"),
+        (status = 200, body = LockList),
+        (status = 400, description = "invalid-request"),
+        (status = 421, description = "not-leader"),
+        (status = 503, description = "no-leader"),
     )
 )]
 pub(crate) async fn list(
@@ -81,15 +83,18 @@ pub(crate) async fn list(
     Ok(Json(LockList { locks: locks.into_iter().map(Lock::from).collect() }))
 }
 
-/// Show a lock
+/// Get a lock
 ///
-/// Every name is a lock; a free one has neither holder nor waiters. Linearizable.
+/// Returns the lock's holder and waiters. Locks need not be created, so an unused name returns a free lock.
+/// The read is linearizable.
 #[utoipa::path(
     get, path = "/v1/locks/{name}", tag = "locks",
-    params(("name" = String, Path, description = "1 to 256 bytes; slashes need no encoding")),
+    params(("name" = String, Path, description = "Lock name, 1 to 256 bytes. Slashes need no encoding.")),
     responses(
-        (status = 200, body = Lock), (status = 400, description = "invalid-request"),
-        (status = 421, description = "not-leader"), (status = 503, description = "no-leader"),
+        (status = 200, body = Lock),
+        (status = 400, description = "invalid-request"),
+        (status = 421, description = "not-leader"),
+        (status = 503, description = "no-leader"),
     )
 )]
 pub(crate) async fn show(
@@ -105,16 +110,20 @@ pub(crate) async fn show(
 
 /// Break a lock
 ///
-/// Takes the lock away from the holder with this token, with all locks that were granted together with it.
-/// The next waiters get them. The old holder learns of it with its next keep-alive, and databases that have
-/// seen a higher token refuse its writes.
+/// Forces the release of the lock held with this fencing token, and of any locks acquired with it. They pass
+/// to the next waiters. The old holder finds out at its next keep-alive, so only a fencing token check can
+/// stop its writes until then.
 #[utoipa::path(
-    post, path = "/v1/locks/{name}/break", tag = "locks", params(("name" = String, Path), BreakQuery),
+    post, path = "/v1/locks/{name}/break", tag = "locks",
+    params(("name" = String, Path, description = "Lock name"), BreakQuery),
     request_body = Break, security(("admin" = [])),
     responses(
-        (status = 200, body = Broken), (status = 401, description = "unauthorized"),
-        (status = 403, description = "admin-disabled"), (status = 409, description = "stale-fencing-token"),
-        (status = 421, description = "not-leader"), (status = 503, description = "no-leader and others"),
+        (status = 200, body = Broken),
+        (status = 401, description = "unauthorized"),
+        (status = 403, description = "admin-disabled"),
+        (status = 409, description = "stale-fencing-token"),
+        (status = 421, description = "not-leader"),
+        (status = 503, description = "no-leader, overloaded, outcome-unknown, shutting-down"),
     )
 )]
 pub(crate) async fn break_lock(
@@ -151,5 +160,5 @@ fn parse(name: &str) -> Result<LockName, Problem> {
 
 fn no_such_action(uri: &Uri) -> Problem {
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed")
-        .detail(format!("POST is not possible at {}; a lock is broken at …/break", uri.path()))
+        .detail(format!("POST is not allowed on {}; to break a lock, use /v1/locks/NAME/break", uri.path()))
 }

@@ -34,7 +34,7 @@ impl Collector for NodeCollector {
             gauge.encode(metric)?;
         }
         let syncs = ConstCounter::new(self.service.log_syncs());
-        let help = "Calls of fdatasync that made the log durable";
+        let help = "Raft log flushes (fdatasync calls)";
         let metric = encoder.encode_descriptor("lock_node_log_flushes", help, None, syncs.metric_type())?;
         syncs.encode(metric)?;
         Ok(())
@@ -49,26 +49,26 @@ fn gauges(status: &ClusterStatus) -> [(&'static str, &'static str, i64); 14] {
     let voters = status.members.iter().filter(|member| member.voter).count();
     let leads = i64::from(status.role == Role::Leader);
     [
-        ("raft_term", "The Raft term this member is in", number(status.term)),
-        ("raft_is_leader", "1 if this member leads", leads),
-        ("raft_has_leader", "1 if this member knows a leader", i64::from(status.leader.is_some())),
-        ("raft_voters", "Members that can vote", count(voters)),
-        ("raft_last_log_index", "Index of the last entry in the log", index(status.last_log_index)),
-        ("raft_committed_index", "Index up to which entries are committed", index(status.committed_index)),
-        ("raft_applied_index", "Index of the last entry applied", index(status.applied_index)),
+        ("raft_term", "Current Raft term", number(status.term)),
+        ("raft_is_leader", "1 if this member is the leader, otherwise 0", leads),
+        ("raft_has_leader", "1 if a leader is known, otherwise 0", i64::from(status.leader.is_some())),
+        ("raft_voters", "Voting members", count(voters)),
+        ("raft_last_log_index", "Index of the last log entry", index(status.last_log_index)),
+        ("raft_committed_index", "Index of the last committed entry", index(status.committed_index)),
+        ("raft_applied_index", "Index of the last applied entry", index(status.applied_index)),
         ("raft_snapshot_index", "Index of the last entry in the snapshot", index(status.snapshot_index)),
         ("lock_sessions", "Open sessions", count(status.sessions)),
-        ("lock_names", "Names held or waited for", count(status.locks)),
+        ("lock_names", "Locks that have a holder or waiters", count(status.locks)),
         ("lock_holders", "Acquisitions that hold locks", count(status.holders)),
-        ("lock_waiters", "Acquisitions that wait", count(status.waiters)),
+        ("lock_waiters", "Acquisitions waiting for locks", count(status.waiters)),
         (
             "lock_requests_waiting",
-            "Requests of this member that wait for a grant",
+            "Requests waiting for a lock on this member",
             count(status.requests_waiting),
         ),
         (
             "lock_commands_queued",
-            "Commands of this member that wait to be proposed",
+            "Commands waiting to be proposed on this member",
             count(status.commands_queued),
         ),
     ]

@@ -25,6 +25,7 @@ mod cluster;
 mod error;
 mod locks;
 mod metrics;
+mod openapi;
 mod pipe;
 mod sessions;
 mod waiting;
@@ -36,8 +37,7 @@ use axum::{Router, middleware};
 use lock_api::{ClusterStatus, Role};
 use service_kit::{Faults, HttpService, Metrics, limits};
 use tokio_util::sync::CancellationToken;
-use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
-use utoipa::{Modify, OpenApi};
+use utoipa::OpenApi as _;
 
 pub(crate) use self::access::Tokens;
 use self::error::ApiError;
@@ -116,14 +116,14 @@ pub(crate) fn router(api: Api, faults: Faults, disk: DiskWatch) -> Router {
                 ClusterStatus { leader: Some(_), .. } => Ok(()),
                 // A leader names itself in `leader` only while a majority follows it.
                 ClusterStatus { role: Role::Leader, .. } => {
-                    Err("no majority answers this leader, or accepts its entries")
+                    Err("this leader cannot reach a quorum, or cannot commit entries")
                 }
                 _ => Err("no leader is known"),
             }
         })
         .ready_if("disk", disk, move |disk| async move { disk.check(timing) });
     service.metrics = api.metrics.clone();
-    service.router((routes(api), Document::openapi()))
+    service.router((routes(api), openapi::Document::openapi()))
 }
 
 fn routes(api: Api) -> Router {
@@ -148,35 +148,4 @@ fn routes(api: Api) -> Router {
         .route("/v1/cluster/restore", post(cluster::restore))
         .layer(middleware::from_fn_with_state(api.clone(), access::clients_only))
         .with_state(api)
-}
-
-/// `/openapi.json`, collected from the handlers.
-#[derive(OpenApi)]
-#[openapi(
-    info(
-        title = "Lock cluster",
-        description = "Named locks with fencing tokens, replicated by Raft. Commands and linearizable reads \
-            are answered by the leader; every other member answers 421 and names it. Errors are RFC 9457 \
-            problems; `type` is `/problems/<slug>`, and the responses below name the slugs."
-    ),
-    paths(
-        sessions::open, sessions::keep_alive, sessions::close, sessions::acquire,
-        sessions::release, pipe::open,
-        locks::list, locks::show, locks::break_lock,
-        cluster::status, cluster::log, cluster::add_member, cluster::promote_member, cluster::remove_member,
-        cluster::backup, cluster::restore,
-    ),
-    modifiers(&AdminToken)
-)]
-struct Document;
-
-/// The bearer token of administrators.
-struct AdminToken;
-
-impl Modify for AdminToken {
-    fn modify(&self, openapi: &mut utoipa::openapi::OpenApi) {
-        let bearer = HttpBuilder::new().scheme(HttpAuthScheme::Bearer).build();
-        let components = openapi.components.get_or_insert_default();
-        components.add_security_scheme("admin", SecurityScheme::Http(bearer));
-    }
 }

@@ -12,9 +12,10 @@ use service_kit::{ApiJson, ApiPath};
 use super::{Api, ApiError};
 use crate::service::{Batching, granted};
 
-/// An open session. Only the client that has sent its id gets this answer.
+/// An open session, including its secret id.
 #[derive(serde::Serialize, utoipa::ToSchema)]
 pub(crate) struct OwnSession {
+    /// Session id.
     #[schema(value_type = uuid::Uuid)]
     session_id: SessionId,
     #[serde(flatten)]
@@ -23,24 +24,18 @@ pub(crate) struct OwnSession {
 
 /// Open a session
 ///
-/// The client chooses the id, a random UUID, and keeps it secret. Opening it again keeps the session alive.
+/// The client chooses the session id, a random UUID. Keep it secret: anyone who knows it can release the
+/// session's locks. Repeating the request renews the session.
 #[utoipa::path(
     put, path = "/v1/sessions/{session_id}", tag = "sessions",
-    params(("session_id" = uuid::Uuid, Path)), request_body = OpenSession,
+    params(("session_id" = uuid::Uuid, Path, description = "Session id")), request_body = OpenSession,
     responses(
-        (status = 201, body = OwnSession), (
-            status = 200,
-            body = OwnSession,
-            description = "it was open before"
-        ),
-        (status = 400, description = "invalid-request"), (
-            status = 421,
-            description = "not-leader, with `leader`"
-        ),
-        (status = 429, description = "too-many-sessions"), (
-            status = 503,
-            description = "no-leader and others, with Retry-After"
-        ),
+        (status = 201, body = OwnSession),
+        (status = 200, body = OwnSession, description = "The session was already open, and has been renewed"),
+        (status = 400, description = "invalid-request"),
+        (status = 421, description = "not-leader"),
+        (status = 429, description = "too-many-sessions"),
+        (status = 503, description = "no-leader, overloaded, outcome-unknown, shutting-down"),
     )
 )]
 pub(crate) async fn open(
@@ -59,17 +54,16 @@ pub(crate) async fn open(
 
 /// Keep a session alive
 ///
-/// The body may be left out.
+/// Restarts the session's TTL, and reports any broken locks. The request body is optional.
 #[utoipa::path(
     post, path = "/v1/sessions/{session_id}/keep-alive", tag = "sessions",
-    params(("session_id" = uuid::Uuid, Path)), request_body = KeepAlive,
+    params(("session_id" = uuid::Uuid, Path, description = "Session id")), request_body = KeepAlive,
     responses(
-        (status = 200, body = KeptAlive), (
-            status = 409,
-            description = "never-answered: it acknowledges an id that was never answered"
-        ),
+        (status = 200, body = KeptAlive),
+        (status = 409, description = "never-answered"),
         (status = 410, description = "session-expired"),
-        (status = 421, description = "not-leader"), (status = 503, description = "no-leader and others"),
+        (status = 421, description = "not-leader"),
+        (status = 503, description = "no-leader, overloaded, outcome-unknown, shutting-down"),
     )
 )]
 pub(crate) async fn keep_alive(
@@ -90,12 +84,14 @@ pub(crate) async fn keep_alive(
 
 /// Close a session
 ///
-/// Releases all its locks and removes it from all queues.
+/// Releases all of the session's locks, and cancels its waiting acquisitions. Safe to retry.
 #[utoipa::path(
-    delete, path = "/v1/sessions/{session_id}", tag = "sessions", params(("session_id" = uuid::Uuid, Path)),
+    delete, path = "/v1/sessions/{session_id}", tag = "sessions",
+    params(("session_id" = uuid::Uuid, Path, description = "Session id")),
     responses(
-        (status = 204, description = "closed, now or before"), (status = 421, description = "not-leader"),
-        (status = 503, description = "no-leader and others"),
+        (status = 204, description = "Closed, or already closed"),
+        (status = 421, description = "not-leader"),
+        (status = 503, description = "no-leader, overloaded, outcome-unknown, shutting-down"),
     )
 )]
 pub(crate) async fn close(
@@ -108,22 +104,28 @@ pub(crate) async fn close(
 
 /// Acquire locks
 ///
-/// Grants all of the locks or none, and answers when the wait is over. A client that disconnects gives up its
-/// request. The same `acquire_id` gets the same answer again, from any member that leads, until the client
-/// acknowledges it.
+/// Acquires all of the locks or none, blocking for up to `wait_ms`. Disconnecting cancels the request. A
+/// retry with the same `acquire_id` refers to the same acquisition, even after a leader change, until the
+/// client acknowledges that id in a keep-alive.
+///
+/// `lock-held` occurs only if `wait_ms` is 0. `already-released` includes a `reason`: `released`, `abandoned`
+/// or `broken`.
 #[utoipa::path(
     post, path = "/v1/sessions/{session_id}/acquisitions", tag = "sessions",
-    params(("session_id" = uuid::Uuid, Path)), request_body = Acquire,
+    params(("session_id" = uuid::Uuid, Path, description = "Session id")), request_body = Acquire,
     responses(
         (status = 201, body = Granted),
+        (status = 409, description = "lock-held, already-released, already-acknowledged, names-differ"),
+        (status = 410, description = "session-expired"),
+        (status = 421, description = "not-leader"),
         (
-            status = 409,
-            description = "lock-held (wait_ms 0), already-released with `reason`, already-acknowledged, \
-                names-differ"
+            status = 429,
+            description = "too-many-unacknowledged, too-many-waiters, too-many-acquisitions, too-many-names"
         ),
-        (status = 410, description = "session-expired"), (status = 421, description = "not-leader"),
-        (status = 429, description = "too-many-unacknowledged, too-many-waiters, …"),
-        (status = 503, description = "lock-wait-timeout, no-leader and others"),
+        (
+            status = 503,
+            description = "lock-wait-timeout, no-leader, overloaded, outcome-unknown, shutting-down"
+        ),
     )
 )]
 pub(crate) async fn acquire(
@@ -153,17 +155,22 @@ pub(crate) async fn acquire(
     }
 }
 
-/// Release
+/// Release locks
 ///
-/// Releases the locks of the acquisition, or removes it from the queue. If the id is new, it is closed, so
-/// that an acquire that arrives late cannot be granted.
+/// Releases the acquisition's locks, or cancels it if it is still waiting. An unknown `acquire_id` returns
+/// 404 and becomes unusable, so a delayed acquire request cannot be granted.
 #[utoipa::path(
     delete, path = "/v1/sessions/{session_id}/acquisitions/{acquire_id}", tag = "sessions",
-    params(("session_id" = uuid::Uuid, Path), ("acquire_id" = u64, Path)),
+    params(
+        ("session_id" = uuid::Uuid, Path, description = "Session id"),
+        ("acquire_id" = u64, Path, description = "Id of the acquisition within its session"),
+    ),
     responses(
-        (status = 204, description = "released, now or before"), (status = 404, description = "not-held"),
-        (status = 410, description = "session-expired"), (status = 421, description = "not-leader"),
-        (status = 503, description = "no-leader and others"),
+        (status = 204, description = "Released, or already released"),
+        (status = 404, description = "not-held"),
+        (status = 410, description = "session-expired"),
+        (status = 421, description = "not-leader"),
+        (status = 503, description = "no-leader, overloaded, outcome-unknown, shutting-down"),
     )
 )]
 pub(crate) async fn release(
@@ -175,6 +182,6 @@ pub(crate) async fn release(
 }
 
 fn unexpected(done: &Done) -> ApiError {
-    tracing::error!(?done, "a call got the answer to another one");
+    tracing::error!(?done, "a response does not match its request");
     lock_api::Problem::from(Reason::Internal).into()
 }

@@ -26,7 +26,8 @@ impl Waiting {
 
     /// Counts a connection until the permit is dropped.
     pub(crate) fn begin(&self) -> Result<OwnedSemaphorePermit, Problem> {
-        let full = "too many connections wait for locks; nothing was done for this request";
+        let full =
+            "too many connections are waiting for locks, so this request was not executed; retry later";
         self.0.clone().try_acquire_owned().map_err(|_| Problem::new(Reason::Overloaded, full))
     }
 }

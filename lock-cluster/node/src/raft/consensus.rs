@@ -113,7 +113,7 @@ impl<R: ServiceRt> Consensus<R> {
         tracing::info!(
             cluster.id = %cluster,
             members = ?members.keys().collect::<Vec<_>>(),
-            "founding the cluster"
+            "bootstrapping the cluster"
         );
         self.raft.initialize(members).await?;
         Ok(())
@@ -175,7 +175,7 @@ impl<R: ServiceRt> Consensus<R> {
             Ok(Err(ClientWriteError::ForwardToLeader(forward))) => Err(self.not_leader(&forward)),
             Ok(Err(ClientWriteError::LogEntryDiscarded(_))) | Err(_) => Err(Reason::OutcomeUnknown.into()),
             Ok(Err(error)) => {
-                tracing::error!(%error, "the consensus library refused an entry for an unexpected reason");
+                tracing::error!(%error, "openraft rejected an entry unexpectedly");
                 Err(Reason::OutcomeUnknown.into())
             }
         }
@@ -214,7 +214,7 @@ impl<R: ServiceRt> Consensus<R> {
             // would cost more than the rest of an unbatched commit.
             R::sleep(STOPPED_CHECK).await;
             if metrics.changed().await.is_err() {
-                return "the consensus library has ended".to_owned();
+                return "openraft has stopped".to_owned();
             }
         }
     }
@@ -229,7 +229,7 @@ impl<R: ServiceRt> Consensus<R> {
         // Stop the timers first, because openraft logs an error for each call after its shutdown.
         self.stopping.cancel();
         if let Err(error) = self.raft.shutdown().await {
-            tracing::warn!(%error, "the consensus library did not stop cleanly");
+            tracing::warn!(%error, "openraft did not stop cleanly");
         }
         self.log.close();
     }

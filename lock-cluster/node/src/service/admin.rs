@@ -85,7 +85,7 @@ impl<R: ServiceRt> LockService<R> {
     pub async fn restore_tokens(&self, last: u64, floor: Option<u64>) -> Result<FencingToken, Problem> {
         let floor = floor.unwrap_or(last.saturating_add(RESTORE_MARGIN));
         if floor < last {
-            let detail = format!("token_floor must be {last} or higher, the last token of the backup");
+            let detail = format!("token_floor must be {last} or higher (the backup's last token)");
             return Err(Problem::new(Reason::InvalidRequest, detail));
         }
         self.raise_token_floor(FencingToken::new(floor)).await

@@ -199,9 +199,9 @@ impl<R: ServiceRt> LockService<R> {
         let Inner { consensus, replica, queue, .. } = &*self.inner;
         let term = consensus.leader_term()?;
         let delivery = Delivery::new(R::thread_rng().next_u64());
-        let mut woken = replica
-            .register(session_id, acquire_id, delivery, term)
-            .ok_or_else(|| Problem::new(Reason::Overloaded, "too many acquires wait at this member"))?;
+        let mut woken = replica.register(session_id, acquire_id, delivery, term).ok_or_else(|| {
+            Problem::new(Reason::Overloaded, "too many acquisitions are waiting on this member; retry later")
+        })?;
         let mut abandon = AbandonOnDrop::new(replica, queue, session_id, acquire_id, delivery);
 
         let command = Command::Acquire { session_id, acquire_id, names, wait, delivery };
@@ -332,11 +332,11 @@ pub(crate) fn granted(acquire_id: AcquireId, answer: AcquireAnswer) -> Answer {
         AcquireAnswer::Ended(reason) => match reason {
             EndReason::Held => Err(Reason::LockHeld.into()),
             EndReason::TimedOut => Err(Reason::LockWaitTimeout.into()),
-            EndReason::Released => over("this acquisition was released and will not hold again"),
+            EndReason::Released => over("this acquisition was already released; use a new acquire_id"),
             EndReason::Abandoned => {
-                over("this acquisition was given up, because its client disconnected; use a new acquire_id")
+                over("this acquisition was abandoned because its client disconnected; use a new acquire_id")
             }
-            EndReason::Broken => over("an administrator broke this acquisition"),
+            EndReason::Broken => over("an administrator broke this acquisition; use a new acquire_id"),
             EndReason::SessionClosed | EndReason::SessionExpired => Err(Refusal::SessionExpired.into()),
         },
         AcquireAnswer::Queued => Err(refused(Reply::Acquire(answer))),

@@ -98,7 +98,7 @@ async fn a_client_that_hangs_up_while_waiting_leaves_nothing() {
     let again = other.acquire(1, &["gate"], 0).await.expect_problem(409, "already-released");
     assert_eq!(
         again["detail"],
-        "this acquisition was given up, because its client disconnected; use a new acquire_id"
+        "this acquisition was abandoned because its client disconnected; use a new acquire_id"
     );
     assert_eq!(again["reason"], "abandoned");
 }
@@ -123,7 +123,7 @@ async fn the_same_acquire_id_is_answered_alike_by_every_node() {
     session.acquire(1, &["other"], 0).await.expect_problem(409, "names-differ");
     session.release(1).await.expect(204);
     let over = session.acquire(1, &["gate"], 0).await.expect_problem(409, "already-released");
-    assert_eq!(over["detail"], "this acquisition was released and will not hold again");
+    assert_eq!(over["detail"], "this acquisition was already released; use a new acquire_id");
     assert_eq!(over["reason"], "released");
     session.keep_alive(Some(1)).await.expect(200);
     session.acquire(1, &["gate"], 0).await.expect_problem(409, "already-acknowledged");

@@ -18,6 +18,7 @@ mod faults;
 mod load;
 mod locks;
 mod membership;
+mod openapi;
 mod pipe;
 mod piped_client;
 mod process;

@@ -80,7 +80,7 @@ async fn an_emptied_disk_is_turned_away_under_load_and_comes_back_under_its_id_o
         cluster.launch(lost).await;
         let why = tokio::time::timeout(DEADLINE, cluster.node(lost).failed()).await;
         let why = why.expect("it notices in time");
-        assert!(why.contains("another disk"), "{why}");
+        assert!(why.contains("disk id differs"), "{why}");
         cluster.stop(lost).await;
         load.keeps_running(A_WHILE).await;
 
@@ -169,7 +169,7 @@ async fn a_change_that_would_stop_the_cluster_is_refused() {
     let alive = cluster.follower().await as u64 + 1;
     silent(&cluster, dead).await;
     let detail = refused(cluster.admin().remove_member(alive).await, "membership-refused");
-    assert!(detail.contains("would stop"), "{detail}");
+    assert!(detail.contains("would lose its quorum"), "{detail}");
     cluster.admin().remove_member(dead as u64 + 1).await.expect("the dead one can go");
     assert_eq!(cluster.voters().await.len(), 2);
 }
@@ -199,7 +199,7 @@ async fn only_a_learner_that_answers_is_promoted_and_the_last_voter_stays() {
     });
     let absent = absent.expect_err("the learner has just died");
     assert!(
-        absent.reason == Reason::MembershipRefused && absent.detail.contains("does not answer"),
+        absent.reason == Reason::MembershipRefused && absent.detail.contains("is not responding"),
         "{absent}"
     );
 

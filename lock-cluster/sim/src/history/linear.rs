@@ -65,7 +65,7 @@ fn check_lock(name: &LockName, operations: &[Operation], found: &mut Found) {
         } else if !window.is_empty() {
             found.searched += 1;
             if !is_explained(&window) {
-                found.violations.push(format!("no order of these operations explains {name}: {window:?}"));
+                found.violations.push(format!("the history of {name} is not linearizable: {window:?}"));
             }
         }
     }

@@ -121,8 +121,8 @@ async fn converse<A: Future<Output = Answer>>(
                     Some([]) => put_raw(&mut out, &[], RESPONSE_BYTES_MAX)?,
                     Some(frame) => match decode(frame)? {
                         Request { id, call } if calls.len() >= calls_max(&call) => {
-                            let detail = "too many calls of this pipe are in progress; nothing was done for \
-                                this one";
+                            let detail = "too many concurrent calls on this connection, so this one was not \
+                                executed; retry later";
                             let answer = Err(Problem::new(Reason::Overloaded, detail));
                             put(&mut out, &Response { id, answer }, RESPONSE_BYTES_MAX)?;
                         }

@@ -48,8 +48,8 @@ impl Pipes {
             durations: Family::new_with_constructor(latency_histogram as fn() -> Histogram),
         };
         metrics.register(|registry| {
-            registry.register("lock_pipes", "Open pipes", pipes.open.clone());
-            let help = "Time from a call to its answer, over pipes";
+            registry.register("lock_pipes", "Open binary protocol connections", pipes.open.clone());
+            let help = "Binary protocol call latency, by call";
             registry.register("lock_pipe_call_duration_seconds", help, pipes.durations.clone());
         });
         pipes
@@ -73,14 +73,14 @@ impl Pipes {
     }
 }
 
-/// Open a pipe
+/// Upgrade to the binary protocol
 ///
-/// Upgrades the connection to `lock-pipe/5`: the calls of a session in binary frames, many at once.
+/// Upgrades the connection to `lock-pipe/5`, which multiplexes session calls as binary frames.
 #[utoipa::path(
     get, path = "/v1/pipe", operation_id = "open_pipe", tag = "sessions",
     responses(
-        (status = 101, description = "the connection is a pipe from now on"),
-        (status = 426, description = "upgrade-required: the request asks for another protocol, or for none"),
+        (status = 101, description = "The connection now uses the binary protocol"),
+        (status = 426, description = "upgrade-required"),
     )
 )]
 pub(crate) async fn open(State(api): State<Api>, mut request: Request) -> Response {
@@ -92,11 +92,7 @@ pub(crate) async fn open(State(api): State<Api>, mut request: Request) -> Respon
     let connection = extensions.remove::<OnUpgrade>().zip(extensions.remove::<Arc<Slot>>());
     let (upgrade, slot) = match connection {
         Some(connection) if is_asked_for => connection,
-        _ => {
-            let problem = Problem::new(StatusCode::UPGRADE_REQUIRED, "upgrade-required")
-                .detail(format!("a pipe needs the headers Connection: upgrade and Upgrade: {PROTOCOL}"));
-            return with_upgrade(problem.into_response());
-        }
+        _ => return with_upgrade(upgrade_required().into_response()),
     };
     let tasks = api.pipes.tasks.clone();
     tasks.spawn(async move {
@@ -115,6 +111,11 @@ pub(crate) async fn open(State(api): State<Api>, mut request: Request) -> Respon
         }
     });
     with_upgrade(StatusCode::SWITCHING_PROTOCOLS.into_response())
+}
+
+pub(super) fn upgrade_required() -> Problem {
+    Problem::new(StatusCode::UPGRADE_REQUIRED, "upgrade-required")
+        .detail(format!("send the headers Connection: upgrade and Upgrade: {PROTOCOL}"))
 }
 
 /// These headers are lists, and their words are case-insensitive (RFC 9110 §7.6.1 and §7.8, RFC 7240 §2).

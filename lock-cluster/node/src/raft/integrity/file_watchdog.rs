@@ -70,7 +70,7 @@ impl FileWatchdog {
             if let Some(path) = lost.filter(|path| !is_purged(path)) {
                 return format!(
                     "its data directory {} was deleted, emptied or replaced while it ran: a restart would \
-                     not find what it has written to the file {}",
+                     lose its writes to the file {}",
                     self.dir.display(),
                     path.display()
                 );

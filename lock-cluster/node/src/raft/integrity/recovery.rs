@@ -11,8 +11,8 @@ pub(crate) enum UnusableData {
     #[error("{0}")]
     Lost(String),
     #[error(
-        "its history differs from the cluster's: the leader, member {leader}, has other log entries than it \
-         has committed. This happens if members are restored from copies of different moments"
+        "its history differs from the cluster's: its committed entries conflict with the log of the leader, \
+         member {leader}. This happens if members are restored from copies made at different times"
     )]
     Diverged { leader: u64 },
 }

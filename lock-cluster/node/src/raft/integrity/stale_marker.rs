@@ -37,8 +37,8 @@ impl StaleMarker {
             Ok(()) => why,
             Err(error) => {
                 format!(
-                    "{why}. It could not write that down ({error}), so do not start it on this directory \
-                     again"
+                    "{why}. The directory could not be marked as stale ({error}), so do not start a member \
+                     on it again"
                 )
             }
         }
@@ -147,6 +147,6 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         durable::break_next_sync(dir.path(), FILE);
         let why = StaleMarker::in_directory(dir.path()).write(2, seen());
-        assert!(why.ends_with("do not start it on this directory again"), "{why}");
+        assert!(why.ends_with("do not start a member on it again"), "{why}");
     }
 }

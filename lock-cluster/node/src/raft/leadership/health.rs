@@ -42,11 +42,12 @@ pub(super) struct LogIndexes {
 /// Why a leader cannot grant locks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Stall {
-    #[error("no majority of the members answers its heartbeats in time")]
+    #[error("no quorum acknowledges its heartbeats in time")]
     Unanswered,
     #[error(
-        "its heartbeats are answered, but its entries are not committed. The network may drop large packets \
-         (check the MTU of a VPN or tunnel). Or disks are slow, or the other members are still catching up"
+        "its heartbeats are acknowledged, but its entries are not committed. The network may drop large \
+         packets (check the MTU of a VPN or tunnel), disks may be slow, or the other members may still be \
+         catching up"
     )]
     Uncommitted,
 }

@@ -72,7 +72,7 @@ impl Bootstrap {
                 has_warned = true;
                 tracing::warn!(
                     "the cluster has grown, but this member has --bootstrap and lists only itself. With an \
-                     empty data directory it would found a second cluster, and a lock could have two \
+                     empty data directory it would create a second cluster, and a lock could have two \
                      holders. From now on, start it without --bootstrap, or with all members in --member"
                 );
             }
@@ -129,7 +129,7 @@ impl Bootstrap {
             if missing.is_empty() && (!others.is_empty() || began.elapsed() >= leader_wait) {
                 let disks = answers.into_iter().map(|(id, (disk, _))| (id, disk)).collect();
                 if let Err(error) = self.found(disks).await {
-                    tracing::error!(%error, "the cluster was not founded");
+                    tracing::error!(%error, "cluster bootstrap failed");
                 }
                 return;
             }
@@ -137,8 +137,8 @@ impl Bootstrap {
                 logged = Instant::now();
                 tracing::warn!(
                     ?missing,
-                    "the cluster is founded when all members have answered. Check that the missing ones run, \
-                     and that this member can reach their addresses in --member"
+                    "bootstrap is waiting for all members to respond. Check that the missing ones are \
+                     running, and that this member can reach their addresses in --member"
                 );
             }
             sleep(ASK_EVERY).await;

@@ -71,7 +71,7 @@ impl<R: ServiceRt> Consensus<R> {
                         format!("it is {} entries behind", view.entries().saturating_sub(view.entries_of(id)))
                     }
                 });
-                return Err(refused(format!("{id} cannot vote yet: {why}")));
+                return Err(refused(format!("member {id} cannot vote yet: {why}")));
             }
             R::sleep(CHECK_EVERY).await;
         }
@@ -84,12 +84,12 @@ impl<R: ServiceRt> Consensus<R> {
             Some(format!("a round trip to it took {} ms. {}", slow.as_millis(), advice(slow)))
         } else if round_trip.is_none() || !view.answers(id, within) {
             Some(
-                "it does not answer the leader (if it is running and refuses, the leader's log says why)"
+                "it is not responding to the leader (if it is running, see the leader's log for the cause)"
                     .to_owned(),
             )
         } else if !view.has_recorded_disk(id) {
             // A voter without that record could lose its disk unnoticed.
-            Some("its disk is not recorded yet".to_owned())
+            Some("its disk id is not recorded yet".to_owned())
         } else {
             None
         }

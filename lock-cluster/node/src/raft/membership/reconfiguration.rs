@@ -57,7 +57,7 @@ impl<R: ServiceRt> Consensus<R> {
             None => Ok(Some(Change::AddNodes([(member.id, node)].into()))),
             Some(known) if is_repeated(known) => Ok(None),
             Some(known) => Err(refused(format!(
-                "{} is a member already, at {} and {}",
+                "member {} already exists, at {} and {}",
                 member.id, known.peer_addr, known.client_url
             ))),
         })
@@ -98,13 +98,13 @@ impl<R: ServiceRt> Consensus<R> {
         if self.leader_term().is_err() || !self.view().is_joint_committed() {
             return;
         }
-        tracing::info!("completing a change of members that an earlier leader began");
+        tracing::info!("completing a membership change that an earlier leader began");
         // Adding no voter writes only the second entry.
         let second_entry = self.raft.change_membership(Change::AddVoterIds(BTreeSet::new()), false);
         match R::timeout(CHANGE_DEADLINE, second_entry).await {
             Ok(Ok(_)) => {}
-            Ok(Err(error)) => tracing::warn!(%error, "the change of members is not complete yet"),
-            Err(_) => tracing::warn!("the change of members is not complete yet"),
+            Ok(Err(error)) => tracing::warn!(%error, "the membership change is not complete yet"),
+            Err(_) => tracing::warn!("the membership change is not complete yet"),
         }
     }
 
@@ -160,7 +160,7 @@ impl<R: ServiceRt> Consensus<R> {
                 && *metrics.committed_membership_config.log_id() >= Some(position)
         };
         // An error means that the member is stopping or slow. The change is made all the same.
-        let _ = self.raft.wait(Some(REPORT_DEADLINE)).metrics(has_it, "a change of members").await;
+        let _ = self.raft.wait(Some(REPORT_DEADLINE)).metrics(has_it, "a membership change").await;
     }
 
     /// Waits until a majority of the voters without this one has answered since the call.
@@ -180,7 +180,7 @@ impl<R: ServiceRt> Consensus<R> {
                 }
                 // Such a leader pauses its heartbeats, so it does not know which members run.
                 Err(_) if self.cannot_commit() => {
-                    let why = "no majority of the voters answers in time, and a change of members needs one";
+                    let why = "a membership change needs a quorum, but too few voters responded in time";
                     return Err(refused(format!("{why}. Start the voters that are down")));
                 }
                 Err(refused) => return Err(refused),
@@ -237,20 +237,21 @@ impl<R: ServiceRt> View<R> {
         match answering > voters.len() / 2 {
             true => Ok(()),
             false => Err(refused(format!(
-                "only {answering} of the remaining voters {voters:?} answer, and the cluster would stop"
+                "only {answering} of the remaining voters {voters:?} responded, so the cluster would lose \
+                 its quorum"
             ))),
         }
     }
 
     /// The problem with a change that is in progress.
     fn pending(&self) -> Problem {
-        let needs = "the change of members needs a majority of the voters";
+        let needs = "the membership change is waiting for a quorum";
         let voters: BTreeSet<u64> = self.metrics.membership_config.membership().voter_ids().collect();
         let silent: Vec<u64> =
             voters.into_iter().filter(|id| !self.answers(*id, self.answers_within)).collect();
         let detail = match silent.as_slice() {
             [] => format!("{needs}. The leader completes it as soon as it can"),
-            silent => format!("{needs}. The members {silent:?} do not answer: start them again"),
+            silent => format!("{needs}. Members {silent:?} are not responding: restart them"),
         };
         Problem::new(Reason::MembershipPending, detail)
     }

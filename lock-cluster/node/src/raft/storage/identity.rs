@@ -252,7 +252,7 @@ fn parse(text: &str, member: u64) -> io::Result<(DiskId, bool, Option<ClusterId>
     let owner: u64 = value("member ").and_then(|id| id.parse().ok()).ok_or_else(damaged)?;
     let disk: Uuid = value("disk ").and_then(|disk| disk.parse().ok()).ok_or_else(damaged)?;
     if owner != member {
-        return Err(wrong(&format!("it is member {owner}'s, and this is member {member}")));
+        return Err(wrong(&format!("it belongs to member {owner}, but this is member {member}")));
     }
     let rest: Vec<&str> = lines.filter(|line| *line != OLDER_COPY_MARK).collect();
     let cluster = match rest.as_slice() {
@@ -296,7 +296,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         Identity::of_directory(dir.path(), 3).unwrap();
         let error = Identity::of_directory(dir.path(), 4).unwrap_err();
-        assert_eq!(error.to_string(), "it is member 3's, and this is member 4");
+        assert_eq!(error.to_string(), "it belongs to member 3, but this is member 4");
     }
 
     #[test]

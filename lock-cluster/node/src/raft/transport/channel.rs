@@ -297,8 +297,9 @@ impl Receiver {
         let start = self.plain.len();
         self.plain.resize(start + length, 0);
         let opened = self.noise.read_message(self.records, record, &mut self.plain[start..]);
-        let opened =
-            opened.map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "a record was changed"))?;
+        let opened = opened.map_err(|_| {
+            io::Error::new(io::ErrorKind::InvalidData, "an encrypted record failed authentication")
+        })?;
         self.plain.truncate(start + opened);
         self.records += 1;
         self.sealed.advance(LENGTH_BYTES + length);

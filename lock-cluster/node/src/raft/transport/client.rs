@@ -288,7 +288,7 @@ fn unexpected(response: PeerResponse) -> io::Error {
         PeerResponse::Vote(_)
         | PeerResponse::LeaderTransferred
         | PeerResponse::Status(_)
-        | PeerResponse::Confirmed(_) => "the peer sent the answer to another call".to_owned(),
+        | PeerResponse::Confirmed(_) => "the peer's response does not match the request".to_owned(),
     };
     io::Error::other(why)
 }

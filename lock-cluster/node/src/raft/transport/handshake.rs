@@ -65,23 +65,23 @@ pub(super) struct HandshakeResponse {
 /// Why a handshake was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub(super) enum Rejection {
-    #[error("it looks for another member")]
+    #[error("it expected a different member at this address")]
     OtherMember,
     #[error(
         "it belongs to cluster {opening}, not to {accepting}: the addresses of two clusters are mixed up"
     )]
     OtherCluster { opening: ClusterId, accepting: ClusterId },
     #[error(
-        "it has another disk than the log records for this member, so what it voted and acknowledged is \
-         lost. Remove the member, and add it again with an empty data directory. Start it without \
-         --bootstrap, or with all members in --member"
+        "its disk id differs from the one recorded for this member, so its votes and log entries are lost. \
+         Remove the member, and add it again with an empty data directory. Start it without --bootstrap, or \
+         with all members in --member"
     )]
     LostDisk,
 }
 
 /// The peer rejected this member.
 #[derive(Debug, thiserror::Error)]
-#[error("the peer refused this member: {0}")]
+#[error("the peer rejected this member: {0}")]
 struct Rejected(Rejection);
 
 /// Whether the peer rejected this member for having lost its disk.
@@ -111,7 +111,7 @@ pub(super) async fn initiate(
              records",
         )),
         Some(why) => Err(io::Error::new(io::ErrorKind::PermissionDenied, Rejected(why))),
-        None if !is_recorded => Err(denied(format!("the peer was refused: {}", Rejection::LostDisk))),
+        None if !is_recorded => Err(denied(format!("the peer was rejected: {}", Rejection::LostDisk))),
         None => peers.apply_extension(handshake.to, called_at, disk, extension).map(|()| disk),
     }
 }
@@ -198,7 +198,7 @@ mod tests {
     #[tokio::test]
     async fn a_node_that_looks_for_another_member_is_refused() {
         let (opened, accepted) = meet([None, None], 3, [None, None]).await;
-        assert!(opened.unwrap_err().to_string().contains("another member"));
+        assert!(opened.unwrap_err().to_string().contains("a different member"));
         assert_eq!(accepted, Err(Rejection::OtherMember));
     }
 

@@ -111,13 +111,13 @@ fn report(peer: &Peer, round_trip: Duration, slowness: &mut Slowness) {
         Some(Change::Slower) => log_cluster!(
             WARN,
             me,
-            "member {id} answers slowly: a round trip took {ms} ms, and at most {} ms are expected. The \
+            "member {id} responds slowly: a round trip took {ms} ms, and at most {} ms are expected. The \
              cluster may fail to grant locks. {}",
             timing.max_round_trip().as_millis(),
             advice(round_trip)
         ),
         Some(Change::InTime) => {
-            log_cluster!(RECOVERY, me, "member {id} answers in time again: a round trip took {ms} ms")
+            log_cluster!(RECOVERY, me, "member {id} responds in time again: a round trip took {ms} ms")
         }
         None => {}
     }

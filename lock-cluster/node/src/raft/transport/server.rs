@@ -82,7 +82,7 @@ impl PeerPort {
         match self.handle(stream, slot).await {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                 if self.network.peers.log_throttle.should_log(&error) {
-                    tracing::warn!(peer.addr = %from, %error, "a connection to the peer port was refused");
+                    tracing::warn!(peer.addr = %from, %error, "a connection to the peer port was rejected");
                 }
             }
             Err(error) => tracing::debug!(peer.addr = %from, %error, "a connection of a member ended"),
@@ -213,7 +213,7 @@ impl PeerPort {
             }
             if let Err(error) = port.accept_entries(handshake, &request).await {
                 if port.network.peers.log_throttle.should_log(&error) {
-                    tracing::warn!(peer.id = peer, %error, "entries were refused");
+                    tracing::warn!(peer.id = peer, %error, "entries were rejected");
                 }
                 return None;
             }

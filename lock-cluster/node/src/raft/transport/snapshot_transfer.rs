@@ -46,7 +46,7 @@ pub(super) async fn receive_state(
     stall_deadline: Duration,
 ) -> io::Result<Bytes> {
     let refused =
-        |why: &str| io::Error::new(io::ErrorKind::InvalidData, format!("a snapshot was refused: {why}"));
+        |why: &str| io::Error::new(io::ErrorKind::InvalidData, format!("a snapshot was rejected: {why}"));
     if bytes > STATE_BYTES_MAX {
         return Err(refused("it is too large"));
     }

@@ -80,7 +80,7 @@ async fn the_log_names_a_slow_member_and_a_stalled_disk_with_the_setting() {
         (answer.status() == 503 && answer.text().await.ok()?.contains("ms for the disk")).then_some(())
     })
     .await;
-    let slow_member = format!("member {} answers slowly: a round trip took ", leader + 1);
+    let slow_member = format!("member {} responds slowly: a round trip took ", leader + 1);
     for words in [slow_member, format!("the disk of member {} has stalled", follower + 1)] {
         let lines = cluster.until_logged(follower, &words).await;
         assert!(lines.len() == 1 && lines[0].contains("--max-round-trip"), "{lines:#?}");

@@ -34,7 +34,7 @@ async fn a_member_of_another_cluster_is_not_taken_in_and_both_say_why() {
         panic!("it was taken in: {added:?}");
     };
     assert_eq!(slug, "membership-refused");
-    assert!(detail.contains("log says why"), "{detail}");
+    assert!(detail.contains("log for the cause"), "{detail}");
     let why = format!("it belongs to cluster {our_id}, not to {their_id}");
     ours.says(&[0], &why).await;
     theirs.says(&[0], &why).await;

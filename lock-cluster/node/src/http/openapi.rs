@@ -1,0 +1,134 @@
+//! The OpenAPI document at `/openapi.json`, collected from the handlers.
+//!
+//! A handler describes each error response by listing its slugs. This module adds the schema, and an example
+//! for each slug, built by the same conversion as a real response.
+
+use lock_api::{Leader, Problem, Reason};
+use lock_core::Refusal;
+use service_kit::FieldError;
+use service_kit::problem::MEDIA_TYPE;
+use utoipa::openapi::example::ExampleBuilder;
+use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
+use utoipa::openapi::{ContentBuilder, Ref, RefOr, Response};
+use utoipa::{Modify, OpenApi, ToSchema};
+
+use super::{ApiError, access, cluster, locks, pipe, sessions};
+
+#[derive(OpenApi)]
+#[openapi(
+    info(
+        title = "Lock cluster",
+        description = "A distributed lock service with fencing tokens, replicated with Raft. Open a \
+            session, acquire locks in it, and renew it with keep-alives.\n\nSend writes and linearizable \
+            reads to the leader; other members return 421 and identify it in `leader`. If the cluster has a \
+            client token, send it as a bearer token.\n\nErrors are problem details (RFC 9457) whose `type` \
+            is `/problems/<slug>`. Each error response below lists its most common slugs. Responses with \
+            status 429 or 503 include `Retry-After`."
+    ),
+    paths(
+        sessions::open, sessions::keep_alive, sessions::close, sessions::acquire,
+        sessions::release, pipe::open,
+        locks::list, locks::show, locks::break_lock,
+        cluster::status, cluster::log, cluster::add_member, cluster::promote_member, cluster::remove_member,
+        cluster::backup, cluster::restore,
+    ),
+    tags(
+        (name = "sessions", description = "Open sessions, and acquire and release locks"),
+        (name = "locks", description = "Inspect and break locks"),
+        (name = "cluster", description = "Status, membership and backups"),
+    ),
+    components(schemas(ProblemDetails)),
+    modifiers(&AdminToken, &ErrorExamples)
+)]
+pub(super) struct Document;
+
+/// An error response (RFC 9457).
+#[derive(ToSchema)]
+#[allow(dead_code, reason = "only describes the JSON")]
+struct ProblemDetails {
+    /// Error type, as `/problems/<slug>`. Match on this field, not on the texts.
+    r#type: String,
+    /// Short summary of the error type.
+    title: String,
+    /// HTTP status code.
+    status: u16,
+    /// Human-readable explanation.
+    detail: Option<String>,
+    /// Request path.
+    instance: Option<String>,
+    /// With `not-leader`: the member to send the request to.
+    leader: Option<Leader>,
+    /// With `already-released`: `released`, `abandoned` or `broken`.
+    reason: Option<String>,
+    /// With `invalid-request`: the invalid fields.
+    errors: Option<Vec<FieldError>>,
+}
+
+struct AdminToken;
+
+impl Modify for AdminToken {
+    fn modify(&self, openapi: &mut utoipa::openapi::OpenApi) {
+        let bearer = HttpBuilder::new().scheme(HttpAuthScheme::Bearer).build();
+        let components = openapi.components.get_or_insert_default();
+        components.add_security_scheme("admin", SecurityScheme::Http(bearer));
+    }
+}
+
+struct ErrorExamples;
+
+impl Modify for ErrorExamples {
+    fn modify(&self, openapi: &mut utoipa::openapi::OpenApi) {
+        let paths = openapi.paths.paths.values_mut();
+        let operations =
+            paths.flat_map(|path| [&mut path.get, &mut path.put, &mut path.post, &mut path.delete]).flatten();
+        for (status, response) in operations.flat_map(|operation| &mut operation.responses.responses) {
+            if let (Ok(status @ 400..), RefOr::T(response)) = (status.parse::<u16>(), response) {
+                add_examples(status, response);
+            }
+        }
+    }
+}
+
+fn add_examples(status: u16, response: &mut Response) {
+    let slugs = response.description.split(", ");
+    let examples = slugs
+        .map(|slug| (slug, ExampleBuilder::new().value(Some(example(slug, status).0.to_json())).build()));
+    let schema = Ref::from_schema_name(ProblemDetails::name());
+    let content = ContentBuilder::new().schema(Some(schema)).examples_from_iter(examples).build();
+    response.content.insert(MEDIA_TYPE.to_owned(), RefOr::T(content));
+}
+
+fn example(slug: &str, status: u16) -> ApiError {
+    let reason = Reason::read(slug, status);
+    let problem = match reason {
+        Reason::Other => return pipe::upgrade_required().into(),
+        Reason::InvalidRequest => {
+            return service_kit::Problem::invalid("", "a value is malformed or out of range").into();
+        }
+        Reason::AlreadyReleased => {
+            let detail = "this acquisition was already released; use a new acquire_id";
+            return ApiError::from(Problem::new(reason, detail)).because(Some("released"));
+        }
+        Reason::NotLeader => {
+            Problem::not_leader(Leader { id: 2, client_url: "http://127.0.0.1:8502".to_owned() })
+        }
+        Reason::Unauthorized => Problem::new(reason, access::WRONG_ADMIN_TOKEN),
+        Reason::AdminDisabled => Problem::new(reason, access::ADMIN_DISABLED),
+        Reason::MembershipRefused => Problem::new(reason, "too few voters responded in time"),
+        Reason::MembershipPending => Problem::new(reason, "the membership change is waiting for a quorum"),
+        Reason::SessionExpired => Refusal::SessionExpired.into(),
+        Reason::NotHeld => Refusal::NotHeld.into(),
+        Reason::NamesDiffer => Refusal::NamesDiffer.into(),
+        Reason::AlreadyAcknowledged => Refusal::Acknowledged.into(),
+        Reason::NeverAnswered => Refusal::NeverAnswered.into(),
+        Reason::TokenFloorTooHigh => Refusal::TokenFloorTooHigh.into(),
+        Reason::StaleFencingToken => Refusal::StaleToken.into(),
+        Reason::TooManyUnacknowledged => Refusal::TooManyUnacknowledged.into(),
+        Reason::TooManyAcquisitions => Refusal::TooManyAcquisitions.into(),
+        Reason::TooManySessions => Refusal::TooManySessions.into(),
+        Reason::TooManyNames => Refusal::TooManyNames.into(),
+        Reason::TooManyWaiters => Refusal::TooManyWaiters.into(),
+        _ => reason.into(),
+    };
+    problem.into()
+}
