@@ -54,8 +54,8 @@ pub(crate) const HELP: Help = Help {
         Summary {
             command: "lockctl members add",
             flags: &[
-                ("--peer-addr ADDR", "HOST:PORT that other members connect to"),
-                ("--client-addr ADDR", "HOST:PORT that clients connect to"),
+                ("--peer-addr H:P", "HOST:PORT that other members connect to"),
+                ("--client-addr H:P", "HOST:PORT that clients connect to"),
                 ("--learner", "Add as a non-voting member"),
                 TOKEN,
                 URL,
