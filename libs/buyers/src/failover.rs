@@ -153,24 +153,22 @@ pub(crate) async fn check_shop(shop: &Shop) -> Result<(), ShopError> {
     }
     let (leader, _) = wait_for_leader(shop, COMPLETE_WITHIN, Cluster::is_complete)
         .await
-        .ok_or_else(|| unavailable("a member of the lock cluster is already down or cut off"))?;
+        .ok_or_else(|| unavailable("a member of the lock cluster is already down or partitioned"))?;
     // This changes nothing, and needs the same rights as the cut.
     shop.reconnect(leader).await.map_err(explain)
 }
 
 const NO_FAULTS: &str =
-    "this shop does not allow faults in its lock cluster, so it cannot cut off the leader";
-const TOO_OLD: &str = "this shop is too old to cut off its leader: it needs version 0.3.0";
+    "this shop does not allow faults in its lock cluster, so it cannot partition the leader";
+const TOO_OLD: &str = "this shop is too old to partition its leader: it needs version 0.3.0";
 
 fn why_unsuitable(cluster: &Cluster) -> Option<&'static str> {
     if cluster.connected_ids.is_none() {
         Some(TOO_OLD)
     } else if cluster.voters < 3 {
-        Some(
-            "this shop has no lock cluster of three or more members, so no majority could replace the leader",
-        )
+        Some("this shop has no lock cluster of three or more members, so no quorum could replace the leader")
     } else if cluster.nodes.len() < cluster.voters {
-        Some("the front door cannot cut off the leader, because its --lock-urls do not name all members")
+        Some("the front door cannot partition the leader, because its --lock-urls do not name all members")
     } else {
         None
     }
@@ -180,11 +178,11 @@ fn why_unsuitable(cluster: &Cluster) -> Option<&'static str> {
 fn explain(error: ShopError) -> ShopError {
     match error {
         ShopError::Refused { status: 401, .. } => {
-            unavailable("cutting off the leader needs the presenter's token: use --presenter-token-file")
+            unavailable("partitioning the leader needs the presenter's token: use --presenter-token-file")
         }
         ShopError::Refused { status: 403, .. } => unavailable(NO_FAULTS),
         ShopError::Refused { status: 404, ref detail, .. } if detail.is_empty() => unavailable(TOO_OLD),
-        ShopError::Refused { .. } => unavailable(&format!("this shop cannot cut off its leader ({error})")),
+        ShopError::Refused { .. } => unavailable(&format!("this shop cannot partition its leader ({error})")),
         error => error,
     }
 }

@@ -47,7 +47,7 @@ pub const SERVED: &str = "served";
 pub fn round(evidence: &Evidence) -> RoundReport {
     let mut checks = checks::all(evidence);
     if evidence.burst.served_after_ms().values().all(Option::is_none) {
-        let detail = "no buyer has got a ticket or a refusal, so nothing was tested";
+        let detail = "no buyer got a ticket or a final rejection, so nothing was tested";
         checks.insert(SERVED.into(), checks::unknown(detail.into()));
     }
     report(evidence, Promises::of(evidence, true), checks)

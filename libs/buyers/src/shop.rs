@@ -51,8 +51,8 @@ pub enum ShopError {
     StrategyUnavailable { detail: String },
     /// The server does not answer as this shop does.
     #[error(
-        "{base} is not the front door of Last Ticket: it has answered POST /v1/events with {status}. \
-         To test your own shop, use `loadtest race`: see docs/your-service.md"
+        "{base} is not the front door of Last Ticket: POST /v1/events returned {status}. To test your own \
+         shop, use `loadtest race`: see docs/your-service.md"
     )]
     AnotherServer { base: String, status: u16 },
 }
@@ -151,7 +151,7 @@ impl Shop {
         loop {
             let answer = self.buy(&order, plan.request_timeout).await;
             let detail = match answer.status {
-                Some(202) => "the shop has begun it, but not finished it".to_owned(),
+                Some(202) => "the shop started it, but did not finish it".to_owned(),
                 _ => answer.detail.clone().unwrap_or_else(|| answer.label()),
             };
             match answer.problem_kind() {

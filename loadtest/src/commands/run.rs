@@ -138,7 +138,7 @@ fn report(
 ) -> anyhow::Result<()> {
     let figures = outcome.recording.as_ref().map(|recording| Figures {
         title: format!("The k6 script {script}"),
-        settings: format!("The script has run {}.", plural(outcome.iterations, "iteration")),
+        settings: format!("The script ran {}.", plural(outcome.iterations, "iteration")),
         ..Figures::of_script(recording)
     });
     let mut contents = reports.render(conclusion, figures.as_ref())?;

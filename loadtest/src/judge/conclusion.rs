@@ -13,7 +13,7 @@ use super::facts::Facts;
 use super::story::Story;
 
 /// The exit status if evidence is missing.
-const EXIT_UNKNOWN: u8 = 2;
+pub(crate) const EXIT_UNKNOWN: u8 = 2;
 
 /// The exit status of `sale` and `compare` if the run has not reached its end.
 pub(crate) const EXIT_INCOMPLETE: u8 = 3;
@@ -21,7 +21,7 @@ pub(crate) const EXIT_INCOMPLETE: u8 = 3;
 /// The exit status of `sale` and `compare` if a threshold was missed.
 const EXIT_THRESHOLD: u8 = 4;
 
-const NOT_ENDED: &str = "The run has not reached its end.";
+const NOT_ENDED: &str = "The run did not finish.";
 
 /// The result of a run. Each JSON report has it as the field `result`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -144,11 +144,11 @@ impl Conclusion {
             status => (status, State::Fail),
         };
         let reason = match verdict {
-            State::Pass => "Each tested protection has kept its promise.",
+            State::Pass => "Every tested protection worked.",
             State::Damage => "Damage was expected.",
             State::Fail if status == EXIT_THRESHOLD => "A threshold was missed.",
-            State::Fail => "A promise was broken.",
-            State::Unknown => "The evidence for a verdict is missing.",
+            State::Fail => "An invariant was violated.",
+            State::Unknown => "There is not enough evidence for a verdict.",
             State::Incomplete if any(State::Incomplete) => NOT_ENDED,
             State::Incomplete | State::Skipped => "The shop cannot run any part of this.",
             State::Untested => "A protection was not tested.",
@@ -161,7 +161,7 @@ impl Conclusion {
         // The story does not know the thresholds, and must not sound like a pass if one was missed.
         let has_damage = self.checks.iter().any(|it| it.kind == Kind::Audit && it.verdict == State::Damage);
         if self.exit_status == Some(EXIT_THRESHOLD) && !has_damage {
-            story.happened += " But the run has missed a threshold.";
+            story.happened += " But the run missed a threshold.";
         }
         Self { reason: self.reason_with_gaps(facts), story: Some(story), ..self }
     }

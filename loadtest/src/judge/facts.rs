@@ -90,8 +90,8 @@ impl Facts {
         }
         for (scenario, count) in &self.charged_by_retries {
             warnings.push(format!(
-                "In \"{scenario}\", replies of the card gateway were late or lost. In all columns together, \
-                 billing's retries made {}, which no lock can prevent.",
+                "In \"{scenario}\", the payment gateway's responses were late or lost. In all columns \
+                 together, billing's retries made {}, which no lock can prevent.",
                 plural(count, "extra charge")
             ));
         }
@@ -212,10 +212,10 @@ impl Cause {
         match self {
             Self::Busy => "the shop was too busy".to_owned(),
             Self::Unfinished => "their purchase was still in progress".to_owned(),
-            Self::LockCluster => "no majority of the lock cluster answered in time".to_owned(),
-            Self::Timeout => "their timeout ended before the answer came".to_owned(),
-            Self::NoAnswer => "the shop did not answer".to_owned(),
-            Self::Other(label) => format!("the shop answered \"{}\"", label.escape_debug()),
+            Self::LockCluster => "the lock cluster did not reach a quorum in time".to_owned(),
+            Self::Timeout => "their request timed out".to_owned(),
+            Self::NoAnswer => "the shop did not respond".to_owned(),
+            Self::Other(label) => format!("the shop returned \"{}\"", label.escape_debug()),
         }
     }
 }
@@ -231,7 +231,7 @@ impl Surroundings {
         let parts: Vec<_> = self.unreachable.iter().map(|part| part.escape_debug().to_string()).collect();
         if !parts.is_empty() {
             sentences.push(format!(
-                "{} of the shop did not answer: {}.",
+                "{} of the shop did not respond: {}.",
                 plural(parts.len(), "part"),
                 list(&parts)
             ));

@@ -14,7 +14,7 @@ pub(crate) struct Next {
 
 impl Next {
     pub(crate) fn new(purpose: &str, command: &CommandLine) -> Self {
-        let fill_in = if command.hides_password() { " (replace *** by the password)" } else { "" };
+        let fill_in = if command.hides_password() { " (replace *** with the password)" } else { "" };
         Self { purpose: format!("{purpose}{fill_in}"), command: command.to_string() }
     }
 }

@@ -160,13 +160,13 @@ impl Threshold {
             }
             Self::Goose { rule, shown } => {
                 let Some(result) = of_goose.iter().find(|result| result.rule == *rule) else {
-                    return unknown(shown.clone(), "goose has not judged it");
+                    return unknown(shown.clone(), "goose did not evaluate it");
                 };
                 if result.value.is_none() {
                     return unknown(shown.clone(), NO_REQUEST);
                 }
                 if rule.starts_with("error") && figures.prevented > 0 && result.value > Some(0.0) {
-                    return unknown(shown.clone(), "--co-mitigation has added requests that were not sent");
+                    return unknown(shown.clone(), "--co-mitigation added requests that were not sent");
                 }
                 // goose rounds one error in 100,000 requests to 0%.
                 let is_rounded = result.observed == "0%" && result.value > Some(0.0);
@@ -174,8 +174,10 @@ impl Threshold {
                 // The ending has other times beside this one: those of the tickets, and those of "sold out".
                 let of_what = match figures.total.statuses.get(&0) {
                     _ if rule.starts_with("error") => "of the requests".to_owned(),
-                    Some(failed) => format!("for all requests, including {} without an answer", failed.count),
-                    None => "for all answers together".to_owned(),
+                    Some(failed) => {
+                        format!("for all requests, including {} without a response", failed.count)
+                    }
+                    None => "for all responses".to_owned(),
                 };
                 let observed = format!("{observed} {of_what}");
                 Check::threshold(shown.clone(), verdict(result.passed), observed, result.value)
@@ -218,8 +220,8 @@ fn statistic_name(name: &str) -> &str {
 /// Returns why a count of 0 proves nothing: the sale has given this damage no chance.
 fn why_untested(name: &str, figures: &Figures) -> Option<&'static str> {
     match (name, figures.tickets?) {
-        ("oversold", tickets) if tickets.contested == 0 => Some("no buyers have competed for a last seat"),
-        ("double_charged", tickets) if tickets.double_clicks == 0 => Some("no double click has tested it"),
+        ("oversold", tickets) if tickets.contested == 0 => Some("no buyers competed for a last seat"),
+        ("double_charged", tickets) if tickets.double_clicks == 0 => Some("no double click tested it"),
         _ => None,
     }
 }

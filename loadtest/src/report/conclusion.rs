@@ -3,6 +3,7 @@
 use askama::Template;
 use ticketing_types::plural;
 
+use super::colors::Colors;
 use super::wrap::{rows, wrap};
 use crate::judge::conclusion::{Check, Conclusion, Kind, State};
 use crate::judge::story::Story;
@@ -23,13 +24,17 @@ impl Banner<'_> {
     fn observed<'c>(&self, check: &'c Check) -> &'c str {
         let is_told =
             self.conclusion.story.is_some() && check.kind == Kind::Audit && !check.verdict.is_problem();
-        if is_told { "counted in the shop's records, as told above" } else { &check.observed }
+        if is_told { "counted in the shop's records, as described above" } else { &check.observed }
     }
 }
 
 impl Conclusion {
     /// Returns a line for each threshold, and the result. The tables of the command show the audits.
     pub(crate) fn text(&self) -> String {
+        self.colored_text(Colors::Off)
+    }
+
+    pub(super) fn colored_text(&self, colors: Colors) -> String {
         let thresholds = self.checks.iter().filter(|check| check.kind == Kind::Threshold);
         let lines = thresholds.map(|Check { rule, verdict, observed, .. }| match verdict {
             State::Pass => format!("threshold met: {rule}, it was {observed}\n"),
@@ -37,22 +42,17 @@ impl Conclusion {
             State::Damage => format!("threshold missed, as expected: {rule}, it was {observed}\n"),
             _ => format!("threshold {}: {rule}, {observed}\n", verdict.name()),
         });
-        format!("{}{}\n", lines.collect::<String>(), self.result())
+        format!("{}{}\n", lines.collect::<String>(), colors.verdict(self.verdict, &self.result()))
     }
 
     /// Returns the story for a terminal. Its command stays on one line, so that it can be copied.
     pub(crate) fn story_text(&self) -> String {
-        self.story.as_ref().map(|story| story.text(story.why.len())).unwrap_or_default()
+        self.story.as_ref().map(|story| story.text(story.why.len(), "", Colors::Off)).unwrap_or_default()
     }
 
-    /// Returns as much of the story as fits on one screen with the `rest` of the ending. It leaves out only
-    /// the last reasons, and says so.
+    /// Returns as much of the story as fits on one screen with the `rest` of the ending.
     pub(crate) fn story_text_above(&self, rest: &str) -> String {
-        let Some(story) = &self.story else { return String::new() };
-        let mut shorter_and_shorter = (0..=story.why.len()).rev().map(|reasons| story.text(reasons));
-        let fitting = shorter_and_shorter.find(|text| rows(text) + rows(rest) <= ROWS_MAX);
-        // If the ending needs two screens anyway, nothing is gained by hiding a part.
-        fitting.unwrap_or_else(|| self.story_text())
+        self.story.as_ref().map(|story| story.text_above(rest, "", Colors::Off)).unwrap_or_default()
     }
 
     /// Returns the result in one line.
@@ -113,11 +113,25 @@ impl Conclusion {
 }
 
 impl Story {
-    /// Returns the story with so many of its reasons.
-    fn text(&self, reasons: usize) -> String {
+    /// Like [`Self::text`], with as many reasons as fit on one screen with the `rest` of the ending.
+    pub(super) fn text_above(&self, rest: &str, table: &str, colors: Colors) -> String {
+        let text = |reasons| self.text(reasons, table, colors);
+        let fitting = (0..=self.why.len()).rev().map(text).find(|text| rows(text) + rows(rest) <= ROWS_MAX);
+        // If the ending needs two screens anyway, nothing is gained by hiding a part.
+        fitting.unwrap_or_else(|| text(self.why.len()))
+    }
+
+    /// Returns the story with so many of its reasons. They follow the table, because they explain its cells.
+    pub(super) fn text(&self, reasons: usize, table: &str, colors: Colors) -> String {
         let (shown, hidden) = self.why.split_at(reasons);
-        let sentences = [&self.happened].into_iter().chain(&self.warnings).chain(shown);
-        let mut text: String = sentences.map(|sentence| wrap(sentence, 0)).collect();
+        let mut text = colors.bold(wrap(&self.happened, 0).trim_end()) + "\n";
+        text.extend(self.warnings.iter().map(|warning| wrap(warning, 0)));
+        text += table;
+        // On a full screen, a reason matters more than the blank line.
+        if !table.is_empty() && hidden.is_empty() {
+            text += "\n";
+        }
+        text.extend(shown.iter().map(|reason| wrap(reason, 0)));
         if !hidden.is_empty() {
             text +=
                 &format!("A report, or a run with --details, has {}.\n", plural(hidden.len(), "more note"));

@@ -57,7 +57,7 @@ impl ReservedFiles {
     /// a report.
     pub(crate) fn reserve(files: Vec<ReportFile>, failed: u8) -> anyhow::Result<Self> {
         let mut reserved = Self { files, failed, is_settled: false };
-        let why = "the run has begun, but not ended: it is in progress, or it was killed";
+        let why = "the run has not finished: it is still in progress, or was killed";
         let begun = reserved.write_notices(&Conclusion::incomplete(None, why));
         reserved.settle_error(begun)?;
         Ok(reserved)

@@ -103,7 +103,7 @@ impl ExperimentReport {
             Card::new(&title, count, "extra charge", "")
         };
         if side.result.verdict == StrategyVerdict::Fail {
-            card.title += ": a promise was broken";
+            card.title += ": an invariant was violated";
         }
         let rounds = &side.result.rounds;
         let worst = rounds.iter().filter(|round| round.is_counted()).max_by_key(|round| self.damage(round));

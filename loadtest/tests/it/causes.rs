@@ -156,7 +156,7 @@ async fn a_service_without_a_lock_cluster_is_not_counted_as_a_lock() {
     let (_, text) = shop.compare("--experiments delivered-twice,leader-fails").await;
     assert!(text.contains("raft: this shop has no lock cluster of three"), "{text}");
     assert!(has_row(&text, "skipped raft-unfenced") && has_row(&text, "skipped raft"), "{text}");
-    assert!(text.contains("has not used the charge strategy raft-unfenced"));
+    assert!(text.contains("did not use the charge strategy raft-unfenced"));
 }
 
 #[thorough::only]
@@ -167,7 +167,7 @@ async fn a_shop_without_faults_skips_the_experiments_that_need_one() {
     let details = text.split_once("The shop cannot run any of these experiments.").unwrap().0;
     assert_eq!((status, details.matches(": this shop does not allow faults").count()), (Some(3), 7));
     assert!(has_row(&text, "a lock holder is paused – skipped skipped –"), "{text}");
-    assert!(!text.contains("did not answer"), "{text}");
+    assert!(!text.contains("did not respond"), "{text}");
 }
 
 #[thorough::only]
@@ -177,7 +177,7 @@ async fn an_instance_that_has_stopped_is_named() {
     // The last program is the front door, and the one before it an instance of checkout.
     drop(shop.running.remove(shop.running.len() - 2));
     let (_, text) = shop.compare("--strategies atomic").await;
-    assert!(crate::says(&text, "of the shop did not answer: ") && crate::says(&text, "checkout at http"));
+    assert!(crate::says(&text, "of the shop did not respond: ") && crate::says(&text, "checkout at http"));
 }
 
 #[tokio::test]
@@ -188,7 +188,7 @@ async fn a_shop_without_breakpoints_and_metrics_gives_no_result_for_them() {
         toy.base()
     );
     let (status, text) = loadtest(&words, out.path()).await;
-    assert_eq!((status, text.contains("too old to cut off its leader")), (Some(0), true));
+    assert_eq!((status, text.contains("too old to partition its leader")), (Some(0), true));
     assert_eq!(side(out.path(), 1, "raft")["verdict"], "skipped");
     assert!(text.contains("too old to pause a lock holder"));
     assert!(has_row(&text, "20 buyers want 5 seats inventory – – 0 unknown"), "{text}");

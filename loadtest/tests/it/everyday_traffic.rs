@@ -61,9 +61,9 @@ async fn a_real_shop_oversells_events_only_without_the_lock() {
     assert_eq!(status, Some(if is_known { 0 } else { 2 }));
     let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
     assert!(page.contains("Would this happen to my shop?") && page.contains("class=\"bad range\""));
-    assert!(has_row(&text, "100") && text.contains("Tickets too many for each 1,000 seats"), "{text}");
+    assert!(has_row(&text, "100") && text.contains("Oversold tickets per 1,000 seats"), "{text}");
     for words in
-        ["a hall of 500 seats would sell about", "This is an estimate", "≈ seats × buyers per second"]
+        ["a venue with 500 seats would sell about", "This is an estimate", "≈ seats × buyers per second"]
     {
         assert_eq!([says(&text, words), page.contains(words)], [is_known; 2], "{words}");
     }

@@ -95,7 +95,7 @@ async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
             assert_eq!(guarded["refused_writes"][service], 0, "the lock has done all the work");
         }
     }
-    let end = text.lines().skip(text.lines().count() - 12).collect::<Vec<_>>().join("\n");
+    let end = text.lines().skip(text.lines().count() - 23).collect::<Vec<_>>().join("\n");
     assert!(
         end.lines().last().unwrap().starts_with("Result: PASS, exit status 0. "),
         "also in a pipe: {end}"
@@ -139,7 +139,7 @@ async fn a_buyer_retries_after_a_503_and_goose_counts_each_request() {
 #[tokio::test]
 async fn the_chart_of_latencies_shows_buyers_who_were_never_served() {
     let (toy, out) = (ToyShop::start(Some(Defect::IsBusyAtFirst)).await, tempfile::tempdir().unwrap());
-    let words = "compare --strategies raft --buyers 3 --rounds 1 --no-storm --retry-ms 0 --target";
+    let words = "compare --strategies raft,atomic --buyers 3 --rounds 1 --no-storm --retry-ms 0 --target";
     loadtest(&format!("{words} {}", toy.base()), out.path()).await;
     let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
     assert!(page.contains("never, never, never; 3 of 3 buyers not served"), "{page}");
@@ -155,7 +155,7 @@ async fn a_503_is_an_error_for_the_thresholds_of_the_script_and_of_the_flag() {
     let words = format!("sale --script script.toml --threshold error-rate<2 --host {}", toy.base());
     let (status, text) = loadtest(&words, out.path()).await;
     assert_eq!(status, Some(2), "a sale that has served no buyer is unknown, which outweighs a threshold");
-    assert!(text.contains("no buyer has got a ticket or a refusal"), "{text}");
+    assert!(text.contains("no buyer got a ticket or a final rejection"), "{text}");
     assert!(
         text.contains("missed: error-rate < 1, it was 100")
             && text.contains("missed: error-rate<2, it was 100")

@@ -53,7 +53,8 @@ async fn a_sale_and_a_held_lock_survive_an_election_and_the_old_leader_is_reconn
         assert!(held["reason"].as_str().unwrap().contains(instance), "{held}");
     }
     let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
-    for words in ["Yes, after a pause of", "leader cut off", "new leader elected", "seconds since the first"]
+    for words in
+        ["Yes, after a pause of", "leader partitioned", "new leader elected", "seconds since the first"]
     {
         assert!(page.contains(words), "{words}");
     }
@@ -111,11 +112,11 @@ async fn a_terminal_gets_one_screen_with_the_reason_of_a_failure() {
     let ((status, brief), (_, details)) = tokio::join!(shown(""), shown("--details"));
     assert_eq!(status, Some(1));
     assert!(
-        brief.contains("has broken a promise in \"20 buyers want 5 seats\"")
+        brief.contains("violated an invariant in \"20 buyers want 5 seats\"")
             && brief.contains("fail (20 buyers want 5 seats): I")
     );
     assert!(
-        brief[brief.find("The shop has").unwrap()..].lines().count() <= 23
+        brief[brief.find("The shop violated").unwrap()..].lines().count() <= 23
             && !brief.contains("Build profiles")
     );
     assert!(has_row(&brief, "20 buyers want 5 seats") && brief.contains("report.html"));

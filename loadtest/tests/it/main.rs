@@ -96,8 +96,9 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     assert_eq!(status, Some(0));
     assert!(has_row(&text, "damage none"), "a shop without a guard oversells");
     assert!(has_row(&text, "pass raft 10 0"), "{text}");
-    let happened =
-        "Without a lock, the shop oversold seats, as expected. With the right protection, it did not.";
+    let sold = report(out.path())["strategies"][0]["rounds"][0]["sold"].take();
+    let happened: &str =
+        &format!("Without a lock, the shop sold {sold} tickets for 10 seats; with the lock and check, 10.");
     assert!(says(&text, happened) && !text.contains("race reproduced"), "{text}");
     let report = report(out.path());
     assert_eq!(report["strategies"][0]["verdict"], "race reproduced", "programs know this word");
@@ -115,10 +116,12 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     assert!(at("Result: PASS") < at("<table") && at("<table") < at("how many were sold"));
     assert!(at(happened) < at("Result: PASS"));
     assert!(at("<table") < at("What differs") && page.contains("overlap because atomic takes no lock"));
-    assert!(page.contains("read an old number") && !page.contains("http") && !page.contains("<script"));
+    assert!(page.contains("read a stale value") && !page.contains("http") && !page.contains("<script"));
     let waiting = &page[at("Time until a ticket")..];
     let has_bar = ["none", "raft", "atomic"].map(|name| waiting.contains(&format!("<strong>{name}<")));
     assert_eq!(has_bar, [false, true, true], "beside none, which sells more, the lock would look fast");
+    let costs = &page[at("What does a protection cost?")..];
+    assert!(!costs.contains("<strong>none<"), "its extra tickets make it look slow");
     assert_eq!(report["profiles"]["shop"], profiles::own());
     assert!([&text, &page].iter().all(|shown| profiles::names(shown, &format!("shop {}", profiles::own()))));
 }
@@ -171,7 +174,7 @@ async fn a_broken_promise_gives_status_1() {
 async fn missing_answers_give_status_2() {
     let (status, text) = compare_toy(Some(Defect::ClosesConnections)).await;
     assert_eq!(status, Some(2));
-    assert!(text.contains("20 of 20 requests got no answer"), "{text}");
+    assert!(text.contains("20 of 20 requests got no response"), "{text}");
     assert!(!text.contains("/v1/purchases"), "goose has logged the requests");
 }
 
@@ -198,7 +201,7 @@ async fn a_missed_threshold_gives_status_4() {
         let (status, text) = loadtest(&words, out.path()).await;
         assert_eq!(status, Some(4), "{threshold}");
         assert!(text.contains(&format!("threshold missed: {threshold}, it was ")), "{text}");
-        assert!(says(&text, "But the run has missed a threshold."), "{text}");
+        assert!(says(&text, "But the run missed a threshold."), "{text}");
     };
     let compare = async {
         let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());

@@ -22,7 +22,7 @@ pub(super) fn all(evidence: &Evidence) -> BTreeMap<String, Invariant> {
         names.into_iter().map(|name| (name.to_owned(), audited(evidence, name))).collect();
     if !evidence.at_rest {
         let seconds = evidence.plan.rest_timeout.as_secs();
-        let not_yet = unknown(format!("purchases were pending or holds stood after {seconds} s"));
+        let not_yet = unknown(format!("purchases or holds were still pending after {seconds} s"));
         worsen(&mut checks, "I6", not_yet);
     }
     checks.insert("I9".into(), answers(evidence));
@@ -33,9 +33,11 @@ pub(super) fn all(evidence: &Evidence) -> BTreeMap<String, Invariant> {
         let requests = burst.len() + storm.len();
         let one_answer = match storm::wrong_duplicates(burst) + storm::wrong_duplicates(storm) {
             0 => pass(format!(
-                "{requests} requests got one answer per key, a replay of it, or a request to wait"
+                "{requests} requests got one response per key, a replay of it, or a request to wait"
             )),
-            n => fail(format!("{n} of {requests} answers were a second answer under the same key")),
+            n => {
+                fail(format!("{n} of {requests} responses were a second result for the same idempotency key"))
+            }
         };
         checks.insert(ONE_ANSWER_PER_KEY.into(), one_answer);
     }
@@ -77,13 +79,15 @@ fn answers(evidence: &Evidence) -> Invariant {
     };
     let (wrong, which) = count(&|r| !r.answer.is_silent() && !r.answer.is_allowed());
     if wrong > 0 {
-        return fail(format!("{wrong} of {total} answers must not be caused by contention: {which}"));
+        return fail(format!(
+            "{wrong} of {total} responses were errors that contention must not cause: {which}"
+        ));
     }
     let (silent, which) = count(&|r| r.answer.is_silent());
     if silent > 0 {
-        return unknown(format!("{silent} of {total} requests got no answer: {which}"));
+        return unknown(format!("{silent} of {total} requests got no response: {which}"));
     }
-    pass(format!("all {total} answers were a sale, a refusal, or 503 with Retry-After"))
+    pass(format!("all {total} responses were a sale, a rejection, or 503 with Retry-After"))
 }
 
 fn seen_201(evidence: &Evidence) -> Invariant {

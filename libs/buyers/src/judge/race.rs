@@ -33,23 +33,23 @@ impl Race {
         let audits = || evidence.audits.iter().flatten();
         let untested = |why: &str| unknown(format!("{why}, so nothing was tested"));
         if !burst.records.iter().any(|record| record.answer.is_completed()) {
-            return untested("no buyer has got a ticket");
+            return untested("no buyer got a ticket");
         }
         match self {
             Self::Buyers if overlap(&burst.records, |record| record.index % plan.events) => {
-                pass("buyers of one event have sent their requests at the same time".into())
+                pass("buyers of one event sent their requests at the same time".into())
             }
-            Self::Buyers => untested("no two buyers of one event have overlapped"),
+            Self::Buyers => untested("no two buyers of one event overlapped"),
             Self::Clicks if overlap(&burst.records, |record| record.index) => {
-                pass("buyers have sent their clicks at the same time".into())
+                pass("buyers sent their clicks at the same time".into())
             }
-            Self::Clicks => untested("the clicks of no buyer have overlapped"),
+            Self::Clicks => untested("no buyer's clicks overlapped"),
             Self::Repeats => pass("buyers have paid".into()),
             Self::PausedHolder { was_overtaken } => {
                 if was_overtaken && audits().any(|audit| audit.oversold + audit.stale_tokens_rejected > 0) {
-                    pass("the paused holder has written after its successor".into())
+                    pass("the paused holder wrote after its successor".into())
                 } else {
-                    untested("the paused holder has not written after its successor")
+                    untested("the paused holder did not write after its successor")
                 }
             }
         }

@@ -31,7 +31,7 @@ pub(super) fn explain(check: &str) -> bool {
 
 pub(super) fn check(extra_charges: i64) -> Invariant {
     unknown(format!(
-        "replies of the card gateway were late or lost, so billing retried with a fresh key and made {}, \
+        "the payment gateway's responses were late or lost, so billing retried with a fresh key and made {}, \
          which no lock can prevent",
         plural(extra_charges, "extra charge")
     ))

@@ -44,7 +44,7 @@ fn numbers(report: &RoundReport) -> String {
         (report.charged_without_ticket, "charged without a ticket", "charged without a ticket"),
         (report.ticket_without_charge, "ticket without a charge", "tickets without a charge"),
         (storm(|s| s.double_charged), "extra charge in the retry storm", "extra charges in the retry storm"),
-        (storm(|s| s.wrong_duplicates), "wrong answer to a retry", "wrong answers to retries"),
+        (storm(|s| s.wrong_duplicates), "wrong response to a retry", "wrong responses to retries"),
         (lost_201, "sale lost", "sales lost"),
     ] {
         if n > 0 {
@@ -54,7 +54,7 @@ fn numbers(report: &RoundReport) -> String {
     if words.len() == 1 {
         words.push("nothing oversold, no buyer charged twice".into());
         if report.verdict == StrategyVerdict::RaceReproduced {
-            words.push(format!("but the race has left wrong records ({})", details(report, Verdict::Fail)));
+            words.push(format!("but the race left wrong records ({})", details(report, Verdict::Fail)));
         }
     }
     if report.unserved > 0 {
@@ -90,7 +90,7 @@ pub(super) fn reason_of_strategy(verdict: StrategyVerdict, rounds: &[RoundReport
             let damage = [
                 how_often("oversold", |r| r.oversold),
                 how_often("extra charges", |r| r.double_charged),
-                how_often("extra charges of the retry storm", |r| {
+                how_often("extra charges in the retry storm", |r| {
                     r.storm.as_ref().map_or(0, |s| s.double_charged)
                 }),
             ];
@@ -101,12 +101,12 @@ pub(super) fn reason_of_strategy(verdict: StrategyVerdict, rounds: &[RoundReport
             damage.into_iter().chain(unserved).collect::<Vec<_>>().join(", ")
         }
         StrategyVerdict::RaceNotReproduced => match unserved {
-            Some(unserved) => format!("no damage, which these settings do not promise; but {unserved}"),
-            None => format!("nothing went wrong in {of_all}, but these settings do not promise that"),
+            Some(unserved) => format!("no damage, which these settings do not guarantee; but {unserved}"),
+            None => format!("nothing went wrong in {of_all}, but these settings do not guarantee that"),
         },
         StrategyVerdict::Pass => match unserved {
-            Some(unserved) => format!("every promise kept, but {unserved}"),
-            None => format!("every promise kept in {n} of {of_all}"),
+            Some(unserved) => format!("all invariants held, but {unserved}"),
+            None => format!("all invariants held in {n} of {of_all}"),
         },
         StrategyVerdict::Skipped => String::new(),
     }

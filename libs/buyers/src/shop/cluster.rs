@@ -74,7 +74,8 @@ impl Shop {
             Ok(Ok(stream)) if stream.status().is_success() => Ok(CutOwner { name, _stream: stream }),
             _ => Err(ShopError::StrategyUnavailable {
                 detail:
-                    "GET /v1/stream does not work, and the shop keeps a member cut off only while it is open"
+                    "GET /v1/stream does not work, and the shop keeps a member partitioned only while it is \
+                     open"
                         .into(),
             }),
         }

@@ -23,7 +23,7 @@ use crate::cli::CompareArgs;
 use crate::experiment::Experiment;
 use crate::judge::conclusion::{Conclusion, EXIT_INCOMPLETE};
 use crate::report::reserved_files::ReservedFiles;
-use crate::report::{self, Comparison, ExperimentReport, Profiles, Surroundings, Timeline};
+use crate::report::{self, Colors, Comparison, ExperimentReport, Profiles, Surroundings, Timeline};
 use crate::target::Target;
 
 /// Runs the comparison, writes the reports, and returns the exit status.
@@ -104,13 +104,13 @@ async fn run_experiments(
 fn print(comparison: &Comparison, conclusion: &Conclusion, folder: &Path, has_details: bool) {
     if has_details {
         for file in report::files(folder) {
-            errln!("wrote {}", file.path.display());
+            errln!("wrote {}", report::host_path(&file.path).display());
         }
         let Comparison { version, machine, profiles, settings, .. } = comparison;
         out!("{}", report::wrap(&format!("Version {version}, {machine}. {profiles}"), 0));
         out!("{}\n", report::wrap(settings, 0));
     }
-    out!("{}", report::ending(comparison, conclusion, folder, has_details));
+    out!("{}", report::ending(comparison, conclusion, folder, has_details, Colors::of_stdout()));
 }
 
 fn settings(args: &CompareArgs, target: &str) -> String {

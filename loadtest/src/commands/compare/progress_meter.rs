@@ -59,7 +59,7 @@ impl Meter {
         // The run may need many more minutes. The line goes with the bar, because the ending has the cause.
         if let Some(RoundReport { unserved: unserved @ 1.., buyers, .. }) = report {
             let warning =
-                format!("A round has not served {unserved} of its {buyers} buyers. Ctrl-C ends the run.");
+                format!("A round did not serve {unserved} of its {buyers} buyers. Ctrl-C ends the run.");
             let style = ProgressStyle::with_template(&format!("{warning}\n{BAR}"));
             self.0.set_style(style.expect("a valid template"));
         }

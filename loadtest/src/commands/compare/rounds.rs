@@ -111,7 +111,7 @@ impl Rounds<'_> {
         if self.has_another_protection(&evidence) {
             let wanted = plan.charge_strategy();
             let detail = format!(
-                "the shop has not used the charge strategy {wanted}: it is too old, or a service has no \
+                "the shop did not use the charge strategy {wanted}: it is too old, or a service has no \
                  --lock-urls"
             );
             bail!(ShopError::StrategyUnavailable { detail });
@@ -216,9 +216,7 @@ impl Side {
         let is_clean = matches!(result.verdict, StrategyVerdict::Pass | StrategyVerdict::RaceNotReproduced);
         if is_clean && experiment.is_about_seats() && result.rounds.iter().all(lacks_answers) {
             result.verdict = StrategyVerdict::Unknown;
-            result.reason =
-                "so many buyers were not served that the seats were enough, and none could be oversold"
-                    .to_owned();
+            result.reason = "too few buyers were served to oversell any seat".to_owned();
         }
         match (self.unavailable, result.verdict) {
             (None, _) | (_, StrategyVerdict::Fail) => {}

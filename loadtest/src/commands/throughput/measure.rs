@@ -45,8 +45,8 @@ impl Figure {
             Self::PurchaseMs => "one purchase, ms".into(),
             Self::BurstMs => format!("{BURST_BUYERS} buyers for {BURST_SEATS} seats, ms"),
             Self::Unavailable => "not counted: 503".into(),
-            Self::Unexpected => "not counted: other answers".into(),
-            Self::Unanswered => "not counted: no answer".into(),
+            Self::Unexpected => "not counted: other responses".into(),
+            Self::Unanswered => "not counted: no response".into(),
         }
     }
 

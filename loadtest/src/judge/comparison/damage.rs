@@ -85,13 +85,17 @@ impl ExperimentReport {
         side.result.rounds.iter().any(|round| self.damage(round) > 0)
     }
 
+    pub(super) fn damaged_sides(&self) -> impl Iterator<Item = &SideReport> {
+        self.sides.iter().filter(|side| self.has_damage(side))
+    }
+
     /// Returns why a side without damage has not shown that its protection works.
     pub(crate) fn why_untested<'a>(&self, side: &'a SideReport) -> Option<&'a str> {
         if side.result.rounds.iter().any(is_untested_hold) {
             return Some(&side.result.reason);
         }
         if side.result.rounds.iter().any(|round| self.has_only_retries(round)) {
-            return Some("retries have made all its extra charges");
+            return Some("retries caused all its extra charges");
         }
         let lacks_seats = |round: &RoundReport| round.sold + round.sold_out > round.capacity;
         if self.name.is_about_seats() && !side.result.rounds.iter().any(lacks_seats) {

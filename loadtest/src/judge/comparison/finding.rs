@@ -12,9 +12,9 @@ use crate::measurements::comparison::ExperimentReport;
 
 /// The words for an experiment that has not passed, the most important first.
 const OUTCOMES: [(State, &str); 3] = [
-    (State::Fail, "A protection that should work has failed."),
+    (State::Fail, "A protection that should work failed."),
     (State::Unknown, "This run cannot say."),
-    (State::Untested, "This run has not tested the protection."),
+    (State::Untested, "This run did not test the protection."),
 ];
 
 /// What an experiment has shown.
@@ -48,27 +48,28 @@ impl Experiment {
                  writes a new number."
             }
             Self::DoubleClick => {
-                "Each buyer sends the same purchase twice at the same moment. Both clicks carry one purchase \
-                 key, and checkout locks that key. With two keys, no lock would help."
+                "Each buyer sends the same purchase twice at the same moment. Both clicks carry the same \
+                 idempotency key, and checkout locks that key. With two keys, no lock would help."
             }
             Self::DeliveredTwice => {
                 "Each payment request reaches two instances of the billing service at the same moment. If \
-                 each sends its own fresh payment key, the card gateway cannot see that they are the same \
+                 each sends its own fresh payment key, the payment gateway cannot see that they are the same \
                  payment."
             }
             Self::LostReply => {
-                "The card is charged, but the card gateway's reply is lost, so the shop retries. The gateway \
-                 recognizes a retry only by the payment key that the shop sends with it."
+                "The card is charged, but the payment gateway's reply is lost, so the shop retries. The \
+                 gateway recognizes a retry only by its idempotency key, the payment key."
             }
             Self::PausedHolder => {
                 "A request holds the lock and reads that the last seat is free. It is paused until its lock \
                  has expired and another buyer has bought the seat. Then it continues, and writes."
             }
             Self::LeaderFails => {
-                "The locks come from a cluster of servers. If its leader is cut off, the others must elect a \
-                 new one. With the lock and check, buyers keep arriving meanwhile: this shows how soon \
-                 sales resume. A buyer who gets a ticket or \"sold out\" counts as served. The lock alone \
-                 has its own test, in which one buyer holds the lock while a rival waits for the same seat."
+                "The locks come from a cluster of servers. If a network partition isolates its leader, the \
+                 others must elect a new one. With the lock and check, buyers keep arriving meanwhile: this \
+                 shows how soon sales resume. A buyer who gets a ticket or \"sold out\" counts as served. \
+                 The lock alone has its own test, in which one buyer holds the lock while a rival waits for \
+                 the same seat."
             }
             Self::Traffic => {
                 "Most shops never have a thousand buyers at the same moment. Here they arrive at random \
@@ -85,7 +86,7 @@ impl ExperimentReport {
         }
         let cells: Vec<_> = self.sides.iter().map(|side| self.cell(side)).collect();
         if cells.iter().all(|cell| cell == "skipped") {
-            let answer = "This experiment was left out, because the shop cannot run it.".to_owned();
+            let answer = "This experiment was skipped, because the shop cannot run it.".to_owned();
             return Finding { outcome: State::Skipped, answer, short: "the shop cannot run it".to_owned() };
         }
         // A side can have counted damage in one round, and still be unknown.
@@ -163,7 +164,7 @@ impl ExperimentReport {
             if is_lock_enough { ("lock", "prevents") } else { ("lock and check", "prevent") };
         let yes = |prevented: &str| {
             let short = format!("{}'s {lock} {prevents} {prevented}", self.name.service());
-            Some((short, format!("Yes. Without the lock, {}. With the {lock}, not one.", damage()?)))
+            Some((short, format!("Yes. Without the lock, {}. With the {lock}, none.", damage()?)))
         };
         let (short, answer) = match self.name {
             Experiment::LastTickets | Experiment::Traffic => return yes("overselling"),
@@ -172,14 +173,14 @@ impl ExperimentReport {
                 "no lock helps here; a stable payment key does",
                 format!(
                     "A stable payment key. This is not a race, so no lock helps. With a new key for each \
-                     try, {}. With the same key, not one.",
+                     attempt, {}. With the same key, none.",
                     damage()?
                 ),
             ),
             Experiment::PausedHolder => (
                 "the lock alone is not enough; it needs the check",
                 format!(
-                    "No. With the lock alone, {}. With the check, the database refused the outdated write.",
+                    "No. With the lock alone, {}. With the check, the database rejected the stale write.",
                     damage()?
                 ),
             ),

@@ -3,6 +3,7 @@
 pub(crate) mod damage;
 pub(crate) mod finding;
 pub(crate) mod gaps;
+mod lead;
 mod story;
 mod suggestion;
 pub(crate) mod traffic_curve;
@@ -38,7 +39,7 @@ impl Comparison {
         });
         let checks: Vec<_> = sides.collect();
         if checks.is_empty() {
-            let why = "no side that this limit applies to has run".to_owned();
+            let why = "this limit applies to none of the sides that ran".to_owned();
             return vec![Check::threshold(format!("p99 <= {max_ms} ms"), State::Untested, why, None)];
         }
         checks
@@ -51,7 +52,7 @@ fn latency(experiment: Experiment, side: &SideReport, max_ms: f64) -> Check {
     let (verdict, observed) = match p99 {
         Some(ms) if ms <= max_ms => (State::Pass, format!("{ms:.1} ms")),
         Some(ms) => (State::Fail, format!("{ms:.1} ms: too slow")),
-        None => (State::Fail, "too slow: fewer than 99 of 100 buyers were served".to_owned()),
+        None => (State::Fail, "too slow: fewer than 99 % of the buyers were served".to_owned()),
     };
     let rule = format!("p99 <= {max_ms} ms ({}, {})", experiment.name(), side.setting);
     Check::threshold(rule, verdict, observed, p99)

@@ -1,5 +1,4 @@
-//! Says in plain words what a comparison has shown. The figures are in its table, so the sentences repeat
-//! none.
+//! Says in plain words what a comparison has shown. `lead` has the opening sentence, with the main counts.
 //!
 //! A sentence teaches a lesson only if this run has shown it. `gaps` explains the cells without a number,
 //! `suggestion` chooses the next command, and `traffic_curve` has the sentences of the experiment `traffic`.
@@ -11,7 +10,7 @@ use crate::experiment::Experiment;
 use crate::judge::conclusion::State;
 use crate::judge::facts::{Facts, list};
 use crate::judge::story::Story;
-use crate::measurements::comparison::{Comparison, ExperimentReport, SideReport};
+use crate::measurements::comparison::{Comparison, ExperimentReport};
 
 /// Most experiments that the first sentence names. The table shows more of them better.
 const NAMED_MAX: usize = 2;
@@ -91,7 +90,7 @@ fn happened(experiments: &[&ExperimentReport]) -> String {
         }
     };
     if let Some(failed) = with_outcome(State::Fail) {
-        return format!("The shop has broken a promise in {failed}. This was not expected.");
+        return format!("The shop violated an invariant in {failed}. This was not expected.");
     }
     if let Some(unknown) = with_outcome(State::Unknown) {
         return format!("This run cannot say whether the protection works in {unknown}.");
@@ -99,7 +98,8 @@ fn happened(experiments: &[&ExperimentReport]) -> String {
     if experiments.iter().all(|it| it.finding().outcome == State::Skipped) {
         return "The shop cannot run any of these experiments.".to_owned();
     }
-    let damage = damage_in_words(experiments).unwrap_or_else(|| no_damage_in_words(experiments));
+    let damage =
+        super::lead::damage_in_numbers(experiments).unwrap_or_else(|| no_damage_in_words(experiments));
     let is_partly_tested = |it: &&ExperimentReport| {
         it.finding().outcome == State::Untested && it.sides.iter().any(|side| it.cell(side) == "0")
     };
@@ -110,24 +110,6 @@ fn happened(experiments: &[&ExperimentReport]) -> String {
         Some(untested) => format!("{damage} But {untested} tested no protection."),
         None => damage,
     }
-}
-
-/// Returns, for example, "Without a lock, the shop oversold seats, as expected."
-fn damage_in_words(experiments: &[&ExperimentReport]) -> Option<String> {
-    let damaged: Vec<_> = experiments.iter().filter(|it| it.damaged_sides().next().is_some()).collect();
-    let has_seats = damaged.iter().any(|it| it.name.is_about_seats());
-    let has_cards = damaged.iter().any(|it| !it.name.is_about_seats());
-    let damage = match (has_seats, has_cards) {
-        (true, true) => "oversold seats and charged cards twice",
-        (true, false) => "oversold seats",
-        (false, true) => "charged cards twice",
-        (false, false) => return None,
-    };
-    let has_no_lock = damaged.iter().flat_map(|it| it.damaged_sides()).all(|side| side.setting == "none");
-    let condition = if has_no_lock { "Without a lock" } else { "Where a protection was switched off" };
-    let is_prevented = damaged.iter().all(|it| it.finding().outcome == State::Pass);
-    let contrast = if is_prevented { " With the right protection, it did not." } else { "" };
-    Some(format!("{condition}, the shop {damage}, as expected.{contrast}"))
 }
 
 /// Speaks only of the damage that the experiments of this run count.
@@ -145,7 +127,7 @@ fn no_damage_in_words(experiments: &[&ExperimentReport]) -> String {
     format!("The shop {}.", kinds.join(" and "))
 }
 
-/// Returns the cause of each kind of damage, in the order of the table.
+/// Explains why each kind of damage is expected, in the order of the table.
 fn lessons(experiments: &[&ExperimentReport], facts: &Facts) -> Vec<String> {
     use Experiment::{DeliveredTwice, DoubleClick, LastTickets, LostReply, PausedHolder};
     let named = |name| experiments.iter().filter(move |it| it.name == name);
@@ -157,17 +139,29 @@ fn lessons(experiments: &[&ExperimentReport], facts: &Facts) -> Vec<String> {
     let has_pauses = |it: &&&ExperimentReport| {
         it.name == PausedHolder || facts.surroundings.pauses_holders_in(it.name.service())
     };
-    let mut after_pauses = experiments.iter().filter(has_pauses).flat_map(|it| it.damaged_sides());
-    let has_lost_lock = after_pauses.any(|side| side.setting == "raft-unfenced");
-    let lessons = [
-        (has_race, "In a race, two requests read the same data, and both sell or charge."),
-        (has_lost_lock, "A paused request loses its lock, so a check must refuse its late write."),
-        (
-            has_damage(LostReply),
-            "With fresh keys, no lock helps after a lost reply. A retry needs the same key.",
-        ),
-    ];
-    lessons.into_iter().filter(|(is_shown, _)| *is_shown).map(|(_, lesson)| lesson.to_owned()).collect()
+    let damage_of = |experiment: &ExperimentReport, setting: &str| {
+        experiment.damaged_sides().find(|side| side.setting == setting).map(|side| experiment.cell(side))
+    };
+    let after_pauses: Vec<_> =
+        experiments.iter().filter(has_pauses).filter_map(|it| damage_of(it, "raft-unfenced")).collect();
+
+    let mut lessons = Vec::new();
+    if has_race {
+        lessons
+            .push("Without protection, damage is expected: two requests race on the same data.".to_owned());
+    }
+    if let [first, others @ ..] = &after_pauses[..] {
+        let cell = if others.is_empty() { first } else { "damage" };
+        lessons.push(format!(
+            "The {cell} under \"lock alone\" is expected: only the check stops a paused holder."
+        ));
+    }
+    if let Some(cell) = named(LostReply).find_map(|it| damage_of(it, LostReply.unprotected())) {
+        lessons.push(format!(
+            "The {cell} for lost replies is expected: a retry needs a stable key, not a lock."
+        ));
+    }
+    lessons
 }
 
 impl ExperimentReport {
@@ -176,9 +170,5 @@ impl ExperimentReport {
         let lock = self.surviving_lock().map(|_| "a held lock kept its holder and token".to_owned());
         let results: Vec<_> = pause.into_iter().chain(lock).collect();
         (!results.is_empty()).then(|| format!("When the leader failed, {}.", results.join(", and ")))
-    }
-
-    fn damaged_sides(&self) -> impl Iterator<Item = &SideReport> {
-        self.sides.iter().filter(|side| self.has_damage(side))
     }
 }

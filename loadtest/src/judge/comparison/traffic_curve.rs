@@ -9,11 +9,11 @@ use crate::judge::facts::Facts;
 use crate::measurements::comparison::ExperimentReport;
 use crate::measurements::traffic::{Curve, Estimate, Point};
 
-const RULE: &str = "tickets too many ≈ seats × buyers per second × time from read to write";
+const RULE: &str = "oversold tickets ≈ seats × buyers per second × time from read to write";
 
 const WHERE_IT_HOLDS: &str = "The rule is for a write that overwrites the stock, as in \"set free = 41\". A \
-    shop that checks and then subtracts (\"free - 1\"), or counts and then inserts, has its race only at the \
-    last seats.";
+    shop that checks and then subtracts (\"free - 1\"), or counts and then inserts, races only at the last \
+    seats.";
 
 impl Curve {
     /// Returns the verdict of the experiment, which has this curve.
@@ -22,13 +22,13 @@ impl Curve {
         let known = self.known().count();
         let (outcome, mut short) = match self.first_damage() {
             _ if has(StrategyVerdict::Fail) => {
-                (State::Fail, "the lock and check have not kept their promise".to_owned())
+                (State::Fail, "the lock and check violated an invariant".to_owned())
             }
             _ if has(StrategyVerdict::Unknown) => {
-                (State::Unknown, "records or answers are missing".to_owned())
+                (State::Unknown, "records or responses are missing".to_owned())
             }
             _ if self.has_missed_too_many() => (State::Unknown, "too few rates were measured".to_owned()),
-            None => (State::Untested, "no ticket was too many without the lock either".to_owned()),
+            None => (State::Untested, "nothing was oversold without the lock either".to_owned()),
             Some((point, _)) => (State::Pass, point.in_words()),
         };
         let answer = match outcome {
@@ -90,9 +90,9 @@ impl Curve {
     fn damage_in_words(&self, point: &Point, in_hall: Estimate) -> String {
         let [from, to] = in_hall.between.map(amount);
         format!(
-            "Without a lock, the shop sold too many tickets at {} per second. If that rate lasts, a hall of \
-             {} would sell about {} too many. This is an estimate, between {from} and {to}. With the lock \
-             and check, it oversold nothing.",
+            "Without a lock, the shop sold too many tickets at {} per second. If that rate lasts, a venue \
+             with {} would sell about {} too many. This is an estimate, between {from} and {to}. With the \
+             lock and check, it oversold nothing.",
             plural(point.rate, "buyer"),
             plural(grouped(self.hall_seats.into()), "seat"),
             amount(in_hall.mean)
@@ -146,8 +146,8 @@ impl Point {
     fn in_words(&self) -> String {
         let too_many = self.none.too_many_per_1000.map_or(0.0, |it| it.mean);
         format!(
-            "at {} per second, the shop would sell {} tickets too many for each 1,000 seats without the \
-             lock, and none with it",
+            "at {} per second, the shop would oversell {} tickets per 1,000 seats without the lock, and none \
+             with it",
             plural(self.rate, "buyer"),
             amount(too_many)
         )
@@ -217,7 +217,7 @@ mod tests {
         let curve =
             Curve { load: 100, seats: 20, hall_seats: 2000, points: points.into(), not_run: Vec::new() };
         let story = story_of(&[report(StrategyVerdict::Pass, &curve)]);
-        let hall = "at 3 buyers per second. If that rate lasts, a hall of 2,000 seats would sell about \
+        let hall = "at 3 buyers per second. If that rate lasts, a venue with 2,000 seats would sell about \
             9.0 too many. This is an estimate, between 4.1 and 17.";
         assert!(story.happened.contains(hall), "{}", story.happened);
         let why = story.why.join(" ");
@@ -269,7 +269,11 @@ mod tests {
             assert_eq!(curve.finding(&report).outcome, expected, "seed {seed}");
             let story = story_of(&[report]);
             assert_eq!(story.happened.contains("would sell about"), expected == State::Pass, "{story:?}");
-            assert_eq!(story.happened.contains("broken a promise"), expected == State::Fail, "{story:?}");
+            assert_eq!(
+                story.happened.contains("violated an invariant"),
+                expected == State::Fail,
+                "{story:?}"
+            );
             assert_eq!(curve.reasons().len(), missed as usize);
             assert_eq!(curve.text().matches("could not keep up").count(), usize::from(missed > 0));
             assert_eq!(curve.gap().is_some(), missed > 0);

@@ -15,8 +15,8 @@ use crate::report::{Comparison, ExperimentReport, Profiles, Surroundings};
 const CAUSES: [(&str, &str); 5] = [
     ("503 overloaded", "too busy"),
     ("202", "still in progress"),
-    ("503 lock-unavailable", "majority of the lock cluster"),
-    ("connection-refused", "the shop did not answer"),
+    ("503 lock-unavailable", "did not reach a quorum"),
+    ("connection-refused", "the shop did not respond"),
     ("503 database-busy", "\"503 database-busy\""),
 ];
 

@@ -56,7 +56,7 @@ impl Figures {
             }
         }
         if !is_complete {
-            differences.push("an earlier version has not recorded all settings".to_owned());
+            differences.push("an earlier version did not record all settings".to_owned());
         }
         if differences.is_empty() { "the same".to_owned() } else { differences.join("; ") }
     }

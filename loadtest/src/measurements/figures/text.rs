@@ -62,10 +62,8 @@ impl Figures {
         };
         lines.push(("errors", format!("{}{usual}", total.errors)));
         if self.prevented > 0 {
-            let text = format!(
-                "{} were not sent during stalls; only the tables of goose count them",
-                self.prevented
-            );
+            let text =
+                format!("{} were not sent during stalls; only goose's tables count them", self.prevented);
             lines.push(("prevented", text));
         }
         lines

@@ -137,13 +137,11 @@ impl Load {
         let took_ms = Percentiles::of(records.iter().map(|record| record.latency_ms)).p95;
         if unserved > 0 {
             Some(format!(
-                "the shop could not keep up: it has not served {unserved} of {} buyers",
+                "the shop could not keep up: it did not serve {unserved} of {} buyers",
                 arrivals.len()
             ))
         } else if took_ms > self.slow_ms {
-            Some(format!(
-                "the shop could not keep up: 5 % of the buyers have waited {took_ms:.0} ms or longer"
-            ))
+            Some(format!("the shop could not keep up: its p95 latency was {took_ms:.0} ms"))
         } else if late_ms > LATE_MS {
             Some(format!(
                 "the load test could not keep up: 5 % of its buyers were at least {late_ms:.0} ms late"
@@ -173,7 +171,7 @@ impl Load {
             records.iter().filter(|it| it.answer.is_completed()).map(|it| it.latency_ms).collect();
         let events: Vec<_> = audits.iter().map(Stock::of).collect();
         if sales.is_empty() || events.iter().all(|event| event.taken <= 0) {
-            return Measured::unknown("no buyer has got a ticket".to_owned());
+            return Measured::unknown("no buyer got a ticket".to_owned());
         }
         let oversold = audits.iter().filter(|audit| audit.oversold > 0).count() as u32;
         let race_ms =

@@ -52,13 +52,16 @@ impl Chart {
     }
 
     pub(crate) fn lock_price(strategies: &[&StrategyReport]) -> Self {
-        let has_lock = strategies.iter().any(|strategy| strategy.name.takes_lock());
-        let bars = if has_lock { strategies.iter().copied().map(price).collect() } else { Vec::new() };
+        let is_protected =
+            |it: &&StrategyReport| (it.name.takes_lock() || it.name.never_oversells()) && !has_oversold(it);
+        let shown = strategies.iter().copied().filter(is_protected);
+        let has_lock = shown.clone().any(|strategy| strategy.name.takes_lock());
+        let bars = if has_lock { shown.map(price).collect() } else { Vec::new() };
         Self {
-            title: "The price of inventory's lock",
+            title: "The cost of inventory's lock",
             note: "A purchase first waits in checkout's admission queue, with or without a lock. That wait \
                    is measured for purchases that got a ticket, and excludes the time before a retry. Extra \
-                   tickets lengthen it, so an unprotected strategy has no bar."
+                   tickets lengthen it, so unprotected strategies are left out."
                 .to_owned(),
             legend: &["in the admission queue", "waiting for the lock", "holding it", "releasing it"],
             axis: axis("milliseconds per request, on average", &bars),
@@ -69,9 +72,9 @@ impl Chart {
     /// Compares only strategies that do the same work. Beside one that sells ten times the tickets, a lock
     /// would look fast.
     pub(crate) fn waiting(strategies: &[&StrategyReport]) -> Self {
-        let (shown, others): (Vec<&StrategyReport>, Vec<_>) = strategies.iter().partition(|strategy| {
-            strategy.name.never_oversells() && strategy.rounds.iter().all(|round| round.oversold == 0)
-        });
+        let (shown, others): (Vec<&StrategyReport>, Vec<_>) = strategies
+            .iter()
+            .partition(|strategy| strategy.name.never_oversells() && !has_oversold(strategy));
         let mut note =
             "All buyers send at the same moment, so this includes their time in queues, and their retries."
                 .to_owned();
@@ -87,15 +90,15 @@ impl Chart {
             let names: Vec<_> =
                 Strategy::ALL.iter().filter(|it| it.is_optimistic()).map(|it| it.name()).collect();
             note += &format!(
-                " {} wait for no lock, but lose time when they repeat a refused write.",
+                " {} wait for no lock, but lose time when they retry a rejected write.",
                 names.join(" and ")
             );
         }
         let bars: Vec<_> = shown.into_iter().map(latency).collect();
         Self {
-            title: "Time until a ticket or a refusal",
+            title: "Time until a ticket or a rejection",
             note,
-            legend: &["half of the buyers", "95 of 100", "99 of 100"],
+            legend: &["median", "p95", "p99"],
             axis: axis("milliseconds after the buyer's click", &bars),
             bars,
         }
@@ -109,6 +112,10 @@ impl Chart {
     pub(crate) fn has_endless_bar(&self) -> bool {
         self.bars.iter().any(|bar| bar.is_endless)
     }
+}
+
+fn has_oversold(strategy: &StrategyReport) -> bool {
+    strategy.rounds.iter().any(|round| round.oversold > 0)
 }
 
 fn axis(label: &'static str, bars: &[Bar]) -> Axis {
@@ -132,12 +139,7 @@ fn price(strategy: &StrategyReport) -> Bar {
             format!("{queued} + {waiting:.1} + {holding:.1} + {releasing:.1} ms")
         }
         None if strategy.name.takes_lock() => format!("{queued} ms; the lock's part is unknown"),
-        None if strategy.name.never_oversells() => format!("{queued} ms; takes no lock"),
-        // It also queues for its extra tickets. Beside such a bar, a lock would look free.
-        None => {
-            parts.clear();
-            format!("takes no lock; queues {queued} ms")
-        }
+        None => format!("{queued} ms; takes no lock"),
     };
     bar(strategy, parts, words)
 }
@@ -173,7 +175,6 @@ mod tests {
             (Strategy::Raft, None, lock_price, 2423.5, "unknown + 2400.0 + 22.0 + 1.5 ms"),
             (Strategy::Raft, Some(300.0), None, 300.0, "300.0 ms; the lock's part is unknown"),
             (Strategy::Atomic, Some(300.0), None, 300.0, "300.0 ms; takes no lock"),
-            (Strategy::None, Some(300.0), None, 0.0, "takes no lock; queues 300.0 ms"),
         ] {
             let medians = Medians { admission_wait_ms, lock_price, ..Medians::default() };
             let bar = price(&StrategyReport { medians, ..StrategyReport::skipped(name, "") });

@@ -25,7 +25,8 @@ pub(crate) struct Plot {
 
 impl Plot {
     pub(crate) fn of_failover(seen: &Failover) -> Self {
-        let moments = [("cut", seen.cut, "leader cut off"), ("elected", seen.elected, "new leader elected")];
+        let moments =
+            [("cut", seen.cut, "leader partitioned"), ("elected", seen.elected, "new leader elected")];
         let moments =
             moments.into_iter().filter_map(|(class, leader, label)| Some((class, leader?.at_ms, label)));
         let times =
@@ -70,7 +71,7 @@ impl Plot {
         );
         let sides = curve.points.iter().flat_map(|point| [&point.none, &point.raft]);
         let highest = sides.filter_map(|side| Some(side.too_many_per_1000?.between[1]));
-        let y = Axis::powers_of_ten("tickets too many for 1,000 seats", highest);
+        let y = Axis::powers_of_ten("oversold tickets per 1,000 seats", highest);
         let at = |point: &Point, too_many: f64| (x.percent(point.rate.into()), y.percent(too_many));
         let ranges = curve.points.iter().flat_map(|point| {
             let end = |n: usize| point.none.too_many_per_1000.map(|it| at(point, it.between[n]));
@@ -117,12 +118,12 @@ impl Timeline {
                  the number that was read. The database compares and subtracts in one step.",
             ),
             _ if self.strategy.is_optimistic() => Some(
-                "This strategy takes no lock. Its writes with an old number were refused and repeated; each \
-                 line is the attempt that succeeded.",
+                "This strategy takes no lock. Its stale writes were rejected and retried; each line is the \
+                 attempt that succeeded.",
             ),
             (Lock::Transaction(Isolation::ReadCommitted), Check::Nothing) => Some(
-                "At the level read committed, a transaction does not stop another one from reading the same \
-                 number.",
+                "At the read committed isolation level, a transaction does not stop another one from reading \
+                 the same number.",
             ),
             _ => None,
         }

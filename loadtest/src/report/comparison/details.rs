@@ -138,7 +138,7 @@ fn ratios(strategies: &[StrategyReport]) -> String {
     if ratios.is_empty() {
         return String::new();
     }
-    wrap(&format!("raft serves as many buyers per second as {}", ratios.join(", ")), 2)
+    wrap(&format!("raft's throughput is {}", ratios.join(", ")), 2)
 }
 
 #[cfg(test)]
@@ -177,6 +177,6 @@ mod tests {
     fn raft_is_compared_with_the_strategies_that_keep_their_promises() {
         let speeds = [(Strategy::None, 1.0), (Strategy::Raft, 300.0), (Strategy::Atomic, 400.0)];
         let table = table(&speeds.map(|(name, speed)| report(name, speed)));
-        assert!(table.ends_with("\nraft serves as many buyers per second as 0.75 × atomic\n"), "{table}");
+        assert!(table.ends_with("\nraft's throughput is 0.75 × atomic\n"), "{table}");
     }
 }

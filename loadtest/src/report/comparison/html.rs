@@ -6,6 +6,7 @@
 use askama::Template;
 
 use super::summary::Summary;
+use crate::cli::{CommandLine, Typed};
 use crate::experiment::Experiment;
 use crate::judge::conclusion::{Conclusion, Kind, State};
 use crate::measurements::comparison::{Comparison, ExperimentReport};
@@ -50,6 +51,11 @@ pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion) -> String {
         timelines: comparison.timelines.iter().filter(|timeline| !timeline.sales.is_empty()).collect(),
     };
     page.to_string()
+}
+
+/// Returns the command that measures the lock against a conditional update.
+fn cost_command() -> CommandLine {
+    Typed::default().line_of("throughput").with("strategies", "raft,atomic").with("charge-strategy", "unique")
 }
 
 #[cfg(test)]

@@ -12,6 +12,8 @@ use anyhow::Context as _;
 use kit_output::errln;
 use serde::Serialize;
 
+use super::colors::Colors;
+use super::host_path::host_path;
 use super::reserved_files::{self, Format, ReportFile};
 use crate::cli::Typed;
 use crate::judge::conclusion::Conclusion;
@@ -31,7 +33,7 @@ pub fn write(comparison: &Comparison, folder: &Path) -> anyhow::Result<()> {
     let conclusion = comparison.conclude(None, &Typed::default().line_of("compare").with_reports_in(folder));
     reserved_files::write(&files, &conclusion, contents(comparison, &conclusion)?.map(Some))?;
     for file in &files {
-        errln!("wrote {}", file.path.display());
+        errln!("wrote {}", host_path(&file.path).display());
     }
     Ok(())
 }
@@ -42,11 +44,16 @@ pub(crate) fn ending(
     result: &Conclusion,
     folder: &Path,
     has_details: bool,
+    colors: Colors,
 ) -> String {
     let [_, page] = files(folder);
-    let table = summary::summary(&comparison.experiments);
-    let rest = format!("{table}Charts: {}\n{}", page.path.display(), result.text());
-    let story = if has_details { result.story_text() } else { result.story_text_above(&rest) };
+    let table = summary::colored_summary(&comparison.experiments, colors);
+    let rest = format!("Charts: {}\n{}", host_path(&page.path).display(), result.colored_text(colors));
+    let story = match &result.story {
+        Some(story) if has_details => story.text(story.why.len(), &table, colors),
+        Some(story) => story.text_above(&rest, &table, colors),
+        None => table,
+    };
     story + &rest
 }
 

@@ -111,7 +111,9 @@ fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
         let story = conclusion.story.as_ref().unwrap();
         let rounds: Vec<_> = comparison.experiments.iter().flat_map(ExperimentReport::rounds).collect();
         check_ending(&conclusion, &rounds, &comparison.surroundings);
-        let text = ending(&comparison, &conclusion, &args.out, false);
+        let text = ending(&comparison, &conclusion, &args.out, false, Colors::Off);
+        let colored = ending(&comparison, &conclusion, &args.out, false, Colors::On);
+        assert_eq!(console::strip_ansi_codes(&colored), text);
 
         // The table has the unserved buyers of each side.
         let table_rows = text.lines().filter(|line| line.contains("(buyers not served)"));
@@ -120,7 +122,7 @@ fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
         assert_eq!(in_table.sum::<i64>(), rounds.iter().map(|it| it.unserved).sum::<i64>(), "{text}");
 
         let has_failed = rounds.iter().any(|round| round.verdict == StrategyVerdict::Fail);
-        assert_eq!(story.happened.contains("broken a promise"), has_failed, "{text}");
+        assert_eq!(story.happened.contains("violated an invariant"), has_failed, "{text}");
         let by_retries: i64 = rounds.iter().map(|it| it.charged_by_retries).sum();
         assert_eq!(count_before(&prose(story), " extra charges, which no lock"), by_retries.unsigned_abs());
         for experiment in &comparison.experiments {
@@ -135,7 +137,7 @@ fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
         // The first screen of the report does not hide a failure.
         let mut cards =
             scoreboard::of_comparison(&comparison.experiments).into_iter().flat_map(|it| it.cards);
-        assert_eq!(cards.any(|card| card.title.contains("promise was broken")), has_failed, "{text}");
+        assert_eq!(cards.any(|card| card.title.contains("invariant was violated")), has_failed, "{text}");
 
         let is_smooth = story.warnings.is_empty() && !has_failed && !conclusion.reason.contains("Not tested");
         assert!(rows(&text) <= if is_smooth { 24 } else { 30 }, "seed {seed}:\n{text}");

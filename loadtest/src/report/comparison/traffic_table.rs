@@ -11,7 +11,7 @@ use crate::report::wrap::wrap;
 impl Curve {
     /// Returns the table with its title, for a screen of 80 columns.
     pub(crate) fn text(&self) -> String {
-        const TITLE: &str = "Tickets too many for each 1,000 seats, and the median time to get a ticket:";
+        const TITLE: &str = "Oversold tickets per 1,000 seats, and the median time to get a ticket:";
         let heads = [
             "buyers per\nsecond",
             "too many,\nno lock",
@@ -40,9 +40,9 @@ impl Curve {
     pub(crate) fn method(&self) -> String {
         format!(
             "Each event has {} seats, and {BUYERS} buyers who arrive at random times. All events together \
-             always get {} buyers per second. An event that has not sold out counts with the tickets that it \
-             has not subtracted from its stock. Compare the times at the low rates: at the high ones, the \
-             shop without a lock also sells more tickets.",
+             always get {} buyers per second. For an event that did not sell out, each lost update counts as \
+             an oversold ticket. Compare the times at the low rates: at the high ones, the shop without a \
+             lock also sells more tickets.",
             self.seats, self.load
         )
     }
@@ -71,7 +71,7 @@ impl Curve {
         }
         if self.known().any(|point| point.rate > self.load) {
             notes.push(format!(
-                "This test keeps a rate above {} only for a moment. A long rush can be worse.",
+                "This test exceeds {} buyers per second only briefly. Sustained load can be worse.",
                 self.load
             ));
         }

@@ -99,7 +99,7 @@ impl GooseReports {
             restore_requests(&mut report, &figures.hosts);
             report["figures"] = json!(figures);
         } else if self.needs_goose() {
-            ensure!(conclusion.verdict.is_problem(), "goose has left no figures for the reports");
+            ensure!(conclusion.verdict.is_problem(), "goose produced no metrics for the reports");
             return Ok(vec![None; self.files.len()]);
         }
         Ok(self.contents(&report, figures, conclusion))
@@ -170,7 +170,7 @@ fn files(config: &GooseConfiguration) -> anyhow::Result<Vec<ReportFile>> {
             Some("html" | "htm") => Format::Html,
             Some("md") => Format::Markdown,
             Some("json") => Format::Json,
-            _ => bail!("--report-file {path}: the name of a report ends with .html, .md or .json"),
+            _ => bail!("--report-file {path}: the file name must end with .html, .md or .json"),
         };
         let mut file = ReportFile::new(path, format);
         if packed.is_some() {

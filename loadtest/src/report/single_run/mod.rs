@@ -40,8 +40,8 @@ impl RunReport<'_> {
     }
 
     pub(super) fn why_times_are_not_compared(&self) -> Option<&'static str> {
-        let why = "The times of all answers together are not compared, because the baseline has another \
-            share of tickets among its answers.";
+        let why = "Overall response times are not compared, because a different share of the baseline's \
+            responses were tickets.";
         (!self.figures.has_same_mix_as(self.baseline?)).then_some(why)
     }
 

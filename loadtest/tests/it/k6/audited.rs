@@ -82,7 +82,7 @@ async fn each_event_of_a_cart_is_audited_wherever_it_was_made() {
     let (status, text, _) = compare(&url, "atomic", "export default () => buy(['old']);").await;
     assert_eq!((status, has_row(&text, "pass atomic 40 10 0 0")), (Some(0), true));
     let (status, _, words) = compare(&url, "atomic", "export default () => buy(['old']);").await;
-    assert_eq!((status, words.contains("has bought nothing: 30 × 409 sold-out")), (Some(2), true));
+    assert_eq!((status, words.contains("bought nothing: 30 × 409 sold-out")), (Some(2), true));
 }
 
 #[thorough::only]
@@ -95,13 +95,12 @@ async fn purchases_that_are_turned_away_make_a_run_unknown() {
     for (others, note) in [
         (
             "buy(['nowhere'])",
-            "29 of 30 purchases were turned away: 29 × 422 unknown-event (the cart contains the event \
-             nowhere",
+            "29 of 30 purchases were rejected: 29 × 422 unknown-event (the cart contains the event nowhere",
         ),
-        ("buy(['gala'], {}, 'no card')", "29 of 30 purchases were turned away: 29 × 400 invalid-request ("),
+        ("buy(['gala'], {}, 'no card')", "29 of 30 purchases were rejected: 29 × 400 invalid-request ("),
         (
             "buy(['gala'], { 'Idempotency-Key': '' })",
-            "29 of 30 purchases were turned away: 29 × 400 idempotency-key",
+            "29 of 30 purchases were rejected: 29 × 400 idempotency-key",
         ),
         (&format!("http.post('{other_address}/v1/purchases')"), "29 purchases went to another address"),
     ] {
@@ -140,7 +139,7 @@ async fn a_note_explains_a_verdict_that_the_numbers_do_not() {
         (
             "atomic",
             "create(`own-${__VU}`, 1); buy([`own-${__VU}`])",
-            "no two purchases of one event have overlapped",
+            "no two purchases of one event overlapped",
         ),
         (
             "atomic",
@@ -177,7 +176,7 @@ async fn a_shop_that_dies_is_named_as_the_cause_in_a_few_lines() {
     }
     drop(target);
     log.read_to_string(&mut text).await.unwrap();
-    assert!(text.contains("loadtest: the shop has stopped answering"), "{text}");
+    assert!(text.contains("loadtest: the shop stopped responding"), "{text}");
     assert_eq!(text.matches("Request Failed").count(), 10, "{text}");
     assert_eq!(process.wait().await.unwrap().code(), Some(3));
 }

@@ -34,7 +34,7 @@ async fn the_terminal_and_the_page_compare_the_time_to_a_ticket_and_name_the_oth
 
     // Without a report file, and with the baseline of a release that has not recorded its users.
     let (_, text) = sale(&format!("{with_lock} --baseline-file old.json")).await;
-    assert!(says(&text, "seats 2 → 3; strategy none → raft; an earlier version has not recorded all"));
+    assert!(says(&text, "seats 2 → 3; strategy none → raft; an earlier version did not record all"));
     assert!(says(&text, "time to a ticket median 867 → "));
     let (status, text) = sale(&format!("{with_lock} --baseline-file report.html")).await;
     assert!(status == Some(3) && text.contains("--baseline-file report.html"));

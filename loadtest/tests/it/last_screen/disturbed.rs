@@ -10,7 +10,7 @@ use crate::{command, for_each_at_once, has_row, loadtest, real_shop, report, run
 async fn a_sale_counts_its_unserved_buyers_and_names_the_cause() {
     let cases = [
         ("overloaded", "the shop was too busy. The machine was too slow"),
-        ("lock-unavailable", "no majority of the lock cluster answered in time. The shop's log"),
+        ("lock-unavailable", "the lock cluster did not reach a quorum in time. The shop's log"),
     ];
     for_each_at_once(cases, async |(slug, cause)| {
         let (front, out) = (Front::start(Some(slug)).await, tempfile::tempdir().unwrap());
@@ -65,8 +65,8 @@ async fn a_late_reply_is_not_blamed_on_the_lock_and_a_forgotten_fault_is_named()
     let words = format!("compare --quick --experiments delivered-twice --buyers 3 --target {url}");
     let (status, text) = loadtest(&words, out.path()).await;
     assert_eq!(status, Some(2));
-    assert!(says(&text, " unknown unknown ") && !says(&text, "broken a promise"));
-    assert!(says(&text, "replies of the card gateway were late or lost"));
+    assert!(says(&text, " unknown unknown ") && !says(&text, "violated an invariant"));
+    assert!(says(&text, "the payment gateway's responses were late or lost"));
     let round = &report(out.path())["experiments"][0]["sides"][2]["rounds"][0];
     assert!(round["double_charged"].as_u64() >= Some(3));
     assert_eq!(round["charged_by_retries"], round["double_charged"]);
@@ -104,7 +104,7 @@ async fn only_a_fault_that_pauses_its_holders_excuses_the_lock_alone() {
             format!("{COMPARE} --strategies {strategy} --buyers 4 --capacity 2 --target {}", front.url);
         let (status, text) = loadtest(&words, out.path()).await;
         assert_eq!(status, Some(expected), "{strategy}, {service}, {rule}");
-        assert_eq!(says(&text, "A paused request loses its lock"), expected == 0);
+        assert_eq!(says(&text, "only the check stops a paused holder"), expected == 0);
     })
     .await;
 }

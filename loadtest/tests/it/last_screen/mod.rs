@@ -3,6 +3,7 @@
 mod baseline;
 mod disturbed;
 mod overload;
+mod quick;
 mod suggestions;
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

@@ -80,7 +80,7 @@ async fn a_comparison_of_another_size_keeps_its_strategies_and_tests_them() {
         *front.refuses_with.lock().unwrap() = None;
         let (_, text) = paste(out.path(), purpose).await;
         assert!(has_row(&text, row), "{purpose}");
-        assert!(last_line(&text).ends_with("has kept its promise."));
+        assert!(last_line(&text).ends_with("Every tested protection worked."));
     }
 }
 
@@ -129,5 +129,5 @@ async fn a_suggestion_says_where_to_fill_in_a_password() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
     let url = toy.base().replace("://", "://ana:hunter2@");
     let (_, text) = loadtest(&format!("{SALE} --users 2 --target {url}"), out.path()).await;
-    assert!(says(&text, "(replace *** by the password):") && !text.contains("hunter2"));
+    assert!(says(&text, "(replace *** with the password):") && !text.contains("hunter2"));
 }

@@ -50,7 +50,7 @@ fn a_sale_that_continues_under_a_new_leader_passes_however_long_its_pause_is() {
 fn missing_evidence_of_the_election_is_unknown_and_hides_no_damage() {
     type Defect = fn(&mut Vec<Record>, &mut Failover);
     let defects: [(Defect, &str); 9] = [
-        (|_, seen| seen.cut = None, "not confirmed"),
+        (|_, seen| seen.cut = None, "not confirm"),
         (|_, seen| seen.cut.as_mut().unwrap().at_ms = 0.0, "no ticket was sold before"),
         (|_, seen| seen.elected = None, "new leader"),
         (|_, seen| seen.elected.as_mut().unwrap().term = seen.cut.unwrap().term, "new leader"),

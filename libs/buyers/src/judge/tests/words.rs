@@ -10,7 +10,7 @@ fn reason(evidence: &Evidence) -> String {
 fn a_race_that_oversells_nothing_names_the_check_that_has_failed() {
     let mut evidence = evidence(Strategy::None);
     break_promise(&mut evidence, "I1");
-    assert!(reason(&evidence).ends_with("but the race has left wrong records (I1: broken)"));
+    assert!(reason(&evidence).ends_with("but the race left wrong records (I1: broken)"));
 }
 
 #[test]

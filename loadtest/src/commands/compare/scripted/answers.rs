@@ -95,16 +95,14 @@ impl Answers {
         }
         if !turned_away.is_empty() {
             let count: u64 = turned_away.values().sum();
-            doubts.push(format!(
-                "{count} of {sent} purchases were turned away: {}",
-                self.describe(&turned_away)
-            ));
+            doubts
+                .push(format!("{count} of {sent} purchases were rejected: {}", self.describe(&turned_away)));
         }
         if sent > self.answered {
-            doubts.push(format!("{} of {sent} purchases got no answer", sent - self.answered));
+            doubts.push(format!("{} of {sent} purchases got no response", sent - self.answered));
         }
         if sent == 0 {
-            doubts.push("the script has sent no purchase to `${__ENV.BASE_URL}/v1/purchases`".to_owned());
+            doubts.push("the script sent no purchase to `${__ENV.BASE_URL}/v1/purchases`".to_owned());
         } else if sent == self.answered {
             // A purchase without an answer may have bought a ticket.
             doubts.extend(self.why_nothing_was_sold(sold));
@@ -114,13 +112,13 @@ impl Answers {
 
     fn why_nothing_was_sold(&self, sold: Option<i64>) -> Option<String> {
         Some(match (self.accepted, sold) {
-            (0, Some(1..) | None) if !self.busy.is_empty() => "no answer had a ticket".to_owned(),
-            (0, _) if self.refused.is_empty() => "the script has bought nothing".to_owned(),
-            (0, _) => format!("the script has bought nothing: {}", self.describe(&self.refused)),
+            (0, Some(1..) | None) if !self.busy.is_empty() => "no response had a ticket".to_owned(),
+            (0, _) if self.refused.is_empty() => "the script bought nothing".to_owned(),
+            (0, _) => format!("the script bought nothing: {}", self.describe(&self.refused)),
             (_, Some(0)) if self.has_tickets => {
                 "the audit counts no new ticket: are the keys those of earlier purchases?".to_owned()
             }
-            (_, Some(0)) => "the purchases that were answered with 202 have got no ticket".to_owned(),
+            (_, Some(0)) => "the purchases that returned 202 got no ticket".to_owned(),
             _ => return None,
         })
     }
@@ -146,9 +144,9 @@ mod tests {
         for (status, sold, doubts) in [
             (Some(201), None, ""),
             (Some(201), Some(0), "the audit counts no new ticket: are the keys those of earlier purchases?"),
-            (Some(202), Some(0), "the purchases that were answered with 202 have got no ticket"),
-            (Some(503), None, "1 of 1 purchases were turned away: 1 × 503; no answer had a ticket"),
-            (None, None, "1 of 1 purchases got no answer"),
+            (Some(202), Some(0), "the purchases that returned 202 got no ticket"),
+            (Some(503), None, "1 of 1 purchases were rejected: 1 × 503; no response had a ticket"),
+            (None, None, "1 of 1 purchases got no response"),
         ] {
             let mut answers = Answers::default();
             answers.send(BTreeSet::new());

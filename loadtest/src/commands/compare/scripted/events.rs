@@ -93,7 +93,7 @@ impl Events {
         }
         let (audits, is_at_rest) = self.shop.audit_at_rest(&ids, LAST_AUDIT_WAIT).await;
         let doubt = if audits.as_ref().is_none_or(Vec::is_empty) && self.shop.is_silent().await {
-            Some("the shop has stopped answering, so nothing could be audited".to_owned())
+            Some("the shop stopped responding, so nothing could be audited".to_owned())
         } else if audits.is_none() {
             Some("an audit could not be read, so nothing was counted".to_owned())
         } else if !is_at_rest {

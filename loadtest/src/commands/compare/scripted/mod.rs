@@ -65,7 +65,7 @@ impl Run {
 }
 
 pub(super) async fn run(args: &CompareArgs, script: &Path) -> anyhow::Result<u8> {
-    ensure!(script.is_file(), "cannot read {}: a script is a file", script.display());
+    ensure!(script.is_file(), "cannot read {}: the script must be an existing file", script.display());
     ensure!(
         script.extension().is_none_or(|kind| kind != "toml"),
         "a TOML script is for `loadtest sale --script`"
@@ -118,7 +118,7 @@ async fn compare(
         run.result = Some(result.clone());
     }
     reserved.write(&conclusion, [Some(serde_json::to_string_pretty(&runs)?)])?;
-    outln!("The audits are in {}.", file.display());
+    outln!("The audits are in {}.", report::host_path(file).display());
     out!("\n{}", conclusion.text());
     Ok(conclusion.status())
 }
@@ -162,10 +162,12 @@ async fn one_run(
     notes.extend(seen.answers.doubts(is_counted.then_some(added.sold)));
     if seen.elsewhere > 0 {
         let purchases = plural(seen.elsewhere, "purchase");
-        notes.push(format!("{purchases} went to another address than BASE_URL, which is not audited"));
+        notes.push(format!(
+            "{purchases} went to an address other than BASE_URL, and only that shop is audited"
+        ));
     }
     if outcome.broken_iterations > 0 {
-        notes.push(format!("{} did not reach the end", plural(outcome.broken_iterations, "iteration")));
+        notes.push(format!("{} did not finish", plural(outcome.broken_iterations, "iteration")));
     }
     let money = plan.charge_strategy().never_charges_twice() && !seen.risks_money;
     let promises = Promises { seats: strategy.never_oversells(), purchases: money, charges: money };
@@ -173,16 +175,16 @@ async fn one_run(
     notes.extend(notes_on_events);
     if added.double_charged > 0 && seen.risks_money {
         notes.push(
-            "purchases had fresh payment keys or an unsafe charge strategy, which can charge twice under any \
-             lock of inventory"
+            "purchases had fresh payment keys or an unsafe charge strategy, which can charge twice \
+             regardless of inventory's lock"
                 .to_owned(),
         );
     }
     let is_untested = added.sold > 0 && !seen.answers.have_overlapped;
     if is_untested {
         notes.push(
-            "no two purchases of one event have overlapped, so this run has not tested the lock: give each \
-             event more VUs"
+            "no two purchases of one event overlapped, so this run did not test the lock: give each event \
+             more VUs"
                 .to_owned(),
         );
     }
@@ -256,7 +258,7 @@ async fn play(
         let message = &failure.message;
         ensure!(
             !shop.is_silent().await,
-            "the shop has stopped answering, and the script has not reached its end: {message}"
+            "the shop stopped responding, and the script did not finish: {message}"
         );
         bail!("{message}");
     }

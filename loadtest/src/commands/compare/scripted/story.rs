@@ -11,9 +11,9 @@ use crate::measurements::surroundings::Surroundings;
 
 /// What a verdict says about its strategies, the most important first.
 const SENTENCES: [(State, &str); 6] = [
-    (State::Fail, "the shop has broken a promise, which was not expected"),
-    (State::Damage, "a race has done damage, as expected"),
-    (State::Unknown, "the evidence for a verdict is missing"),
+    (State::Fail, "the shop violated an invariant, which was not expected"),
+    (State::Damage, "a race caused damage, as expected"),
+    (State::Unknown, "there is not enough evidence for a verdict"),
     (State::Pass, "the shop oversold no seat and charged no card twice"),
     (State::Untested, "there was no damage, but that proves nothing"),
     (State::Skipped, "the shop cannot run the script"),

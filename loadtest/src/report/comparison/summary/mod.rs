@@ -6,8 +6,10 @@ use service_kit::table_of_numbers;
 
 use super::cells::{NOT_RUN, refused};
 use crate::experiment::Experiment;
+use crate::judge::conclusion::State;
 use crate::measurements::comparison::{ExperimentReport, SideReport};
 use crate::measurements::traffic::Curve;
+use crate::report::colors::Colors;
 use crate::report::wrap::{WIDTH, wrap};
 
 /// The strategies that have a column.
@@ -74,6 +76,10 @@ impl Summary {
 
 /// Returns the table of `traffic`, the main table, and its notes, for a screen of 80 columns.
 pub fn summary(experiments: &[ExperimentReport]) -> String {
+    colored_summary(experiments, Colors::Off)
+}
+
+pub(super) fn colored_summary(experiments: &[ExperimentReport], colors: Colors) -> String {
     let Summary { groups, notes } = Summary::of(experiments);
     let curves = experiments.iter().filter_map(|experiment| experiment.traffic.as_ref().map(Curve::text));
     let curves: String = curves.collect();
@@ -86,7 +92,30 @@ pub fn summary(experiments: &[ExperimentReport]) -> String {
         // Words such as "untested" need the room.
         table = table_of(&groups, false);
     }
-    format!("{curves}\n{table}\n{notes}")
+    let table: String = table.lines().map(|line| color_damage(line, colors) + "\n").collect();
+    format!("{curves}\n{table}{notes}")
+}
+
+/// Colors a line's damage cells after the layout, which would count escape codes as text.
+fn color_damage(line: &str, colors: Colors) -> String {
+    let mut pieces: Vec<_> = line.split("  ").map(str::to_owned).collect();
+    let mut cells: Vec<_> = pieces.iter_mut().filter(|piece| !piece.is_empty()).collect();
+    if line.starts_with(' ')
+        && let [_label, .., no_lock, lock_alone, with_check, _refused] = &mut cells[..]
+    {
+        for cell in [no_lock, lock_alone, with_check] {
+            let text = cell.trim();
+            let verdict = match text {
+                NOT_RUN => continue,
+                "0" => State::Pass,
+                _ if text.ends_with("fail") => State::Fail,
+                _ if text.starts_with(|c: char| c.is_ascii_digit()) => State::Damage,
+                _ => State::Unknown,
+            };
+            **cell = cell.replace(text, &colors.verdict(verdict, text));
+        }
+    }
+    pieces.join("  ")
 }
 
 fn table_of(groups: &[(&str, Vec<Row>)], has_services: bool) -> String {

@@ -140,16 +140,14 @@ fn check_finding(report: &ExperimentReport, endings: &[(Ending, i64)]) {
     let story = story_of(std::slice::from_ref(report));
     let says = |words| story.happened.contains(words);
     let has_problem = has(BrokenPromise) || is_unknown;
-    assert_eq!(says("broken a promise"), has(BrokenPromise), "{story:?}");
+    assert_eq!(says("violated an invariant"), has(BrokenPromise), "{story:?}");
     assert_eq!(says("cannot say"), is_unknown && !has(BrokenPromise), "{story:?}");
-    assert_eq!(
-        says("oversold seats") || says("charged cards twice"),
-        has(Damage) && !has_problem,
-        "{story:?}"
-    );
-    assert_eq!(says("as expected"), has(Damage) && !has_problem);
+    let has_counts = says(", the shop oversold ") || says(", the shop made ");
+    assert_eq!(has_counts, has(Damage) && !has_problem, "{story:?}");
+    let expects_damage = story.why.iter().any(|reason| reason.contains("is expected"));
+    assert!(has_counts || !expects_damage, "{story:?}");
     let has_zero = report.sides.iter().any(|side| report.cell(side) == "0");
-    assert!(has_zero || !says("it did not"), "{story:?}");
+    assert_eq!(says("; with "), has_counts && has_zero, "{story:?}");
     let is_untested = finding.outcome.name() == "untested";
     assert_eq!(says("tested no protection"), is_untested && !has_zero, "{story:?}");
     assert_eq!(says("not every protection was tested"), is_untested && has_zero, "{story:?}");
@@ -188,8 +186,8 @@ fn an_expired_session_leaves_the_held_lock_untested_and_its_oversold_seat_is_not
 fn the_lock_gets_the_credit_only_if_it_ran_without_the_check() {
     let name = Experiment::DoubleClick;
     for (ran_alone, answer, card) in [
-        (true, "With the lock, not one.", "With the lock alone"),
-        (false, "With the lock and check, not one.", "With the lock and check"),
+        (true, "With the lock, none.", "With the lock alone"),
+        (false, "With the lock and check, none.", "With the lock and check"),
     ] {
         let report = experiment(name, |side| match side {
             "none" => vec![round(name, Damage, 5, None)],
@@ -202,6 +200,55 @@ fn the_lock_gets_the_credit_only_if_it_ran_without_the_check() {
 }
 
 #[test]
+fn the_lead_has_the_counts_of_all_rounds_and_credits_only_a_tested_side() {
+    let name = Experiment::LastTickets;
+    let cases: [(&[(i64, i64)], &str, &str); 6] = [
+        (&[(1000, 900)], "raft-unfenced", "sold 1000 tickets for 100 seats; with the lock, 100."),
+        (&[(1000, 900)], "raft", "sold 1000 tickets for 100 seats; with the lock and check, 100."),
+        (&[(1000, 900)], "atomic", "sold 1000 tickets for 100 seats; with the strategy atomic, 100."),
+        (&[(1000, 900)], "all are skipped", "sold 1000 tickets for 100 seats."),
+        (&[(130, 30), (100, 0)], "raft-unfenced", "sold 100–130 tickets for 100 seats; with the lock, 100."),
+        (&[(95, 1)], "raft-unfenced", "oversold 1 seat; with the lock, none."),
+    ];
+    for (counts, protected, expected) in cases {
+        let damaged = |&(sold, oversold): &(i64, i64)| {
+            let mut round = RoundReport { sold, ..round(name, Damage, oversold, None) };
+            round.checks.insert("I4".to_owned(), round.checks["I2"].clone());
+            round
+        };
+        let report = experiment(name, |side| match side {
+            "none" => counts.iter().map(damaged).collect(),
+            _ if side == protected => vec![round(name, Clean, 0, None)],
+            _ => Vec::new(),
+        });
+        assert_eq!(story_of(&[report]).happened, format!("Without a lock, the shop {expected}"));
+    }
+}
+
+#[test]
+fn expected_damage_under_a_lock_is_explained_with_its_count() {
+    let reports = [(Experiment::PausedHolder, 1), (Experiment::LostReply, 47)].map(|(name, damage)| {
+        let ending = |side: &str| if side == name.unprotected() { Damage } else { Clean };
+        experiment(name, |side| vec![round(name, ending(side), damage, None)])
+    });
+    let story = story_of(&reports);
+    assert_eq!(
+        story.happened,
+        "50 replies lost: with fresh keys, the shop made 47 extra charges; with stable keys, none."
+    );
+    assert!(story.why[0].starts_with("The 1 under \"lock alone\" is expected"), "{story:?}");
+    assert!(story.why[1].starts_with("The 47 for lost replies is expected"), "{story:?}");
+}
+
+#[test]
+fn expected_damage_is_yellow_a_failure_red_and_a_zero_green() {
+    assert_eq!(
+        color_damage("  9 buyers  inventory   5  2 fail    0   7", Colors::On),
+        "  9 buyers  inventory   \x1b[33m5\x1b[0m  \x1b[31m2 fail\x1b[0m    \x1b[32m0\x1b[0m   7"
+    );
+}
+
+#[test]
 fn only_the_json_says_that_a_lost_reply_is_a_race() {
     let name = Experiment::LostReply;
     let report =
@@ -209,7 +256,7 @@ fn only_the_json_says_that_a_lost_reply_is_a_race() {
     assert!(crate::report::experiment(&report).contains("\ndamage   fresh"));
     assert!(!crate::report::experiment(&report).contains("race"));
     assert_eq!(json!(report)["sides"][0]["verdict"], "race reproduced");
-    assert!(story_of(&[report]).why[0].contains("no lock helps after a lost reply"));
+    assert!(story_of(&[report]).why[0].contains("a retry needs a stable key, not a lock"));
 }
 
 #[test]
@@ -288,7 +335,7 @@ fn a_latency_threshold_says_that_it_includes_requests_without_an_answer() {
     let threshold = crate::judge::threshold::Threshold::try_from("max<9".to_owned()).unwrap();
     let report = round(Experiment::LastTickets, Clean, 0, None);
     let check = threshold.check(&[serde_json::from_value(result).unwrap()], &report, &figures);
-    assert_eq!(check.observed, "6ms for all requests, including 35 without an answer");
+    assert_eq!(check.observed, "6ms for all requests, including 35 without a response");
 }
 
 #[test]

@@ -1,0 +1,39 @@
+//! [`Colors`]: highlights a summary in a terminal. The text says everything without them.
+
+use console::{Style, Term};
+
+use crate::judge::conclusion::State;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Colors {
+    On,
+    Off,
+}
+
+impl Colors {
+    /// On for a terminal, unless `NO_COLOR` is set or `TERM` is `dumb`.
+    pub(crate) fn of_stdout() -> Self {
+        // console's global setting may date from a time when the output was redirected for goose.
+        let terminal = Term::read_write_pair(std::io::stdin(), kit_output::stdout());
+        if terminal.features().colors_supported() { Self::On } else { Self::Off }
+    }
+
+    pub(super) fn bold(self, text: &str) -> String {
+        self.apply(Style::new().bold(), text)
+    }
+
+    /// Red is reserved for failures, so that expected damage does not look like one.
+    pub(super) fn verdict(self, verdict: State, text: &str) -> String {
+        let style = match verdict {
+            State::Pass => Style::new().green(),
+            State::Damage => Style::new().yellow(),
+            State::Fail => Style::new().red(),
+            State::Unknown | State::Incomplete | State::Untested | State::Skipped => Style::new().cyan(),
+        };
+        self.apply(style, text)
+    }
+
+    fn apply(self, style: Style, text: &str) -> String {
+        style.force_styling(self == Self::On).apply_to(text).to_string()
+    }
+}

@@ -1,0 +1,20 @@
+//! Translates a report's path inside a container to the path that the user can open.
+
+use std::env;
+use std::path::{self, Path, PathBuf};
+
+/// Compose sets this to its bind mount, as `HOST_FOLDER:CONTAINER_FOLDER`.
+const MOUNT: &str = "LOADTEST_REPORT_MOUNT";
+
+/// Returns the path to print for a file. Outside the mount, that is the path itself.
+pub(crate) fn host_path(file: &Path) -> PathBuf {
+    translate(file).unwrap_or_else(|| file.to_owned())
+}
+
+fn translate(file: &Path) -> Option<PathBuf> {
+    let mount = env::var(MOUNT).ok()?;
+    // A Windows folder has a colon of its own.
+    let (on_host, in_container) = mount.rsplit_once(':')?;
+    let file = path::absolute(file).ok()?;
+    Some(Path::new(on_host).join(file.strip_prefix(in_container).ok()?))
+}
