@@ -101,9 +101,7 @@ async fn a_comparison_gives_each_strategy_a_new_shop_and_audits_the_events_of_th
     let (status, text) = run(command.env("PRESENTER_TOKEN", "hunter2-hunter2-hunter2")).await;
     assert_eq!(status, Some(0));
     assert!(has_row(&text, "damage none 1") && has_row(&text, "pass raft 1 1 0 0 met"));
-    assert!(
-        text.contains("\nWith the strategy none, a race has done damage, as expected. With the strategy")
-    );
+    assert!(text.contains("\nWith the strategy none, a race caused damage, as expected. With the strategy"));
     assert!(text.contains("] none 23\n") && !text.contains("hunter2"));
     assert!(folder.path().join("script.json").exists());
 }
@@ -112,10 +110,10 @@ async fn a_comparison_gives_each_strategy_a_new_shop_and_audits_the_events_of_th
 async fn a_comparison_passes_only_if_the_script_has_tested_the_strategy() {
     let cases = [
         (PLAIN, Some(Defect::SellsForever), "A=1", 1, "\nfail "),
-        (PLAIN, None, "THROW=1", 2, "4 iterations did not reach the end"),
+        (PLAIN, None, "THROW=1", 2, "4 iterations did not finish"),
         (PLAIN, None, "FIXED=atomic", 3, "lock-strategy: \"atomic\" instead of \"raft\""),
         (PLAIN, Some(Defect::HasNoSuchStrategy), "A=1", 3, "\nskipped "),
-        ("", None, "A=1", 2, "the script has sent no purchase"),
+        ("", None, "A=1", 2, "the script sent no purchase"),
         (PLAIN, None, "RULE=count==5", 4, "thresholds missed: iterations 'count==5'"),
     ];
     for_each_at_once(cases, async |(code, defect, variable, status, message)| {
