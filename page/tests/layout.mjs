@@ -11,6 +11,9 @@ export async function checkLayout(page, name, sizes = SIZES) {
   const faults = [];
   for (const size of sizes) {
     await page.setViewportSize(size);
+    // Ordinary Chromium enlarges the window before the page, which zoom.js can mistake for a zoom. The event
+    // that corrects this would only come with the next frame.
+    await page.evaluate(() => dispatchEvent(new Event("resize")));
     for (const find of [findFaults, findFaultsOfPictures]) {
       faults.push(...(await page.evaluate(find)).map((fault) => `${size.width}: ${fault}`));
     }
