@@ -6,7 +6,10 @@ import http from 'k6/http';
 import { check, fail, sleep } from 'k6';
 import { Counter } from 'k6/metrics';
 
-const BASE_URL = __ENV.BASE_URL || 'http://127.0.0.1:8080';
+// The address may be copied from a browser. A path other than a page's stays: it is a reverse proxy's prefix.
+const BASE_URL = (__ENV.BASE_URL || 'http://127.0.0.1:8080')
+  .replace(/(\/index\.html)?\/*([?#].*)?$/, '')
+  .replace(/([^/])\/(explore|notes|buy|workbench|docs|docs\/services)$/, '$1');
 const BUYERS = Number(__ENV.BUYERS || 100);
 const SEATS = Number(__ENV.SEATS || 10);
 const headers = {
@@ -70,6 +73,7 @@ export default function (event) {
   const res = http.post(`${BASE_URL}/v1/purchases`, JSON.stringify(order), {
     headers: { ...headers, 'Idempotency-Key': crypto.randomUUID() },
     tags: { name: 'purchase' },
+    timeout: '115s', // an overloaded shop can take longer than the default of 60s
   });
   check(res, { 'a ticket, or sold out': (r) => r.status === 201 || String(r.body).includes('sold-out') });
   sold.add(res.status === 201);

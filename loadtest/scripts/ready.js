@@ -2,8 +2,8 @@
 import http from 'k6/http';
 import { sleep } from 'k6';
 import exec from 'k6/execution';
+import { BASE_URL } from './lib/shop.js';
 
-const BASE_URL = __ENV.BASE_URL || 'http://127.0.0.1:8080';
 const WAIT_MS = 180_000;
 
 export default function () {

@@ -7,9 +7,8 @@
 import http from 'k6/http';
 import { sleep } from 'k6';
 import { Counter, Trend } from 'k6/metrics';
-import { createEvent, purchase } from './lib/shop.js';
+import { BASE_URL, createEvent, purchase } from './lib/shop.js';
 
-const BASE_URL = __ENV.BASE_URL || 'http://127.0.0.1:8080';
 const BUYERS = Number(__ENV.BUYERS || 8);
 const SALE_SECONDS = Number(__ENV.SALE_SECONDS || 60);
 const REPEAT_SECONDS = 120;

@@ -3,7 +3,10 @@ import http from 'k6/http';
 import { fail } from 'k6';
 import { Counter } from 'k6/metrics';
 
-const BASE_URL = __ENV.BASE_URL || 'http://127.0.0.1:8080';
+// The address may be copied from a browser. A path other than a page's stays: it is a reverse proxy's prefix.
+export const BASE_URL = (__ENV.BASE_URL || 'http://127.0.0.1:8080')
+  .replace(/(\/index\.html)?\/*([?#].*)?$/, '')
+  .replace(/([^/])\/(explore|notes|buy|workbench|docs|docs\/services)$/, '$1');
 const headers = {
   'Content-Type': 'application/json',
   'Lock-Strategy': __ENV.STRATEGY || 'raft',
@@ -53,6 +56,7 @@ export function purchase(event) {
   const params = {
     headers: { ...headers, 'Idempotency-Key': crypto.randomUUID() },
     tags: { name: 'purchase' },
+    timeout: '115s', // an overloaded shop can take longer than the default of 60s
   };
   return ['POST', `${BASE_URL}/v1/purchases`, JSON.stringify(order), params];
 }

@@ -1,5 +1,6 @@
 //! k6 scripts: beside the results of the real k6, with bad input, and with a real shop.
 
+mod as_clients;
 mod audited;
 mod beside;
 mod connections;
