@@ -53,8 +53,8 @@ pub(super) async fn list(State(state): State<AppState>, request: Request) -> Res
             status = 201,
             body = EventView,
             description = "Created",
-            example = json!(examples::event(0)),
-            headers(("Location" = String, description = "The path of the new event"))
+            headers(("Location" = String, description = "The path of the new event")),
+            example = json!(examples::event(0))
         ),
         (status = 200, body = EventView, description = "An identical event already exists"),
         (status = 409, description = "`event-exists`: another event has this id"),

@@ -49,8 +49,8 @@ fn id_unless_empty<'de, D: serde::Deserializer<'de>>(query: D) -> Result<Option<
             status = 201,
             body = EventView,
             description = "Created",
-            example = json!(ticketing_types::examples::event(0)),
-            headers(("Location" = String, description = "The path of the new event"))
+            headers(("Location" = String, description = "The path of the new event")),
+            example = json!(ticketing_types::examples::event(0))
         ),
         (status = 200, body = EventView, description = "An identical event already exists"),
         (status = 400, description = "`invalid-request`"),
