@@ -23,7 +23,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use reqwest::{Method, Response, StatusCode};
 use serde_json::{Value, json};
-use service_kit::{Secret, input, peer::causes};
+use service_kit::peer::{causes, shared_tls_client_builder};
+use service_kit::{Secret, input};
 use ticketing_types::Strategy;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
@@ -39,6 +40,9 @@ const WATCHES_MAX: usize = 16;
 const PAUSE: Duration = Duration::from_millis(20);
 /// How long one call waits for a key to change.
 const WATCH_MAX: Duration = Duration::from_secs(2);
+/// The pause between attempts during another client's lock-delay. Its end triggers no watch, and Consul logs
+/// a warning for each attempt.
+const LOCK_DELAY_PAUSE: Duration = Duration::from_millis(250);
 
 #[derive(Debug)]
 pub(crate) struct Consul {
@@ -139,7 +143,7 @@ impl Consul {
 
 /// Without its timeout, a lock request on a dead connection would wait while the keep-alives use another one.
 fn http_client() -> reqwest::Result<reqwest::Client> {
-    let builder = service_kit::http_client_builder().pool_max_idle_per_host(CALLS_MAX);
+    let builder = shared_tls_client_builder().pool_max_idle_per_host(CALLS_MAX);
     builder.timeout(WATCH_MAX + CALL_MAX).build()
 }
 
@@ -190,11 +194,12 @@ impl LockServer for Consul {
                 return Ok(locked.iter().filter_map(|result| result["KV"]["ModifyIndex"].as_u64()).max());
             }
             let refused = &answer["Errors"][0];
-            let held = refused["OpIndex"].as_u64().and_then(|at| names.get(at as usize));
-            let Some(held) = held.filter(|_| refused["What"].to_string().contains("already held")) else {
-                return Err(format!("Consul rejected the lock request: {answer}"));
-            };
-            self.release_of(held).await?;
+            let reason = refused["What"].as_str().unwrap_or_default();
+            match refused["OpIndex"].as_u64().and_then(|at| names.get(at as usize)) {
+                Some(key) if reason.contains("already held") => self.release_of(key).await?,
+                Some(_) if reason.contains("due to lock delay") => sleep(LOCK_DELAY_PAUSE).await,
+                _ => return Err(format!("Consul rejected the lock request: {answer}")),
+            }
         }
     }
 

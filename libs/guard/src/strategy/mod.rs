@@ -29,7 +29,8 @@ pub(crate) type Acquiring<'a> =
 
 /// The lock cluster, Redis, etcd or Consul.
 pub(crate) trait LockService: Debug + Send + Sync {
-    /// Acquires all of `names`, which are sorted. Dropped, it leaves nothing behind at the service.
+    /// Acquires all of `names`, which are sorted. If dropped, it withdraws its request; a lock that it
+    /// cannot release expires.
     fn acquire(self: Arc<Self>, names: &[String], wait: Duration) -> Acquiring<'_>;
 
     /// Whether the service grants a lock to its waiters in the order of their arrival.

@@ -221,7 +221,9 @@ impl SlowChecks {
         _ = timeout(CHECK_WITHIN, task).await;
         match &*self.last.lock() {
             Some(last) if last.at.elapsed() < SLOW_RESULT_VALID => last.result.clone(),
-            _ => Err(LockError::Unavailable { detail: "the health check is still in progress".to_owned() }),
+            _ => {
+                Err(LockError::Unavailable { detail: "the readiness check is still in progress".to_owned() })
+            }
         }
     }
 }

@@ -21,6 +21,7 @@
 //! [How to do distributed locking](https://martin.kleppmann.com/2016/02/08/how-to-do-distributed-locking.html)
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -64,6 +65,9 @@ const PAUSE_MAX: Duration = Duration::from_millis(10);
 pub(crate) struct Redis {
     client: Client,
     connection: Arc<Mutex<ConnectionManager>>,
+    /// Set by an error that a new connection may fix, such as a rejected login or READONLY after a failover.
+    /// The redis crate keeps returning these errors without reconnecting.
+    needs_reconnect: AtomicBool,
     ttl: Duration,
 }
 
@@ -72,7 +76,7 @@ impl Redis {
     pub(crate) fn new(url: &str, ttl: Duration) -> RedisResult<Self> {
         let client = Client::open(with_scheme("redis", url))?;
         let connection = Arc::new(Mutex::new(connect_later(&client)?));
-        Ok(Self { client, connection, ttl })
+        Ok(Self { client, connection, needs_reconnect: AtomicBool::new(false), ttl })
     }
 
     async fn run(&self, script: &str, value: &str, names: &[String]) -> Answer<bool> {
@@ -85,12 +89,8 @@ impl Redis {
             match call.invoke_async(&mut connection).await {
                 Err(error) if error.is_io_error() && !error.is_timeout() && attempts.again().await => {}
                 Err(error) => {
-                    // The library connects again only after an error of the network. It would repeat a
-                    // refused login's error for ever.
-                    if !error.is_io_error()
-                        && let Ok(new) = connect_later(&self.client)
-                    {
-                        *self.connection.lock() = new;
+                    if !error.is_io_error() {
+                        self.needs_reconnect.store(true, Relaxed);
                     }
                     return Err(error.to_string());
                 }
@@ -109,8 +109,9 @@ fn connect_later(client: &Client) -> RedisResult<ConnectionManager> {
     ConnectionManager::new_lazy_with_config(client.clone(), config)
 }
 
-async fn ping(mut connection: ConnectionManager) -> RedisResult<()> {
-    redis::cmd("PING").exec_async(&mut connection).await
+/// Locks no keys. Unlike PING, this needs no ACL permission beyond those for locking.
+async fn probe(mut connection: ConnectionManager) -> RedisResult<()> {
+    Script::new(LOCK).invoke_async(&mut connection).await
 }
 
 impl std::fmt::Debug for Redis {
@@ -127,17 +128,26 @@ impl LockServer for Redis {
         self.ttl
     }
 
-    /// The redis crate keeps its connection after a timeout. It is replaced only if a new one responds first.
-    /// If Redis is merely slow, the old one must stay, because it keeps each unlock behind its lock.
+    fn needs_reconnect(&self) -> bool {
+        self.needs_reconnect.load(Relaxed)
+    }
+
+    /// After a timeout, the old connection stays if it responds before a new one and within [`CALL_MAX`],
+    /// because one connection keeps each unlock behind its lock. So a Redis that pauses for 5 seconds loses
+    /// it. An unlock can then overtake a timed-out acquire, whose key remains until its TTL.
     fn reconnect(&self) {
         let Ok(new) = connect_later(&self.client) else { return };
+        if self.needs_reconnect.swap(false, Relaxed) {
+            *self.connection.lock() = new;
+            return;
+        }
         let connection = self.connection.clone();
         let old = connection.lock().clone();
         tokio::spawn(async move {
             tokio::select! {
                 biased;
-                Ok(()) = ping(old) => {}
-                Ok(()) = ping(new.clone()) => *connection.lock() = new,
+                Ok(()) = probe(old) => {}
+                Ok(()) = probe(new.clone()) => *connection.lock() = new,
                 else => {}
             }
         });

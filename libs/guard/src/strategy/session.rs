@@ -49,6 +49,11 @@ pub(crate) trait LockServer: Debug + Send + Sync + 'static {
     /// without closing them, so only a failed call reveals it.
     fn reconnect(&self);
 
+    /// Whether an earlier error may recur until the next reconnect.
+    fn needs_reconnect(&self) -> bool {
+        false
+    }
+
     /// Opens a session and returns its id.
     fn open(&self) -> impl Future<Output = Answer<String>> + Send;
 
@@ -116,6 +121,10 @@ impl<S: LockServer> Sessions<S> {
     ) -> Result<Box<dyn HeldLock>, GuardError> {
         let called = Instant::now();
         let unavailable = |why| GuardError::Unavailable { strategy: S::STRATEGY, why };
+        // The rate limit may have skipped the reconnect after an earlier error.
+        if self.server.needs_reconnect() {
+            self.reconnect();
+        }
         let session = self.session().await.map_err(unavailable)?;
         let place = Place { sessions: self.clone(), session, names: names.to_vec(), is_held: false };
         let mut lock = Lock { place: Some(place), token: None, keeper: None };

@@ -20,7 +20,7 @@ async fn add_root(server: &LockServer) {
     call_etcd(server, "auth/user/grant", json!({ "user": "root", "role": "root" })).await;
 }
 
-fn tell_redis(server: &LockServer, line: &str) {
+pub(crate) fn tell_redis(server: &LockServer, line: &str) {
     let mut connection = redis::Client::open(server.url()).expect("a URL").get_connection().expect("it runs");
     redis::Cmd::new().arg(Vec::from_iter(line.split(' '))).exec(&mut connection).expect(line);
 }

@@ -5,6 +5,7 @@ mod cluster;
 mod contract;
 mod fence;
 mod local;
+mod lock_delay;
 mod logins;
 mod reconnecting;
 mod servers;

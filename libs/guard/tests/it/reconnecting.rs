@@ -1,18 +1,32 @@
-//! Connections that die silently, as behind a proxy after a failover, and servers that are only slow.
+//! Connections that die silently, as behind a proxy after a failover, and servers that are slow or
+//! return errors.
 
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use guard::Guards;
-use testkit::{Cut, DEADLINE, LockServer, Relay, StallWatch};
+use testkit::{Cut, DEADLINE, LockServer, Relay, StallWatch, eventually, free_ports};
 use ticketing_types::Strategy;
 
+use crate::logins::tell_redis;
 use crate::stalls::enter_retrying;
 use crate::unavailable::{RIVALS, guards};
 
+/// The documented minimum time between two reconnects.
+const RECONNECT_EVERY: Duration = Duration::from_secs(3);
+
+fn address_of(server: &LockServer) -> SocketAddr {
+    server.url().split_once("//").expect("a URL").1.parse().expect("an address")
+}
+
+/// Returns the most connections that Redis may get. Each reconnect makes up to two attempts.
+fn connections_allowed(since: Instant) -> usize {
+    2 * (since.elapsed().div_duration_f64(RECONNECT_EVERY) as usize + 1)
+}
+
 async fn behind_relay(server: &LockServer) -> (Relay, Guards) {
-    let address = server.url().split_once("//").expect("a URL").1.parse().expect("an address");
-    let relay = Relay::start("127.0.0.1:0", address).await.expect("a port");
+    let relay = Relay::start("127.0.0.1:0", address_of(server)).await.expect("a port");
     let guards = guards(&relay.address.to_string());
     (relay, guards)
 }
@@ -34,6 +48,10 @@ async fn open_connections(guards: &Guards, strategy: Strategy) {
 async fn after_its_connections_have_died_silently_at_most_two_requests_fail() {
     join_all(RIVALS.map(async |strategy| {
         let Some(server) = LockServer::start(strategy.name()).await else { return };
+        if strategy == Strategy::Redis {
+            // Only the commands that locking needs, so no PING.
+            tell_redis(&server, "ACL SETUSER default -@all +evalsha +script|load +set +get +del +pexpire");
+        }
         let (relay, guards) = behind_relay(&server).await;
         open_connections(&guards, strategy).await;
         relay.cut(Cut::Forget).await;
@@ -68,11 +86,81 @@ async fn a_slow_redis_gets_few_new_connections() {
         }
     }))
     .await;
-    // One reconnect every 3 seconds, with two attempts.
     let opened = relay.accepted() - before;
-    let allowed = 2 * (paused.elapsed().as_secs() as usize / 3 + 1);
+    let allowed = connections_allowed(paused);
     assert!((1..=allowed).contains(&opened), "{opened} new connections in {:?}", paused.elapsed());
 
     server.resume().await;
     open_connections(&guards, Strategy::Redis).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_redis_that_returns_errors_gets_few_new_connections() {
+    for fault in ["CONFIG SET maxmemory 1", "CONFIG SET min-replicas-to-write 1", "ACL SETUSER default -set"]
+    {
+        let Some(server) = LockServer::start("redis").await else { return };
+        let (relay, guards) = behind_relay(&server).await;
+        open_connections(&guards, Strategy::Redis).await;
+        let before = relay.accepted();
+
+        let started = Instant::now();
+        tell_redis(&server, fault);
+        for number in 100..130 {
+            guards.enter(Strategy::Redis, &name(number), DEADLINE).await.expect_err(fault);
+        }
+        let opened = relay.accepted() - before;
+        assert!(opened <= connections_allowed(started), "{fault}: {opened} new connections");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_connection_to_a_demoted_redis_primary_is_replaced_although_it_responds() {
+    let Some(old) = LockServer::start("redis").await else { return };
+    let Some(new) = LockServer::start("redis").await else { return };
+    let (relay, guards) = behind_relay(&old).await;
+    open_connections(&guards, Strategy::Redis).await;
+
+    tell_redis(&old, &format!("REPLICAOF 127.0.0.1 {}", address_of(&new).port()));
+    relay.lead_to(address_of(&new));
+    let acquire = async || guards.enter(Strategy::Redis, &name(100), DEADLINE).await.ok().map(drop);
+    eventually(DEADLINE, "a lock from the new primary", acquire).await;
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rejected_redis_login_is_retried_only_after_the_reconnect_interval() {
+    let Some(server) = LockServer::start("redis").await else { return };
+    let relay = Relay::start("127.0.0.1:0", address_of(&server)).await.expect("a port");
+    let guards = guards(&format!("shop:secret@{}", relay.address));
+    let started = Instant::now();
+    for number in 0..10 {
+        guards.enter(Strategy::Redis, &name(number), DEADLINE).await.expect_err("no such user");
+    }
+    // The first connection also takes two attempts.
+    let opened = relay.accepted();
+    assert!(opened <= 2 + connections_allowed(started), "{opened} connections");
+
+    tell_redis(&server, "ACL SETUSER shop on >secret ~* +@all");
+    // Polling would hide that the first request gets a stale error.
+    tokio::time::sleep(2 * RECONNECT_EVERY).await;
+    drop(enter_retrying(&guards, Strategy::Redis, &name(100), DEADLINE).await.expect("a new login"));
+}
+
+fn bytes_read_by_this_thread() -> Option<u64> {
+    let counters = std::fs::read_to_string("/proc/thread-self/io").ok()?;
+    counters.lines().find_map(|line| line.strip_prefix("rchar: "))?.parse().ok()
+}
+
+#[tokio::test]
+async fn a_reconnect_does_not_reread_the_ca_store() {
+    let guards = guards(&format!("127.0.0.1:{}", free_ports(1)[0]));
+    for strategy in [Strategy::Consul, Strategy::Etcd] {
+        let Some(before) = bytes_read_by_this_thread() else {
+            return testkit::skip_on_this_system("Linux's per-thread I/O counters");
+        };
+        guards.enter(strategy, &name(0), DEADLINE).await.expect_err("the server is down");
+        // A system's CA store has about 200 kB.
+        let read = bytes_read_by_this_thread().expect("the counters") - before;
+        assert!(read < 10_000, "{strategy} read {read} bytes");
+    }
 }
