@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use service_db::{Db, Engine, with_reader};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::sleep;
+use tokio::time::{Instant, timeout_at};
 
 use super::Store;
 use crate::domain::purchase::Order;
@@ -37,11 +37,12 @@ struct Question {
     reply: oneshot::Sender<bool>,
 }
 
-/// When a batch that begins with this lookup is read.
+/// When the batch with this lookup is read.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Batching {
+    /// At once, together with any delayed lookups that are waiting.
     Immediate,
-    /// After [`BATCHING_DELAY`], which makes the batch larger.
+    /// After up to [`BATCHING_DELAY`], which makes the batch larger.
     Delayed,
 }
 
@@ -68,16 +69,7 @@ impl KeyReader {
 }
 
 async fn answer_all(db: Db, mut questions: mpsc::Receiver<Question>) {
-    while let Some(first) = questions.recv().await {
-        if first.batching == Batching::Delayed {
-            sleep(BATCHING_DELAY).await;
-        }
-        let mut batch = vec![first];
-        while batch.len() < BATCH_MAX
-            && let Ok(question) = questions.try_recv()
-        {
-            batch.push(question);
-        }
+    while let Some(mut batch) = next_batch(&mut questions).await {
         // A request that was admitted meanwhile reads its key itself.
         batch.retain(|question| !question.reply.is_closed());
         if batch.is_empty() {
@@ -89,9 +81,27 @@ async fn answer_all(db: Db, mut questions: mpsc::Receiver<Question>) {
                     _ = reply.send(in_use.contains(&key));
                 }
             }
-            Err(error) => tracing::debug!(%error, "cannot read the keys of the buyers that wait"),
+            Err(error) => tracing::debug!(%error, "idempotency key lookup failed"),
         }
     }
+}
+
+/// Collects lookups until an immediate one arrives, the batch is full, or the batching delay ends.
+async fn next_batch(questions: &mut mpsc::Receiver<Question>) -> Option<Vec<Question>> {
+    let mut batch = vec![questions.recv().await?];
+    let deadline = Instant::now() + BATCHING_DELAY;
+    while batch.len() < BATCH_MAX
+        && batch.last().is_some_and(|last| last.batching == Batching::Delayed)
+        && let Ok(Some(question)) = timeout_at(deadline, questions.recv()).await
+    {
+        batch.push(question);
+    }
+    while batch.len() < BATCH_MAX
+        && let Ok(question) = questions.try_recv()
+    {
+        batch.push(question);
+    }
+    Some(batch)
 }
 
 async fn keys_in_use(db: &Db, batch: &[Question]) -> sqlx::Result<HashSet<Key>> {
@@ -103,4 +113,53 @@ async fn keys_in_use(db: &Db, batch: &[Question]) -> sqlx::Result<HashSet<Key>> 
     };
     let found: Vec<Key> = with_reader!(db, c => sqlx::query_as(sql).bind(&keys).fetch_all(c).await)?;
     Ok(found.into_iter().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::Batching::{Delayed, Immediate};
+    use super::*;
+
+    const GAP: Duration = Duration::from_millis(10);
+
+    /// Sends the lookups `gap` apart. Returns the first batch's size, and its delay on the paused clock.
+    async fn first_batch(lookups: Vec<Batching>, gap: Duration) -> (usize, Duration) {
+        let (queue, mut questions) = mpsc::channel(lookups.len());
+        let started = Instant::now();
+        let send = async {
+            for batching in lookups {
+                let question = Question { key: Key::default(), batching, reply: oneshot::channel().0 };
+                queue.try_send(question).unwrap();
+                if !gap.is_zero() {
+                    sleep(gap).await;
+                }
+            }
+        };
+        let receive = async { (next_batch(&mut questions).await.unwrap().len(), started.elapsed()) };
+        tokio::join!(send, receive).1
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn delayed_lookups_share_one_batching_delay() {
+        let (size, delay) = first_batch(vec![Delayed, Delayed, Delayed], GAP).await;
+        assert_eq!(size, 3);
+        assert_eq!(delay, BATCHING_DELAY);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_immediate_lookup_ends_the_batching_delay() {
+        let (size, delay) = first_batch(vec![Delayed, Delayed, Immediate], GAP).await;
+        assert_eq!(size, 3);
+        assert_eq!(delay, 2 * GAP);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_full_batch_does_not_delay_the_lookups_behind_it() {
+        let lookups = (0..BATCH_MAX).map(|_| Delayed).chain([Immediate]).collect();
+        let (size, delay) = first_batch(lookups, Duration::ZERO).await;
+        assert_eq!(size, BATCH_MAX);
+        assert_eq!(delay, Duration::ZERO);
+    }
 }
