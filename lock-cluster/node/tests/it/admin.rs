@@ -30,7 +30,7 @@ async fn only_an_administrator_breaks_a_lock() {
     let right = http.post(&url).bearer_auth(ADMIN_TOKEN).json(&body).send().await.expect("it answers");
     assert_eq!(right.status(), 200);
     let over = session.acquire(1, &["a/b"], 0).await.expect_problem(409, "already-released");
-    assert_eq!(over["detail"], "an administrator broke this acquisition");
+    assert_eq!(over["detail"], "an administrator broke this acquisition; use a new acquire_id");
     assert_eq!(over["reason"], "broken");
     let alive = session.keep_alive(None).await.expect(200);
     assert_eq!(alive["broken"], json!([1]));
