@@ -16,7 +16,7 @@ import http from 'k6/http';
 import { race, show, SEATS } from './race/run.js';
 
 /**
- * Each step is optional: remove the slashes of those that you need.
+ * Each step is optional: uncomment the ones you need.
  * @type {import('./race/buyer.js').Shop}
  */
 const shop = {
@@ -27,20 +27,20 @@ const shop = {
   // cookies. A buyer has a number, a seat and a key, and the functions get(path), post(path, body),
   // request(method, path, body) and cookie(name). A body that is an object is sent as a form. If a step does
   // not work, throw an error: the run then cannot pass. Buyers wait up to 2 minutes for each other. The part
-  // of a run before the rush may take 5 minutes, and so may the part after it.
+  // of a run before the final burst may take 5 minutes, and so may the part after it.
   // prepare(buyer, purchase) {
   //   const login = buyer.post('/login', { user: `buyer-${buyer.number}` });
   //   if (login.status !== 200) throw new Error(`the login got ${show(login)}`);
   //   purchase.headers.authorization = `Bearer ${login.json('token')}`;
   //   // tag a step that takes the seat
   //   const cart = buyer.post('/cart', { product: '1' }, { tags: { together: 'cart' } });
-  //   if (cart.status !== 200) return cart; // the shop has refused this buyer
+  //   if (cart.status !== 200) return cart; // the shop rejected this buyer
   // },
 
   // Must be true if prepare() uses buyer.seat.
   // hasNamedSeats: true,
 
-  // Recognises a sale by its answer, after all redirects.
+  // Recognises a sale by its response, after all redirects.
   // isSale(res) { return res.url.includes('/thank-you'); },
 
   // Returns the number of tickets in the shop's own records, as --count does.

@@ -1,6 +1,7 @@
 //! The program `loadtest`.
 
 mod help;
+mod race_tips;
 
 use std::env;
 use std::io::Write as _;
@@ -35,6 +36,8 @@ fn main() -> ExitCode {
         Err(mut error) => {
             if is_like_k6 {
                 help::explain_flag_of_k6(&mut error);
+            } else if arguments.get(1).is_some_and(|command| command == "race") {
+                race_tips::add_to(&mut error);
             }
             help::HELP.usage(&error, help::command(), &arguments, failed)
         }

@@ -1,4 +1,5 @@
 // Turns an HTTP response into plain data that can be compared with other answers, and printed.
+import { problemOf } from './problem.js';
 import { seatsIn } from './seats.js';
 import { REFUSED_TEXT, SOLD_TEXT } from './settings.js';
 import { leavesOf, oneLine, parseJson } from './text.js';
@@ -13,6 +14,7 @@ import { leavesOf, oneLine, parseJson } from './text.js';
  * @property {'sale' | 'refusal' | null} stated what it is, if the user or the status says so
  * @property {boolean} isNamed whether the user says so
  * @property {'sold out' | 'login' | 'rate limit'} [reason] why the shop refuses, if that is known
+ * @property {string} [problem] the same for rejections with one RFC 9457 problem type
  * @property {number} [retry] 0 for the purchase, 1 for its first retry
  * @property {string} [batch] the same for purchases that may have been in flight together
  * @property {string} form the status, the names of the JSON fields, and which of them are true, false or null
@@ -66,7 +68,9 @@ export function answerOf(res, { number, seat, key }, step, isSale) {
   const reason = stated === 'sale' ? undefined : cause;
   const buyer = { number, seat };
   const seats = seatsIn(json);
-  return { buyer, step, status: res.status, stated, isNamed, reason, form, words, seats, text, echoes };
+  const problem = problemOf(res, json);
+  const { status } = res;
+  return { buyer, step, status, stated, isNamed, reason, problem, form, words, seats, text, echoes };
 }
 
 /**
@@ -89,7 +93,7 @@ export function valueAt(answer, place) {
 
 /** Describes a response in one line, without the secrets of its request. @param {Response} res */
 export function show(res, most = 140) {
-  if (!res.status) return `no answer (${oneLine(res.error)})`;
+  if (!res.status) return `no response (${oneLine(res.error)})`;
   const target = redirectOf(res).replace(/=[^&]{16,}/g, '=…');
   const text = hide(`${target} ${contentOf(res)}`, secretsOf(res), '***');
   // A long string, such as a stack trace, would hide the fields behind it.

@@ -95,7 +95,7 @@ export function prepare(shop, buyer) {
   const refusal = shop.prepare?.(buyer, purchase);
   if (refusal) {
     if (refusal.status === undefined) {
-      throw new Error('prepare() returns nothing, or the response that refuses the buyer');
+      throw new Error('prepare() must return nothing, or the response that rejects the buyer');
     }
     if (isLost(answerOf(refusal, buyer, 'first'))) throw new Error(`an earlier step got ${show(refusal)}`);
     return { read: (_, step) => answerOf(refusal, buyer, step, false) };
@@ -123,7 +123,7 @@ export function prepare(shop, buyer) {
     },
     read(res, step) {
       if (res.error_code === TIMEOUT_CODE) {
-        doubt('A purchase has timed out, and the shop may still sell its ticket.');
+        doubt('A purchase timed out, but the shop may still issue its ticket.');
       }
       const isSale = shop.isSale && !isLost(res) ? Boolean(shop.isSale(res)) : undefined;
       return { ...answerOf(res, buyer, step, isSale), retry: calls - 1 };

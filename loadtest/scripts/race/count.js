@@ -24,12 +24,12 @@ export function readCount(shop) {
   const body = String(res.body ?? '').trim();
   if (res.status !== 200) {
     throw new Error(
-      IS_COMMAND ? body : `the URL of the count got ${res.status || 'no answer'} instead of 200`,
+      IS_COMMAND ? body : `the count URL returned ${res.status || 'no response'} instead of 200`,
     );
   }
-  if (!field) return numberIn(body, IS_COMMAND ? 'the output of --count-command' : 'the answer of the count');
+  if (!field) return numberIn(body, IS_COMMAND ? 'the output of --count-command' : 'the count response');
   const value = field.split('.').reduce((json, name) => json?.[name], parseJson(body));
-  return numberIn(String(value), 'the field behind the # of the count');
+  return numberIn(String(value), 'the field after # in the count URL');
 }
 
 /**
@@ -75,12 +75,12 @@ function numberIn(text, source) {
   const numbers = json === undefined ? lines : fields.map(([, value]) => String(value));
   const whole = numbers.length === 1 && numbers[0].match(/^[\s|│"]*(-?\d{1,15})(?:\.0)?[\s|│"]*$/);
   if (whole) return Number(whole[1]);
-  const problem = `${source} must be one whole number${numbers.length === 1 ? '' : `, but has ${amount(numbers.length, 'number')}`}`;
+  const problem = `${source} must be a single integer${numbers.length === 1 ? '' : `, but has ${amount(numbers.length, 'number')}`}`;
   const choices = Array.isArray(json) ? ['#length'] : fields.map(([path]) => `#${path.slice(1)}`);
   const canChoose = COUNT_URL && !IS_COMMAND && typeof json === 'object' && choices.length > 0;
   throw new Error(
     canChoose
-      ? `${problem}; end its URL with the field of the tickets: ${oneLine(choices.join(' or '))}`
+      ? `${problem}; append the ticket count's field to the URL: ${oneLine(choices.join(' or '))}`
       : problem,
   );
 }

@@ -1,4 +1,5 @@
 // Finds what a user should know beside the verdict. Nothing here changes the verdict.
+import { BODY, HEADERS, SEATS, URLS } from './settings.js';
 import { soldOutTest } from './shapes.js';
 import { buyersOf, ofKind } from './tickets.js';
 
@@ -10,6 +11,17 @@ import { buyersOf, ofKind } from './tickets.js';
  */
 export function throttledIn(readings) {
   return readings.filter(({ status, isNamed }) => !isNamed && (status === 429 || status === 503));
+}
+
+/**
+ * Whether all buyers may be one user, whose "already registered" would look like "sold out". With more seats,
+ * such a shop sells too few tickets to pass.
+ * @param {import('./buyer.js').Shop} shop
+ */
+export function mayHitUserLimit(shop) {
+  const headers = Object.entries(HEADERS).filter(([name]) => !name.endsWith('idempotency-key'));
+  const requestsDiffer = shop.prepare || /{(buyer|key)}/.test([URLS, BODY, headers].join());
+  return SEATS === 1 && !requestsDiffer;
 }
 
 /**

@@ -1,5 +1,6 @@
 // Prints the evidence and the verdict, for a terminal of 80 columns.
 import { isLost } from './answer.js';
+import { mayHitUserLimit } from './observations.js';
 import { aboutComparedSeats } from './seats.js';
 import { ROUND, SEATS, TWICE, VERDICT_FILE, setting } from './settings.js';
 import { lastOf } from './shapes.js';
@@ -23,6 +24,9 @@ const KINDS = [
 ];
 const EXAMPLE_WIDTH = 54;
 const GROUPS_OF_A_KIND_MAX = 5;
+const USER_LIMIT_WARNING =
+  'Warning: all buyers sent the same request, so a per-user limit can hide the race. ' +
+  'Use {buyer} to make them different users, or test with at least 2 seats.';
 
 /** @param {Summary} data @param {Shop} shop */
 export function report(data, shop) {
@@ -38,21 +42,24 @@ export function report(data, shop) {
     verdict.doubt,
     !VERDICT_FILE &&
       meetsThresholds !== (result === 'pass') &&
-      'The thresholds, and so the exit status, differ from this verdict. Use `loadtest race`.',
+      'The exit status comes from thresholds, which disagree with this verdict. Use `loadtest race`.',
   ];
   const sentences = [
     aboutSeats(verdict),
+    result === 'pass' && mayHitUserLimit(shop) && USER_LIMIT_WARNING,
     aboutRateLimit(verdict),
     aboutRepeats(verdict),
     aboutEarlyRefusals(verdict),
     result === 'pass' && !shop.hasNamedSeats && aboutComparedSeats(ofKind(verdict.readings, 'sale')),
     !shop.hasCount &&
       verdict.hasSucceeded &&
-      `This run has counted answers, which mislead if a shop queues its orders.\nTo count the tickets, add ${countFlags}.`,
-    result === 'pass' && SEATS < TWICE + 3 && 'So few seats can hide a lost update. Use more.',
+      `This run counted responses, which can mislead if the shop queues its orders.\nTo count the tickets, add ${countFlags}.`,
+    result === 'pass' &&
+      SEATS < TWICE + 3 &&
+      'With so few seats, a lost update can go undetected. Use more seats.',
     // `loadtest race` sums up the rounds.
     result === 'pass' && !__ENV.ROUND && 'The last seat was contested once. A short race needs several runs.',
-    verdict.isOversold && 'How to repair it: docs/strategies.md#you-may-need-no-lock',
+    verdict.isOversold && 'How to fix it: docs/strategies.md#you-may-need-no-lock',
   ];
   const paragraphs = [
     table(verdict),
@@ -145,21 +152,21 @@ function aboutRun({ meetings, count, readings, competitors }) {
   const time = meetings?.[0]?.sent ? ` within ${meetings[0].within_ms.toFixed(1)} ms` : '';
   return [
     rush.length
-      ? `The rush: ${buyersOf(rush)} buyers${time}. ${competitors} of them competed for a free seat.`
-      : 'No buyer reached the rush.',
-    count && `The count: ${count.before} before the run, and ${count.after} after it.`,
+      ? `Final burst: ${buyersOf(rush)} buyers${time}. ${competitors} of them competed for a free seat.`
+      : 'No buyer reached the final burst.',
+    count && `Ticket count: ${count.before} before the run, and ${count.after} after it.`,
     meetings?.some((point) => point.incomplete_groups) &&
-      'Warning: some buyers were too slow to join the rush.',
+      'Warning: some buyers were too slow to join the final burst.',
     competitors > 0 &&
       rush.every(({ kind }) => kind === 'refusal') &&
-      'Warning: the shop refused all buyers of the rush.',
+      'Warning: the shop rejected every buyer in the final burst.',
   ];
 }
 
 /** @param {Verdict} verdict */
 function aboutSeats({ least, most, isOversold, isExact, sharedSeat, freeSeats, secondTickets, doubt }) {
   if (doubt && secondTickets && freeSeats <= 0) {
-    return 'An oversell was not tested: a repeat took the last seat.';
+    return 'Overselling was not tested: a repeated purchase took the last seat.';
   }
   if (doubt) return 'Unknown: could not tell whether your shop oversells.';
   const result = `${amount(isOversold ? least : most, 'ticket')} for ${amount(SEATS, 'seat')}.`;
@@ -173,7 +180,7 @@ function aboutRateLimit({ throttled }) {
   return (
     throttled.length > 0 &&
     `Warning: ${amount(throttled.length, 'request')} got ${statuses}. A rate limit can hide the race, ` +
-      'because it spaces out buyers who share an address. If you have one, turn it off.'
+      'because it spaces out buyers who share an IP address. If you have one, turn it off.'
   );
 }
 
@@ -188,7 +195,7 @@ function aboutEarlyRefusals({ refusedTooEarly }) {
 
 /** The check of a reset gives no verdict on the shop. @param {Verdict} verdict */
 function aboutCheck({ least, isOversold, sharedSeat }) {
-  const sold = `Buyers who came one by one got ${amount(least, 'ticket')} for ${amount(SEATS, 'seat')}.`;
+  const sold = `Sequential purchases got ${amount(least, 'ticket')} for ${amount(SEATS, 'seat')}.`;
   return isOversold && sold + aboutSharedSeat(sharedSeat);
 }
 

@@ -34,6 +34,11 @@ export { SEATS };
 
 /** `loadtest race --help` promises this, so that users know how many accounts to create. */
 const HIGHEST_BUYER = TWICE + BUYERS + SEATS + 1;
+/** The crowd needs two seats, and the rush one. */
+const HAS_LONE_PURCHASE = SEATS >= TWICE + 4;
+/** With named seats, this many of the buyers beyond the seats stay in the rush. Others can join the crowd. */
+const RUSH_RESERVE = 8;
+const RIVALS_PER_SEAT_MAX = 2;
 
 /** Returns what a k6 script exports. @param {import('./buyer.js').Shop} steps */
 export function race(steps) {
@@ -78,11 +83,10 @@ function begin(shop) {
     taken: 0,
   };
   if (!shop.hasNamedSeats && /seat(s|_?id|_?no|_?number)?["\s:=/[]+[\w-]*{buyer}/i.test(TEMPLATE)) {
-    doubt('Each buyer asked for another seat, so none competed. Write {seat} for the number of the seat.');
+    doubt('Each buyer requested a different seat, so none competed. Use {seat} for the seat number.');
   }
   attempt(() => {
-    // The crowd needs two seats, and the rush one.
-    if (SEATS >= TWICE + 4) {
+    if (HAS_LONE_PURCHASE) {
       start.answers.push(...buy(shop, earlyBuyer(start), 'first', false, 1));
       if (!start.answers.some(isSuccess)) return;
     }
@@ -159,9 +163,11 @@ function leaveOneSeat(shop, start) {
   const goal = ROUND === 0 ? SEATS : SEATS - 1;
   start.taken = buyersOf(start.answers.filter(isSuccess)) + start.secondTickets;
   if (ROUND === 2 || goal === 0) return;
-  if (ROUND > 0) start.crowd = goal - Math.max(start.buyers, start.taken);
+  const seats = ROUND > 0 ? goal - Math.max(start.buyers, start.taken) : 0;
+  start.crowd = seats + rivalsFor(shop, seats);
+  // Requests for one seat are adjacent, so that they overlap even in a shop with few workers.
   const crowd = Array.from({ length: start.crowd }, (_, at) =>
-    prepare(shop, newBuyer(TWICE + 1 + at, 2 + at)),
+    prepare(shop, newBuyer(TWICE + 1 + at, 2 + Math.floor((at * seats) / start.crowd))),
   );
   const answers = send(crowd, 'crowd', 'all seats but one').flatMap((answer, at) =>
     withRetries([answer], crowd[at], start.hasKeys),
@@ -178,6 +184,17 @@ function leaveOneSeat(shop, start) {
 }
 
 /**
+ * Returns how many extra buyers compete for the crowd's named seats. Each contested seat is another chance to
+ * hit a short race. Their rejections can be recognised only after a lone purchase has shown a sale.
+ * @param {Shop} shop
+ * @param {number} seats
+ */
+function rivalsFor(shop, seats) {
+  if (!shop.hasNamedSeats || !HAS_LONE_PURCHASE) return 0;
+  return Math.max(0, Math.min(BUYERS - SEATS - RUSH_RESERVE, RIVALS_PER_SEAT_MAX * seats));
+}
+
+/**
  * Returns the seats that these answers took, and waits for a queue.
  * @param {Shop} shop
  * @param {Start} start
@@ -185,7 +202,9 @@ function leaveOneSeat(shop, start) {
  */
 function addTaken(shop, start, answers) {
   const before = start.countBefore + start.taken;
-  const expected = before + buyersOf(answers.filter(({ stated }) => stated !== 'refusal'));
+  const accepted = answers.filter(({ stated }) => stated !== 'refusal');
+  const namedSeats = new Set(accepted.map(({ buyer }) => buyer.seat));
+  const expected = before + (shop.hasNamedSeats ? namedSeats.size : buyersOf(accepted));
   const added = shop.hasCount
     ? stableCount(shop, expected, expected) - before
     : buyersOf(
@@ -291,6 +310,6 @@ function attempt(steps) {
   try {
     steps();
   } catch (error) {
-    doubt(`A step has failed: ${oneLine(String(error).replace(/^Error: /, ''), 300)}`);
+    doubt(`A step failed: ${oneLine(String(error).replace(/^Error: /, ''), 300)}`);
   }
 }

@@ -70,7 +70,7 @@ export function aboutComparedSeats(sales) {
   const [first] = comparableSeats(sales);
   return first
     ? `No two buyers got the same "${oneLine(first.field, 48)}".`
-    : `Seat numbers were not compared. If your answers have one, add ${setting('SEAT_FIELD')}.`;
+    : `Seat numbers were not compared. If responses include one, add ${setting('SEAT_FIELD')}.`;
 }
 
 /** Returns a seat that was certainly sold to several buyers. @param {Sale[]} sales */
@@ -87,13 +87,13 @@ export function doubtAboutSeats(sales, possible) {
   const shared = mostSharedSeat(possible);
   if (shared) return aboutSharedSeat(shared);
   if (IS_NAMED && possible.length === 0) {
-    return `The answers do not show which buyers have a ticket, so ${setting('SEAT_FIELD')} cannot work.`;
+    return `The responses do not show which buyers have a ticket, so ${setting('SEAT_FIELD')} cannot work.`;
   }
   const lacksSeat = (/** @type {Sale} */ sale) => sale.seats.length === 0;
   if (IS_NAMED && (sales.some(lacksSeat) || possible.every(lacksSeat))) {
     return (
-      `${setting('SEAT_FIELD', SEAT_FIELDS.join())} does not name one value in the JSON of each sale. ` +
-      'Check that each of these fields exists, and write its whole path, such as ticket.seat.'
+      `${setting('SEAT_FIELD', SEAT_FIELDS.join())} does not match exactly one JSON value in each sale. ` +
+      'Check that each field exists, and give its full path, such as ticket.seat.'
     );
   }
   return undefined;
@@ -101,17 +101,17 @@ export function doubtAboutSeats(sales, possible) {
 
 /** @param {SharedSeat} shared */
 function aboutSharedSeat({ field, seat, buyers }) {
-  const finding = `${buyers} buyers got the same seat: "${oneLine(field, 60)}" is ${seat} in their answers.`;
+  const finding = `${buyers} buyers got the same seat: "${oneLine(field, 60)}" is ${seat} in their responses.`;
   if (IS_NAMED) {
-    return `${finding} If these are sales, name a text of theirs with ${setting('SOLD_TEXT', 'TEXT')}.`;
+    return `${finding} If these are sales, identify them with ${setting('SOLD_TEXT', 'TEXT')}.`;
   }
   // The name comes from the shop, and the user may paste it into a shell.
   const name = field.replace(/[^\w.,]+/g, '_');
   return [
     finding,
-    `If that alone names a seat, add ${setting('SEAT_FIELD', name)}`,
+    `If that alone identifies a seat, add ${setting('SEAT_FIELD', name)}`,
     `If it also needs a field such as row, add ${setting('SEAT_FIELD', `row,${name}`)}`,
-    `If your seats have no numbers, add ${setting('SEAT_FIELD', 'none')}`,
+    `If your seats are unnumbered, add ${setting('SEAT_FIELD', 'none')}`,
   ].join('\n');
 }
 

@@ -1,7 +1,10 @@
 // Reads and checks the variables. `loadtest race` sets them from its flags.
 import { parseJson } from './text.js';
 
-export const URLS = (__ENV.URL || '').split(/[\s,]+(?=https?:)|,?\s+/).filter(Boolean);
+export const URLS = (__ENV.URL || '')
+  .split(/[\s,]+(?=https?:)|,?\s+/)
+  .filter(Boolean)
+  .map(fromAddressBar);
 export const METHOD = (__ENV.METHOD || 'POST').toUpperCase();
 export const BODY = __ENV.BODY ?? '{"buyer": "{buyer}"}';
 export const HEADERS = headersOf(__ENV.HEADERS || '');
@@ -25,12 +28,12 @@ export const SEAT_FIELDS = (__ENV.SEAT_FIELD ?? '')
 export const TEMPLATE = [...URLS, BODY, JSON.stringify(HEADERS)].join(' ');
 
 if (!URLS.length || !URLS.every((url) => /^https?:\/\//.test(url))) {
-  throw new Error('set a URL without spaces, such as http://127.0.0.1:3000/buy');
+  throw new Error('expected a URL without spaces, such as http://127.0.0.1:3000/buy');
 }
 if (URLS.some((url) => /^[^?]*,[\w.-]+:\d+\//.test(url))) {
-  throw new Error('begin each URL of a list with http:// or https://');
+  throw new Error('each URL in a list must start with http:// or https://');
 }
-if (!/^[A-Z]+$/.test(METHOD)) throw new Error(`${setting('METHOD')} must be a method, such as POST`);
+if (!/^[A-Z]+$/.test(METHOD)) throw new Error(`${setting('METHOD')} must be an HTTP method, such as POST`);
 if (2 * TWICE > SEATS) throw new Error(`${setting('TWICE')} can be at most half of ${setting('SEATS')}`);
 
 /** Names a setting as the user writes it: a flag of `loadtest race`, or a variable. @param {string} name */
@@ -41,11 +44,16 @@ export function setting(name, value = '') {
   return `${flag} ${value}`.trim();
 }
 
+/** Drops the fragment, and restores placeholders that a browser has encoded. @param {string} url */
+function fromAddressBar(url) {
+  return url.split('#')[0].replace(/%7[Bb](buyer|seat|key)%7[Dd]/g, '{$1}');
+}
+
 /** @param {string} name @param {number} usual @param {number} least */
 function wholeNumber(name, usual, least) {
   const value = Number(__ENV[name] || usual);
   if (!Number.isInteger(value) || value < least) {
-    throw new Error(`${setting(name)} must be a whole number, ${least} or more`);
+    throw new Error(`${setting(name)} must be an integer of at least ${least}`);
   }
   return value;
 }

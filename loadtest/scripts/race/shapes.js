@@ -168,6 +168,7 @@ export function soldOutTest(readings) {
   );
   return (answer) => {
     if (answer.reason) return answer.reason === 'sold out';
+    if (answer.problem && examples.some(({ problem }) => problem === answer.problem)) return true;
     return examples.some(
       (example) =>
         hasSameCodes(answer, example, readings) || (answer.isNamed && example.status === answer.status),

@@ -45,12 +45,12 @@ import { buyersOf, ofKind, readTickets } from './tickets.js';
  */
 
 const CHECK_STOCK = __ENV.ROUND
-  ? 'Check that the reset restores the seats and clears each cache. Also check'
+  ? 'Check that the reset restores the seats and clears all caches. Also check'
   : 'Reset the stock, and check';
 const CHECK_SEATS =
   `${CHECK_STOCK} ${setting('SEATS')}.` +
-  (TEMPLATE.includes('{buyer}') ? '' : ' If each user may buy only once, write {buyer} into the request.');
-const TELL_APART = `Name a text of a sale with ${setting('SOLD_TEXT', 'TEXT')}, or of a refusal with ${setting('REFUSED_TEXT', 'TEXT')}.`;
+  (TEMPLATE.includes('{buyer}') ? '' : ' If each user may buy only once, use {buyer} in the request.');
+const TELL_APART = `Identify sales with ${setting('SOLD_TEXT', 'TEXT')}, or rejections with ${setting('REFUSED_TEXT', 'TEXT')}.`;
 
 /** @param {Summary} data @param {Shop} shop */
 export function judge(data, shop) {
@@ -88,29 +88,31 @@ export function judge(data, shop) {
 
   let doubt = notes.find((note) => note.doubt)?.doubt;
   if (data.metrics.iterations?.values.count !== BUYERS || !notes.at(-1)?.hasEnded) {
-    doubt = 'The test did not run to its end.';
+    doubt = 'The test did not finish.';
   }
   const last = readings.at(-1);
   // Some shops refuse with a 500.
   if (last && isLost(last) && last.status !== 500 && readings.some((answer) => !isLost(answer))) {
-    doubt = `The shop has stopped answering. The last purchase got: ${oneLine(last.text)}`;
+    doubt = `The shop stopped responding. The last purchase got: ${oneLine(last.text)}`;
     tickets.conflict = '';
   }
   const isExact = !doubt && tickets.least === tickets.most;
   doubt ??= hasSucceeded ? tickets.doubt : whyNoSuccess(readings);
   if (ROUND > 0) {
     if (TWICE > 0 && !wasRepeated) {
-      doubt ??= 'The shop refused the first buyers, so no purchase could be repeated.';
+      doubt ??= 'The shop rejected the first buyers, so no purchase could be repeated.';
     }
     if (freeSeats < 1 || (freeSeats > 1 && competitors && ROUND !== 2)) {
-      doubt ??= `The rush found ${freeSeats} free seats instead of one. ${count || tickets.secondTickets ? '' : TELL_APART}`;
+      doubt ??= `The final burst found ${freeSeats} free seats instead of one. ${count || tickets.secondTickets ? '' : TELL_APART}`;
     }
     if (!competitors && stopped) doubt ??= whyNoCompetition(stopped);
     if (!competitors || !haveMet) {
-      doubt ??= 'The buyers did not meet. If an earlier step takes the seat, give it the tag `together`.';
+      doubt ??=
+        'The purchases did not overlap. If an earlier step reserves the seat, give it the tag `together`.';
     }
     if (__ENV.ROUND && taken[0]?.step === 'rest') {
-      doubt ??= 'The first sale came after the rush. Is the reset late? If not, use more seats.';
+      doubt ??=
+        'The first sale came after the final burst. Does the reset return too early? If not, use more seats.';
     }
   }
 
@@ -194,7 +196,7 @@ function byCount({ before, after, secondTickets, isLate }, readings, early, shop
     tickets === sure || (tickets <= possible && tickets >= buyersOf([...sales, ...unclear]) + secondTickets);
   const conflict = agrees
     ? ''
-    : `The count and the answers disagree: ${amount(tickets, 'ticket')}, but ${amount(sales.length, 'sale')}` +
+    : `The ticket count and the responses disagree: ${amount(tickets, 'ticket')}, but ${amount(sales.length, 'sale')}` +
       (unclear.length ? ` and ${buyersOf(unclear)} unclear.` : '.');
   if (tickets > possible) {
     return {
@@ -215,7 +217,7 @@ function byCount({ before, after, secondTickets, isLate }, readings, early, shop
         : '');
   } else if (!agrees) {
     if (isLate) {
-      doubt = `Tickets came after the answers. If your shop queues its orders, add ${setting('QUEUED')}.`;
+      doubt = `Tickets appeared after the responses. If your shop queues its orders, add ${setting('QUEUED')}.`;
     } else if (unclear.length) doubt = aboutUnknown(unclear);
     else doubt = 'See docs/your-service.md#count-the-tickets.';
   }
@@ -251,7 +253,7 @@ function doubtOf(readings, most, mayOversell, isSoldOut) {
   // The last sale may have the text of a refusal, too.
   const advice = REFUSED_TEXT && !SOLD_TEXT ? TELL_APART : CHECK_SEATS;
   if (most < SEATS) {
-    return `The answers show only ${amount(most, 'ticket')} for ${amount(SEATS, 'seat')}. ${advice}`;
+    return `The responses show only ${amount(most, 'ticket')} for ${amount(SEATS, 'seat')}. ${advice}`;
   }
   if (!mayOversell) return undefined;
   if (unknown.length) return aboutUnknown(unknown);
@@ -262,14 +264,17 @@ function doubtOf(readings, most, mayOversell, isSoldOut) {
 function whyNoSuccess(readings) {
   const first = readings.find(isLost) ?? readings[0];
   if (readings.every(({ status }) => !status)) {
-    return 'The shop did not answer. Check the URL, and that each instance runs.';
+    return 'The shop did not respond. Check the URL, and that every instance is running.';
   }
   const login =
     first.reason === 'login'
-      ? `It asks for a login. If that page is a sale, add ${setting('SOLD_TEXT', 'TEXT')}.\n`
+      ? `The shop requires a login. If that page confirms a sale, add ${setting('SOLD_TEXT', 'TEXT')}.\n`
       : '';
+  const endpoint = [404, 405].includes(first.status)
+    ? "Use the purchase request's URL from your browser's network tab, not the page's.\n"
+    : '';
   return (
-    `No purchase succeeded. To buyer ${first.buyer.number}, the shop answered:\n${oneLine(first.text, 500)}\n${login}` +
+    `No purchase succeeded. Buyer ${first.buyer.number} received:\n${oneLine(first.text, 500)}\n${login}${endpoint}` +
     (isLost(first)
       ? aboutUnknown(readings)
       : `${CHECK_STOCK} the URL, ${setting('BODY')} and ${setting('HEADERS')}. ` +
@@ -282,7 +287,7 @@ function whyNoCompetition(stopped) {
   return (
     `Too few buyers got a ticket or "sold out". Others got:\n${oneLine(stopped.text, 300)}\n` +
     (stopped.reason ? `That looks like a ${stopped.reason}. ` : '') +
-    `If it means that no seat was left for them, name a part of it with ${setting('REFUSED_TEXT', 'TEXT')}.`
+    `If this response means "sold out", identify it with ${setting('REFUSED_TEXT', 'TEXT')}.`
   );
 }
 
@@ -290,8 +295,8 @@ function whyNoCompetition(stopped) {
 function aboutUnknown(readings) {
   const lost = buyersOf(readings.filter(isLost));
   return lost
-    ? `${amount(lost, 'purchase')} got no clear answer, and may have a ticket.`
-    : `Some answers are unclear. ${TELL_APART}`;
+    ? `${amount(lost, 'purchase')} had an unknown outcome, and may have created a ticket.`
+    : `Some responses could not be classified. ${TELL_APART}`;
 }
 
 /**

@@ -9,15 +9,16 @@ pub(crate) const CURL: &str = "curl";
 
 pub(super) const HELP: &str = r#"This buys every seat. Use a test copy of your shop, and reset it before each run.
 
-In the URL, the body, the headers and the cookies:
-  {buyer}  becomes the number of the buyer, from 1; the highest possible one
-           is --twice + --buyers + --seats + 1
-  {seat}   becomes the number of a seat, from 1; several buyers want each one
-  {key}    becomes the UUID of the purchase, which is also its Idempotency-Key;
-           it replaces a fixed key in that header
+Placeholders in the URL, body, headers and cookies:
+  {buyer}  Buyer number, from 1 to at most --twice + --buyers + --seats + 1
+  {seat}   Seat number, from 1. Buyers compete for seat 1. With 5 or more seats
+           and the default --buyers and --twice, they also compete for others
+  {key}    The purchase's UUID, also sent as its Idempotency-Key. It replaces
+           a fixed value in that header
 
-A body that begins with { or [ is sent as JSON, and any other as a form.
-Redirects are followed. Variables such as BODY or K6_VUS have no effect.
+A body that starts with { or [ is sent as JSON, and any other as a form.
+Redirects are followed. curl's -s, -S, -i, -v and -w are accepted and ignored.
+Environment variables such as BODY or K6_VUS have no effect.
 
 Examples:
   loadtest race http://127.0.0.1:3000/buy --seats 10 \
@@ -30,19 +31,19 @@ Examples:
     --rounds 10 --reset localhost:3000/reset
   loadtest race --init
 
-You can paste a browser's "Copy as cURL" behind `loadtest race --seats 10`.
+You can paste a browser's "Copy as cURL" after `loadtest race --seats 10`.
 All buyers then share your login, and the shop cannot replace a pasted cookie.
 
-Exit status (docs/reference/reports.md explains the results):
+Exit status (docs/reference/reports.md explains the verdicts):
   0  buyers competed for the last seat, and no race was found
   1  oversold, or a repeated purchase got a second ticket
-  2  unknown
-  3  wrong usage, a problem of the environment, or the run was cut short"#;
+  2  unknown; the output says why
+  3  usage error, environment problem, or interrupted run"#;
 
 /// Flags of `loadtest race`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct RaceArgs {
-    /// URL of a purchase; one for each instance of the shop
+    /// Purchase endpoint; pass one URL per shop instance
     #[arg(value_name = "URL", required_unless_present_any = ["init", "url"])]
     pub urls: Vec<String>,
 
@@ -50,22 +51,22 @@ pub struct RaceArgs {
     #[arg(long, env = "LOADTEST_RACE_URL", hide = true)]
     pub url: Vec<String>,
 
-    /// The exact number of free seats that the shop has now, at most 5000
+    /// Exact number of seats that are currently free (max 5000)
     #[arg(long, env = "LOADTEST_RACE_SEATS", required_unless_present = "init")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=5_000))]
     pub seats: Option<u32>,
 
-    /// Buyers who send at the same moment: some buy all seats but one, and then the others want the last; at
-    /// most 10000 [default: 20 more than the seats]
+    /// Concurrent buyers, split over two bursts: the first buys all seats but one, and the second competes
+    /// for the last (max 10000) [default: seats + 20]
     #[arg(long, env = "LOADTEST_RACE_BUYERS", value_parser = clap::value_parser!(u32).range(2..=10_000))]
     pub buyers: Option<u32>,
 
-    /// Buyers who first send their purchase twice; 0 leaves out that question [default: up to half of the
+    /// Buyers who send their purchase twice, to test idempotency; 0 skips this test [default: up to half the
     /// seats, at most 5]
     #[arg(long, env = "LOADTEST_RACE_TWICE", value_name = "BUYERS")]
     pub twice: Option<u32>,
 
-    /// Method of the purchase
+    /// HTTP method
     #[arg(short = 'X', long = "request", env = "LOADTEST_RACE_METHOD", default_value = "POST")]
     // As in curl, a pasted request without a body is a GET.
     #[arg(
@@ -86,7 +87,8 @@ pub struct RaceArgs {
     )]
     pub header: Vec<String>,
 
-    /// The body: JSON, a form, or @FILE; several are joined with & [default: {"buyer": "{buyer}"}]
+    /// Request body: JSON, form data or @FILE; multiple values are joined with & [default: {"buyer":
+    /// "{buyer}"}]
     #[arg(
         short,
         long,
@@ -97,7 +99,7 @@ pub struct RaceArgs {
     )]
     pub data: Vec<String>,
 
-    /// The body, in which @ has no special meaning
+    /// Like --data, but @ has no special meaning
     #[arg(
         long,
         env = "LOADTEST_RACE_DATA_RAW",
@@ -108,15 +110,20 @@ pub struct RaceArgs {
     )]
     pub data_raw: Vec<String>,
 
-    /// The body; @FILE keeps its line breaks
+    /// Like --data, but @FILE keeps its line breaks
     #[arg(long, env = "LOADTEST_RACE_DATA_BINARY", hide_env_values = true, value_name = "BODY")]
     #[arg(allow_hyphen_values = true)]
     pub data_binary: Option<String>,
 
-    /// Flags of curl that have no effect, because this command always works that way
+    /// Ignored curl flags: they select this command's normal behaviour, or only affect curl's output
     #[arg(long, env = "LOADTEST_RACE_COMPRESSED", hide = true, action = clap::ArgAction::Count)]
-    #[arg(aliases = ["globoff", "location"], short = 'L', short_alias = 'g')]
+    #[arg(short = 'L', short_aliases = ['g', 's', 'S', 'i', 'v'])]
+    #[arg(aliases = ["globoff", "location", "silent", "show-error", "include", "show-headers", "verbose"])]
     pub compressed: u8,
+
+    /// curl's output format, which is ignored
+    #[arg(short, long, env = "LOADTEST_RACE_WRITE_OUT", hide = true, allow_hyphen_values = true)]
+    pub write_out: Vec<String>,
 
     /// Add a cookie; repeatable
     #[arg(
@@ -128,72 +135,74 @@ pub struct RaceArgs {
     )]
     pub cookie: Vec<String>,
 
-    /// Accept any certificate of the shop
+    /// Skip TLS certificate verification
     #[arg(short = 'k', long, env = "LOADTEST_RACE_INSECURE", value_parser = FalseyValueParser::new())]
+    #[arg(alias = "insecure-skip-tls-verify")]
     pub insecure: bool,
 
-    /// Read the number of tickets from this URL, and compare it with the answers; URL#sold takes one field of
-    /// JSON. It gets your headers and cookies only if it has the scheme, host and port of the purchase
+    /// Read the ticket count from this URL and check it against the responses; URL#sold selects a JSON field.
+    /// Your headers and cookies are sent only if it has the same origin as the purchase
     #[arg(long, env = "LOADTEST_RACE_COUNT", hide_env_values = true, value_name = "URL")]
     pub count: Option<String>,
 
-    /// The same with a shell command that prints the number, such as a query with psql. It runs many times in
-    /// sh, for up to 30 seconds each. The command and its errors are never printed, because they may contain
-    /// a password
+    /// Read the ticket count from a shell command, such as a psql query. It runs repeatedly in sh, with a
+    /// 30-second timeout. The command and its errors are never printed, because they may contain a password
     #[arg(long, env = "LOADTEST_RACE_COUNT_COMMAND", hide_env_values = true, value_name = "COMMAND")]
     #[arg(conflicts_with = "count")]
     pub count_command: Option<String>,
 
-    /// The count is final when it has not changed for this long, at most 20 [default: 2]
+    /// How long the ticket count must be stable to be final (max 20) [default: 2]
     #[arg(long, env = "LOADTEST_RACE_COUNT_WAIT", value_name = "SECONDS")]
     #[arg(value_parser = clap::value_parser!(u32).range(0..=20))]
     pub count_wait: Option<u32>,
 
-    /// Repeat the test up to this many times, at most 1000, until a round does not pass; needs a reset
+    /// Number of rounds (max 1000); stops at the first that does not pass. Requires --reset, --reset-command
+    /// or reset() in a script
     #[arg(long, env = "LOADTEST_RACE_ROUNDS", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pub rounds: u32,
 
-    /// Send a POST to this URL before each round. It must delete the tickets, and leave exactly --seats free
-    /// seats. It gets none of your headers or cookies
+    /// POST to this URL before each round, without your headers or cookies. It must delete all tickets and
+    /// leave exactly --seats free seats
     #[arg(long, env = "LOADTEST_RACE_RESET", hide_env_values = true, value_name = "URL")]
     pub reset: Option<String>,
 
-    /// The same with a shell command, which runs in sh for up to 30 seconds. Its output is never printed
+    /// Reset the shop with a shell command instead. It runs in sh with a 30-second timeout, and its output is
+    /// never printed
     #[arg(long, env = "LOADTEST_RACE_RESET_COMMAND", hide_env_values = true, value_name = "COMMAND")]
     #[arg(conflicts_with = "reset")]
     pub reset_command: Option<String>,
 
-    /// The shop answers first, and decides later who gets a ticket, so only the count shows the tickets. Not
-    /// needed if it answers 202
+    /// The shop processes orders asynchronously, so a successful response does not imply a ticket. Use with
+    /// --count. Not needed if the shop returns 202
     #[arg(long, env = "LOADTEST_RACE_QUEUED", value_parser = FalseyValueParser::new())]
     pub queued: bool,
 
-    /// A text that only a sale has, in its answer or in the URL that it redirects to; it overrules
+    /// Text that identifies a sale, in the response body or redirect URL; takes precedence over
     /// --refused-text
     #[arg(long, env = "LOADTEST_RACE_SOLD_TEXT", value_name = "TEXT")]
     pub sold_text: Option<String>,
 
-    /// A text that means "sold out" or "another buyer was faster", whatever the status is
+    /// Text that identifies a "sold out" or "seat taken" response, regardless of its status code
     #[arg(long, env = "LOADTEST_RACE_REFUSED_TEXT", value_name = "TEXT", allow_negative_numbers = true)]
     pub refused_text: Option<String>,
 
-    /// The JSON field in which a sale names its seat, such as ticket.seat, or several, such as row,seat. Two
-    /// buyers with the same value are then an oversell. `none` compares no seats
+    /// JSON field that identifies the assigned seat, such as ticket.seat, or several, such as row,seat. Two
+    /// buyers with the same value count as an oversell. `none` disables the comparison
     #[arg(long, env = "LOADTEST_RACE_SEAT_FIELD", value_name = "FIELD")]
     pub seat_field: Option<String>,
 
-    /// Write a short script to which you can add steps, and the folder `race` that it imports; buy nothing
+    /// Create a script for extra steps such as a login, with its modules in a `race` folder, and exit
     /// [default: own-shop.js]
     #[arg(long, env = "LOADTEST_RACE_INIT", value_name = "FILE", conflicts_with = "script")]
     #[arg(num_args = 0..=1, default_missing_value = "own-shop.js")]
     pub init: Option<PathBuf>,
 
-    /// Run this script, which --init has written
+    /// Run a script created by --init
     #[arg(long, env = "LOADTEST_RACE_SCRIPT", value_name = "FILE")]
     pub script: Option<PathBuf>,
 
-    /// Add a variable to __ENV of the script; repeatable
+    /// Set a variable in the script's __ENV; repeatable
     #[arg(short, long, env = "LOADTEST_RACE_ENV", hide_env_values = true, value_name = "NAME=VALUE")]
     pub env: Vec<String>,
 }

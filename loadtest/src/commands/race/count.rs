@@ -46,7 +46,7 @@ pub(super) async fn output_of(command: &str, stdout: Stdio, limit: Duration) -> 
     shell.args(["-c", command]).stdin(Stdio::null()).stdout(stdout).stderr(Stdio::null());
     let mut group = ProcessGroup(shell.process_group(0).spawn().context("cannot start `sh`")?);
     let Ok(output) = tokio::time::timeout(limit, group.output()).await else {
-        bail!("the command has not ended within {limit:?}; it cannot ask for a password");
+        bail!("the command timed out after {limit:?}; it must not prompt for a password");
     };
     output
 }
@@ -60,9 +60,12 @@ impl ProcessGroup {
         if let Some(stdout) = self.0.stdout.take() {
             stdout.take(OUTPUT_BYTES_MAX as u64).read_to_end(&mut output).await?;
         }
-        ensure!(output.len() < OUTPUT_BYTES_MAX, "the command must print one number, but prints much more");
+        ensure!(
+            output.len() < OUTPUT_BYTES_MAX,
+            "the command must print one number, but its output is too long"
+        );
         let status = self.0.wait().await?;
-        ensure!(status.success(), "the command has failed ({status}); run it alone to see why");
+        ensure!(status.success(), "the command failed ({status}); run it in a shell to see why");
         Ok(output)
     }
 }
@@ -85,6 +88,6 @@ mod tests {
         let error = output_of("sleep 600 | cat", Stdio::piped(), Duration::from_millis(50))
             .await
             .expect_err("a timeout");
-        assert!(error.to_string().contains("has not ended"), "{error}");
+        assert!(error.to_string().contains("timed out"), "{error}");
     }
 }

@@ -17,6 +17,7 @@ const MODULES: &[(&str, &str)] = &[
     ("count.js", include_str!("../../../scripts/race/count.js")),
     ("notes.js", include_str!("../../../scripts/race/notes.js")),
     ("observations.js", include_str!("../../../scripts/race/observations.js")),
+    ("problem.js", include_str!("../../../scripts/race/problem.js")),
     ("report.js", include_str!("../../../scripts/race/report.js")),
     ("run.js", include_str!("../../../scripts/race/run.js")),
     ("seats.js", include_str!("../../../scripts/race/seats.js")),
@@ -34,7 +35,7 @@ pub(super) fn write(script: &Path) -> anyhow::Result<()> {
     for (name, text) in MODULES {
         ensure!(
             !differs(&folder.join(name), text),
-            "--init: the folder {} has another {name}; move that folder away",
+            "--init: the folder {} contains a different {name}; move or rename the folder",
             folder.display()
         );
     }
@@ -59,7 +60,7 @@ pub(super) fn check(script: &Path, args: &RaceArgs) -> anyhow::Result<()> {
     // Earlier releases wrote all code into the one file.
     ensure!(
         has_modules || text.contains(super::VERDICT_FILE),
-        "--script: {name} is not from --init; run it with `loadtest run`"
+        "--script: {name} was not created by --init; run it with `loadtest run`"
     );
     let settings = fs::read_to_string(folder.join("settings.js")).unwrap_or_default();
     let features = [
@@ -70,13 +71,13 @@ pub(super) fn check(script: &Path, args: &RaceArgs) -> anyhow::Result<()> {
     for (feature, is_needed, is_in_modules) in features {
         ensure!(
             (has_modules && is_in_modules) || !is_needed,
-            "--script: {name} is too old for {feature}; copy its object `shop` into a new file from --init"
+            "--script: {name} is too old for {feature}; copy its `shop` object into a new file from --init"
         );
     }
     if !has_modules || MODULES.iter().any(|(name, text)| differs(&folder.join(name), text)) {
         errln!(
-            "Warning: {name} does not use the rules of this release, so it may pass a shop that they would \
-             not. Run --init in an empty folder, and copy your object `shop` into the new script."
+            "Warning: {name} does not use the rules of this release, so it may miss a race. Run --init in \
+             an empty folder, and copy your `shop` object into the new script."
         );
     }
     Ok(())

@@ -87,7 +87,7 @@ pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
         outln!("The last seat was contested {times}. A short race needs several rounds.");
     } else if verdict == Verdict::Pass {
         outln!(
-            "To repeat it, and to try a rush at several free seats, add --rounds 10,\n\
+            "To repeat the test, including a burst with several seats free, add --rounds 10\n\
              and --reset URL or --reset-command 'COMMAND'."
         );
     }
@@ -112,7 +112,7 @@ async fn run_once(args: &RaceArgs, command: &mut Command) -> anyhow::Result<Outc
         Some("pass") if ended.status.success() => Verdict::Pass,
         Some("fail") => Verdict::Fail,
         Some("unknown") if is_complete => Verdict::Unknown,
-        _ if failure.is_empty() => bail!("the script has ended without a verdict ({})", ended.status),
+        _ if failure.is_empty() => bail!("the script exited without a verdict ({})", ended.status),
         _ if args.script.is_some() => bail!("{}", failure.join("\n")),
         // The lines of the built-in script mean nothing to the user.
         _ => bail!("{}", failure[0].trim_start_matches("Error: ")),
@@ -133,8 +133,8 @@ fn init(path: &Path) -> anyhow::Result<()> {
         "--init takes the name of a new file, such as my-shop.js"
     );
     files::write(path)?;
-    outln!("Wrote {}, and beside it the folder `race`, which it imports.", path.display());
-    outln!("Add the steps of your shop to the file. Then run it with your URL and flags:");
+    outln!("Wrote {}, and its modules in the `race` folder next to it.", path.display());
+    outln!("Add your shop's steps to the script, then run it with your URL and flags:");
     outln!("  loadtest race http://127.0.0.1:3000/buy --seats 10 --script {path:?}");
     Ok(())
 }

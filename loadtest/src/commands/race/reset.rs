@@ -43,12 +43,12 @@ impl Reset {
             }
             Self::Url(client, url) => {
                 let sent = client.post(url).header("content-length", "0").send().await;
-                let answer = sent.map_err(reqwest::Error::without_url).context("--reset: no answer")?;
+                let answer = sent.map_err(reqwest::Error::without_url).context("--reset: no response")?;
                 // A 202 says that the reset is still in progress.
                 let status = answer.status().as_u16();
                 ensure!(
                     [200, 201, 204].contains(&status),
-                    "--reset: the URL got {status} instead of 200, 201 or 204"
+                    "--reset: the URL returned {status} instead of 200, 201 or 204"
                 );
             }
         }

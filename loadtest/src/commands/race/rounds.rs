@@ -16,28 +16,28 @@ use crate::cli::RaceArgs;
 const CHECK: u32 = 0;
 
 const MAY_KEEP_TICKETS: &str = "\
-Unknown: the check of the reset has failed, so no round was run.
-Your shop shows a buyer an earlier ticket again, so a ticket that the reset has
-kept would look like a sale. Let the reset delete the tickets, or add --count.";
+Unknown: the reset check failed, so no round was run.
+Your shop returns a buyer's existing ticket, so a ticket that survives the reset
+would look like a new sale. Make the reset delete all tickets, or add --count.";
 
 const OVERSOLD_ONLY_IN_CHECK: &str = "\
-Unknown: the check of the reset has failed, although no round found an oversell.
-Perhaps the reset adds to the free seats. It must set them to --seats.";
+Unknown: the reset check failed, although no round found an oversell.
+The reset may be adding to the free seats. It must set them to exactly --seats.";
 
 const OVERSOLD_WITHOUT_RACE: &str = "\
-First make sure that the reset leaves no more free seats than --seats says:
-before the rounds, even buyers who came one by one got too many tickets, or the
-same seat. If the reset is right, the shop oversells without a race, for example
-because it caches its stock.";
+First make sure that the reset leaves no more than --seats free seats: in the
+reset check, even sequential purchases got too many tickets, or the same seat.
+If the reset is correct, the shop oversells without a race, for example because
+it caches its stock.";
 
 const RESET_IS_UNCONFIRMED: &str = "\
-The check of the reset gave no clear result. So make sure that the reset leaves
-exactly as many free seats as --seats says.";
+The reset check was inconclusive. Make sure that the reset leaves exactly
+--seats free seats.";
 
 const THROTTLED_EARLIER: &str = "\
-Warning: requests of an earlier round got 429 or 503. A rate limit can hide the
-race, because it spaces out buyers who share an address. If you have one, turn
-it off.";
+Warning: requests in an earlier round got 429 or 503. A rate limit can hide the
+race, because it spaces out buyers who share an IP address. If you have one,
+turn it off.";
 
 const REFUSED_TOO_EARLY_EARLIER: &str = "\
 In an earlier round, buyers got \"sold out\" although a later purchase got a seat,
@@ -67,7 +67,7 @@ pub(super) async fn run(args: &RaceArgs, command: &mut Command) -> anyhow::Resul
         }
     }
     if check.verdict == Verdict::Pass {
-        outln!("Before the rounds, buyers who came one by one got the right number of seats.");
+        outln!("Reset check passed: sequential purchases got the expected number of seats.");
     }
 
     // 2. Run the rounds.
@@ -102,7 +102,7 @@ pub(super) async fn run(args: &RaceArgs, command: &mut Command) -> anyhow::Resul
 }
 
 fn unknown(check: Outcome, reason: &str) -> Outcome {
-    let report = format!("The check of the reset:\n\n{}\n{reason}\n", check.report);
+    let report = format!("Reset check:\n\n{}\n{reason}\n", check.report);
     Outcome { verdict: Verdict::Unknown, report, ..check }
 }
 

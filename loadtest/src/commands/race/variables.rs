@@ -42,7 +42,8 @@ pub(super) fn of(args: &RaceArgs) -> anyhow::Result<Vec<(&str, String)>> {
     let mut variables: Vec<_> =
         of_flags.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
     for pair in &args.env {
-        let (name, value) = pair.split_once('=').context("-e needs NAME=VALUE")?;
+        let variable = pair.split_once('=').filter(|(name, _)| !name.contains("://"));
+        let (name, value) = variable.context("-e needs NAME=VALUE; for curl's -e, use -H 'Referer: URL'")?;
         ensure!(
             variables.iter().all(|set| set.0 != name) && !(name == super::ROUND && super::has_rounds(args)),
             "-e {name}: a flag sets this variable; see --help"
@@ -55,7 +56,7 @@ pub(super) fn of(args: &RaceArgs) -> anyhow::Result<Vec<(&str, String)>> {
 /// Returns the URL of each instance. Each gets the user's cookies, so a stray word must not pass as a host.
 fn urls(args: &RaceArgs) -> anyhow::Result<Vec<String>> {
     let words: Vec<_> = args.urls.iter().filter(|word| *word != CURL).chain(&args.url).collect();
-    let first = words.first().context("the URL of the purchase is missing")?;
+    let first = words.first().context("the purchase URL is missing")?;
     let has_scheme_or_port = |word: &str| {
         let host = word.split('/').next().unwrap_or_default();
         word.contains("://") || host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok())
@@ -65,7 +66,7 @@ fn urls(args: &RaceArgs) -> anyhow::Result<Vec<String>> {
         words.len() == 1
             || words.iter().all(|word| has_scheme_or_port(word))
             || words.iter().all(|word| path(word).is_some() && path(word) == path(first)),
-        "a word is neither a flag nor a URL: check the quotes, and begin each URL with http:// or https://"
+        "an argument is neither a flag nor a URL: check the quoting, and start each URL with http(s)://"
     );
     // Browsers put a backslash before each bracket, which curl would read as a range.
     words
@@ -103,8 +104,8 @@ fn body(args: &RaceArgs) -> anyhow::Result<Option<String>> {
         parts.push(file.unwrap_or_else(|| part.clone()));
     }
     let body = parts.join("&");
-    ensure!(body.len() <= BODY_KIB_MAX * 1024, "-d: a body has at most {BODY_KIB_MAX} KiB");
-    ensure!(parts.len() < 2 || !is_json(&body), "-d: a JSON body must be in one flag");
+    ensure!(body.len() <= BODY_KIB_MAX * 1024, "-d: the body exceeds {BODY_KIB_MAX} KiB");
+    ensure!(parts.len() < 2 || !is_json(&body), "-d: a JSON body cannot be split across several flags");
     let uses_default = parts.is_empty() && !is_pasted(args) && !args.method.eq_ignore_ascii_case("GET");
     if uses_default { Ok(None) } else { Ok(Some(body)) }
 }
@@ -113,7 +114,7 @@ fn body(args: &RaceArgs) -> anyhow::Result<Option<String>> {
 fn read(path: &str) -> anyhow::Result<String> {
     let file = File::open(if path == "-" { "/dev/stdin" } else { path })?;
     let text = std::io::read_to_string(file.take(BODY_KIB_MAX as u64 * 1024 + 1))?;
-    ensure!(text.len() <= BODY_KIB_MAX * 1024, "a body has at most {BODY_KIB_MAX} KiB");
+    ensure!(text.len() <= BODY_KIB_MAX * 1024, "the body exceeds {BODY_KIB_MAX} KiB");
     Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
@@ -128,7 +129,7 @@ fn headers(args: &RaceArgs, body: Option<&str>) -> anyhow::Result<Vec<String>> {
         None => !line.ends_with(';'),
     });
     for cookie in &args.cookie {
-        ensure!(cookie.contains('='), "-b needs NAME=VALUE: a file of cookies is not supported");
+        ensure!(cookie.contains('='), "-b needs NAME=VALUE: cookie files are not supported");
         headers.push(format!("Cookie: {cookie}"));
     }
     let has_type = headers.iter().any(|line| line.trim().to_lowercase().starts_with("content-type"));

@@ -105,8 +105,8 @@ async fn a_rush_at_several_seats_is_no_pass() {
 async fn advice_names_only_what_the_run_has_seen() {
     let dies: Answer = |n, _| in_turn(n, &[(3, 200, "Booked"), (99, 0, "")]);
     let cases: [(Answer, &[&str], _); 5] = [
-        (dies, &[], "has stopped answering"),
-        (dies, &["--count=SHOP/count"], "has stopped answering"),
+        (dies, &[], "stopped responding"),
+        (dies, &["--count=SHOP/count"], "stopped responding"),
         (
             |n, _| in_turn(n, &[(4, 200, "Booked"), (9, 409, "Just gone"), (99, 409, "Full")]),
             &[],

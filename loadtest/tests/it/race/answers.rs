@@ -90,7 +90,7 @@ async fn a_shop_that_never_refuses_or_decides_later_is_unknown_unless_a_sale_is_
         (200, 0, "", 2, "never seemed to sell out"),
         (201, usize::MAX, "", 2, "never seemed to sell out"),
         (201, usize::MAX, "--sold-text gebucht", 1, "Oversold"),
-        (500, 0, "--twice 0", 2, "no clear answer"),
+        (500, 0, "--twice 0", 2, "an unknown outcome"),
         (202, 5, "", 2, "decide later"),
     ];
     for_each_at_once(cases, async |(code, tickets, flags, status, words)| {

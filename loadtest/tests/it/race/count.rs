@@ -24,13 +24,16 @@ async fn the_number_of_a_command_decides() {
         (r"%d.0\r\n", "8", 0, "7 before the run, and 8 after it"),
         (r"| count(1) |\n+---+\n| %d |\n", "7", 2, "rose by only 0"),
         (r#"[{"count":%d}]"#, "6", 2, "went down"),
-        ("%d", "8; exit 1", 2, "the command has failed"),
+        ("%d", "8; exit 1", 2, "the command failed"),
     ];
     for_each_at_once(cases, async |(format, after, status, words)| {
         let stock = if after == "9" { Stock::OneTooMany } else { Stock::Correct };
         let shop = Shop::start(Traits { stock, ..ONE_SEAT }).await;
         let (exit, text) = race(&shop, &["--count-command", &printing(format, after)]).await;
-        assert!(exit == Some(status) && text.contains(words) && !text.contains("counted answers"), "{text}");
+        assert!(
+            exit == Some(status) && text.contains(words) && !text.contains("counted responses"),
+            "{text}"
+        );
     })
     .await;
 }
@@ -43,10 +46,10 @@ async fn an_unclear_count_is_refused_before_the_first_purchase_and_shows_no_pass
     let cases = [
         ("--count-command", "echo secret; echo secret >&2; exit 2", "exit status: 2"),
         ("--count-command", "echo 1; echo 2; echo secret", "has 2 numbers"),
-        ("--count-command", "echo 1,234", "one whole number"),
-        ("--count-command", "yes secret", "prints much more"),
+        ("--count-command", "echo 1,234", "a single integer"),
+        ("--count-command", "yes secret", "output is too long"),
         ("--count", &format!("{origin}/stock?token=secret"), "#seats or #sold"),
-        ("--count", &format!("{origin}/missing?token=secret"), "got 404"),
+        ("--count", &format!("{origin}/missing?token=secret"), "returned 404"),
     ];
     for_each_at_once(cases, async |(flag, value, words)| {
         let (exit, text) = race(&shop, &[flag, value]).await;

@@ -1,7 +1,9 @@
 //! The flags of curl, bad input, and a script with the steps of a shop.
 
+use ::loadtest::cli::{Args, Command};
+
 use super::shop::{CORRECT, Keys, Shop, Stock, Traits, Trouble};
-use crate::{command, for_each_at_once, loadtest, run};
+use crate::{command, for_each_at_once, loadtest, run, says};
 
 const ONE_SEAT: Traits = Traits { seats: 1, ..CORRECT };
 
@@ -54,6 +56,65 @@ async fn a_request_that_is_copied_from_a_browser_is_sent_as_curl_sends_it() {
         }
     })
     .await;
+}
+
+#[tokio::test]
+async fn the_output_flags_of_curl_are_ignored() {
+    let cases = [
+        "-s -S -i -v -w %{http_code} -sSLivw -- -sXPUT",
+        "--silent --show-error --include --show-headers --verbose --write-out @missing -X PUT",
+    ];
+    for_each_at_once(cases, async |flags| {
+        let shop = Shop::start(ONE_SEAT).await;
+        let (status, text) = loadtest(&format!("race {flags} {}", shop.flags()), "/".as_ref()).await;
+        assert_eq!(status, Some(0), "{text}");
+        assert_eq!(shop.requests.lock().unwrap()[0].method, "PUT");
+    })
+    .await;
+}
+
+#[test]
+fn the_tls_flag_of_run_is_an_alias() {
+    let words = ["loadtest", "race", "--init", "--insecure-skip-tls-verify"];
+    let args: Args = testkit::parse_flags(words);
+    assert!(matches!(args.command, Command::Race(race) if race.insecure));
+}
+
+#[tokio::test]
+async fn an_unsupported_flag_gets_a_tip_that_does_not_show_its_value() {
+    let cases = [
+        ("-su me:secret", "Authorization: Basic"),
+        ("--user=me:secret", "Authorization: Basic"),
+        ("--data-urlencode a=secret", "already URL-encoded"),
+        ("--users 5", "use --buyers"),
+        ("--http2", "only some of curl's flags"),
+    ];
+    for (flags, tip) in cases {
+        let (status, text) = loadtest(&format!("race --seats 1 {flags}"), "/".as_ref()).await;
+        assert_eq!(status, Some(3), "{text}");
+        assert!(text.contains(tip), "{text}");
+        assert_eq!(text.matches("tip:").count(), 1, "{text}");
+        assert!(!text.contains("secret"), "{text}");
+    }
+    let (_, text) = loadtest("race --seets 1", "/".as_ref()).await;
+    assert!(text.contains("'--seats'"), "a typo keeps its suggestion: {text}");
+}
+
+#[tokio::test]
+async fn a_url_from_the_address_bar_may_have_a_fragment_and_encoded_placeholders() {
+    let shop = Shop::start(ONE_SEAT).await;
+    let words = format!("race {}/buy/%7Bbuyer%7D/0#tickets --seats 1 --buyers 4", shop.origin);
+    let (status, text) = loadtest(&words, "/".as_ref()).await;
+    assert_eq!(status, Some(0), "{text}");
+    assert!(!text.contains("/buy/"), "the fragment must not look like a redirect: {text}");
+}
+
+#[tokio::test]
+async fn the_url_of_a_page_gets_advice_on_finding_the_endpoint() {
+    let shop = Shop::start(CORRECT).await;
+    let (status, text) = loadtest(&format!("race {}/basket#top --seats 5", shop.origin), "/".as_ref()).await;
+    assert_eq!(status, Some(2), "{text}");
+    assert!(says(&text, "your browser's network tab"), "{text}");
 }
 
 #[tokio::test]
@@ -115,6 +176,7 @@ async fn a_wrong_flag_is_named_and_nothing_is_bought() {
         "-d {} -d {}",
         "-X /",
         "-e SEATS=1",
+        "-e http://127.0.0.1/?token=secret",
         "--script other.js",
         "--script missing.js",
         "--init /",
@@ -142,7 +204,7 @@ async fn buyers_who_each_want_another_seat_prove_nothing() {
     let shop = Shop::start(ONE_SEAT).await;
     let words = format!(r#"race {} --seats 1 --buyers 4 -d {{"seat":{{buyer}}}}"#, shop.url);
     let (status, text) = loadtest(&words, "/".as_ref()).await;
-    assert!(status == Some(2) && text.contains("Write {seat}"), "{text}");
+    assert!(status == Some(2) && text.contains("Use {seat}"), "{text}");
 }
 
 #[thorough::only]
@@ -164,7 +226,7 @@ async fn init_writes_a_script_for_more_steps_and_overwrites_none() {
         (hidden, count, 1, "sold 4 tickets for 1 seat"),
         (ONE_SEAT, cart, 0, "No oversell"),
         (ONE_SEAT, &cart_without_tag, 2, "give it the tag"),
-        (ONE_SEAT, "prepare() { throw 'no login'; },", 2, "has failed: no login"),
+        (ONE_SEAT, "prepare() { throw 'no login'; },", 2, "step failed: no login"),
         (ONE_SEAT, "reset() { missing(); },", 3, "own-shop.js:"),
     ];
     for_each_at_once(cases, async |(traits, steps, status, words)| {
@@ -180,7 +242,7 @@ async fn init_writes_a_script_for_more_steps_and_overwrites_none() {
             traits.buyers()
         );
         let (exit, text) = loadtest(&format!("race {} {flags}", shop.url), folder.path()).await;
-        assert!(exit == Some(status) && text.contains(words), "{steps}\n{text}");
+        assert!(exit == Some(status) && says(&text, words), "{steps}\n{text}");
         for request in shop.requests.lock().unwrap().iter().filter(|_| steps == login) {
             assert_eq!(request.headers["cookie"], format!("user{}=1", request.buyer));
         }

@@ -1,7 +1,8 @@
-//! What the output says beside the verdict: a rate limit, and "sold out" while seats were free.
+//! What the output says beside the verdict: a rate limit, a per-user limit, and an early "sold out".
 
 use super::shop::{CORRECT, Shop, Stock, Traits, Trouble};
 use super::verdicts::race;
+use super::workers::{self, Plan, RACY, Write};
 use crate::{for_each_at_once, loadtest, says};
 
 pub(super) const RATE_LIMIT: &str = "A rate limit can hide the race";
@@ -53,6 +54,25 @@ async fn an_observation_of_an_earlier_round_appears_once_in_the_last_report() {
         assert_eq!(status, Some(0));
         assert_eq!(text.replace('\n', " ").matches(words).count(), 1, "{text}");
         assert_eq!(says(&text, "an earlier round"), last_troubled_round == 1, "{text}");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_pass_with_one_seat_and_identical_requests_warns_of_a_per_user_limit() {
+    let cases = [
+        (1, "-d user=7", true),
+        (1, "-d user=7 -H Idempotency-Key:pasted", true),
+        (1, "-d user={buyer}", false),
+        (1, "-d user=7 -b session={key}", false),
+        (2, "-d user=7", false),
+    ];
+    for_each_at_once(cases, async |(seats, flags, has_warning)| {
+        let shop = workers::Shop::start(Plan { seats, write: Write::Atomic, ..RACY }).await;
+        let words = format!("race {}/buy/7/0 --seats {seats} --buyers 4 {flags}", shop.origin);
+        let (status, text) = loadtest(&words, "/".as_ref()).await;
+        assert_eq!(status, Some(0), "{text}");
+        assert_eq!(says(&text, "a per-user limit can hide the race"), has_warning, "{flags}\n{text}");
     })
     .await;
 }

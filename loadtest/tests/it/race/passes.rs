@@ -80,7 +80,7 @@ async fn a_buyer_who_is_refused_for_another_reason_has_not_competed() {
 #[tokio::test]
 async fn a_rush_without_a_free_seat_does_not_rule_out_an_oversell() {
     let traits = Traits { seats: 2, keys: Keys::Ignores, stock: Stock::Race, ..CORRECT };
-    expect(traits, true, 1, "An oversell was not tested").await;
+    expect(traits, true, 1, "Overselling was not tested").await;
 }
 
 #[thorough::only]
@@ -127,7 +127,7 @@ async fn a_run_stops_after_one_retry_if_the_first_purchase_gets_an_error() {
     let (purchases, text) =
         race_with(|| (StatusCode::INTERNAL_SERVER_ERROR, "no such table").into_response()).await;
     assert_eq!(purchases, 2);
-    assert!(text.contains("answered: 500 no such table") && !text.contains("--seats"), "{text}");
+    assert!(text.contains("received: 500 no such table") && !text.contains("--seats"), "{text}");
 }
 
 #[thorough::only]
@@ -152,7 +152,7 @@ async fn a_redirect_to_a_login_page_is_reported_as_a_login() {
         [|| Redirect::to("/login?next=/buy").into_response(), || Redirect::to("/anmelden").into_response()];
     for_each_at_once(answers, async |answer| {
         let (purchases, text) = race_with(answer).await;
-        assert!(text.contains("asks for a login") && !text.contains("sell out"), "{text}");
+        assert!(text.contains("requires a login") && !text.contains("sell out"), "{text}");
         assert_eq!(purchases, 1);
     })
     .await;

@@ -68,11 +68,11 @@ async fn a_shop_that_shows_a_buyer_the_same_ticket_again_needs_no_count_if_its_r
 async fn a_wrong_reset_gives_neither_a_pass_nor_an_oversell() {
     let cases = [
         (Reset::DoesNothing, 2, "No purchase succeeded"),
-        (Reset::AddsSeats, 2, "the check of the reset has failed"),
-        (Reset::KeepsTickets, 2, "the check of the reset has failed"),
+        (Reset::AddsSeats, 2, "the reset check failed"),
+        (Reset::KeepsTickets, 2, "the reset check failed"),
         (Reset::Stops(200), 2, "Round 2 of 3:  answers"),
-        (Reset::Stops(202), 3, "--reset: the URL got 202"),
-        (Reset::Stops(500), 3, "--reset: the URL got 500"),
+        (Reset::Stops(202), 3, "--reset: the URL returned 202"),
+        (Reset::Stops(500), 3, "--reset: the URL returned 500"),
     ];
     let sizes = if thorough::enabled!() { &[4, 1][..] } else { &[4] };
     // The last two cases test the same rule.
@@ -105,7 +105,7 @@ async fn a_count_shows_that_a_ticket_which_the_reset_has_kept_is_not_a_new_one()
 async fn a_sale_that_begins_only_after_the_rush_is_no_pass() {
     let shop = Shop::start(Plan { reset: Reset::Late, seats: 1, ..SAFE }).await;
     let (exit, text) = shop.race(&ROUNDS, "/".as_ref()).await;
-    assert!(exit == 2 && text.contains("Is the reset late?"), "{text}");
+    assert!(exit == 2 && text.contains("Does the reset return too early?"), "{text}");
 }
 
 #[thorough::only]

@@ -104,8 +104,8 @@ async fn only_the_fields_of_a_seat_are_compared() {
         (no_seat, "", 0, "Seat numbers were not compared"),
         (r#"{"id": ID, "seat": "standing"}"#, "--seat-field none", 0, "No oversell"),
         (r#"{"id": ID, "karten": [{"platz": SEAT}]}"#, "--seat-field karten[0].platz", 1, "sold 4 times"),
-        (SALE, "--seat-field chair", 2, "does not name one value"),
-        (r#"{"event": {"id": 1}, "order": {"id": ID}}"#, "--seat-field id", 2, "does not name one value"),
+        (SALE, "--seat-field chair", 2, "does not match exactly one"),
+        (r#"{"event": {"id": 1}, "order": {"id": ID}}"#, "--seat-field id", 2, "does not match exactly one"),
     ];
     for_each_at_once(cases, async |(sale, flags, status, words)| {
         expect(sale, &HALF_REPAIRED, flags, status, words).await;

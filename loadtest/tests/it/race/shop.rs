@@ -105,6 +105,8 @@ pub(crate) enum Rows {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Traits {
     pub(crate) seats: usize,
+    /// How many more buyers than seats the run has.
+    pub(crate) extra_buyers: usize,
     pub(crate) has_named_seats: bool,
     pub(crate) stock: Stock,
     pub(crate) keys: Keys,
@@ -123,6 +125,7 @@ pub(crate) struct Traits {
 
 pub(crate) const CORRECT: Traits = Traits {
     seats: 5,
+    extra_buyers: 3,
     has_named_seats: false,
     stock: Stock::Correct,
     keys: Keys::Replays,
@@ -138,7 +141,7 @@ pub(crate) const CORRECT: Traits = Traits {
 
 impl Traits {
     pub(crate) fn buyers(self) -> usize {
-        self.seats + 3
+        self.seats + self.extra_buyers
     }
 
     pub(crate) fn words_of_refusal(self) -> String {
@@ -155,6 +158,12 @@ impl Traits {
         }
     }
 
+    /// The extra buyers in a crowd for this many named seats.
+    fn rivals(self, seats: usize) -> usize {
+        let has_rivals = self.has_named_seats && self.seats >= 5;
+        if has_rivals { self.extra_buyers.saturating_sub(8).min(2 * seats) } else { 0 }
+    }
+
     /// The default of `--twice`.
     fn twice(self) -> usize {
         if self.seats < 6 { (self.seats - 1).min(1) } else { (self.seats - 1) / 2 }
@@ -164,7 +173,7 @@ impl Traits {
 #[derive(Clone)]
 pub(crate) struct Request {
     pub(crate) buyer: usize,
-    seat: usize,
+    pub(crate) seat: usize,
     pub(crate) key: String,
     pub(crate) method: Method,
     pub(crate) headers: HeaderMap,
@@ -327,6 +336,7 @@ impl Shop {
             let buyers: HashSet<_> =
                 self.requests.lock().unwrap().iter().map(|request| request.buyer).collect();
             let crowd = if self.round() == 2 { 0 } else { self.traits.seats.saturating_sub(buyers.len()) };
+            let crowd = crowd + self.traits.rivals(crowd);
             Arc::new((crowd, Barrier::new(self.traits.buyers() - crowd)))
         }))
     }

@@ -9,7 +9,7 @@ use super::observations::{RATE_LIMIT, REFUSED_TOO_EARLY};
 use super::shop::{CORRECT, Ids, Keys, Refusal, Rows, Shop, Stock, Traits, Trouble};
 use crate::{command, for_each_at_once, run, says};
 
-fn generate(seed: u64) -> Traits {
+pub(super) fn generate(seed: u64) -> Traits {
     use Ids::*;
     let random = &mut SmallRng::seed_from_u64(seed);
     let stocks = [Stock::Correct, Stock::Correct, Stock::Race, Stock::SmallRace, Stock::LosesUpdates];
@@ -54,6 +54,7 @@ fn generate(seed: u64) -> Traits {
     ];
     Traits {
         seats: *[1, 2, 3, 5, 7].choose(random).unwrap(),
+        extra_buyers: CORRECT.extra_buyers,
         has_named_seats: random.random_bool(0.25),
         stock: *stocks.choose(random).unwrap(),
         keys: *keys.choose(random).unwrap(),
@@ -85,7 +86,7 @@ fn command_for(shop: &Shop, traits: Traits, has_count: bool) -> Command {
 pub(super) async fn race(traits: Traits, has_count: bool) -> (i32, String) {
     let shop = Shop::start(traits).await;
     let (status, text) = run(&mut command_for(&shop, traits, has_count)).await;
-    let suggests_count = text.contains("counted answers") && text.contains("--count-command");
+    let suggests_count = text.contains("counted responses") && text.contains("--count-command");
     assert_eq!(suggests_count, !has_count && !text.contains("No purchase succeeded"), "{traits:?}\n{text}");
     let has_advice = text.ends_with("docs/strategies.md#you-may-need-no-lock\n");
     assert_eq!(text.contains("\nOversold: "), has_advice, "{text}");
@@ -123,7 +124,7 @@ fn seeds() -> std::ops::Range<u64> {
     seeds_or(if thorough::enabled!() { "0..80" } else { "0..12" })
 }
 
-fn seeds_or(usual: &str) -> std::ops::Range<u64> {
+pub(super) fn seeds_or(usual: &str) -> std::ops::Range<u64> {
     let seeds = std::env::var("RACE_SEEDS").unwrap_or(usual.to_owned());
     let (first, end) = seeds.split_once("..").unwrap();
     first.parse().unwrap()..end.parse().unwrap()
@@ -140,7 +141,7 @@ async fn a_generated_shop_gets_a_true_verdict() {
         // refusal.
         let lacks_a_sale = text.contains("No purchase succeeded")
             || (matches!(traits.trouble, Trouble::Crashes | Trouble::LosesAnswers)
-                && text.contains("but 0 sales"));
+                && says(&text, "but 0 sales"));
         assert!(is_clear || lacks_a_sale, "seed {seed}: {traits:?}\n{text}");
 
         // No answer shows these oversells: the extra ticket is that of a lost copy of a double click.
@@ -224,7 +225,7 @@ async fn rounds_say_no_less_about_a_generated_shop_than_one_run() {
             assert!(shop.is_oversold(), "{all}");
         } else if traits.seats == 1 && traits.trouble == Trouble::Optimistic {
             // It refuses all buyers of the rush before its first sale, as it would after a late reset.
-            assert!(status == status_of_one || rounds.contains("use more seats"), "{all}");
+            assert!(status == status_of_one || says(&rounds, "use more seats"), "{all}");
         } else if traits.stock == Stock::Correct {
             assert_eq!(status, status_of_one, "{all}");
         }
@@ -264,9 +265,9 @@ async fn a_typical_shop_gets_its_sentence() {
         (Traits { trouble: Trouble::Optimistic, ..CORRECT }, 0, "counts once"),
         (Traits { trouble: Trouble::LimitsRate, ..CORRECT }, 0, "counts once"),
         (Traits { trouble: Trouble::LosesAnswers, ..CORRECT }, 0, "counts once"),
-        (Traits { trouble: Trouble::LosesAnswers, seats: 1, ..CORRECT }, 2, "no clear answer"),
-        (Traits { trouble: Trouble::Crashes, ..racy }, 2, "4 purchases got no clear answer"),
-        (Traits { trouble: Trouble::HidesOversell, ..racy }, 2, "3 purchases got no clear answer"),
+        (Traits { trouble: Trouble::LosesAnswers, seats: 1, ..CORRECT }, 2, "an unknown outcome"),
+        (Traits { trouble: Trouble::Crashes, ..racy }, 2, "4 purchases had an unknown outcome"),
+        (Traits { trouble: Trouble::HidesOversell, ..racy }, 2, "3 purchases had an unknown outcome"),
         (Traits { refusal: Refusal::OkInOtherWords, seats: 1, ..CORRECT }, 0, "No oversell"),
         (
             Traits { ids: Ids::SeatsLeft, stock: Stock::LosesUpdates, keys: Keys::Race, seats: 4, ..CORRECT },

@@ -1,0 +1,159 @@
+//! Rejections with the same RFC 9457 problem type mean the same, whatever their other fields say.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use axum::Json;
+use axum::http::StatusCode;
+use rand::rngs::SmallRng;
+use rand::seq::IndexedRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+use serde_json::{Value, json};
+use tokio::sync::Barrier;
+
+use super::verdicts::seeds_or;
+use crate::stalls::retrying_proxy;
+use crate::{for_each_at_once, loadtest, real_shop, says};
+
+const BUYERS: usize = 5;
+const SPECIFIC_TYPES: [&str; 4] =
+    ["/errors/full", "https://shop.example/p#agotado", "urn:shop:error:14092", "tag:shop.example,2026:voll"];
+const GENERIC_TYPES: [&str; 10] = [
+    "about:blank",
+    "https://tools.ietf.org/html/rfc9110#section-15.5.10",
+    "https://www.rfc-editor.org/rfc/rfc7231#section-6.5.8",
+    "http://www.w3.org/Protocols/rfc2616/rfc2616-sec10.html",
+    "https://developer.mozilla.org/en-US/docs/Web/HTTP/Status/CODE",
+    "https://httpstatuses.io/CODE",
+    "https://www.iana.org/assignments/http-status-codes",
+    "/errors/CODE",
+    "error",
+    "",
+];
+
+/// How a shop rejects buyers in the final burst, and after it.
+#[derive(Debug, Clone)]
+struct Rejections {
+    in_burst: Value,
+    later: Value,
+}
+
+impl Rejections {
+    /// Returns two responses for the same problem, which differ in another field.
+    fn generate(seed: u64) -> Self {
+        let random = &mut SmallRng::seed_from_u64(seed);
+        let later = json!({
+            "status": ([400, 403, 409, 410, 422].choose(random)),
+            "type": SPECIFIC_TYPES.choose(random),
+            "title": (["No seats left", "Agotado", "售罄"].choose(random)),
+            "detail": "all gone",
+            "final": true,
+        });
+        let mut in_burst = later.clone();
+        match random.random_range(0..3) {
+            0 => in_burst["detail"] = "please try again".into(),
+            1 => in_burst["final"] = false.into(),
+            _ => in_burst["holds"] = json!([{ "seconds": 60 }]),
+        }
+        Self { in_burst, later }
+    }
+
+    fn with(mut self, field: &str, text: &str) -> Self {
+        self.later[field] = text.replace("CODE", &self.later["status"].to_string()).into();
+        self.in_burst[field] = self.later[field].clone();
+        self
+    }
+
+    /// Tests a shop that sells this many tickets for one seat.
+    async fn race(self, tickets: usize) -> (Option<i32>, String) {
+        let purchases = Arc::new(AtomicUsize::new(0));
+        let burst = Arc::new(Barrier::new(BUYERS));
+        let buy = async move |_body: String| {
+            let number = 1 + purchases.fetch_add(1, Ordering::Relaxed);
+            if number <= BUYERS {
+                burst.wait().await;
+            }
+            if number <= tickets {
+                return (StatusCode::CREATED, Json(json!({ "id": number })));
+            }
+            let body = if number <= BUYERS { self.in_burst.clone() } else { self.later.clone() };
+            (body["status"].to_string().parse().unwrap(), Json(body))
+        };
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let words = format!("race {}/buy --seats 1 --buyers {BUYERS}", listener.local_addr().unwrap());
+        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(buy)).into_future());
+        loadtest(&words, "/".as_ref()).await
+    }
+
+    async fn assert_unknown(self) {
+        let (status, text) = self.clone().race(1).await;
+        assert_eq!(status, Some(2), "{self:?}\n{text}");
+        assert!(says(&text, " 0 of them competed"), "{self:?}\n{text}");
+    }
+}
+
+fn seeds() -> std::ops::Range<u64> {
+    seeds_or(if thorough::enabled!() { "0..20" } else { "0..2" })
+}
+
+#[tokio::test]
+async fn a_generated_shop_with_one_problem_type_passes_unless_it_oversells() {
+    for_each_at_once(seeds(), async |seed| {
+        for (tickets, expected) in [(1, 0), (2, 1)] {
+            let (status, text) = Rejections::generate(seed).race(tickets).await;
+            assert_eq!(status, Some(expected), "seed {seed}\n{text}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_type_that_only_names_the_status_does_not_identify_a_rejection() {
+    for_each_at_once(seeds().zip(GENERIC_TYPES.into_iter().cycle()), async |(seed, generic)| {
+        Rejections::generate(seed).with("type", generic).assert_unknown().await;
+    })
+    .await;
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn a_title_that_only_names_the_status_does_not_identify_a_rejection() {
+    Rejections::generate(0).with("title", "Conflict").assert_unknown().await;
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn another_status_type_or_title_is_another_rejection() {
+    let changes = [("status", json!(423)), ("type", json!("/errors/captcha")), ("title", json!("No bots"))];
+    for_each_at_once(seeds().zip(changes.into_iter().cycle()), async |(seed, (field, value))| {
+        let mut rejections = Rejections::generate(seed);
+        rejections.in_burst[field] = value;
+        rejections.assert_unknown().await;
+    })
+    .await;
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn last_ticket_passes_with_its_lock_and_oversells_without_it() {
+    let target = real_shop().await;
+    let origin = retrying_proxy(target.shop.base()).await;
+    // The delay makes purchases overlap even on a busy machine.
+    let unlocked = " -H Lock-Strategy:none -H Fault:inventory.critical-section=delay=1s";
+    for (flags, expected) in [("", 0), (unlocked, 1)] {
+        let status = testkit::repeat_until("a verdict", async || buy_new_event(&origin, flags).await).await;
+        assert_eq!(status, expected, "{flags}");
+    }
+}
+
+/// Returns the exit status, unless the verdict is unknown.
+async fn buy_new_event(origin: &str, flags: &str) -> Option<i32> {
+    let id = format!("race-{}", rand::random::<u32>());
+    let price = json!({ "amount_minor": 4900, "currency": "EUR" });
+    let event = json!({ "id": id, "name": id, "capacity": 5, "price": price });
+    let created = testkit::http_client().post(format!("{origin}/v1/events")).json(&event).send().await;
+    created.unwrap().error_for_status().unwrap();
+    let body = json!({ "buyer": "{buyer}", "card": "card_ok", "items": [{ "event_id": id, "quantity": 1 }] });
+    let words = format!("race {origin}/v1/purchases --seats 5 -d {body}{flags}");
+    loadtest(&words, "/".as_ref()).await.0.filter(|status| *status != 2)
+}
