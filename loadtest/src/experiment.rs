@@ -12,19 +12,19 @@ use ticketing_types::{PaymentKey, Strategy};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Experiment {
-    /// More buyers than seats
+    /// More simultaneous buyers than seats
     LastTickets,
-    /// Each buyer sends the same purchase twice at the same moment
+    /// Each buyer sends the same purchase twice
     DoubleClick,
-    /// Checkout sends each payment request to both billing instances
+    /// Each payment reaches both billing instances
     DeliveredTwice,
-    /// The card gateway charges each card, and its reply is lost
+    /// The payment gateway's response is lost
     LostReply,
-    /// A holder of inventory's lock is paused until another buyer has its lock and its seat
+    /// A lock holder pauses, and loses its lock
     PausedHolder,
-    /// The lock cluster's leader is cut off during a sale, and again while a buyer holds the lock
+    /// A network partition isolates the Raft leader
     LeaderFails,
-    /// Buyers arrive at random times, from 1 to 1000 per second for one event
+    /// Random arrivals, at 1 to 1000 buyers per second
     Traffic,
 }
 

@@ -5,8 +5,8 @@ use clap::{Command, CommandFactory as _};
 use kit_output::{Help, Summary};
 use loadtest::cli::Args;
 
-const TARGET: (&str, &str) = ("--target URL", "Use this running shop instead of a new one");
-const CAPACITY: (&str, &str) = ("--capacity N", "Seats of each event");
+const TARGET: (&str, &str) = ("--target URL", "Test this running shop");
+const CAPACITY: (&str, &str) = ("--capacity N", "Seats per event");
 const REPORT: (&str, &str) = ("--report-file FILE", "Write a report: .html, .md or .json");
 
 pub(crate) const HELP: Help = Help {
@@ -19,14 +19,14 @@ pub(crate) const HELP: Help = Help {
         Summary {
             command: "loadtest compare",
             flags: &[
-                ("--quick", "Run only what the last table needs, in one round"),
-                ("--details", "Print the counts and the speeds of each side"),
-                ("--strategies LIST", "Compare these, such as none,raft; or all"),
-                ("--buyers N", "Buyers who send at the same moment"),
+                ("--quick", "Run one round with fewer strategies"),
+                ("--details", "Print each strategy's counts and latencies"),
+                ("--strategies LIST", "Strategies to compare, such as none,raft or all"),
+                ("--buyers N", "Simultaneous buyers per round"),
                 CAPACITY,
-                ("--rounds N", "Rounds of each side"),
+                ("--rounds N", "Rounds per strategy"),
                 ("--script FILE.js", "Run this k6 script instead of the experiments"),
-                ("--out DIR", "Folder of the report"),
+                ("--out DIR", "Report folder"),
                 TARGET,
             ],
             examples: &[
@@ -42,7 +42,7 @@ pub(crate) const HELP: Help = Help {
                     "The exact number of free seats. The test buys all of them, so use a test copy of your \
                      shop",
                 ),
-                ("--data BODY", "The body; {buyer} becomes the number of the buyer"),
+                ("--data BODY", "Request body; {buyer} becomes the buyer's number"),
                 ("--header HEADER", "Add a header, as in curl"),
                 ("--buyers N", "Buyers [default: 20 more than the seats]"),
                 ("--count URL", "Read the true number of tickets from this URL"),
@@ -58,8 +58,8 @@ pub(crate) const HELP: Help = Help {
             flags: &[
                 ("--env NAME=VALUE", "Pass a variable to the script"),
                 ("--vus N", "Number of virtual users"),
-                ("--duration TIME", "Duration of the test, such as 30s"),
-                ("--iterations N", "Iterations that all virtual users share"),
+                ("--duration TIME", "Test duration, such as 30s"),
+                ("--iterations N", "Total iterations, shared by all users"),
                 ("--out json=FILE", "Write each sample to a file; also csv=FILE"),
                 REPORT,
             ],
@@ -71,13 +71,14 @@ pub(crate) const HELP: Help = Help {
         Summary {
             command: "loadtest sale",
             flags: &[
-                ("--users N", "Users who buy at the same time [default: 50]"),
-                ("--run-time TIME", "Duration of the sale [default: 30s]"),
-                ("--strategy NAME", "How seats are protected"),
-                ("--events N", "Events on sale"),
+                ("--users N", "Concurrent users [default: 50]"),
+                ("--run-time TIME", "Duration [default: 30s]"),
+                ("--strategy NAME", "Seat protection"),
+                ("--events N", "Number of events"),
                 CAPACITY,
-                ("--double-clicks PERCENT", "Buyers who send their purchase twice"),
+                ("--double-clicks PCT", "Percentage of buyers who click twice"),
                 ("--script FILE", "TOML file with stages and thresholds"),
+                ("--strict", "Exit with 2 if the result is untested"),
                 REPORT,
                 TARGET,
             ],
@@ -91,79 +92,73 @@ pub(crate) const HELP: Help = Help {
             flags: &[
                 ("--strategies LIST", "Strategies to measure"),
                 ("--measure LIST", "sales, sold-out, latency, burst"),
-                ("--rounds N", "Rounds; the table has the medians"),
-                ("--against PATH", "Another `last-ticket` program to compare with"),
+                ("--rounds N", "Rounds; the table shows medians"),
+                ("--against PATH", "Compare with another `last-ticket` binary"),
                 TARGET,
             ],
             examples: &["loadtest throughput --measure sales --rounds 1"],
         },
     ],
     headings: &[
-        ("The purchase", "--request --header --data --data-raw --data-binary --cookie --insecure"),
-        ("The verdict", "--count --count-command --count-wait --queued --sold-text --refused-text"),
+        ("Purchase request", "--request --header --data --data-raw --data-binary --cookie --insecure"),
+        ("Verdict", "--count --count-command --count-wait --queued --sold-text --refused-text"),
         (
-            "The load",
+            "Load",
             "--seats --buyers --rates --twice --clients --events --capacity --vus --duration --iterations \
              --stage --rounds --reset --reset-command --seconds --seed --retry-ms --no-storm --double-clicks \
              --rps --min-iteration-duration",
         ),
-        ("Protections", "--strategy --strategies --charge-strategy --payment-key --widen-ms"),
-        ("The script", "--init --script --env --config --include-system-env-vars --no-setup --no-teardown"),
+        ("Strategies", "--strategy --strategies --charge-strategy --payment-key --widen-ms"),
+        ("Script", "--init --script --env --config --include-system-env-vars --no-setup --no-teardown"),
         (
-            "The requests",
+            "Requests",
             "--user-agent --max-redirects --batch --batch-per-host --throw --discard-response-bodies \
              --no-connection-reuse --no-vu-connection-reuse",
         ),
         (
             "Results",
             "--details --out --max-p99-ms --report-file --dashboard --dashboard-port --tag --system-tags \
-             --quiet --no-thresholds",
+             --quiet --no-thresholds --strict",
         ),
+        ("Summary", "--summary-mode --summary-export --summary-trend-stats --summary-time-unit --no-summary"),
         (
-            "The summary",
-            "--summary-mode --summary-export --summary-trend-stats --summary-time-unit --no-summary",
-        ),
-        (
-            "The shop",
+            "Shop",
             "--target --presenter-token-file --database-url --redis-url --etcd-urls --consul-url \
              --lock-pass-on-ms",
         ),
         ("Limits", "--busy-limit --together-limit --memory-limit-mib"),
-        ("Without effect", "--no-color --no-usage-report"),
+        ("Ignored", "--no-color --no-usage-report"),
     ],
 };
 
 /// Flags of goose whose own line is wrong for a sale, or says too little.
 const GOOSE_TEXTS: [(&str, &str); 12] = [
     ("host", "The same as --target"),
-    ("users", "Users who buy at the same time [default: 50]"),
-    ("increase_rate", "Users that start per second [default: 10]"),
-    ("run_time", "How long the sale runs after all users have started [default: 30s]"),
-    (
-        "test_plan",
-        "Steps of users and time: \"10,60s;0,30s\" starts 10 users in 60 s, and stops them in 30 s",
-    ),
+    ("users", "Concurrent users [default: 50]"),
+    ("increase_rate", "Users started per second [default: 10]"),
+    ("run_time", "Duration after the ramp-up [default: 30s]"),
+    ("test_plan", "USERS,TIME steps: \"10,60s;0,30s\" ramps up to 10 users in 60 s, and down in 30 s"),
     ("report_file", "Write a report: .html, .md or .json; repeatable"),
     (
         "threshold",
-        "A rule that the sale must meet, such as 'oversold==0', 'ticket_p99<500' (milliseconds to a \
-         ticket) or 'error-rate<1' (percent); repeatable",
+        "Exit with 4 if this rule fails: 'oversold==0', 'ticket_p99<500' (ms), 'error-rate<1' (%). An \
+         untested rule fails only with --strict. Repeatable; adds to the script's rules",
     ),
     (
         "co_mitigation",
-        "Also count the requests that a stalled shop has prevented: average, maximum, minimum or disabled. \
-         This does not correct the latency thresholds",
+        "Coordinated omission mitigation: average, maximum, minimum or disabled. This does not correct the \
+         latency thresholds",
     ),
-    ("timeout", "Timeout of a purchase, in seconds"),
-    ("quiet", "Show no progress during the sale"),
-    ("dashboard", "Show the sale on goose's live dashboard, a page on 127.0.0.1"),
-    ("dashboard_port", "The port of that page [default: 5118]"),
+    ("timeout", "Purchase timeout, in seconds"),
+    ("quiet", "Hide the live progress"),
+    ("dashboard", "Serve goose's live dashboard on 127.0.0.1"),
+    ("dashboard_port", "Dashboard port [default: 5118]"),
 ];
 
 /// Replaces clap's advice for an unknown flag of `run`, which is to pass it as the name of the script.
 pub(crate) fn explain_flag_of_k6(error: &mut clap::Error) {
     if error.kind() == ErrorKind::UnknownArgument {
-        let advice = "not all flags of k6 are supported. `loadtest run --help` lists those that are";
+        let advice = "not all k6 flags are supported. `loadtest run --help` lists those that are";
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![advice.into()]));
     }
 }

@@ -12,7 +12,7 @@ use anyhow::Context as _;
 use buyers::{RunId, Shop, Tether};
 use kit_output::errln;
 use kit_text::postgres_url::per_service_url;
-use service_kit::input::{http_url, with_scheme, without_password};
+use service_kit::input::{shop_url, with_scheme, without_password};
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
@@ -69,7 +69,7 @@ impl Target {
                 args.lock_pass_on.is_none(),
                 "--lock-pass-on-ms cannot change a running shop: start that shop with this flag"
             );
-            let url = http_url(url).map_err(anyhow::Error::msg)?;
+            let url = shop_url(url).map_err(anyhow::Error::msg)?;
             return Self::connect(args, &url, format!("the shop at {}", without_password(&url)), None);
         }
         let program = std::env::current_exe()?.with_file_name("last-ticket");
@@ -130,8 +130,8 @@ impl Target {
         let database = if given(&args.database_url).is_some() { "PostgreSQL" } else { "SQLite" };
         let passing = match args.lock_pass_on.map(|time| time.as_millis()) {
             None => String::new(),
-            Some(0) => " that does not pass locks on".to_owned(),
-            Some(ms) => format!(" that passes a lock on for {ms} ms"),
+            Some(0) => " without local handoff".to_owned(),
+            Some(ms) => format!(" with a {ms} ms local handoff window"),
         };
         Self::connect(
             args,
@@ -184,7 +184,7 @@ fn servers(args: &ShopArgs) -> anyhow::Result<Vec<(&'static str, String)>> {
         let server = with_scheme("postgres", server);
         anyhow::ensure!(
             server.starts_with("postgres"),
-            "--database-url is a PostgreSQL server: postgres://USER@HOST:PORT. Leave it out for SQLite"
+            "--database-url must name a PostgreSQL server: postgres://USER@HOST:PORT. Leave it out for SQLite"
         );
         // New databases for each shop, so that no measurement sees the data of another one.
         let name = format!("loadtest_{}", RunId::fresh());
@@ -205,7 +205,7 @@ fn advice_on_flags(servers: &[(&str, String)]) -> String {
         let flag = variable.to_lowercase().replace('_', "-");
         // A suggested command has this in place of a password.
         if url.contains("***") {
-            format!(". In --{flag}, replace *** by the password")
+            format!(". In --{flag}, replace *** with the password")
         } else {
             format!(". Check the address and the password in --{flag}")
         }

@@ -21,14 +21,14 @@ pub struct RunArgs {
     #[command(flatten)]
     pub(crate) options: OptionFlags,
 
-    /// The k6 script, or - for the standard input
+    /// The k6 script, or - for standard input
     pub script: PathBuf,
 
     /// Add a variable to __ENV; repeatable
     #[arg(short, long, env = "LOADTEST_ENV", hide_env_values = true, value_name = "NAME=VALUE")]
     pub env: Vec<String>,
 
-    /// A JSON file with options; the script can replace them [default: ~/.config/k6/config.json, if it
+    /// JSON file with options, which the script can override [default: ~/.config/k6/config.json, if it
     /// exists]
     #[arg(
         short,
@@ -40,15 +40,15 @@ pub struct RunArgs {
     pub config: Option<PathBuf>,
 
     /// Number of virtual users (VUs)
-    #[arg(short = 'u', long, env = "LOADTEST_VUS")]
+    #[arg(short = 'u', long, env = "LOADTEST_VUS", value_name = "N", visible_alias = "users")]
     pub vus: Option<u64>,
 
-    /// Duration of the test, such as 30s or 1m30s
-    #[arg(short, long, env = "LOADTEST_DURATION", value_parser = time)]
+    /// Test duration, such as 30s or 1m30s
+    #[arg(short, long, env = "LOADTEST_DURATION", value_parser = time, visible_alias = "run-time")]
     pub duration: Option<Duration>,
 
-    /// Iterations that all VUs share
-    #[arg(short, long, env = "LOADTEST_ITERATIONS")]
+    /// Total iterations, shared by all VUs
+    #[arg(short, long, env = "LOADTEST_ITERATIONS", value_name = "N")]
     pub iterations: Option<u64>,
 
     /// Add a stage, such as 10s:50; repeatable
@@ -59,11 +59,11 @@ pub struct RunArgs {
     #[arg(long, env = "LOADTEST_TAG", value_name = "NAME=VALUE")]
     pub tag: Vec<String>,
 
-    /// Write each sample to a file: json=FILE or csv=FILE, packed if it ends with .gz; repeatable
+    /// Write each sample to a file: json=FILE or csv=FILE, compressed if it ends in .gz; repeatable
     #[arg(short, long, env = "K6_OUT", hide_env_values = true, value_name = "KIND=FILE")]
     pub out: Vec<String>,
 
-    /// How much the summary shows
+    /// Level of detail in the summary
     #[arg(long, env = "K6_SUMMARY_MODE", value_name = "MODE", default_value = "compact", ignore_case = true)]
     pub summary_mode: SummaryMode,
 
@@ -71,7 +71,7 @@ pub struct RunArgs {
     #[arg(long, env = "K6_SUMMARY_EXPORT", value_name = "FILE")]
     pub summary_export: Option<PathBuf>,
 
-    /// What the summary shows of a trend, such as avg,p(99),count
+    /// Statistics to show for trend metrics, such as avg,p(99),count
     #[arg(long, env = "LOADTEST_SUMMARY_TREND_STATS", value_name = "LIST")]
     pub summary_trend_stats: Option<String>,
 
@@ -83,11 +83,11 @@ pub struct RunArgs {
     #[arg(skip)]
     pub records: bool,
 
-    /// Show the test on goose's live dashboard, a page on 127.0.0.1
+    /// Serve goose's live dashboard on 127.0.0.1
     #[arg(long, env = "LOADTEST_DASHBOARD")]
     pub dashboard: bool,
 
-    /// The port of that page
+    /// Dashboard port
     #[arg(
         long,
         env = "LOADTEST_DASHBOARD_AT",
@@ -97,7 +97,7 @@ pub struct RunArgs {
     )]
     pub dashboard_port: u16,
 
-    /// Show no description of the test and no progress
+    /// Hide the test description and the progress
     #[arg(short, long, env = "LOADTEST_QUIET")]
     pub quiet: bool,
 
@@ -105,11 +105,11 @@ pub struct RunArgs {
     #[arg(long, env = "K6_NO_THRESHOLDS")]
     pub no_thresholds: bool,
 
-    /// Print and write no summary, and do not call handleSummary
+    /// Skip the summary, its export and handleSummary
     #[arg(long, env = "K6_NO_SUMMARY")]
     pub no_summary: bool,
 
-    /// With false, __ENV has only the variables of --env
+    /// Pass the shell's environment variables to __ENV
     #[arg(
         long,
         env = "K6_INCLUDE_SYSTEM_ENV_VARS",
@@ -125,15 +125,15 @@ pub struct RunArgs {
     )]
     pub include_system_env_vars: bool,
 
-    /// Accept any certificate of a server
-    #[arg(long, env = "LOADTEST_INSECURE_SKIP_TLS_VERIFY")]
+    /// Skip TLS certificate verification
+    #[arg(long, env = "LOADTEST_INSECURE_SKIP_TLS_VERIFY", visible_alias = "insecure")]
     pub insecure_skip_tls_verify: bool,
 
     /// Stop the test if a VU computes for this long without a request or a sleep
     #[arg(long, env = "LOADTEST_BUSY_LIMIT", value_name = "TIME", default_value = "20s", value_parser = time)]
     pub busy_limit: Duration,
 
-    /// The longest wait of a request with the tag `together` for the other VUs
+    /// How long a request tagged `together` waits for the other VUs
     #[arg(
         long,
         env = "LOADTEST_TOGETHER_LIMIT",
@@ -153,11 +153,11 @@ pub struct RunArgs {
     )]
     pub memory_limit_mib: u32,
 
-    /// For command lines of k6: the output never has colors
+    /// Accepted for k6 compatibility; the output has no colour
     #[arg(long, env = "K6_NO_COLOR")]
     no_color: bool,
 
-    /// For command lines of k6: no usage report is ever sent
+    /// Accepted for k6 compatibility; no usage report is ever sent
     #[arg(long, env = "K6_NO_USAGE_REPORT")]
     no_usage_report: bool,
 }

@@ -49,7 +49,7 @@ pub(crate) fn start_goose(test: &Arc<Test>, count: usize) -> Result<(Users, Work
         attack(count, &test.args, transaction).map_err(|error| match error {
             GooseError::InvalidOption { value, detail, .. } => failed(format!("{value}: {detail}")),
             GooseError::Io(error) if error.kind() == ErrorKind::AddrInUse => Exit::Other.because(format!(
-                "the port {} of the dashboard is in use: choose another one with --dashboard-port",
+                "the dashboard port {} is in use: choose another one with --dashboard-port",
                 test.args.dashboard_port
             )),
             GooseError::Io(error) => failed(error.to_string()),

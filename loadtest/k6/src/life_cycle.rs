@@ -221,7 +221,7 @@ fn call_phase<'js>(
     on_timeout: Exit,
 ) -> Result<Value<'js>, Failure> {
     script.vu.reset_tags(&format!("::{name}"));
-    let late = on_timeout.because(format!("{name}() has not ended within its timeout of {timeout:?}"));
+    let late = on_timeout.because(format!("{name}() exceeded its timeout of {timeout:?}"));
     let result = script.call(name, script.parse(data)?, Instant::now() + timeout);
     script.vu.record_bytes();
     result.map_err(|ended| ended.into_failure(&script.vu, late))
@@ -233,7 +233,7 @@ fn summarize(test: &Arc<Test>, data: &serde_json::Value, verdicts: &[Verdict]) -
         Ok(custom) => summary::write(test, data, verdicts, custom),
         Err(failure) => {
             test.log("ERRO", &failure.message);
-            let why = "handleSummary has failed, so its files were not written".to_owned();
+            let why = "handleSummary failed, so its files were not written".to_owned();
             (summary::write(test, data, verdicts, None).0, Some(why))
         }
     }
@@ -257,7 +257,7 @@ fn judge(test: &Arc<Test>) -> Outcome {
 
     let missed: Vec<_> = verdicts.iter().filter(|verdict| !verdict.is_met).map(ToString::to_string).collect();
     if test.is_marked_failed.load(Relaxed) {
-        test.stop(Exit::MarkedFailed.because("the script has marked the test as failed"));
+        test.stop(Exit::MarkedFailed.because("the script marked the test as failed"));
     }
     if !missed.is_empty() {
         test.stop(Exit::Thresholds.because(format!("thresholds missed: {}", missed.join(", "))));

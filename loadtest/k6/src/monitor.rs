@@ -88,7 +88,7 @@ fn flush_outputs(test: &Test) {
         test.stop(Exit::Other.because(why));
     }
     if let Some(path) = outputs.slow_file() {
-        test.warn(format!("the output {path} is slower than the test, which has waited for it"));
+        test.warn(format!("the output {path} is slower than the test, which had to wait for it"));
     }
 }
 

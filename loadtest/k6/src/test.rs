@@ -230,7 +230,7 @@ impl Test {
 pub(crate) type Worker<T = ()> = JoinHandle<Result<T, Failure>>;
 
 pub(crate) fn join<T>(thread: Worker<T>) -> Result<T, Failure> {
-    thread.join().unwrap_or_else(|_| Err(Exit::Other.because("a thread of the test has panicked")))
+    thread.join().unwrap_or_else(|_| Err(Exit::Other.because("a test thread panicked")))
 }
 
 /// Waits for all threads, also after one has failed.

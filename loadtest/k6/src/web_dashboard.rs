@@ -76,9 +76,11 @@ impl WebDashboard {
                         warnings.push("the dashboard listens only on 127.0.0.1".to_owned());
                     }
                 }
-                Err(why) => warnings.push(format!("the dashboard stays closed: {why}")),
+                Err(why) => warnings.push(format!("the dashboard was not started: {why}")),
             },
-            Some(_) => warnings.push(format!("the dashboard stays closed: {VARIABLE} must be true or false")),
+            Some(_) => {
+                warnings.push(format!("the dashboard was not started: {VARIABLE} must be true or false"))
+            }
         }
         Self { export: export.map(PathBuf::from), warnings }
     }
@@ -95,5 +97,5 @@ fn free_port(wanted: Option<&str>) -> Result<Option<u16>, String> {
     let address = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).and_then(|listener| listener.local_addr());
     address
         .map(|it| Some(it.port()))
-        .map_err(|error| format!("cannot use the port {port} ({error}); {advice}"))
+        .map_err(|error| format!("cannot listen on port {port} ({error}); {advice}"))
 }

@@ -9,7 +9,7 @@ use std::{env, fmt};
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, CommandFactory as _, Error};
-use service_kit::input::without_password;
+use service_kit::input::{shop_url, without_password};
 use service_kit::profile;
 
 use super::Args;
@@ -55,7 +55,7 @@ impl Typed {
             program.find_subcommand(command).into_iter().flat_map(Command::get_arguments).collect();
         let flags = self.flags.iter().filter_map(|(id, value)| {
             let flag = known.iter().find(|flag| flag.get_id() == id)?;
-            let value = flag.get_action().takes_values().then(|| value.clone());
+            let value = flag.get_action().takes_values().then(|| without_page(id, value));
             Some((flag.get_long()?.to_owned(), value))
         });
         let line = CommandLine { command, flags: flags.collect(), reports: PathBuf::new() };
@@ -153,6 +153,12 @@ impl fmt::Display for CommandLine {
     }
 }
 
+/// Reduces a shop's address from a browser to its base URL, because a presenter's link contains a secret.
+fn without_page(flag_id: &str, value: &str) -> String {
+    let is_link = matches!(flag_id, "target" | "host") && value.contains(['#', '?']);
+    shop_url(value).ok().filter(|_| is_link).unwrap_or_else(|| value.to_owned())
+}
+
 /// Returns the words with which the user has started this program.
 fn program() -> String {
     const NAME: &str = "loadtest";
@@ -213,7 +219,7 @@ mod tests {
     #[test]
     fn a_suggested_command_keeps_the_typed_flags_quotes_them_and_has_no_secret() {
         let words = "sale -u3 --strategy=none --threshold p95<9 --details --threshold it's --notes=-x \
-                     --dashboard-auth-token hunter2 --target http://me:hunter2@shop";
+                     --dashboard-auth-token hunter2 --target http://me:hunter2@shop/#token=hunter2";
         let line = testkit::parse_flags::<SaleArgs>(words.split(' ')).typed.line_of("sale");
         let flags = |line: super::CommandLine| line.to_string().split_once(" sale ").unwrap().1.to_owned();
         assert_eq!(

@@ -14,25 +14,36 @@ use crate::experiment::Experiment;
 
 pub(super) const HELP: &str = "\
 Examples:
-  All experiments, with five rounds of each race:
+  Run the six experiments:
     loadtest compare
-  Every strategy whose server or database is there:
+  Compare every strategy whose server is available:
     loadtest compare --strategies all
   Make the race easier to hit:
     loadtest compare --strategies none --widen-ms 5
-  A lock does not prevent a second charge after a lost reply:
+  Show that a lock cannot prevent a double charge after a lost response:
     loadtest compare --experiments lost-reply
-  How little traffic a race needs:
+  Measure how little traffic a race needs:
     loadtest compare --experiments traffic
-  1000 buyers who are spread over many events:
+  Spread 1000 buyers over many events:
     loadtest compare --events 100 --capacity 10
-  A k6 script, with an audit after each run:
+  Run a k6 script, and audit each run:
     loadtest compare --script my.js --strategies none,raft
-  A running shop:
+  Test a running shop:
     loadtest compare --quick --target http://127.0.0.1:8080";
+
+const EXPERIMENTS_HELP: &str = "Experiments to run, comma-separated. `all` is the first six. With \
+    --strategies or --no-storm, the default is last-tickets";
+
+const CHARGE_STRATEGY_HELP: &str = "Protection against double charges. double-click and delivered-twice \
+    compare it with none, and raft also with raft-unfenced [default: raft; unique for traffic, or if \
+    nothing else needs the lock cluster]";
+
+const PAYMENT_KEY_HELP: &str =
+    "Idempotency keys for the payment gateway [default: stable; fresh for delivered-twice]";
 
 /// Flags of `loadtest compare`.
 #[derive(Debug, Clone, Parser)]
+#[command(mut_arg("target", |flag| flag.visible_alias("host")))]
 pub struct CompareArgs {
     // These two fields come first, because clap forgets the source of a value when it reads the value.
     /// The flags that do not have their defaults
@@ -43,8 +54,8 @@ pub struct CompareArgs {
     #[command(flatten)]
     pub typed: Typed,
 
-    /// Run this k6 script instead of the experiments, by default in one round. It gets BASE_URL, STRATEGY and
-    /// PRESENTER_TOKEN in __ENV, and the events that it creates or buys from are audited
+    /// Run this k6 script once per strategy, instead of the experiments, and audit the events that it uses.
+    /// __ENV has BASE_URL, STRATEGY and PRESENTER_TOKEN
     #[arg(
         long,
         env = "LOADTEST_COMPARE_SCRIPT",
@@ -64,7 +75,7 @@ pub struct CompareArgs {
     )]
     pub script: Option<PathBuf>,
 
-    /// Add a variable to __ENV of the script; repeatable
+    /// Add a variable to the script's __ENV; repeatable
     #[arg(
         short,
         long,
@@ -75,14 +86,13 @@ pub struct CompareArgs {
     )]
     pub env: Vec<String>,
 
-    /// Run only what the last table needs: one round; the last tickets with the strategies none,
-    /// raft-unfenced and raft, with the charge strategy unique, and without the retry storm. traffic has
-    /// fewer buyers
+    /// Run one round with fewer strategies (none, raft-unfenced and raft) and no retry storm. last-tickets
+    /// then uses the charge strategy unique, and traffic sends fewer buyers
     #[arg(long, env = "LOADTEST_QUICK", value_parser = clap::builder::FalseyValueParser::new())]
     pub quick: bool,
 
-    /// Also print the settings, and the counts and the speeds of each side. This is the default with
-    /// --strategies, and a pipe or a file always gets them
+    /// Also print the settings, and each strategy's counts and latencies. Implied by --strategies, and when
+    /// the output is not a terminal
     #[arg(
         long,
         env = "LOADTEST_DETAILS",
@@ -91,31 +101,31 @@ pub struct CompareArgs {
     )]
     pub details: bool,
 
-    /// Experiments, comma-separated: last-tickets, double-click, delivered-twice, lost-reply, paused-holder,
-    /// leader-fails, or `all` for these six; and traffic, which runs only if it is named. With --strategies
-    /// or --no-storm, the default is last-tickets
+    /// The experiments to run
     #[arg(
         long,
         env = "LOADTEST_EXPERIMENTS",
         default_value = "all",
         default_value_if("strategies", ArgPredicate::IsPresent, "last-tickets"),
         default_value_if("no_storm", "true", "last-tickets"),
-        value_parser = parse::experiments
+        value_parser = parse::experiments,
+        help = parse::list_help::<Experiment>(EXPERIMENTS_HELP)
     )]
     pub experiments: std::vec::Vec<Experiment>,
 
-    /// Strategies for the last tickets, comma-separated, in the order of the report; or `all`
+    /// The strategies of `last-tickets` or of the script, in report order
     #[arg(
         long,
         env = "LOADTEST_STRATEGIES",
         default_value = "none,process,raft-unfenced,raft,atomic,optimistic",
         default_value_if("quick", "true", "none,raft-unfenced,raft"),
-        value_parser = strategies
+        value_parser = strategies,
+        value_name = "LIST",
+        help = Strategy::help("Strategies for last-tickets or --script, comma-separated, or `all`")
     )]
     pub strategies: std::vec::Vec<Strategy>, // the long path makes clap pass on the parser's own Vec
 
-    /// Buyers per second for one event in the experiment traffic, comma-separated (at most 10 rates, each 1
-    /// to 1000)
+    /// Arrival rates for traffic, in buyers per second, comma-separated (up to 10 rates, each 1 to 1000)
     #[arg(
         long,
         env = "LOADTEST_RATES",
@@ -125,67 +135,75 @@ pub struct CompareArgs {
     )]
     pub rates: std::vec::Vec<u32>,
 
-    /// Events that the buyers of a round are spread over (1 to 1000)
+    /// Number of events in last-tickets (1 to 1000)
     #[arg(
         long,
         env = "LOADTEST_EVENTS",
         default_value_t = 1,
-        value_parser = clap::value_parser!(u32).range(1..=1000)
+        value_parser = clap::value_parser!(u32).range(1..=1000),
+        value_name = "N"
     )]
     pub events: u32,
 
-    /// Seats of each event of the last tickets (1 to 1000000). For traffic: the seats of the hall that it
-    /// makes its estimate for, by default 2000
+    /// Seats per event in last-tickets (1 to 1000000). For traffic, the venue size in its estimate, by
+    /// default 2000
     #[arg(
         long,
         env = "LOADTEST_CAPACITY",
         default_value_t = 100,
-        value_parser = clap::value_parser!(u32).range(1..=1_000_000)
+        value_parser = clap::value_parser!(u32).range(1..=1_000_000),
+        value_name = "N",
+        visible_alias = "seats"
     )]
     pub capacity: u32,
 
-    /// Buyers of each burst; the experiments about money use at most 50, and leader-fails always 120 (1
-    /// to 5000)
+    /// Simultaneous buyers per round (1 to 5000). The double-charge experiments use at most 50, and
+    /// leader-fails always sends 120
     #[arg(
         long,
         env = "LOADTEST_BUYERS",
         default_value_t = 1000,
-        value_parser = clap::value_parser!(u32).range(1..=5000)
+        value_parser = clap::value_parser!(u32).range(1..=5000),
+        value_name = "N"
     )]
     pub buyers: u32,
 
-    /// Rounds of each side; the report has each and the medians. paused-holder and leader-fails have one, and
-    /// traffic one for each rate (1 to 100)
+    /// Rounds per strategy (1 to 100). paused-holder, leader-fails and each traffic rate run once; --quick
+    /// and --script default to 1
     #[arg(
         long,
         env = "LOADTEST_ROUNDS",
         default_value_t = 5,
         default_value_if("script", ArgPredicate::IsPresent, "1"),
         default_value_if("quick", "true", "1"),
-        value_parser = clap::value_parser!(u32).range(1..=100)
+        value_parser = clap::value_parser!(u32).range(1..=100),
+        value_name = "N"
     )]
     pub rounds: u32,
 
-    /// First seed. Round n uses seed + n, so all strategies have the same buyers
-    #[arg(long, env = "LOADTEST_SEED", default_value_t = 1)]
+    /// Random seed. Round n uses seed + n, so all strategies get the same buyers
+    #[arg(long, env = "LOADTEST_SEED", default_value_t = 1, value_name = "N")]
     pub seed: u64,
 
-    /// Folder for report.html and report.json, or for script.json (created if it does not exist)
-    #[arg(long, env = "LOADTEST_OUT", default_value = "loadtest-report")]
+    /// Folder for report.html and report.json, or script.json; created if missing
+    #[arg(long, env = "LOADTEST_OUT", default_value = "loadtest-report", value_name = "DIR")]
     pub out: PathBuf,
 
     /// The shop
     #[command(flatten)]
     pub shop: ShopArgs,
 
-    /// How the money is protected: none, process, raft, raft-unfenced or unique. double-click and
-    /// delivered-twice compare it with none, and raft also with raft-unfenced [default: raft; unique for
-    /// traffic, or if nothing else in the run needs the lock cluster]
-    #[arg(long, env = "LOADTEST_CHARGE_STRATEGY")]
+    /// The protection against double charges
+    #[arg(
+        long,
+        env = "LOADTEST_CHARGE_STRATEGY",
+        value_name = "STRATEGY",
+        help = ChargeStrategy::help(CHARGE_STRATEGY_HELP)
+    )]
     pub charge_strategy: Option<ChargeStrategy>,
 
-    /// How long a buyer retries with the same key after a 503 or a lost answer, in milliseconds. The
-    /// buyer honours Retry-After, and makes a last attempt at the end of this time. 0: no retries
+    /// How long a buyer retries after a 503 or a lost response, in milliseconds. Retries reuse the
+    /// idempotency key and honour Retry-After, with a last attempt at the deadline. 0 disables them
     #[arg(
         long = "retry-ms",
         env = "LOADTEST_RETRY_MS",
@@ -195,26 +213,27 @@ pub struct CompareArgs {
     )]
     pub retry_for: Duration,
 
-    /// How payment keys are made: stable or fresh [default: stable; fresh for delivered-twice]
-    #[arg(long, env = "LOADTEST_PAYMENT_KEY")]
+    /// How the payment gateway's idempotency keys are generated
+    #[arg(long, env = "LOADTEST_PAYMENT_KEY", value_name = "KIND", help = PaymentKey::help(PAYMENT_KEY_HELP))]
     pub payment_key: Option<PaymentKey>,
 
-    /// Delay between inventory's read and its write, in milliseconds. It makes the race easier to hit
+    /// Widen the race window: a delay between inventory's read and write, in milliseconds
     #[arg(
         long,
         env = "LOADTEST_WIDEN_MS",
         default_value_t = 0,
-        value_parser = ms(0..=10_000).map(|time| time.as_millis() as u64)
+        value_parser = ms(0..=10_000).map(|time| time.as_millis() as u64),
+        value_name = "TIME"
     )]
     pub widen_ms: u64,
 
-    /// Skip the retry storm after each round of the last tickets
+    /// Skip the retry storm, a duplicate-request test after each round of last-tickets
     #[arg(long, env = "LOADTEST_NO_STORM", value_parser = clap::builder::FalseyValueParser::new())]
     pub no_storm: bool,
 
-    /// Exit with 4 when a strategy's median p99 latency is above this many milliseconds. paused-holder and
-    /// leader-fails pause on purpose, and do not count
-    #[arg(long, env = "LOADTEST_MAX_P99_MS", value_parser = parse::milliseconds)]
+    /// Exit with 4 if a strategy's p99 latency (the median over its rounds) exceeds this many milliseconds.
+    /// Ignores paused-holder and leader-fails
+    #[arg(long, env = "LOADTEST_MAX_P99_MS", value_parser = parse::milliseconds, value_name = "TIME")]
     pub max_p99_ms: Option<f64>,
 }
 

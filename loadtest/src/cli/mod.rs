@@ -25,47 +25,48 @@ pub use self::shop::ShopArgs;
 pub use self::throughput::{Measurement, ThroughputArgs};
 
 const EXIT_HELP: &str = "\
-Exit status (`loadtest run` has those of k6):
-  0  no promise was broken. Damage is expected where a protection is missing,
-     as with `none`, or with `raft-unfenced` and a paused holder
-  1  a promise was broken
-  2  unknown: records or answers are missing, or the buyers did not compete
-  3  wrong usage, a problem of the environment, or the run was cut short
+Exit status:
+  0  no guarantee was violated. This includes expected damage, as with the
+     strategy `none`, and an untested result (see `sale --strict`)
+  1  an invariant was violated, although the strategy guarantees it
+  2  unknown: evidence is missing, such as records, responses or overlapping
+     buyers in a burst. With `sale --strict`, also an untested result
+  3  a usage or environment error, or an interrupted run
   4  a threshold was missed
-`loadtest throughput` only measures, and checks no promise.";
+`race` and `run` list their own statuses. `throughput` checks no invariants.";
 
 /// Sends concurrent buyers to a shop, and counts oversold seats and double charges.
 #[derive(Debug, Parser)]
 #[command(name = "loadtest", version, after_help = EXIT_HELP)]
 pub struct Args {
-    /// The measurement
+    /// The subcommand
     #[command(subcommand)]
     pub command: Command,
 }
 
-/// The measurements.
+/// The subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run six experiments with goose, without and with the locks
+    /// Compare the shop with and without locks, in six experiments
     ///
-    /// With --script, it runs a k6 script with each strategy instead.
+    /// With --script, run a k6 script once per strategy instead.
     #[command(after_help = compare::HELP)]
     Compare(CompareArgs),
-    /// Find out whether your own shop oversells
+    /// Test whether your own shop oversells
     ///
-    /// It also finds out whether a repeated purchase gets a second ticket.
+    /// It can also test whether a repeated purchase gets a second ticket.
     #[command(after_help = race::HELP)]
     Race(RaceArgs),
     /// Run a k6 script on goose, against any HTTP server
     #[command(after_help = RUN_HELP)]
     Run(RunArgs),
-    /// Run a goose load test: buyers arrive steadily, for many events
+    /// Run a goose load test with steady traffic, then audit the shop
     #[command(after_help = sale::HELP)]
     Sale(Box<SaleArgs>),
-    /// Measure sales per second, response times and memory
+    /// Measure sales per second, latency and memory
     #[command(after_help = throughput::HELP)]
     Throughput(ThroughputArgs),
-    /// Print the script that completes commands and flags in a shell
+    /// Print a shell completion script
     Completions {
         /// The shell
         shell: clap_complete::Shell,
@@ -83,9 +84,9 @@ Exit status, as in k6:
   0         passed, even with a failed check or an exception in an iteration
   99        a threshold was missed
   100, 101  setup or teardown timed out
-  104       a wrong option
+  104       an invalid option
   105       interrupted; teardown still runs, unless you interrupt again
-  107       an error in the script, an unsupported feature, or an exceeded limit
+  107       a script error, an unsupported feature, or an exceeded limit
   108, 110  test.abort(), test.fail()
   255       anything else
 
@@ -93,7 +94,7 @@ docs/reference/k6.md lists what is supported.";
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory as _;
+    use clap::{CommandFactory as _, ValueEnum as _};
     use ticketing_types::Strategy;
 
     use super::*;
@@ -151,6 +152,40 @@ mod tests {
         let args = ["loadtest", "sale", "-u", "20", "--run-time", "1m", "--report-file", "sale.html"];
         let Command::Sale(args) = testkit::parse_flags::<Args>(args).command else { panic!("sale") };
         assert_eq!((args.goose.users, args.goose.report_file), (Some(20), vec!["sale.html".to_owned()]));
+    }
+
+    #[test]
+    fn a_sibling_commands_flag_is_an_alias_only_if_it_means_the_same() {
+        let parse = |words: &str| testkit::try_parse_flags::<Args>(format!("loadtest {words}").split(' '));
+        for (alias, original) in [
+            ("compare --seats 5 --host shop", "compare --capacity 5 --target shop"),
+            ("sale --seats 5 --duration 5s --vus 3", "sale --capacity 5 --run-time 5s --users 3"),
+            ("run a.js --run-time 5s --users 3", "run a.js --duration 5s --vus 3"),
+            ("run a.js --insecure", "run a.js --insecure-skip-tls-verify"),
+            ("throughput --host shop", "throughput --target shop"),
+        ] {
+            assert_eq!(format!("{:?}", parse(alias).unwrap()), format!("{:?}", parse(original).unwrap()));
+        }
+        for words in ["sale --buyers 5", "compare --users 5"] {
+            assert!(parse(words).is_err(), "{words}");
+        }
+    }
+
+    #[test]
+    fn the_help_has_a_line_for_each_strategy_and_experiment() {
+        let strategies: Vec<_> = Strategy::ALL.iter().map(Strategy::to_string).collect();
+        let experiments = Experiment::value_variants().iter().map(|it| it.name()).collect();
+        for (command, names) in [
+            ("compare", &experiments),
+            ("compare", &strategies),
+            ("sale", &strategies),
+            ("throughput", &strategies),
+        ] {
+            let help = Args::command().find_subcommand_mut(command).unwrap().render_help().to_string();
+            for name in names {
+                assert!(help.contains(&format!("  {name}  ")), "{command} does not list {name}:\n{help}");
+            }
+        }
     }
 
     #[test]

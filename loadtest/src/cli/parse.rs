@@ -26,6 +26,15 @@ pub(crate) fn list<T: ValueEnum>(text: &str) -> Result<Vec<T>, String> {
     })
 }
 
+/// Returns the help text of a [`list`] flag: `intro`, then one line for each value.
+pub(crate) fn list_help<T: ValueEnum>(intro: &str) -> String {
+    let mut help = format!("{intro}\n");
+    for value in T::value_variants().iter().filter_map(T::to_possible_value) {
+        help += &format!("  {:15}  {}\n", value.get_name(), value.get_help().unwrap_or_default());
+    }
+    help + " "
+}
+
 /// Parses comma-separated experiments. `all` stands for those that run by default.
 pub(crate) fn experiments(text: &str) -> Result<Vec<Experiment>, String> {
     let mut experiments = Vec::new();
@@ -42,14 +51,14 @@ pub(crate) fn rates(text: &str) -> Result<Vec<u32>, String> {
     let rates = text.split(',').map(|rate| rate.trim().parse().ok().filter(|rate| (1..=1000).contains(rate)));
     let rates: Option<BTreeSet<u32>> = rates.collect();
     let rates = rates.filter(|rates| rates.len() <= 10).map(Vec::from_iter);
-    rates.ok_or_else(|| "write at most 10 whole numbers from 1 to 1000, such as 1,10,1000".to_owned())
+    rates.ok_or_else(|| "expected up to 10 whole numbers from 1 to 1000, such as 1,10,1000".to_owned())
 }
 
 /// Parses a whole share in percent, with or without its sign.
 pub(crate) fn percent(text: &str) -> Result<u32, String> {
     let number = text.trim().trim_end_matches('%').trim_end();
     let percent = number.parse().ok().filter(|percent| *percent <= 100);
-    percent.ok_or_else(|| "write a whole number of percent from 0 to 100, such as 20".to_owned())
+    percent.ok_or_else(|| "expected a whole percentage from 0 to 100, such as 20".to_owned())
 }
 
 /// Parses comma-separated strategies, or `all`.
@@ -74,7 +83,7 @@ pub(crate) fn milliseconds(text: &str) -> Result<f64, String> {
 pub(crate) fn measuring_time(text: &str) -> Result<Duration, String> {
     let time = seconds(text)?;
     if time.is_zero() || time > MEASURING_TIME_MAX {
-        return Err("a measurement takes more than 0 seconds, and at most 10 minutes".to_owned());
+        return Err("the duration must be above 0 and at most 10 minutes".to_owned());
     }
     Ok(time)
 }
@@ -83,8 +92,7 @@ pub(crate) fn measuring_time(text: &str) -> Result<Duration, String> {
 pub(crate) fn test_plan(text: &str) -> Result<TestPlan, String> {
     let step = |step: &str| {
         let parts = step.split_once(',').and_then(|(users, time)| Some((users.trim().parse().ok()?, time)));
-        let (users, time) =
-            parts.ok_or("a plan has steps of users and a duration, such as 50,10s;50,1m;0,0s")?;
+        let (users, time) = parts.ok_or("expected USERS,DURATION steps, such as 50,10s;50,1m;0,0s")?;
         Ok((users, seconds(time)?.as_millis() as usize))
     };
     let steps: Result<_, String> = text.trim().trim_end_matches(';').split(';').map(step).collect();

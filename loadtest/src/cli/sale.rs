@@ -12,25 +12,25 @@ pub(super) const HELP: &str = "\
 Examples:
   loadtest sale --events 1 --capacity 500 --report-file sale.html
   loadtest sale --events 1 --capacity 500 --strategy none
-  loadtest sale --events 1 --capacity 500 --double-clicks 20 --charge-strategy none
-  loadtest sale --script loadtest/scripts/steady.toml
+  loadtest sale --capacity 25 --double-clicks 20 --charge-strategy none
+  loadtest sale --script loadtest/scripts/steady.toml --strict
   loadtest sale --users 200 --increase-rate 20 --run-time 1m
 
-A sale is a closed-loop test: each user waits for its response before it buys again. So a stalled shop gets few requests, \
-and the percentiles understate the stall (coordinated omission). Limit it with --threshold 'ticket_max<2s'. For a fixed \
-arrival rate (open loop), use `loadtest run loadtest/scripts/arrival-rate.js` or `loadtest compare --experiments traffic`.
+A sale is a closed-loop test: each user waits for its response, so percentiles understate a stall \
+(coordinated omission). Catch stalls with --threshold 'ticket_max<2s'. For an open loop, run \
+loadtest/scripts/arrival-rate.js.
 
-The flags from \"Load test\" on belong to goose: https://book.goose.rs explains them. Thresholds of --threshold and of the \
-script both apply. The controllers are closed, unless you ask for one with --telnet-port, --telnet-host, --websocket or \
---no-autostart.
-
-These flags of goose work, too: --dashboard-host, --dashboard-auth-token, --dashboard-control, --dashboard-no-auth, \
---dashboard-max-clients, --no-percentiles-over-time. These have no effect here: --no-gzip, --sticky-follow, \
---accept-invalid-certs, --no-threshold-abort, --threshold-abort-delay, --no-granular-report.";
+The flags from \"Load test\" onwards are goose's: see https://book.goose.rs. Controllers listen only with \
+--telnet-port, --telnet-host, --websocket or --no-autostart. Also supported: --dashboard-host, \
+--dashboard-auth-token, --dashboard-control, --dashboard-no-auth, --dashboard-max-clients, \
+--no-percentiles-over-time. Ignored: --no-gzip, --sticky-follow, --accept-invalid-certs, \
+--no-threshold-abort, --threshold-abort-delay, --no-granular-report.";
 
 /// Flags of `loadtest sale`, and the options of goose.
 #[derive(Debug, Clone, Parser)]
 #[command(mut_arg("test_plan", |flag| flag.value_parser(parse::test_plan)))]
+#[command(mut_arg("users", |flag| flag.visible_alias("vus")))]
+#[command(mut_arg("run_time", |flag| flag.visible_alias("duration")))]
 pub struct SaleArgs {
     // These two fields come first, because clap forgets the source of a value when it reads the value.
     /// The flags that replace the values of the script
@@ -41,45 +41,60 @@ pub struct SaleArgs {
     #[command(flatten)]
     pub typed: Typed,
 
-    /// TOML file with stages of virtual users and with thresholds
+    /// TOML file with load stages and thresholds. The flags above override it
     #[arg(long, env = "LOADTEST_SCRIPT", value_name = "FILE")]
     pub script: Option<PathBuf>,
 
-    /// How the shop protects its seats
-    #[arg(long, env = "LOADTEST_STRATEGY", default_value = "raft")]
+    /// The protection against overselling
+    #[arg(
+        long,
+        env = "LOADTEST_STRATEGY",
+        default_value = "raft",
+        help = Strategy::help("Protection against overselling")
+    )]
     pub strategy: Strategy,
 
-    /// How the shop protects the money: none, process, raft, raft-unfenced or unique [default: that of the
-    /// script, or of the strategy]
-    #[arg(long, env = "LOADTEST_CHARGE_STRATEGY")]
+    /// The protection against double charges
+    #[arg(
+        long,
+        env = "LOADTEST_CHARGE_STRATEGY",
+        value_name = "STRATEGY",
+        help = ChargeStrategy::help("Protection against double charges [default: depends on --strategy]")
+    )]
     pub charge_strategy: Option<ChargeStrategy>,
 
-    /// Events that the buyers are spread over (1 to 1000); replaces those of the script
+    /// Number of events (1 to 1000)
     #[arg(
         long,
         env = "LOADTEST_EVENTS",
         default_value_t = 20,
-        value_parser = clap::value_parser!(u32).range(1..=1000)
+        value_parser = clap::value_parser!(u32).range(1..=1000),
+        value_name = "N"
     )]
     pub events: u32,
 
-    /// Seats of each event (1 to 1000000); replaces those of the script
+    /// Seats per event (1 to 1000000)
     #[arg(
         long,
         env = "LOADTEST_CAPACITY",
         default_value_t = 100,
-        value_parser = clap::value_parser!(u32).range(1..=1_000_000)
+        value_parser = clap::value_parser!(u32).range(1..=1_000_000),
+        value_name = "N",
+        visible_alias = "seats"
     )]
     pub capacity: u32,
 
-    /// The share of the buyers who click twice, in percent: they send their purchase twice at the same
-    /// moment, and must be charged once [default: that of the script, or 0]
+    /// Percentage of buyers who send their purchase twice simultaneously [default: 0]
     #[arg(long, env = "LOADTEST_DOUBLE_CLICKS", value_name = "PERCENT", value_parser = parse::percent)]
     pub double_clicks: Option<u32>,
 
-    /// Also print the settings, all counts, and the tables of goose. A pipe or a file always gets them
+    /// Also print the settings, all counts and goose's tables. Implied when the output is not a terminal
     #[arg(long, env = "LOADTEST_DETAILS", value_parser = clap::builder::FalseyValueParser::new())]
     pub details: bool,
+
+    /// Exit with 2 instead of 0 if the result or a threshold is untested. Recommended for CI
+    #[arg(long, env = "LOADTEST_STRICT", value_parser = clap::builder::FalseyValueParser::new())]
+    pub strict: bool,
 
     /// The shop
     #[command(flatten)]

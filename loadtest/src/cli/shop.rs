@@ -5,36 +5,37 @@ use std::time::Duration;
 use service_kit::PresenterArgs;
 use service_kit::args::ms;
 
-/// The shop that is measured.
+/// The shop under test.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ShopArgs {
-    /// URL of the front door of a running shop [default: starts the program `last-ticket` beside this one]
+    /// Test this running shop [default: start a temporary one, with the `last-ticket` binary in the same
+    /// folder]
     #[arg(long, env = "LOADTEST_TARGET", hide_env_values = true, value_name = "URL")]
     pub target: Option<String>,
 
-    /// The presenter's token of that front door
+    /// The presenter token of the running shop
     #[command(flatten)]
     pub presenter: PresenterArgs,
 
-    /// PostgreSQL server for a shop that is started: postgres://USER@HOST:PORT. The databases remain
-    /// afterwards [default: SQLite in a temporary folder]
-    #[arg(long, env = "LOADTEST_DATABASE_URL", hide_env_values = true)]
+    /// PostgreSQL server for the temporary shop: postgres://USER@HOST:PORT. Its databases are kept [default:
+    /// SQLite]
+    #[arg(long, env = "LOADTEST_DATABASE_URL", hide_env_values = true, value_name = "URL")]
     pub database_url: Option<String>,
 
-    /// Redis server for a shop that is started
+    /// Redis server for the temporary shop
     #[arg(long, env = "LOADTEST_REDIS_URL", hide_env_values = true, value_name = "URL")]
     pub redis_url: Option<String>,
 
-    /// etcd servers for a shop that is started, comma-separated
+    /// etcd servers for the temporary shop, comma-separated
     #[arg(long, env = "LOADTEST_ETCD_URLS", hide_env_values = true, value_name = "URLS")]
     pub etcd_urls: Option<String>,
 
-    /// Consul server for a shop that is started
+    /// Consul server for the temporary shop
     #[arg(long, env = "LOADTEST_CONSUL_URL", hide_env_values = true, value_name = "URL")]
     pub consul_url: Option<String>,
 
-    /// How long an inventory instance of a shop that is started may pass a lock from one request to the next,
-    /// in milliseconds. 0: each request gets its own grant [default: that of `last-ticket`]
+    /// Local handoff window of the temporary shop, in milliseconds: how long an inventory instance's requests
+    /// may reuse one lock grant. 0 disables it
     #[arg(
         long = "lock-pass-on-ms",
         env = "LOADTEST_LOCK_PASS_ON_MS",

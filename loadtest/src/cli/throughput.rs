@@ -11,58 +11,73 @@ use super::shop::ShopArgs;
 
 pub(super) const HELP: &str = "\
 Examples:
-  The `last-ticket` program beside this one, on SQLite:
+  Measure a temporary shop on SQLite:
     loadtest throughput
-  That program and another version of it, in alternating rounds:
+  Compare two builds, in alternating rounds:
     loadtest throughput --against old/last-ticket
-  A running shop:
+  Measure a running shop:
     loadtest throughput --target http://127.0.0.1:8080";
 
 /// Flags of `loadtest throughput`.
 #[derive(Debug, Clone, Parser)]
+#[command(mut_arg("target", |flag| flag.visible_alias("host")))]
 pub struct ThroughputArgs {
-    /// Another `last-ticket` program to compare with
+    /// Compare with another `last-ticket` binary
     #[arg(long, env = "LOADTEST_AGAINST", value_name = "PATH")]
     pub against: Option<PathBuf>,
 
-    /// Strategies to measure, comma-separated
+    /// The strategies to measure
     #[arg(
         long,
         env = "LOADTEST_THROUGHPUT_STRATEGIES",
         default_value = "atomic,raft",
-        value_parser = strategies
+        value_parser = strategies,
+        value_name = "LIST",
+        help = Strategy::help("Strategies to measure, comma-separated, or `all`")
     )]
     pub strategies: std::vec::Vec<Strategy>,
 
-    /// How the money is protected: none, process, raft, raft-unfenced or unique [default: that of each
-    /// strategy]
-    #[arg(long, env = "LOADTEST_CHARGE_STRATEGY")]
+    /// The protection against double charges
+    #[arg(
+        long,
+        env = "LOADTEST_CHARGE_STRATEGY",
+        value_name = "STRATEGY",
+        help = ChargeStrategy::help("Protection against double charges [default: depends on the strategy]")
+    )]
     pub charge_strategy: Option<ChargeStrategy>,
 
-    /// What to measure, comma-separated: sales, sold-out, latency, burst (1000 buyers for 100 seats); or
-    /// `all`
-    #[arg(long, env = "LOADTEST_MEASURE", default_value = "all", value_parser = list::<Measurement>)]
+    /// What to measure
+    #[arg(
+        long,
+        env = "LOADTEST_MEASURE",
+        default_value = "all",
+        value_parser = list::<Measurement>,
+        value_name = "LIST",
+        help = parse::list_help::<Measurement>("What to measure, comma-separated, or `all`")
+    )]
     pub measure: std::vec::Vec<Measurement>,
 
-    /// Events that the sales are spread over (1 to 1000)
+    /// Number of events to spread the sales over (1 to 1000)
     #[arg(
         long,
         env = "LOADTEST_THROUGHPUT_EVENTS",
         default_value_t = 1,
-        value_parser = clap::value_parser!(u32).range(1..=1000)
+        value_parser = clap::value_parser!(u32).range(1..=1000),
+        value_name = "N"
     )]
     pub events: u32,
 
-    /// Rounds of each program; the table has the medians (1 to 100)
+    /// Rounds per binary; the table shows medians (1 to 100)
     #[arg(
         long,
         env = "LOADTEST_ROUNDS",
         default_value_t = 5,
-        value_parser = clap::value_parser!(u32).range(1..=100)
+        value_parser = clap::value_parser!(u32).range(1..=100),
+        value_name = "N"
     )]
     pub rounds: u32,
 
-    /// Duration of each measurement: 4 or 1.5s, at most 10m. A round has three for each strategy and program
+    /// Duration of each measurement except burst, such as 4 or 1.5s; at most 10m
     #[arg(
         long = "seconds",
         env = "LOADTEST_SECONDS",
@@ -75,12 +90,13 @@ pub struct ThroughputArgs {
     #[arg(skip)]
     pub seconds: u32,
 
-    /// Clients that buy at the same time, each one ticket after the other (1 to 1000)
+    /// Concurrent clients, each buying in a loop (1 to 1000)
     #[arg(
         long,
         env = "LOADTEST_CLIENTS",
         default_value_t = 32,
-        value_parser = clap::value_parser!(u32).range(1..=1000)
+        value_parser = clap::value_parser!(u32).range(1..=1000),
+        value_name = "N"
     )]
     pub clients: u32,
 
@@ -92,12 +108,12 @@ pub struct ThroughputArgs {
 /// A measurement of `loadtest throughput`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Measurement {
-    /// Sales per second, and grants per sale
+    /// Sales per second
     Sales,
-    /// "Sold out" answers per second
+    /// "Sold out" responses per second
     SoldOut,
-    /// The time of a purchase if there is only one client
+    /// Purchase latency with one client
     Latency,
-    /// The time until all buyers of a burst are served
+    /// 1000 buyers for 100 seats
     Burst,
 }

@@ -58,7 +58,7 @@ async fn a_run_that_is_cut_short_gives_status_3() {
         format!("{sale} --no-autostart --telnet-host 127.0.0.1 --telnet-port {}", testkit::free_ports(1)[0]);
     tokio::join!(
         // This error comes after the audit.
-        check(sale, "INT", "the sale was stopped before its end"),
+        check(sale, "INT", "the sale was stopped early"),
         check(sale, "TERM", "interrupted"),
         check(&sale_before_its_first_buyer, "INT", "interrupted"),
         check(compare, "INT", "interrupted"),

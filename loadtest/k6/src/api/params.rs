@@ -59,7 +59,7 @@ fn fill<'js>(call: &Call<'js>, params: &mut Params, [url, content, rest]: [Value
     };
     if params.url.contains(' ') && params.url.split_once('?').is_some_and(|(_, query)| query.contains(' ')) {
         call.warn(
-            "a space in the query of a URL is sent as %20. k6 sends the space, which many servers refuse",
+            "a space in the query of a URL is sent as %20. k6 sends the space, which many servers reject",
         );
     }
     if let Some(content) = given(content) {

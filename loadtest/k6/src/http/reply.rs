@@ -144,7 +144,7 @@ async fn unpack(body: Vec<u8>, encodings: Vec<Encoding>) -> Result<Vec<u8>, NoRe
     match unpacked.await.unwrap_or_else(|panic| Err(io::Error::other(panic))) {
         Ok(body) if body.len() > limits::DATA_BYTES => Err(NoResponse::too_large()),
         Ok(body) => Ok(body),
-        Err(error) => Err(NoResponse::new(1701, format!("cannot unpack the body: {error}"))),
+        Err(error) => Err(NoResponse::new(1701, format!("cannot decompress the body: {error}"))),
     }
 }
 

@@ -35,7 +35,7 @@ pub(super) fn warnings(data: &Value) -> Vec<String> {
         let title = title(point);
         if count(point, "incomplete_groups") > 0 {
             warnings.push(format!(
-                "meeting point {title}: {} of {} groups left before all VUs had come (--together-limit)",
+                "meeting point {title}: {} of {} groups left before all VUs arrived (--together-limit)",
                 point["incomplete_groups"], point["groups"]
             ));
         }

@@ -33,20 +33,29 @@ impl Advice {
         let buyers = &report.account;
         let served = buyers.served();
         let had_enough = buyers.sold_out == 0 && report.oversold == 0;
-        if !had_enough || served < 4 || load.users_max <= 1 || load.is_throttled {
+        let Some(advice) = Self::fewer_seats(load, served).filter(|_| had_enough) else {
             return Self::more_rivals(load);
-        }
+        };
         let whom = match buyers.not_served() {
             0 => format!("all {served} buyers"),
             _ => format!("the {served} buyers who were served"),
         };
-        let events = (served / 4).min(USERS);
-        let capacity = (served / 2 / events).min(1_000_000);
-        Self {
-            why: format!("{} were enough for {whom}", plural(report.capacity, "seat")),
+        Self { why: format!("{} were enough for {whom}", plural(report.capacity, "seat")), ..advice }
+    }
+
+    /// Returns seats for half of the buyers, or `None` if this load is too light for buyers to compete. The
+    /// caller adds the reason.
+    pub(super) fn fewer_seats(load: Load, buyers: u64) -> Option<Self> {
+        if buyers < 4 || load.users_max <= 1 || load.is_throttled {
+            return None;
+        }
+        let events = (buyers / 4).min(USERS);
+        let capacity = (buyers / 2 / events).min(1_000_000);
+        Some(Self {
+            why: String::new(),
             flags: vec![("events", events.to_string()), ("capacity", capacity.to_string())],
             replaces: None,
-        }
+        })
     }
 
     /// Returns a load with many last seats, and enough buyers for each.
@@ -77,7 +86,7 @@ impl Advice {
     pub(super) fn apply(&self, plan: &Plan, thresholds: &[Threshold], mut line: CommandLine) -> CommandLine {
         if let Some(load) = self.replaces {
             // These may have come from the script, which is left out.
-            line = line.for_same_shop_with(&["timeout"]).with_each("threshold", thresholds);
+            line = line.for_same_shop_with(&["timeout", "strict"]).with_each("threshold", thresholds);
             line = line.with("strategy", plan.strategy);
             if let Some(strategy) = plan.charge_strategy {
                 line = line.with("charge-strategy", strategy);
@@ -96,11 +105,9 @@ impl Advice {
     pub(super) fn text(&self) -> String {
         let change = match self.replaces {
             None => "offer fewer seats",
-            Some(Load { is_throttled: false, .. }) => {
-                "replace your flags or your script for the load by these"
-            }
+            Some(Load { is_throttled: false, .. }) => "use this load instead",
             Some(Load { is_throttled: true, .. }) => {
-                "leave out --throttle-requests, and replace your flags or your script for the load by these"
+                "leave out --throttle-requests, and use this load instead"
             }
         };
         let flags: Vec<_> = self.flags.iter().map(|(flag, value)| format!("--{flag} {value}")).collect();

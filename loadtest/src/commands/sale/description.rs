@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use buyers::{Answer, Burst, Evidence, RoundReport};
-use goose::config::GooseConfiguration;
 use ticketing_types::audit::AuditReport;
 use ticketing_types::plural;
 
@@ -77,17 +76,13 @@ pub(super) fn add_settings(
 }
 
 /// Returns the settings of the load by their names.
-pub(super) fn options_of_load(
-    config: &GooseConfiguration,
-    schedule: &Schedule,
-    load: Load,
-) -> BTreeMap<String, String> {
+pub(super) fn options_of_load(schedule: &Schedule, load: Load) -> BTreeMap<String, String> {
     let length = match (schedule.time, schedule.buyers) {
         (Some(time), _) => format!("{:.1} s", time.as_secs_f64()),
         (None, Some(buyers)) => format!("{buyers} buyers"),
         (None, None) => "open".to_owned(),
     };
-    let throttle = config.throttle_requests.filter(|per_s| *per_s > 0);
+    let throttle = schedule.throttle_per_s;
     let options = [
         ("users", load.users_max.to_string()),
         ("length", length),

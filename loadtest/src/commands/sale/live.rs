@@ -25,8 +25,7 @@ const LOG_EVERY_S: u64 = 5;
 /// The speed and the response times are those of the last seconds.
 const RECENT_S: f64 = 3.0;
 
-const LOG_NOTE: &str =
-    "the next lines are counted from the answers; the shop's records are counted at the end";
+const LOG_NOTE: &str = "live counts come from the responses; the shop's records are counted at the end";
 
 /// The lines, the empty one above them, and one for the command.
 const ROWS_NEEDED: u16 = 12;
@@ -96,7 +95,7 @@ impl<'a> Live<'a> {
             tokio::time::sleep(DRAW_EVERY).await;
             let Some(now) = self.now() else { continue };
             if self.terminal.as_ref().is_some_and(|terminal| terminal.size().0 >= ROWS_NEEDED) {
-                self.draw(&now, "Counted from the answers so far. Ctrl-C ends the sale early.");
+                self.draw(&now, "Counted from the responses so far. Ctrl-C ends the sale early.");
                 continue;
             }
             self.erase();
@@ -187,9 +186,9 @@ impl<'a> Live<'a> {
         let count = alarm(format!("{tickets} for {seats_text}"), *oversold > 0);
         let times = |ms: Option<Percentiles>| match ms {
             Some(ms) => format!("median {} ms, p95 {} ms", time(ms.p50), time(ms.p95)),
-            None => format!("no such answer in the last {RECENT_S} s"),
+            None => format!("no such response in the last {RECENT_S} s"),
         };
-        let last_error = last_error.as_ref().map(|label| format!(", the last: {}", label.escape_debug()));
+        let last_error = last_error.as_ref().map(|label| format!(", most recent: {}", label.escape_debug()));
         let mut rows = vec![
             ("time", self.time(now) + &self.arrival()),
             ("buyers at once", now.users.to_string()),
@@ -217,7 +216,7 @@ impl<'a> Live<'a> {
     fn arrival(&self) -> String {
         match self.schedule.arrival.as_secs_f64().ceil() {
             0.0 => String::new(),
-            seconds => format!(" (the buyers arrive during the first {seconds} s)"),
+            seconds => format!(" (ramp-up: {seconds} s)"),
         }
     }
 

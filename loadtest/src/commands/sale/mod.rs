@@ -11,7 +11,8 @@
 //! | `selling` | the sale in progress |
 //! | `buyers` | chooses the event of each buyer |
 //! | `contest` | decides whether the sale has tested anything |
-//! | `advice` | chooses a better size for the next sale |
+//! | `forecast`, `advice` | warn if the load cannot sell out, and suggest a better size |
+//! | `strict` | applies `--strict` to the result |
 //! | `description`, `terminal` | the figures for the reports, and the last screen |
 //! | `story` | says in plain words what the sale has shown |
 //! | `schedule`, `signals`, `tally` | the users over time, Ctrl-C, and the counts from the answers |
@@ -21,11 +22,13 @@ mod advice;
 mod buyers;
 mod contest;
 mod description;
+mod forecast;
 mod live;
 mod schedule;
 mod selling;
 mod signals;
 mod story;
+mod strict;
 mod tally;
 mod terminal;
 mod toml_script;
@@ -58,10 +61,10 @@ use crate::judge::threshold::Threshold;
 use crate::measurements::figures::{Figures, Tickets};
 use crate::report::goose_files::{GooseReports, Tables};
 use crate::report::reserved_files::ReservedFiles;
-use crate::report::{Profiles, Surroundings};
+use crate::report::{self, Profiles, Surroundings};
 use crate::target::Target;
 
-const CUT_SHORT: &str = "the sale was stopped before its end";
+const CUT_SHORT: &str = "the sale was stopped early";
 
 /// The checked flags and script of a sale.
 struct Settings {
@@ -71,6 +74,16 @@ struct Settings {
     /// In percent of the buyers.
     double_clicks: u32,
     thresholds: Vec<Threshold>,
+}
+
+impl Settings {
+    fn load(&self) -> Load {
+        Load {
+            users_max: self.schedule.users_max,
+            double_clicks: self.double_clicks,
+            is_throttled: self.schedule.throttle_per_s.is_some(),
+        }
+    }
 }
 
 /// A sale after its audit.
@@ -170,6 +183,7 @@ fn settings(args: &SaleArgs, script: Option<Script>) -> anyhow::Result<Settings>
 }
 
 async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU32>) -> anyhow::Result<Ended> {
+    let load = settings.load();
     let Settings { mut config, schedule, plan, double_clicks, thresholds } = settings;
     let mut shop = args.shop.clone();
     shop.target = shop.target.or(config.host.take());
@@ -177,10 +191,14 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
     let profiles = Profiles::with_shop(target.profile().await);
     let host = without_password(target.shop.base());
     config.host = Some(host.clone());
-    let is_throttled = config.throttle_requests.is_some_and(|per_s| per_s > 0);
-    let load = Load { users_max: schedule.users_max, double_clicks, is_throttled };
-    let options = description::options_of_load(&config, &schedule, load);
+    let options = description::options_of_load(&schedule, load);
     announce_dashboard(&mut config)?;
+    // With --no-autostart, a controller can still change the load.
+    if !config.no_autostart
+        && let Some(warning) = forecast::warning(&schedule, &plan, load)
+    {
+        kit_output::stderr().print(report::wrap(&format!("Warning: {warning}"), 0));
+    }
 
     // 1. Sell, and let the shop audit its events.
     let sale = Arc::new(Selling::new(&target.shop, &plan, &config, schedule.users_max, double_clicks, begun));
@@ -191,7 +209,7 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
         metrics = live.during(run_goose(config, &sale)).await?;
         figures = Figures { options, course: sale.course(), ..Figures::of_goose(&metrics, sale.seconds()) };
         let burst = sale.purchases.finish();
-        ensure!(burst.requests().next().is_some(), "no buyer has got an answer");
+        ensure!(burst.requests().next().is_some(), "no buyer received a response");
         Ok(burst)
     };
     let progress = Progress::default();
@@ -235,7 +253,10 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
         is_cut_short,
     };
     let facts = audited.facts(surroundings, profiles.is_slow_shop());
-    let conclusion = conclusion.with_story(audited.story(&facts, args.typed.line_of("sale")), &facts);
+    let mut conclusion = conclusion.with_story(audited.story(&facts, args.typed.line_of("sale")), &facts);
+    if args.strict {
+        strict::apply(&mut conclusion);
+    }
     Ok(Ended { metrics, figures, audit, profiles, conclusion })
 }
 
@@ -263,7 +284,7 @@ fn announce_dashboard(config: &mut GooseConfiguration) -> anyhow::Result<()> {
         let address = TcpListener::bind((host, port)).and_then(|listener| listener.local_addr());
         let address = address.with_context(|| {
             format!(
-                "the dashboard cannot use the port {port} of {host}; choose another one with --dashboard-port"
+                "the dashboard cannot listen on port {port} of {host}; choose another one with --dashboard-port"
             )
         })?;
         config.dashboard_port = Some(address.port());

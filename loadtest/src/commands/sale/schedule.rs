@@ -27,11 +27,16 @@ pub(super) struct Schedule {
     pub(super) arrival: Duration,
     /// All buyers, if the sale ends after its iterations.
     pub(super) buyers: Option<usize>,
+    /// The ramps and plateaus, whichever flags defined them.
+    pub(super) steps: Steps,
+    /// The limit of `--throttle-requests`.
+    pub(super) throttle_per_s: Option<usize>,
 }
 
 impl Schedule {
     /// Reads options that [`apply`] has returned.
     pub(super) fn of(config: &GooseConfiguration) -> anyhow::Result<Self> {
+        let throttle_per_s = config.throttle_requests.filter(|&per_s| per_s > 0);
         if let Some(steps) = test_plan(config)? {
             let users_max = steps.iter().map(|&(users, _)| users).max().unwrap_or(0);
             let time = Duration::from_millis(steps.iter().map(|&(_, ms)| ms).sum());
@@ -40,20 +45,30 @@ impl Schedule {
                 Some(&(users, ms)) if users > 0 => Duration::from_millis(ms),
                 _ => Duration::ZERO,
             };
-            return Ok(Self { users_max, time: ends.then_some(time), arrival, buyers: None });
+            return Ok(Self {
+                users_max,
+                time: ends.then_some(time),
+                arrival,
+                buyers: None,
+                steps,
+                throttle_per_s,
+            });
         }
         let users = config.users.unwrap_or(0);
         let number = |text: &Option<String>| text.as_ref()?.parse::<f64>().ok().filter(|it| *it > 0.0);
         let ramp_s =
             |time, rate| number(time).or(number(rate).map(|rate| users as f64 / rate)).unwrap_or(0.0);
         let arrival_s = ramp_s(&config.increase_time, &config.increase_rate);
-        let ramps_s = arrival_s + ramp_s(&config.decrease_time, &config.decrease_rate);
+        let run_s = number(&config.run_time);
+        let departure_s = ramp_s(&config.decrease_time, &config.decrease_rate);
+        let steps = [(users, arrival_s), (users, run_s.unwrap_or(0.0)), (0, departure_s)];
         Ok(Self {
             users_max: users as u64,
-            time: number(&config.run_time)
-                .and_then(|run_s| Duration::try_from_secs_f64(run_s + ramps_s).ok()),
+            time: run_s.and_then(|run_s| Duration::try_from_secs_f64(arrival_s + run_s + departure_s).ok()),
             arrival: Duration::try_from_secs_f64(arrival_s).unwrap_or_default(),
             buyers: config.iterations.filter(|&n| n > 0).map(|n| n.saturating_mul(users)),
+            steps: steps.map(|(users, seconds)| (users as u64, (seconds * 1000.0) as u64)).into(),
+            throttle_per_s,
         })
     }
 }
@@ -65,7 +80,7 @@ pub(super) fn apply(
 ) -> anyhow::Result<GooseConfiguration> {
     ensure!(
         script.is_none() || config.users.is_none(),
-        "the stages of the script set the users: leave out --users"
+        "the script's stages set the number of users: leave out --users"
     );
     let steps = match test_plan(&config)?.or(script.map(Script::steps)) {
         Some(steps) => Some(steps),
@@ -117,15 +132,12 @@ fn ramp(config: &mut GooseConfiguration) -> anyhow::Result<Option<Steps>> {
         config.no_reset_metrics |= config.iterations.is_none();
         return Ok(None);
     }
-    ensure!(config.iterations.is_none(), "with --iterations, times are whole seconds");
+    ensure!(config.iterations.is_none(), "with --iterations, durations must be whole seconds");
     let step_ms = |time: Option<Duration>, rate: Option<String>| {
         let Some(rate) = rate else { return Ok(time.unwrap_or_default().as_millis() as u64) };
-        ensure!(
-            time.is_none(),
-            "users increase or decrease at a rate or in a time: give only one of the two"
-        );
+        ensure!(time.is_none(), "a ramp takes either a rate or a time, not both");
         let per_s = rate.parse::<f64>().ok().filter(|rate| *rate > 0.0);
-        Ok((users as f64 * 1000.0 / per_s.context("a rate is a number of users per second, above 0")?) as u64)
+        Ok((users as f64 * 1000.0 / per_s.context("a ramp rate must be above 0 users per second")?) as u64)
     };
     config.users = None;
     config.no_reset_metrics = false;

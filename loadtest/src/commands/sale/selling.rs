@@ -15,8 +15,8 @@ use crate::drive_goose::transaction_time;
 use crate::measurements::figures::{Course, PercentileMethod, Sample};
 
 /// Between the purchases of a user.
-const PAUSE_MIN: Duration = Duration::from_millis(500);
-const PAUSE_MAX: Duration = Duration::from_millis(1500);
+pub(super) const PAUSE_MIN: Duration = Duration::from_millis(500);
+pub(super) const PAUSE_MAX: Duration = Duration::from_millis(1500);
 
 pub(super) struct Selling {
     pub(super) plan: Plan,

@@ -32,7 +32,7 @@ impl Signals {
                 goose::trigger_killswitch("Ctrl-C");
                 // A terminal has echoed "^C".
                 let start = if kit_output::stderr().is_terminal() { "\r" } else { "" };
-                errln!("{start}the sale ends, and its tickets are counted; a second Ctrl-C skips that");
+                errln!("{start}stopping the sale and counting its tickets; a second Ctrl-C skips that");
                 self.ctrl_c.recv().await;
             }
         };

@@ -19,7 +19,7 @@ const SUGGESTED_DOUBLE_CLICKS: u32 = 20;
 
 /// The flags that a suggested sale keeps. The others name reports and logs, which it must not replace, or
 /// only change how the sale is shown.
-const OF_SALE: [&str; 17] = [
+const OF_SALE: [&str; 18] = [
     "script",
     "strategy",
     "charge-strategy",
@@ -37,6 +37,7 @@ const OF_SALE: [&str; 17] = [
     "throttle-requests",
     "timeout",
     "threshold",
+    "strict",
 ];
 
 const WHY_OVERSOLD: &str = "Two purchases read the same number of free seats, and both wrote that number \
@@ -117,7 +118,7 @@ impl Audited<'_> {
             sentences.reverse();
         }
         if self.is_cut_short {
-            sentences.push("The sale was stopped before its end.".to_owned());
+            sentences.push("The sale was stopped early.".to_owned());
         }
         sentences.join(" ")
     }
@@ -203,7 +204,7 @@ impl Audited<'_> {
         }
         if !self.plan.strategy.never_oversells() {
             let why = format!(
-                "No seat was oversold, but --strategy {} does not promise that. The race did not happen in \
+                "No seat was oversold, but --strategy {} does not guarantee that. The race did not happen in \
                  this sale.",
                 self.plan.strategy
             );
@@ -219,8 +220,8 @@ impl Audited<'_> {
         }
         if !self.charge_strategy().never_charges_twice() {
             why.push(format!(
-                "But the charge strategy {} does not promise one charge. That race did not happen in this \
-                 sale.",
+                "But the charge strategy {} does not guarantee one charge. That race did not happen in \
+                 this sale.",
                 self.charge_strategy()
             ));
             return (why, (MORE_CHANCES, line.with("double-clicks", 100)));

@@ -25,7 +25,7 @@ pub(super) fn text(args: &SaleArgs, ended: &Ended, reports: &GooseReports) -> St
 fn figures(ended: &Ended, baseline: Option<&Figures>) -> String {
     let mut text = labelled(&ended.figures.lines());
     if ended.profiles.is_slow_shop() {
-        text += "The shop is a debug build, so these times are longer than those of a release.\n";
+        text += "The shop is a debug build, so it is slower than a release build.\n";
     }
     if let Some(baseline) = baseline {
         text += &format!("Since the baseline:\n{}", labelled(&ended.figures.changes_since(baseline)));
@@ -45,7 +45,7 @@ fn details(goose: &GooseConfiguration, Ended { metrics, figures, audit, .. }: &E
     let has_tables = !goose.no_metrics && !goose.no_print_metrics && !prints_tables_itself(goose);
     let tables = if has_tables { Tables::of(metrics, figures.seconds) } else { String::new() };
     let contests = figures.tickets.map(|Tickets { contested, events, .. }| {
-        format!(" Buyers have competed for the last seat of {contested} of {}.", plural(events, "event"))
+        format!(" Buyers competed for the last seat of {contested} of {}.", plural(events, "event"))
     });
     let settings = report::wrap(&(figures.settings.clone() + &contests.unwrap_or_default()), 0);
     format!("{tables}\n{settings}\n{}", report::audit_of_sale(audit))

@@ -93,7 +93,7 @@ impl TryFrom<Value> for Percent {
     type Error = String;
     fn try_from(value: Value) -> Result<Self, String> {
         let text = text_of(value);
-        parse::percent(&text).map(Self).map_err(|why| format!("`{text:.60}` is not a share: {why}"))
+        parse::percent(&text).map(Self).map_err(|why| format!("`{text:.60}` is invalid: {why}"))
     }
 }
 
@@ -207,7 +207,7 @@ mod tests {
             assert_eq!(Script::parse(&script(share)).expect(share).double_clicks.map(|it| it.0), Some(20));
         }
         for wrong in ["0.2", "101", "-1", "true"] {
-            assert!(refused(&script(wrong)).contains("a whole number of percent from 0 to 100"), "{wrong}");
+            assert!(refused(&script(wrong)).contains("a whole percentage from 0 to 100"), "{wrong}");
         }
     }
 

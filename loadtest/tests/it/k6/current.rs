@@ -164,7 +164,7 @@ async fn the_result_says_if_handle_summary_has_not_written_its_files() {
         (
             "",
             "({ a: data.metrics.missing.values })",
-            Some("handleSummary has failed, so its files were not written"),
+            Some("handleSummary failed, so its files were not written"),
         ),
         ("K6_HANDLE_SUMMARY_TIMEOUT=50ms ", "sleep(600)", Some("its files were not written")),
         ("", "({ 'missing/a': '' })", Some("cannot write the summary to missing/a")),
@@ -204,9 +204,9 @@ async fn the_web_dashboard_of_k6_exports_our_page_and_opens_or_says_why_it_canno
         (with_port(&free.to_string()), Some(format!("the dashboard is at http://127.0.0.1:{free}"))),
         (
             with_port(&taken.to_string()),
-            Some(format!("the dashboard stays closed: cannot use the port {taken}")),
+            Some(format!("the dashboard was not started: cannot listen on port {taken}")),
         ),
-        (with_port("http"), Some("the dashboard stays closed: `http` is not a port".to_owned())),
+        (with_port("http"), Some("the dashboard was not started: `http` is not a port".to_owned())),
         (with_port("-1"), None),
         ("K6_WEB_DASHBOARD_EXPORT=r+1 s.js".to_owned(), None),
         (

@@ -300,7 +300,7 @@ async fn each_way_to_name_an_output_works_and_a_wrong_one_is_refused_before_the_
         ("s.js -o json=missing/a.json", Err("cannot write missing/a.json")),
         ("s.js -o json=a -o csv=./a", Err("two outputs would write to ./a")),
         ("s.js -o json=a --summary-export a", Err("an output and a report would both write to a")),
-        ("s.js --linger", Err("not all flags of k6 are supported")),
+        ("s.js --linger", Err("not all k6 flags are supported")),
     ];
     for_each_at_once(cases, async |(line, expected)| {
         let script = "export default () => console.log('has run');";

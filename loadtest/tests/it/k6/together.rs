@@ -158,7 +158,7 @@ async fn the_wait_has_a_limit() {
     ));
     let (status, text) = loadtest("run s.js --together-limit 200ms", folder.path()).await;
     assert_eq!(status, Some(108));
-    assert!(text.contains("1 of 1 groups left before all VUs had come (--together-limit)"));
+    assert!(text.contains("1 of 1 groups left before all VUs arrived (--together-limit)"));
 }
 
 #[tokio::test]

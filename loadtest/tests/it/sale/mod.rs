@@ -3,4 +3,5 @@
 mod contest;
 mod double_clicks;
 mod ending;
+mod strict;
 mod watching;

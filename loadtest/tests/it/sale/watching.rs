@@ -61,11 +61,11 @@ async fn a_terminal_shows_the_tickets_pass_the_seats_and_ends_with_one_screen() 
         "time to a ticket    median ",
         "errors              0",
         "extra charges       0",
-        " of 601 s (the buyers arrive during the first 1 s)",
+        " of 601 s (ramp-up: 1 s)",
     ] {
         assert!(live.contains(line), "{line}: {live}");
     }
-    assert!(live.contains("Counted from the answers so far"), "{live}");
+    assert!(live.contains("Counted from the responses so far"), "{live}");
     // Each drawing returns to its first line, and fits the width.
     for drawing in live.split("\x1b[?7l").skip(1) {
         let drawing = drawing.split_once("A\r").unwrap().0;
