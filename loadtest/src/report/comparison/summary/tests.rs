@@ -202,7 +202,7 @@ fn the_lock_gets_the_credit_only_if_it_ran_without_the_check() {
 #[test]
 fn the_lead_has_the_counts_of_all_rounds_and_credits_only_a_tested_side() {
     let name = Experiment::LastTickets;
-    let cases: [(&[(i64, i64)], &str, &str); 6] = [
+    let cases: [(&[_], &str, &str); 6] = [
         (&[(1000, 900)], "raft-unfenced", "sold 1000 tickets for 100 seats; with the lock, 100."),
         (&[(1000, 900)], "raft", "sold 1000 tickets for 100 seats; with the lock and check, 100."),
         (&[(1000, 900)], "atomic", "sold 1000 tickets for 100 seats; with the strategy atomic, 100."),
