@@ -16,7 +16,10 @@ use crate::Invalid;
 /// Defines an enum whose variants have the same names in JSON, in headers and in databases. A variant's
 /// doc comment is also its line in `--help`, so keep it to about 50 characters.
 macro_rules! names {
-    ($(#[doc = $doc:expr])* $name:ident { $($(#[doc = $help:expr])* $variant:ident = $text:literal),+ $(,)? }) => {
+    (
+        $(#[doc = $doc:expr])*
+        $name:ident { $($(#[doc = $help:expr])* $variant:ident = $text:literal),+ $(,)? }
+    ) => {
         $(#[doc = $doc])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(try_from = "String")]

@@ -135,7 +135,7 @@ async fn check_and_sell(args: SaleArgs, begun: Arc<AtomicU32>) -> anyhow::Result
         out!("{}", terminal::text(&args, &ended, &reports));
         reserved.write(conclusion, reports.render(conclusion, Some(&ended.figures))?)?;
         for file in &reports.files {
-            errln!("wrote {}", file.path.display());
+            errln!("wrote {}", report::host_path(&file.path).display());
         }
         // In a terminal, the story has just said so.
         if conclusion.verdict == State::Incomplete && !kit_output::stderr().is_terminal() {
@@ -284,7 +284,7 @@ fn announce_dashboard(config: &mut GooseConfiguration) -> anyhow::Result<()> {
         let address = TcpListener::bind((host, port)).and_then(|listener| listener.local_addr());
         let address = address.with_context(|| {
             format!(
-                "the dashboard cannot listen on port {port} of {host}; choose another one with --dashboard-port"
+                "the dashboard cannot listen on port {port} of {host}; choose another with --dashboard-port"
             )
         })?;
         config.dashboard_port = Some(address.port());
