@@ -1,7 +1,5 @@
 //! The load test: sends buyers to a shop, judges what the shop has done, and reports the result.
 //!
-//! This library is internal to the program `loadtest`. It is not an interface offered to other programs.
-//!
 //! Start with `drive_goose/send_buyers.rs`, in which [goose](https://book.goose.rs) sends the buyers. Apart
 //! from tests, a module uses only those in the rows below its own:
 //!

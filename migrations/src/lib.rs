@@ -6,8 +6,6 @@
 //!
 //! The crate `service-db` runs the migrations. It also converts the databases of the first release, as
 //! [`first_release`] describes them.
-//!
-//! This crate is internal: it is not offered to other programs.
 
 pub mod first_release;
 

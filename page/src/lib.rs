@@ -3,8 +3,6 @@
 //! It is plain JavaScript in the folder `public`, without a build step. This crate only compiles that folder
 //! into the programs, and the front door (`boxoffice`) serves it. `npm test` runs the tests in the folder
 //! `tests` in a browser.
-//!
-//! This crate is internal: it is not offered to other programs.
 
 use include_dir::{Dir, include_dir};
 

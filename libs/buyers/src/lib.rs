@@ -22,8 +22,6 @@
 //! [`paused`] is a round of two buyers in a fixed order. Two rounds partition the lock cluster's leader:
 //! [`failover`] during a sale, and [`held_lock`] while one buyer holds the lock. A [`Stepper`] stops a
 //! purchase between two of its steps.
-//!
-//! This crate is internal: it is not offered to other programs.
 
 mod account;
 pub mod answer;

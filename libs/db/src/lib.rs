@@ -1,7 +1,5 @@
 //! SQLite and PostgreSQL behind one type: SQLite is the default and needs no server, PostgreSQL is for more.
 //!
-//! This crate is internal: it is not offered to other programs.
-//!
 //! A service writes each query **once**, with `$1` placeholders, and the macros [`with_reader!`],
 //! [`with_writer!`] and [`with_tx!`] expand it for both engines. A common "any database" driver would lose
 //! the types for JSON and time (decision 0006).

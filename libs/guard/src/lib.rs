@@ -19,8 +19,6 @@
 //!
 //! Call `enter` before taking a database connection. Otherwise the requests that wait for a lock exhaust the
 //! connection pool.
-//!
-//! This crate is internal: it is not offered to other programs.
 
 #![allow(missing_docs, reason = "a name that says everything needs no comment")]
 

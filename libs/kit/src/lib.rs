@@ -1,8 +1,6 @@
 //! What the lock cluster and the services of the shop have in common: how they respond, call each other,
 //! start and stop. No SQL, no business rules.
 //!
-//! This crate is internal: it is not offered to other programs.
-//!
 //! | folder | what it does | begin with |
 //! |---|---|---|
 //! | `serving` | turns routes into a complete HTTP service, whose errors are problems (RFC 9457) | [`HttpService`], [`Problem`] |

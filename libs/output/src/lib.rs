@@ -1,7 +1,5 @@
 //! Standard output and standard error that neither stop nor crash a program.
 //!
-//! This crate is internal: it is not offered to other programs.
-//!
 //! `println!` panics if its pipe is closed, and blocks while the pipe is full. Here a separate thread writes,
 //! and the program only adds text to a queue. `main` begins with [`Output::start`] and ends with
 //! [`Output::finish`].

@@ -9,8 +9,6 @@
 //! | `testkit-db` | the core, and SQLite and PostgreSQL for a test | also `sqlx` |
 //! | `testkit-cluster` | the core, and a lock cluster inside a test | also `lock-node` |
 //! | `testkit` | all three | |
-//!
-//! This crate is internal: it is not offered to other programs.
 
 pub use testkit_cluster::{LockCluster, lock_members};
 pub use testkit_db::*;

@@ -1,7 +1,5 @@
 //! The text that programs read from people and print for them.
 //!
-//! This crate is internal: it is not offered to other programs.
-//!
 //! | module | what it does |
 //! |---|---|
 //! | [`input`] | parses durations and URLs, and hides the passwords of URLs |

@@ -8,8 +8,6 @@
 //! Rust's test runner counts each test that returns as passed. It reports a test as left out only if the test
 //! was compiled with `#[ignore]`. So these are macros, which read the variable while the tests are compiled.
 //! When the variable changes, cargo compiles the tests that use them again.
-//!
-//! This crate is internal: it is not offered to other programs.
 
 use proc_macro::TokenStream;
 

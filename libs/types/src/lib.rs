@@ -20,8 +20,6 @@
 //! | [`audit`] | the report of the audit |
 //! | [`counts`] | what the services count for the metrics |
 //! | [`default`] | the defaults of the flags that several services have |
-//!
-//! This crate is internal: it is not offered to other programs.
 
 #![allow(missing_docs, reason = "a name that says everything needs no comment")]
 

@@ -35,8 +35,6 @@
 //! * `--summary-export` is written even if the script cannot start.
 //! * A report groups the requests by their tag `name` or their path. The dashboard counts waiting VUs as
 //!   users.
-//!
-//! This crate is internal: it is not offered to other programs.
 
 mod api;
 mod args;

@@ -1,8 +1,6 @@
 //! Deterministic simulation testing for the lock cluster: runs the real member code and client logic under
 //! injected faults.
 //!
-//! This crate is internal: it is not offered to other programs.
-//!
 //! The members, their disks, the network and the clients run on one thread with a virtual clock. One seed
 //! determines all nondeterminism: task order, message delays, and what a crash leaves on a disk. So every
 //! failing run is reproducible.

@@ -19,8 +19,6 @@
 //! | `domain/` | business logic |
 //! | `store/` | SQL |
 //! | `workers/` | settles payments with an unknown outcome |
-//!
-//! This crate is internal: it is not offered to other programs.
 
 mod config;
 mod domain;

@@ -25,8 +25,6 @@
 //! | `/v1/sign-in` | exchanges the code of the presenter's link for the token |
 //! | `/docs`, `/openapi/{service}.json` | the API of the front door, and of the services |
 //! | `/problems/{name}` | explains an error |
-//!
-//! This crate is internal: it is not offered to other programs.
 
 mod config;
 mod counts;

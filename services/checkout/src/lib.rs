@@ -20,8 +20,6 @@
 //! | `workers/` | run without requests |
 //!
 //! A purchase has the same id as its hold and its payment.
-//!
-//! This crate is internal: it is not offered to other programs.
 
 #![allow(missing_docs, reason = "a name that says everything needs no comment")]
 

@@ -9,8 +9,6 @@
 //!   new charge.
 //! * Its answers can be late, lost, or a 5xx. The test cards (`domain/card.rs`) cause that, and so do the
 //!   fault points `gateway.before-charge` and `gateway.after-charge`.
-//!
-//! This crate is internal: it is not offered to other programs.
 
 mod config;
 mod domain;

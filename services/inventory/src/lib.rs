@@ -16,8 +16,6 @@
 //! An instance that cannot acquire locks is not ready. The front door prefers instances that are, but uses
 //! the others if there is none: they can show events, confirm holds, and sell under the strategies without
 //! locks.
-//!
-//! This crate is internal: it is not offered to other programs.
 
 mod config;
 mod domain;

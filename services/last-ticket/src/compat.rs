@@ -1,4 +1,4 @@
-//! The names in version 0.3.0, for programs that use this crate as a library.
+//! The names in version 0.3.0, kept for backward compatibility.
 
 /// The earlier name of [`Resources`](crate::Resources).
 #[deprecated(since = "0.6.0", note = "use `Resources`")]

@@ -17,8 +17,6 @@
 //! | `public_url` | reads the value of `--public-url` |
 //! | `secret` | the secret of the lock cluster and the presenter's token, created once per data folder |
 //! | `ready` | waits until a purchase would succeed |
-//!
-//! This crate is internal: it is not offered to other programs.
 
 mod compat;
 pub mod config;

@@ -1,7 +1,5 @@
 //! The exercises of the workshop, and the judge that checks a learner's program in any language.
 //!
-//! This crate is internal: it is not offered to other programs.
-//!
 //! Two copies of the program call a small shop over HTTP. The judge decides in which order their calls
 //! happen, and looks for the shortest order with a wrong outcome. It does so in several worlds, which differ
 //! in seats and purchases.

@@ -1,8 +1,6 @@
 //! `last-ticket lab N` and `last-ticket workshop`: the labs, and the guide through the labs and the
 //! exercises.
 //!
-//! This crate is internal: it is not offered to other programs.
-//!
 //! A lab asks a question, runs its experiment against a shop, prints what happened without and with the
 //! protection, and explains it. Title, question and explanation come from the pages in `en` and `es`. The
 //! result of the experiment decides which answer is right.

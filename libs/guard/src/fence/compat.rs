@@ -1,4 +1,4 @@
-//! Earlier names, for programs that use this crate as a library.
+//! Earlier names, kept for backward compatibility.
 
 use service_db::{Db, NewRow};
 

@@ -4,8 +4,6 @@
 //! temporary folder.
 //!
 //! A test names a node by its place, from 0. The node at place 0 has the id 1.
-//!
-//! This crate is internal: it is not offered to other programs.
 
 use std::time::Duration;
 

@@ -20,8 +20,6 @@
 //! * [`closed_pipe`], [`full_pipe`] and [`full_disk`] are outputs that fail.
 //! * [`sample()`] chooses the cases of the quick run.
 //! * [`skip()`] reports a test that lacks a program.
-//!
-//! This crate is internal: it is not offered to other programs.
 #![allow(clippy::print_stderr, reason = "the test harness captures it")]
 
 mod breakpoint;

@@ -3,8 +3,6 @@
 //! * [`for_each_engine!`] runs a test on SQLite and on PostgreSQL ([`TestDb`]).
 //! * [`break_commits`] makes a PostgreSQL server close the connection during a commit.
 //! * [`EXPLAIN_PREPARED`] and [`looks_up_by`] check the plan of a prepared statement.
-//!
-//! This crate is internal: it is not offered to other programs.
 #![allow(clippy::print_stderr, reason = "the test harness captures it")]
 
 mod commits;
