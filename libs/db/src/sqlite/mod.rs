@@ -12,7 +12,7 @@ mod agreement;
 mod contents;
 pub(crate) mod files;
 mod path;
-mod room;
+mod writability;
 
 use std::{
     collections::BTreeMap,
@@ -66,7 +66,7 @@ pub struct SqliteDb {
 impl SqliteDb {
     pub(crate) async fn open(url: &str, migrator: &Migrator) -> anyhow::Result<Self> {
         let path = absolute_path_of(url)?;
-        room::check_rights(&path)?;
+        writability::check_rights(&path)?;
         if has_unused_query(url) {
             tracing::warn!(file = %path.display(), "query parameters have no effect in a SQLite URL");
         }
@@ -99,7 +99,7 @@ impl SqliteDb {
 
     /// Adds to an error of the start that the disk is full, if it is. SQLite may only say "disk I/O error".
     pub(crate) fn explain(url: &str, error: anyhow::Error) -> anyhow::Error {
-        match absolute_path_of(url).map(|path| room::check(&path, false)) {
+        match absolute_path_of(url).map(|path| writability::check(&path, false)) {
             Ok(Err(why)) if why.kind() == std::io::ErrorKind::StorageFull => {
                 error.context("the disk is full")
             }
@@ -151,7 +151,7 @@ impl SqliteDb {
         let writer = self.writer().ok_or(sqlx::Error::PoolClosed)?.connection;
         let path = self.path.clone();
         let has_refused = writer.has_refused();
-        let checked = tokio::task::spawn_blocking(move || room::check(&path, has_refused)).await;
+        let checked = tokio::task::spawn_blocking(move || writability::check(&path, has_refused)).await;
         checked
             .map_err(|_| sqlx::Error::WorkerCrashed)?
             .map_err(|error| cannot_write(format!("cannot write to the disk: {error}")))?;

@@ -23,8 +23,8 @@
 #![allow(clippy::print_stderr, reason = "the test harness captures it")]
 
 mod breakpoint;
+mod cancellation;
 mod command;
-mod cut;
 mod documented;
 mod eventually;
 mod flags;
@@ -42,8 +42,8 @@ mod tools;
 mod wall_clock;
 
 pub use breakpoint::Breakpoint;
+pub use cancellation::cut_after;
 pub use command::{binary, blocking_command, command, inherited};
-pub use cut::cut_after;
 pub use documented::check_documented;
 pub use eventually::{DEADLINE, eventually, found_within, wait_ready};
 pub use flags::{check_flags, parse_flags, try_parse_flags};

@@ -1,29 +1,29 @@
 //! People copy the SQL of the manual, so all of it runs on PostgreSQL, with two programs in each order of
 //! their steps.
 //!
-//! `pages.rs` finds the SQL, and `orders.rs` tries the orders. `shop.rs` is the manual's shop as a reader
-//! would write it, and `stories.rs` has what happens to that shop and what must hold afterwards. `money.rs`
+//! `pages.rs` finds the SQL, and `interleavings.rs` tries the orders. `shop.rs` is the manual's shop as a reader
+//! would write it, and `scenarios.rs` has what happens to that shop and what must hold afterwards. `money.rs`
 //! does the same for the faults of the card gateway in `gateway.rs`. `snippet.rs` judges the SQL of the other
 //! pages.
 
 mod gateway;
+mod interleavings;
 mod money;
-mod orders;
 mod pages;
 mod payment;
+mod scenarios;
 mod shop;
 mod snippet;
-mod stories;
 mod tables;
 
 use std::collections::BTreeSet;
 
 use futures::StreamExt as _;
+use interleavings::Stage;
 use money::{AfterError, CASES};
-use orders::Stage;
 use pages::Recipes;
+use scenarios::{STORIES, Story};
 use shop::Way;
-use stories::{STORIES, Story};
 
 const WITHOUT_VERSION: &str =
     "update event set available = available - 1 where event_id = $event_id and available >= 1";
@@ -59,7 +59,7 @@ async fn the_job_ends_what_a_crash_at_any_step_has_left() {
     let Some(db) = testkit::postgres().await else { return };
     let (mut stage, recipes) = (Stage::new(&db).await, pages::recipes());
     tables::create_tables(&mut stage, &recipes).await;
-    let crashes = stories::crash_at_each_step(&mut stage, &recipes).await.unwrap();
+    let crashes = scenarios::crash_at_each_step(&mut stage, &recipes).await.unwrap();
     assert!(crashes > 30, "{crashes}");
 }
 

@@ -9,11 +9,11 @@ use rand::{RngExt as _, SeedableRng as _};
 use Event::*;
 
 use super::gateway::Behavior::{self, *};
-use super::orders::Stage;
+use super::interleavings::Stage;
 use super::pages::Recipes;
 use super::payment::Payment;
+use super::scenarios::{UNKNOWN_CARD, order};
 use super::shop::{Order, Program, Stop, World};
-use super::stories::{UNKNOWN_CARD, order};
 use super::tables::{check_seats, open_events};
 
 const SEATS: i64 = 3;

@@ -2,7 +2,7 @@
 //! person's work.
 
 use super::gateway::{Call, Reply, Webhook};
-use super::orders::Row;
+use super::interleavings::Row;
 use super::shop::{Program, Stop};
 
 /// A call that a request has read from the database. The request can be paused before it sends the call, and

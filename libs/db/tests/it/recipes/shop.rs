@@ -8,7 +8,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
 use super::gateway::Gateway;
-use super::orders::{Row, Session, error_code, with_values};
+use super::interleavings::{Row, Session, error_code, with_values};
 use super::pages::{Recipes, statements};
 
 /// What a program adds to step 2.

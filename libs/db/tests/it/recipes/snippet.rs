@@ -4,7 +4,7 @@
 //! `x` sets the parameter `x_read`. A buyer stops if a read finds no free seat, if a write changes no row, or
 //! if a constraint or the isolation level refuses a statement.
 
-use super::orders::{Orders, Row, Session, Stage, error_code, with_values};
+use super::interleavings::{Orders, Row, Session, Stage, error_code, with_values};
 use super::pages::statements;
 
 /// The tables that snippets may use. `stock` has the names of the example shops.

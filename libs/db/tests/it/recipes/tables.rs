@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 
-use super::orders::{Row, Stage};
+use super::interleavings::{Row, Stage};
 use super::pages::{Recipes, changes_of_status};
 use super::shop::{Program, World};
 

@@ -9,7 +9,7 @@ use http::Response;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::expected::{service_in, why_wrong};
+use super::identity_check::{service_in, why_wrong};
 use super::instance::Known;
 use super::{Instance, Status};
 use crate::calling::outgoing::{NoResponse, Outgoing};

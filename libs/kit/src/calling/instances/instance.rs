@@ -11,8 +11,8 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::expected::{service_in, why_wrong};
 use super::health::{Health, Status};
+use super::identity_check::{service_in, why_wrong};
 use crate::calling::outgoing::{NoResponse, Outgoing};
 use crate::input;
 use crate::serving::identity::{EXPECTED_RUN, EXPECTED_SERVICE, Identity};

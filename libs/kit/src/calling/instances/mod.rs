@@ -5,21 +5,21 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `name.rs` | looks the name up, and asks an address which instance is there |
-//! | `search.rs` | adds new instances, and forgets those that have gone |
+//! | `dns_name.rs` | looks the name up, and asks an address which instance is there |
+//! | `discovery.rs` | adds new instances, and forgets those that have gone |
 //! | `checks.rs` | asks each instance whether it is ready |
 //! | `health.rs` | decides what checks and requests say about an instance |
-//! | `expected.rs` | decides whether a URL leads to the wrong service |
+//! | `identity_check.rs` | decides whether a URL leads to the wrong service |
 //! | `instance.rs` | sends a request to one instance |
 //!
 //! The choice of an instance for a request is left to [`Peer`](crate::Peer) and to the front door.
 
 mod checks;
-mod expected;
+mod discovery;
+mod dns_name;
 mod health;
+mod identity_check;
 mod instance;
-mod name;
-mod search;
 #[cfg(test)]
 mod tests;
 
@@ -32,12 +32,12 @@ use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, watch};
 use tokio_util::task::AbortOnDropHandle;
 
+use self::discovery::Search;
+use self::dns_name::Name;
+pub use self::dns_name::is_dns_url;
 pub use self::health::Status;
 pub use self::instance::Instance;
 use self::instance::{Caller, Known};
-use self::name::Name;
-pub use self::name::is_dns_url;
-use self::search::Search;
 use crate::input;
 
 /// How long a request waits for the first search, right after the start of the process.

@@ -9,7 +9,7 @@ use testkit::DEADLINE;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 
-use super::search::{INSTANCES_MAX, MISSES_MAX};
+use super::discovery::{INSTANCES_MAX, MISSES_MAX};
 use super::*;
 use crate::serving::identity::Identity;
 use crate::{

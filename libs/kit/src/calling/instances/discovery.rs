@@ -17,8 +17,8 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
 use super::checks;
+use super::dns_name::{Name, NotFound};
 use super::instance::{Instance, Known};
-use super::name::{Name, NotFound};
 use crate::serving::identity::Identity;
 
 /// Instances of one service. Further ones get no requests.

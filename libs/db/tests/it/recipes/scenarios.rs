@@ -5,7 +5,7 @@ use std::collections::HashSet;
 
 use Action::*;
 
-use super::orders::{Orders, Row, Session, Stage};
+use super::interleavings::{Orders, Row, Session, Stage};
 use super::pages::Recipes;
 use super::shop::{Order, Program, Stop, Way, World};
 use super::tables::{check_seats, open_events};
