@@ -52,13 +52,13 @@ pub mod config;
 pub mod faults;
 mod hosted;
 mod http;
+mod latency_monitor;
 pub mod node;
 pub mod raft;
 mod reachability;
 pub mod replica;
 pub mod runtime;
 pub mod service;
-mod slowness;
 mod stored;
 mod timing;
 

@@ -7,7 +7,7 @@ use futures::FutureExt as _;
 use openraft::network::{RPCOption, RaftNetworkFactory as _, RaftNetworkV2 as _};
 use openraft::raft::AppendEntriesRequest;
 
-use super::site::copy_of;
+use super::deployment::copy_of;
 use super::*;
 use crate::NodeFaults;
 use crate::raft::transport::{Key, PeerNetwork, Peers};

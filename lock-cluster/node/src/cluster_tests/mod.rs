@@ -5,20 +5,20 @@
 //! does not fit here: its nodes are those of a second copy of this crate, whose private parts these tests
 //! cannot reach.
 
-mod agreement;
 mod bootstrap;
 mod bounds;
 mod cancelled;
+mod consistency;
+mod deployment;
 mod disks;
 mod divergence;
 mod expiry;
-mod large;
+mod large_snapshot;
 mod leader;
 mod leadership_transfer;
+mod network;
 mod operations;
 mod reconfiguration;
-mod site;
-mod trouble;
 mod waiting;
 
 use std::collections::BTreeSet;

@@ -12,7 +12,7 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::site::{Site, copy_of, on_free_ports};
+use super::deployment::{Site, copy_of, on_free_ports};
 use super::*;
 
 const STEPS: usize = 8;

@@ -28,7 +28,7 @@ mod metrics;
 mod openapi;
 mod pipe;
 mod sessions;
-mod waiting;
+mod waiter_limit;
 
 use std::sync::Arc;
 
@@ -42,9 +42,9 @@ use utoipa::OpenApi as _;
 pub(crate) use self::access::Tokens;
 use self::error::ApiError;
 use self::pipe::Pipes;
-use self::waiting::Waiting;
+use self::waiter_limit::Waiting;
+use crate::latency_monitor::DiskWatch;
 use crate::service::LockService;
-use crate::slowness::DiskWatch;
 
 /// Requests in progress at once.
 const IN_FLIGHT_MAX: usize = 16_384;
@@ -91,7 +91,8 @@ impl Api {
     /// Answers the only call of a pipe.
     #[cfg(test)]
     pub(crate) async fn over_a_pipe(&self, call: lock_api::Call) -> lock_api::Answer {
-        pipe::answer(self, &waiting::PipeWaiting::default(), crate::service::Batching::AtOnce, call).await
+        pipe::answer(self, &waiter_limit::PipeWaiting::default(), crate::service::Batching::AtOnce, call)
+            .await
     }
 
     /// Takes all permits for waiting connections, so that no further connection may wait.

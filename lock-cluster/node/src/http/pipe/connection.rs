@@ -25,7 +25,7 @@ use tokio::net::TcpStream;
 use tokio::time::{interval_at, sleep, sleep_until};
 
 use super::super::Api;
-use super::super::waiting::PipeWaiting;
+use super::super::waiter_limit::PipeWaiting;
 use crate::service::Batching;
 
 /// Acquires of one pipe in progress: as many as may wait for one name.

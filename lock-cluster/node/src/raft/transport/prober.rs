@@ -18,10 +18,10 @@ use super::errors::silent_for;
 use super::handshake::Purpose;
 use super::limits::{MEASURE_EVERY, SPARES};
 use crate::cluster_log::log_cluster;
+use crate::latency_monitor::{Change, Slowness};
 use crate::raft::consensus::Consensus;
 use crate::raft::types::PeerNode;
 use crate::runtime::Tokio;
-use crate::slowness::{Change, Slowness};
 use crate::timing::advice;
 
 /// How often the list of members is read.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use testkit::{DEADLINE, eventually};
 
 use super::Cluster;
-use super::raw::{RawSession, until_free};
+use super::raw_session::{RawSession, until_free};
 use crate::cluster::{EXPIRES_WITHIN, WAIT};
 
 const TTL: Duration = Duration::from_secs(3);

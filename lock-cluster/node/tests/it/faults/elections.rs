@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
 use super::Cluster;
-use super::raw::{RawSession, client};
+use super::raw_session::{RawSession, client};
 use crate::cluster::WAIT;
 
 const TTL: Duration = Duration::from_secs(8);

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Cluster;
-use super::raw::{client, until_waiters};
+use super::raw_session::{client, until_waiters};
 use crate::cluster::{self, BEFORE_EXPIRY, WAIT, WAIT_MAX};
 
 const TTL: Duration = Duration::from_secs(6);
@@ -21,7 +21,7 @@ const PENDING: usize = 8;
 /// Requests that it receives afterwards.
 const LATER: usize = 40;
 
-/// `cluster_tests::trouble` tests the reads of a replaced leader without the long wait.
+/// `cluster_tests::network` tests the reads of a replaced leader without the long wait.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_was_frozen_ends_no_session_and_does_not_report_the_old_holder() {

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::Cluster;
-use super::raw::client;
+use super::raw_session::client;
 use crate::cluster::{BEFORE_EXPIRY, TTL, WAIT};
 
 const MIB: u64 = 1 << 20;

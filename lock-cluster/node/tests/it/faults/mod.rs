@@ -13,7 +13,7 @@ mod distance;
 mod elections;
 mod frozen_leader;
 mod memory;
-mod raw;
+mod raw_session;
 mod waiting;
 mod wall_clock;
 

@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::Cluster;
-use super::raw::{RawSession, client, until_free, until_waiters};
+use super::raw_session::{RawSession, client, until_free, until_waiters};
 use crate::cluster::{BEFORE_EXPIRY, TTL, WAIT, WAIT_MAX};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

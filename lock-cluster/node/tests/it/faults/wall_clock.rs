@@ -7,7 +7,7 @@ use std::time::Duration;
 use testkit::WallClock;
 
 use super::Cluster;
-use super::raw::{RawSession, client, until_free};
+use super::raw_session::{RawSession, client, until_free};
 use crate::cluster::{EXPIRES_WITHIN, WAIT};
 
 const TTL: Duration = Duration::from_secs(3);

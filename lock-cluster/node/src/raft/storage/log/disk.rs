@@ -36,8 +36,8 @@ use serde::de::DeserializeOwned;
 use super::device::{DeviceState, Flushed, LogDevice};
 use super::group_commit::GroupCommit;
 use crate::faults::NodeFaults;
+use crate::latency_monitor::DiskWatch;
 use crate::raft::types::{LogEntry, Payload, Position, Vote, content_bytes};
-use crate::slowness::DiskWatch;
 
 /// The name of the log's directory, within the data directory.
 pub(crate) const LOG: &str = "log";
