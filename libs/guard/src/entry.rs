@@ -13,8 +13,8 @@ use ticketing_types::Strategy;
 use tokio::runtime::Handle;
 
 use crate::GuardError;
-use crate::cost::Costs;
-use crate::passing::Turn;
+use crate::handoff::Turn;
+use crate::metrics::Costs;
 use crate::queue::Front;
 use crate::strategy::raft_early;
 use crate::strategy::transaction::SectionTransaction;

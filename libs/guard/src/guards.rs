@@ -19,9 +19,9 @@ use ticketing_types::{ChargeStrategy, Strategy};
 use tokio::time::timeout;
 use tracing::{Instrument as _, Span};
 
-use crate::cost::Costs;
 use crate::entry::Held;
-use crate::passing::Turns;
+use crate::handoff::Turns;
+use crate::metrics::Costs;
 use crate::queue::{Mutexes, Queues};
 use crate::strategy::raft::Cluster;
 use crate::strategy::transaction::{Opening, SectionTransaction};

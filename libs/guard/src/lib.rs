@@ -22,24 +22,24 @@
 
 #![allow(missing_docs, reason = "a name that says everything needs no comment")]
 
-mod admission;
 mod args;
+mod cluster_check;
 mod connection;
-mod cost;
 mod default_strategy;
 mod entry;
 mod error;
 mod experiments;
 pub mod fence;
 mod guards;
+mod handoff;
+mod metrics;
 mod observer;
-mod passing;
 mod queue;
 mod strategy;
 mod wait_times;
 
-pub use admission::ShopRun;
 pub use args::{ChargeArgs, GuardArgs, PassingArgs, RivalArgs};
+pub use cluster_check::ShopRun;
 pub use connection::ClientConnection;
 pub use default_strategy::ServerProbe;
 pub use entry::{Entry, WriteRule};

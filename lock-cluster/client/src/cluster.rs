@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::config::ClientConfig;
 use crate::error::LockError;
-use crate::link::Reply;
+use crate::lazy_pipe::Reply;
 use crate::rules::NodeUrl;
 use crate::transport::{Transport, read_problem, root_cause};
 

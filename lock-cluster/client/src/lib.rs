@@ -51,13 +51,13 @@ mod cluster;
 mod config;
 mod error;
 mod grant;
-mod link;
+mod hedging;
+mod lazy_pipe;
 mod pipe;
 pub mod rules;
 mod session;
 mod shared;
 mod transport;
-mod tries;
 
 pub use client::LockClient;
 pub use cluster::ClusterClient;

@@ -28,10 +28,10 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::clock;
 use crate::config::ClientConfig;
 use crate::error::LockError;
-use crate::link::{Link, Reply};
+use crate::hedging::Tries;
+use crate::lazy_pipe::{Link, Reply};
 use crate::pipe::{Pipe, Silence};
 use crate::rules::{NodeUrl, Nodes, Route};
-use crate::tries::Tries;
 
 /// Enough for TCP and TLS at a round trip of 2 seconds, the longest that the members support.
 const CONNECT_MAX: Duration = Duration::from_secs(5);

@@ -17,7 +17,7 @@ use rustix::process::{Pid, Signal, getppid, kill_process};
 use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 
-use crate::{family, signals};
+use crate::{process_tree, signals};
 
 /// The environment variable that makes this program a keeper. It has the id of the first process.
 pub(crate) const OWNER: &str = "LOCKCTL_KEEPER_OF";
@@ -38,9 +38,9 @@ pub(crate) async fn outlived(owner: Pid) {
 
 /// In the first process: starts a keeper with the same arguments, and blocks until it has ended.
 pub(crate) fn supervise() -> io::Result<ExitCode> {
-    family::adopt_orphans()?;
+    process_tree::adopt_orphans()?;
     // A shell that runs `exec lockctl` leaves its own children here. They are no part of the command.
-    let inherited = if family::has_children() { family::descendants(&[]) } else { Vec::new() };
+    let inherited = if process_tree::has_children() { process_tree::descendants(&[]) } else { Vec::new() };
     let listened: Vec<_> = signals::passed_on().chain([Signal::CHILD]).map(Signal::as_raw).collect();
     let mut received = SignalsInfo::<WithRawSiginfo>::new(listened)?;
 
@@ -51,10 +51,10 @@ pub(crate) fn supervise() -> io::Result<ExitCode> {
     keeper.arg0("lock-keeper").args(env::args_os().skip(1)).env(OWNER, std::process::id().to_string());
     let keeper = Pid::from_child(&keeper.spawn()?);
     loop {
-        if let Some(status) = family::status_of(keeper)? {
+        if let Some(status) = process_tree::status_of(keeper)? {
             if status.signaled() {
                 // The session ends soon, so there is no time for SIGTERM.
-                family::end(Duration::ZERO, &inherited);
+                process_tree::end(Duration::ZERO, &inherited);
             }
             return Ok(signals::exit_code(status));
         }

@@ -28,7 +28,7 @@ use tokio::time::timeout;
 
 use crate::args::LockArgs;
 use crate::signals::{Signals, exit_code};
-use crate::{family, keeper};
+use crate::{keeper, process_tree};
 
 /// The time between SIGTERM and SIGKILL; a quarter of the time to live if that is less.
 const NOTICE: Duration = Duration::from_millis(500);
@@ -76,7 +76,7 @@ async fn interrupted(signals: &mut Signals, owner: Pid) -> Signal {
 
 /// Runs the command, and returns when none of its processes is left.
 async fn hold(grant: &Grant, args: &LockArgs, signals: &mut Signals, owner: Pid) -> anyhow::Result<ExitCode> {
-    family::adopt_orphans()?;
+    process_tree::adopt_orphans()?;
     let mut child_ended = signal(SignalKind::child())?;
     let command = match start(grant, args) {
         Ok(command) => command,
@@ -91,7 +91,7 @@ async fn hold(grant: &Grant, args: &LockArgs, signals: &mut Signals, owner: Pid)
         setsid()?;
         loop {
             tokio::select! {
-                _ = child_ended.recv() => if let Some(status) = family::status_of(command)? {
+                _ = child_ended.recv() => if let Some(status) = process_tree::status_of(command)? {
                     let why = tokio::select! {
                         _ = timeout(LINGER, all_ended(&mut child_ended)) => "the command has ended",
                         () = ends_within(grant, notice) => why_lost(grant),
@@ -110,11 +110,11 @@ async fn hold(grant: &Grant, args: &LockArgs, signals: &mut Signals, owner: Pid)
     };
     let ended = watching.await;
 
-    let were_left = family::has_children();
+    let were_left = process_tree::has_children();
     // A fifth of the notice remains for SIGKILL to take effect. This thread continues to keep the session
     // alive.
     let grace = notice.min(time_left(grant).saturating_sub(notice / 5));
-    spawn_blocking(move || family::end(grace, &[])).await?;
+    spawn_blocking(move || process_tree::end(grace, &[])).await?;
     let (code, why) = ended?;
     if were_left {
         errln!("lockctl: {why}; stopped the command's remaining processes");
@@ -131,7 +131,7 @@ fn why_lost(grant: &Grant) -> &'static str {
 
 /// Waits until this process has no descendants.
 async fn all_ended(child_ended: &mut unix::Signal) {
-    while family::has_children() {
+    while process_tree::has_children() {
         child_ended.recv().await;
     }
 }

@@ -29,12 +29,12 @@
 
 mod args;
 mod backup;
-mod family;
 mod help;
 mod keeper;
 mod lock;
 mod members;
 mod out;
+mod process_tree;
 mod show;
 mod signals;
 mod status;

@@ -17,9 +17,9 @@
 //! **Source.** [etcd: Lock service](https://etcd.io/docs/v3.5/dev-guide/api_concurrency_reference_v3/) and
 //! [why a lock needs a version check](https://etcd.io/docs/v3.5/learning/why/#notes-on-the-usage-of-lock-and-lease)
 
-mod answer;
 mod login;
 mod members;
+mod response;
 
 use std::time::Duration;
 

@@ -25,7 +25,7 @@ use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::{sleep, timeout};
 
 use super::{Acquiring, HeldLock, LockService, Releasing};
-use crate::admission::{ADMITTED_WITHIN, Admission};
+use crate::cluster_check::{ADMITTED_WITHIN, Admission};
 use crate::{GuardError, ShopRun};
 
 /// How long a readiness check may take: longer than most elections.

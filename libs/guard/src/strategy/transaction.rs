@@ -4,7 +4,7 @@
 //! only with an isolation level (`isolation.rs`).
 //!
 //! A request that waits for a lock in the database occupies a connection. So requests that want the same
-//! locks first queue in this instance, as they do for a lock service (`passing.rs`), and only the first one
+//! locks first queue in this instance, as they do for a lock service (`handoff.rs`), and only the first one
 //! takes a connection. Otherwise the buyers of one event would take all connections, and the buyers of other
 //! events would wait, too.
 

@@ -184,7 +184,7 @@ async fn requests_of_one_instance_share_a_grant_unless_that_is_switched_off(worl
 }
 
 /// Three clients at one instance take the lock without end, for sections of 100 ms. The other instance gets a
-/// turn. `passing.rs` tests the two rules that make this turn come soon.
+/// turn. `handoff.rs` tests the two rules that make this turn come soon.
 async fn a_busy_instance_does_not_keep_the_lock_from_the_other(world: &World) {
     let [one, two] = world.instances(TTL_LONG).await;
     drop(world.enter(&two, &["a"], LONG).await.expect("free"));

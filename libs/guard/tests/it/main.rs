@@ -1,7 +1,7 @@
 //! The strategies as a service uses them.
 
-mod admission;
 mod cluster;
+mod cluster_check;
 mod contract;
 mod fence;
 mod local;

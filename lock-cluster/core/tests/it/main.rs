@@ -3,7 +3,7 @@
 // Clippy allows `unwrap` in tests, but not in their helpers.
 #![allow(clippy::unwrap_used)]
 
-mod damaged;
+mod corrupt_snapshots;
 mod histories;
 mod limits;
 mod model;

@@ -3,15 +3,15 @@
 //! What it runs here ends with its standard input, whose other end the test holds: so it ends with the test,
 //! however that ends. (`exec 3<&0`: a shell gives what it starts in the background another input.)
 
+mod admin;
 mod backup;
 mod clock_jumps;
-mod family;
+mod descendants;
+mod exit_codes;
 mod input;
 mod lock;
 mod lost;
-mod operate;
 mod passwords;
-mod refusals;
 mod signals;
 mod status;
 

@@ -10,7 +10,7 @@ use reqwest::RequestBuilder;
 use service_kit::Secret;
 use tokio::sync::{Mutex, watch};
 
-use super::answer::{Failure, read};
+use super::response::{Failure, read};
 
 const LOGIN_MAX: Duration = Duration::from_secs(10);
 

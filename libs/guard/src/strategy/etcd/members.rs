@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 use service_kit::{Secret, input, peer::causes};
 use tokio::time::{sleep, timeout};
 
-use super::answer::{Failure, read};
 use super::login::{Login, Token};
+use super::response::{Failure, read};
 use crate::strategy::session::{Answer, CALL_MAX};
 
 /// How long one of several members may take. Three tries fit into [`CALL_MAX`].
