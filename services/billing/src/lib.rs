@@ -38,7 +38,7 @@ pub use store::MIGRATIONS;
 
 use domain::gateway::SHORT_TRY;
 use domain::{FAULT_POINTS, Payments};
-use workers::settle::Settler;
+use workers::reconciler::Settler;
 
 /// The grace period for payments in flight, after everything else has stopped.
 const LAST_PAYMENTS: Duration = Duration::from_millis(500);

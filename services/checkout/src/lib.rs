@@ -92,7 +92,7 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
             hold_ttl: config.hold_ttl,
             lock_call_timeout: config.lock_wait + WORK,
         },
-        answer_of: domain::answer::answer_of,
+        answer_of: domain::response::answer_of,
         shutdown: shutdown.clone(),
     })
 }

@@ -31,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 pub use config::Config;
 pub use store::MIGRATIONS;
 
-use crate::domain::waiters::Waiters;
+use crate::domain::sold_out::Waiters;
 use crate::domain::{FAULT_POINTS, Inventory, Settings};
 use crate::store::Store;
 

@@ -98,7 +98,7 @@ impl Request {
             Err(Failure::AlreadyCaptured) => {
                 // A race condition has left several rows, and another request has captured the money. That
                 // request may have crashed before it could record the capture. The status `Capturing` makes
-                // `workers/settle.rs` repeat and record it. A row without an authorization has nothing to
+                // `workers/reconciler.rs` repeat and record it. A row without an authorization has nothing to
                 // capture, so it ends as voided.
                 let status = if row.authorization_id.is_some() { Status::Capturing } else { Status::Voided };
                 // Use `update`, not `record`: the result must be `Captured` even if the row has changed.

@@ -9,8 +9,8 @@ use ticketing_types::gateway::{Captures, LedgerEntry};
 use ticketing_types::{CallContext, PaymentId, PaymentKey};
 
 use super::calls::capture_body;
-use super::claim;
 use super::error::PaymentError;
+use super::lease;
 use super::{AFTER_CAPTURE, CRITICAL_SECTION, Payments};
 
 impl Payments {
@@ -36,7 +36,7 @@ impl Payments {
 
         // 1. Claim the payments that are authorized.
         self.faults.hit_all(CRITICAL_SECTION, context, scopes()).await?;
-        let rows = self.store.claim_captures(ids, claim::new_end()).await?;
+        let rows = self.store.claim_captures(ids, lease::new_end()).await?;
         if rows.is_empty() {
             return Ok(Vec::new());
         }

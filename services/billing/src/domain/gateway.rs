@@ -4,7 +4,7 @@
 //! may also be slow, and then every short try would fail. So after a timeout, each try waits 15 seconds.
 //!
 //! Meanwhile, the caller's claim keeps other requests away from the payment. A claim lasts 6 seconds
-//! (`claim.rs`), which is enough for the short tries. Before a long try, it is extended.
+//! (`lease.rs`), which is enough for the short tries. Before a long try, it is extended.
 
 use std::time::{Duration, Instant};
 
@@ -16,12 +16,12 @@ use ticketing_types::gateway::LedgerEntry;
 use ticketing_types::{CallContext, PaymentId, ProblemKind};
 
 use super::error::PaymentError;
-use super::{Payments, claim};
+use super::{Payments, lease};
 
 /// The timeout of a short try. Tests can set another one, in `Payments::gateway_timeout`.
 pub(crate) const SHORT_TRY: Duration = Duration::from_secs(1);
 /// The timeout of a long try. A gateway that is always slower than this sells nothing.
-const LONG_TRY: Duration = claim::LONGEST_TRY;
+const LONG_TRY: Duration = lease::LONGEST_TRY;
 /// How long an extended claim outlasts its try, so that the answer can be recorded.
 const TIME_TO_RECORD: Duration = Duration::from_secs(1);
 /// The most tries. [`Attempts::few`] also has a time limit, so no try follows a long one that timed out.

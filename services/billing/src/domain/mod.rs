@@ -7,7 +7,7 @@
 //! | [`payments`] | executes a request for one payment: writes its row before the card gateway is called |
 //! | [`create`] | makes the first row of a payment |
 //! | [`resume`] | continues a payment from its saved status: retries and voids |
-//! | [`claim`] | how long a payment is left to the task that works on it |
+//! | [`lease`] | how long a payment is left to the task that works on it |
 //! | [`calls`] | the three calls to the card gateway, their keys, and what each answer means |
 //! | [`captures`] | captures many payments with one call |
 //! | [`gateway`] | repeats a call until the card gateway answers |
@@ -18,10 +18,10 @@
 mod begin;
 mod calls;
 mod captures;
-mod claim;
 mod create;
 pub(crate) mod error;
 pub(crate) mod gateway;
+mod lease;
 mod log;
 pub(crate) mod payment;
 pub(crate) mod payments;

@@ -21,8 +21,8 @@ use chrono::{DateTime, Utc};
 use ticketing_types::billing::{AuthorizePayment, Card, PaymentStatus, PaymentView};
 use ticketing_types::{Buyer, Currency, Money, PaymentId};
 
-use super::claim;
 use super::error::PaymentError;
+use super::lease;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Status {
@@ -190,7 +190,7 @@ impl Operation {
         };
 
         // 4. Do not call while another request does.
-        if row.claimed_until.is_some_and(|end| claim::is_valid(end, now)) {
+        if row.claimed_until.is_some_and(|end| lease::is_valid(end, now)) {
             return Err(PaymentError::InProgress);
         }
         Ok(Next::Write(row.clone(), status))

@@ -18,8 +18,8 @@ use service_kit::Attempts;
 use ticketing_types::PaymentId;
 
 use super::begin::Begun;
-use super::claim;
 use super::error::PaymentError;
+use super::lease;
 use super::payment::{Operation, Payment};
 use super::{CRITICAL_SECTION, Payments, Terms};
 
@@ -94,7 +94,7 @@ impl Request {
     async fn capture(&self) -> Result<Executed, PaymentError> {
         self.fault_point(CRITICAL_SECTION).await?;
         let mut claimed =
-            self.payments.store.claim_captures(slice::from_ref(&self.id), claim::new_end()).await?;
+            self.payments.store.claim_captures(slice::from_ref(&self.id), lease::new_end()).await?;
         match claimed.pop() {
             Some(row) => self.call_gateway(row).await,
             // The payment is not simply `authorized`. For example, it is already captured.
@@ -117,6 +117,6 @@ impl Request {
 impl Payment {
     /// Returns the row with a new claim, for the write before a call to the gateway.
     pub(super) fn claimed(self) -> Self {
-        Self { claimed_until: Some(claim::new_end()), ..self }
+        Self { claimed_until: Some(lease::new_end()), ..self }
     }
 }

@@ -1,3 +1,3 @@
 //! What billing does without a request.
 
-pub(crate) mod settle;
+pub(crate) mod reconciler;

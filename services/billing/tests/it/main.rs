@@ -4,6 +4,6 @@ mod cards;
 mod input;
 mod lifecycle;
 mod race;
+mod reconciliation;
 mod refunds;
-mod settle;
 mod support;

@@ -23,7 +23,7 @@ use super::driver::{Driver, Stop};
 pub use super::error::CheckoutError;
 use super::purchase::{Order, Purchase, Terms};
 use super::saga::{Rejection, State};
-use super::{Checkout, handover, stepping};
+use super::{Checkout, deferred_capture, stepping};
 use crate::store::Batching;
 
 /// The most attempts at the critical section, for a request that keeps losing its lock.
@@ -162,7 +162,7 @@ impl Checkout {
         }
         let mut driver = Driver::new(self, purchase, context, deadline);
         driver.event_permit = permits.event.take();
-        let stop = handover::drive(&mut driver).await;
+        let stop = deferred_capture::drive(&mut driver).await;
         let purchase = driver.purchase;
         match (stop, purchase.saga.state(), purchase.saga.rejection()) {
             (Stop::Unfinished, ..) => self.saved_result(&purchase.id).await,

@@ -13,7 +13,7 @@ use tokio::time::sleep_until;
 
 use super::driver::Driver;
 use super::error::CheckoutError;
-use super::{Checkout, handover};
+use super::{Checkout, deferred_capture};
 
 impl Checkout {
     /// Cancels a purchase. The status `pending` means that it is still being undone or refunded.
@@ -27,7 +27,7 @@ impl Checkout {
             let claimed = this.store.cancel(&purchase_id).await?;
             _ = report_saved.send(());
             if let Some(purchase) = claimed {
-                handover::drive(&mut Driver::new(&this, purchase, context, deadline)).await;
+                deferred_capture::drive(&mut Driver::new(&this, purchase, context, deadline)).await;
             }
             Ok::<_, sqlx::Error>(())
         });

@@ -7,7 +7,7 @@ use ticketing_types::CallContext;
 use super::driver::{Driver, Stop};
 use super::purchase::Purchase;
 use super::saga::Outcome;
-use super::{Checkout, handover, steps};
+use super::{Checkout, deferred_capture, steps};
 use crate::store::PurchaseWrite;
 
 impl Checkout {
@@ -15,7 +15,7 @@ impl Checkout {
     #[deprecated(since = "0.6.0", note = "use `Driver::run`")]
     pub async fn drive(&self, purchase: &mut Purchase, context: CallContext, deadline: Instant) -> bool {
         let mut driver = Driver::new(self, purchase.clone(), context, deadline);
-        let stop = handover::drive(&mut driver).await;
+        let stop = deferred_capture::drive(&mut driver).await;
         *purchase = driver.purchase;
         stop != Stop::Unfinished
     }

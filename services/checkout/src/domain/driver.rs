@@ -2,7 +2,7 @@
 //!
 //! The order is saved before a driver starts. A typical purchase then holds the seats, authorizes the payment
 //! and confirms the hold, with no write in between. The second write saves the tickets and the response. The
-//! third follows the payment's capture, which `handover.rs` usually delegates to a worker. A rejected or
+//! third follows the payment's capture, which `deferred_capture.rs` usually delegates to a worker. A rejected or
 //! cancelled purchase is saved before its compensation, and again at its end.
 //!
 //! The first driver runs for the buyer's request. It holds a *claim*: a lease on the purchase, stored in its

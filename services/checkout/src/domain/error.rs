@@ -1,4 +1,4 @@
-//! Why a request failed, named for what its client can do next. `http/answer.rs` turns each into a response.
+//! Why a request failed, named for what its client can do next. `http/response.rs` turns each into a response.
 
 use guard::GuardError;
 use service_kit::Problem;

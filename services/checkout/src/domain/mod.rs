@@ -11,8 +11,8 @@
 //! | [`driver`] | runs the steps of a purchase and saves it |
 //! | [`steps`] | each step as a call to inventory or billing |
 //! | `rejection` | why a step was not done |
-//! | `answer` | the answer that is stored with a purchase |
-//! | `handover` | leaves the capture of the money to a worker |
+//! | `response` | the answer that is stored with a purchase |
+//! | `deferred_capture` | leaves the capture of the money to a worker |
 //! | `log` | the log lines about purchases |
 //! | `compat` | earlier names |
 //! | `stepping` | a purchase that the presenter runs step by step |
@@ -20,17 +20,17 @@
 //! | [`error`] | why a request failed |
 
 pub mod admission;
-pub(crate) mod answer;
 pub mod begin;
 pub mod buy;
 mod cancel;
 mod compat;
+pub(crate) mod deferred_capture;
 pub mod driver;
 pub mod error;
-pub(crate) mod handover;
 mod log;
 pub mod purchase;
 mod rejection;
+pub(crate) mod response;
 pub mod saga;
 pub mod sold_out;
 mod stepping;

@@ -45,9 +45,9 @@
 //! every step, and let an old driver continue beside the new one.
 
 #[cfg(test)]
-mod tests;
+mod model;
 #[cfg(test)]
-mod world;
+mod tests;
 
 use serde::{Deserialize, Serialize};
 use ticketing_types::checkout::{NEEDS_DECISION, PurchaseStatus};

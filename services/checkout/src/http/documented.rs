@@ -1,12 +1,12 @@
-//! Compares the errors in `/openapi.json` with those that `answer.rs` makes.
+//! Compares the errors in `/openapi.json` with those that `response.rs` makes.
 
 use guard::GuardError;
 use service_kit::Problem;
 use testkit::check_documented;
 use ticketing_types::PurchaseId;
 
-use crate::domain::answer::problem_of;
 use crate::domain::buy::CheckoutError;
+use crate::domain::response::problem_of;
 use crate::domain::saga::Rejection;
 
 fn answered() -> Vec<Problem> {

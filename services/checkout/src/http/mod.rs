@@ -1,11 +1,11 @@
 //! Checkout's routes: parses requests and answers them.
 
-mod answer;
 mod counts;
 #[cfg(test)]
 mod documented;
 mod order;
 mod purchases;
+mod response;
 mod section;
 
 use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};

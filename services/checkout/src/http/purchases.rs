@@ -1,6 +1,6 @@
 //! The routes of purchases: buy, list, show and cancel, and the records for the audit.
 //!
-//! `order.rs` reads the body of a new purchase, and `answer.rs` writes its answer.
+//! `order.rs` reads the body of a new purchase, and `response.rs` writes its answer.
 
 use axum::Json;
 use axum::extract::State;
@@ -15,7 +15,7 @@ use ticketing_types::purchase_api::{PurchaseAnswers, PurchaseHeaders};
 use ticketing_types::{Buyer, CallContext, EventId, IdempotencyKey, PurchaseId};
 use tracing::Span;
 
-use super::answer::{self, RETRY_AFTER};
+use super::response::{self, RETRY_AFTER};
 use crate::domain::Checkout;
 use crate::domain::buy::{Bought, CheckoutError};
 
@@ -47,7 +47,7 @@ pub(super) async fn buy(
                 checkout.log_replay(&purchase, trace_id.as_deref());
             }
             Span::current().record("purchase.id", purchase.id.as_str());
-            answer::stored(*purchase, replayed)
+            response::stored(*purchase, replayed)
         }
         Bought::InProgress(view) => {
             Span::current().record("purchase.id", view.id.as_str());
@@ -154,7 +154,7 @@ pub(super) async fn cancel(
 /// Answers 202, with the address of the purchase.
 fn in_progress(view: PurchaseView) -> Response {
     let seconds = HeaderValue::from(RETRY_AFTER.as_secs());
-    let headers = [(header::LOCATION, answer::location(&view.id)), (header::RETRY_AFTER, seconds)];
+    let headers = [(header::LOCATION, response::location(&view.id)), (header::RETRY_AFTER, seconds)];
     (StatusCode::ACCEPTED, headers, Json(view)).into_response()
 }
 

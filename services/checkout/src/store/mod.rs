@@ -1,15 +1,15 @@
 //! Checkout's database. Every write is one statement, and every write of a driver has the number of its claim
 //! as a condition.
 //!
-//! This file finds and inserts purchases. `progress.rs` has the writes of a driver, `drivers.rs` the
+//! This file finds and inserts purchases. `progress.rs` has the writes of a driver, `leases.rs` the
 //! statements that continue, cancel and list purchases, and `audit.rs` what the audit reads. `keys.rs`
 //! finds the retries among the requests that wait.
 
 mod audit;
 mod compat;
 mod counts;
-mod drivers;
 mod keys;
+mod leases;
 mod progress;
 
 use std::sync::Arc;

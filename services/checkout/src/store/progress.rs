@@ -16,8 +16,8 @@ use ticketing_types::checkout::{PurchaseStatus, PurchaseTimings};
 use ticketing_types::{Money, PurchaseId};
 
 use super::{Driving, PAUSE_MAX, Store};
-use crate::domain::answer::answer_of;
 use crate::domain::purchase::{Purchase, now};
+use crate::domain::response::answer_of;
 use crate::domain::saga::{Saga, State};
 
 /// What a write of a driver has done.

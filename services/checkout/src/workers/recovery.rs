@@ -16,7 +16,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use tracing::Instrument as _;
 
 use crate::domain::driver::Driver;
-use crate::domain::{Checkout, handover};
+use crate::domain::{Checkout, deferred_capture};
 
 /// Purchases that one look reads.
 const LOOK_LIMIT: u32 = 256;
@@ -88,7 +88,7 @@ impl Recovery {
                 tracing::error_span!(target: CONTEXT, "recovery", purchase.id = %id, trace.id = trace_id);
             let drive = async move {
                 let mut driver = Driver::new(&checkout, purchase, CallContext::default(), Instant::now());
-                handover::drive(&mut driver).await;
+                deferred_capture::drive(&mut driver).await;
             };
             self.drives.spawn(drive.instrument(span));
             continued += 1;

@@ -6,8 +6,8 @@ use serde_json::Value;
 use testkit::{DEADLINE, Reply, TestDb, eventually, for_each_engine, send, send_retrying};
 use tokio::task::{JoinHandle, JoinSet};
 
+use crate::mock::{Call, Trouble};
 use crate::shop::{LONG_LIMIT, Shop, order};
-use crate::world::{Call, Trouble};
 
 const EVENT_PERMITS: usize = 32;
 /// The most buyers who can wait for one event.

@@ -8,8 +8,8 @@ use serde_json::json;
 use service_db::interception::{Decide, WriteFault, intercept_writes};
 use testkit::{DEADLINE, TestDb, for_each_engine, send};
 
+use crate::mock::{Call, HoldState, PRICE_MINOR, PaymentState, Trouble};
 use crate::shop::{LONG_LIMIT, Shop, order};
-use crate::world::{Call, HoldState, PRICE_MINOR, PaymentState, Trouble};
 
 for_each_engine! {
     on_postgres: #[thorough::only];

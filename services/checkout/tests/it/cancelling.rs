@@ -5,8 +5,8 @@ use std::time::Duration;
 use reqwest::Method;
 use testkit::{DEADLINE, Reply, TestDb, for_each_engine, send};
 
+use crate::mock::{Call, HoldState, PaymentState, Trouble, World};
 use crate::shop::{LONG_LIMIT, Shop, order};
-use crate::world::{Call, HoldState, PaymentState, Trouble, World};
 
 /// A shop that waits for a stuck call, so that only the test decides when the call ends.
 async fn patient(db: TestDb) -> Shop {

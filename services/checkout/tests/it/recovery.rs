@@ -12,9 +12,9 @@ use ticketing_types::checkout::PurchaseStatus;
 use ticketing_types::{CallContext, Strategy};
 use tokio_util::sync::CancellationToken;
 
+use crate::mock::{Call, PaymentState, Trouble, World};
 use crate::shop::{LONG_LIMIT, config};
 use crate::store::{open, purchase};
-use crate::world::{Call, PaymentState, Trouble, World};
 
 async fn instance(db: &TestDb, world: &World) -> Checkout {
     let mut config = config(db, world);

@@ -12,7 +12,7 @@ use testkit::{Breakpoint, DEADLINE, Reply, TestDb, http_client, send};
 use ticketing_types::Strategy;
 use tokio_util::sync::CancellationToken;
 
-use crate::world::{Call, World};
+use crate::mock::{Call, World};
 
 /// A limit in the settings of checkout that no test reaches. It is the longest timeout that a call may have.
 pub(crate) const LONG_LIMIT: Duration = Duration::from_secs(60);

@@ -72,7 +72,7 @@ impl Inventory {
 
             match write {
                 HoldWrite::Written => return Ok(HoldView { timings: observer.timings(&entry), ..hold }),
-                // This request was sent twice, and the other one has written. `retry.rs` returns its hold.
+                // This request was sent twice, and the other one has written. `place_hold.rs` returns its hold.
                 HoldWrite::IdInUse => return Err(NotPlaced::IdInUse),
                 // This request has lost its lock, and a request with a newer token has written.
                 HoldWrite::StaleToken(event) => return Err(self.refuse_late_write(request, &event).await),

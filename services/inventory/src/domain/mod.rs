@@ -4,8 +4,8 @@
 //! |---|---|
 //! | [`last_ticket_race`] | places a hold: the critical section, with the race |
 //! | [`request`] | a request for a hold |
-//! | [`retry`] | gives a retry the hold of its first request |
-//! | [`waiting`], [`waiters`] | waits for the lock while seats are free |
+//! | [`place_hold`] | gives a retry the hold of its first request |
+//! | [`locking`], [`sold_out`] | waits for the lock while seats are free |
 //! | [`read`] | reads the stock of a cart |
 //! | [`cart`] | decides whether a cart can be held, and adds up its price |
 //! | [`holds`] | ends holds: confirm, release, expire |
@@ -16,12 +16,12 @@ pub(crate) mod cart;
 pub(crate) mod error;
 pub(crate) mod holds;
 pub(crate) mod last_ticket_race;
+pub(crate) mod locking;
 mod observing;
+pub(crate) mod place_hold;
 mod read;
 pub(crate) mod request;
-pub(crate) mod retry;
-pub(crate) mod waiters;
-pub(crate) mod waiting;
+pub(crate) mod sold_out;
 
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ use crate::store::Store;
 pub(crate) struct Inventory {
     pub(crate) store: Store,
     pub(crate) guards: Guards,
-    pub(crate) waiters: waiters::Waiters,
+    pub(crate) waiters: sold_out::Waiters,
     pub(crate) faults: Faults,
     pub(crate) settings: Settings,
     pub(crate) tasks: Tasks,

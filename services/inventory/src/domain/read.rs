@@ -45,7 +45,7 @@ impl Inventory {
         let mut cart = Vec::new();
         for (id, quantity) in request.body.items.by_event() {
             let stock = self.read_event(request, id, quantity, tx.as_deref_mut()).await?;
-            // Wake the requests that wait for this event's lock, because it has no seats left (`waiting.rs`).
+            // Wake the requests that wait for this event's lock, because it has no seats left (`locking.rs`).
             if stock.available <= 0 {
                 self.waiters.notify_sold_out(id);
             }

@@ -12,8 +12,8 @@ use ticketing_types::{CallContext, HoldId};
 use tracing::Span;
 
 use super::AppState;
+use crate::domain::place_hold::Placed;
 use crate::domain::request::HoldRequest;
-use crate::domain::retry::Placed;
 
 /// Place a hold.
 ///

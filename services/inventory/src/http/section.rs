@@ -9,7 +9,7 @@ use ticketing_types::{EventId, Strategy};
 
 use super::AppState;
 use crate::domain::error::InventoryError;
-use crate::domain::waiting::lock_name;
+use crate::domain::locking::lock_name;
 
 /// List the strategies available on this instance.
 #[utoipa::path(

@@ -1,8 +1,8 @@
 //! Inventory over real HTTP, on both databases.
 
 mod bad_input;
-mod endings;
 mod events;
+mod hold_lifecycle;
 mod holds;
 mod isolation;
 mod paused_holder;

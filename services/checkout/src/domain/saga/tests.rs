@@ -6,7 +6,7 @@ use ticketing_types::Money;
 use ticketing_types::checkout::PurchaseStatus;
 use ticketing_types::inventory::Ticket;
 
-use super::world::{STORMS, Weather, World, done, price, rejected, tickets};
+use super::model::{STORMS, Weather, World, done, price, rejected, tickets};
 use super::{Outcome, Rejection, Saga, State};
 
 /// What a crash leaves: the database.

@@ -1,6 +1,6 @@
 //! Writes what a buyer gets: the answer at the end of a purchase, and errors.
 //!
-//! The answer of a purchase is made once (`domain/answer.rs`) and saved with it. The first request and each
+//! The answer of a purchase is made once (`domain/response.rs`) and saved with it. The first request and each
 //! retry then send the saved bytes ([`stored`]). A rejection is such an answer, too. A `CheckoutError` is not
 //! saved.
 
@@ -14,9 +14,9 @@ use ticketing_types::checkout::CACHED_FIELD;
 use ticketing_types::header::IDEMPOTENT_REPLAYED;
 use ticketing_types::{ProblemKind, PurchaseId};
 
-use crate::domain::answer::{path, problem_of};
 use crate::domain::buy::CheckoutError;
 use crate::domain::purchase::Purchase;
+use crate::domain::response::{path, problem_of};
 use crate::domain::saga::Rejection;
 
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);

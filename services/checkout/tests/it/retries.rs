@@ -7,8 +7,8 @@ use futures::future::join_all;
 use serde_json::Value;
 use testkit::{DEADLINE, TestDb, break_commits, for_each_engine, mend_commits, send};
 
+use crate::mock::{Call, Trouble};
 use crate::shop::{Shop, order};
-use crate::world::{Call, Trouble};
 
 /// Limits the wait for a purchase that must have a driver. Given enough time, the recovery worker would also
 /// complete one without a driver.

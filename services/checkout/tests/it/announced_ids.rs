@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use testkit::{DEADLINE, TestDb, eventually, for_each_engine};
 
+use crate::mock::{Call, Trouble};
 use crate::shop::{LONG_LIMIT, Shop, order};
-use crate::world::{Call, Trouble};
 
 /// Opens a shop whose requests wait so long for their purchase.
 async fn open(db: TestDb, budget: Duration) -> Shop {
