@@ -1,6 +1,6 @@
 //! The front door of the shop: the only port that buyers need.
 //!
-//! It serves the page, passes requests on to the services, and audits them. `domain/route.rs` has a table of
+//! It serves the page, passes requests on to the services, and audits them. `domain/access_policy.rs` has a table of
 //! all routes with their callers. `stage/` has what only the presenter's show needs. The front door has no
 //! database: a restart only forgets the last rounds.
 //!

@@ -11,7 +11,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
-use crate::domain::link::Link;
+use crate::domain::sign_in_link::Link;
 use crate::domain::topology::Topology;
 use crate::load_shedding::LoadShedder;
 use crate::public_url::PublicUrl;

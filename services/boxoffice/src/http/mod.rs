@@ -2,6 +2,7 @@
 
 mod audit;
 mod breakpoints;
+mod curl_examples;
 mod docs;
 mod error_examples;
 mod events;
@@ -15,7 +16,6 @@ mod origin;
 mod page;
 mod presenter;
 mod purchases;
-mod valid_requests;
 
 use std::time::Duration;
 
@@ -28,10 +28,10 @@ use utoipa::{IntoParams, OpenApi};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+pub(crate) use self::curl_examples::ValidRequests;
 pub(crate) use self::ignored::KnownInput;
 pub(crate) use self::load_shedding::shed_before;
 pub(crate) use self::origin::add_origin_to_document;
-pub(crate) use self::valid_requests::ValidRequests;
 use crate::domain::topology::Topology;
 use crate::page_files::PageFiles;
 use crate::stage::{self, Stage};

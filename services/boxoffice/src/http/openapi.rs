@@ -1,7 +1,7 @@
 //! The OpenAPI document of the front door.
 //!
 //! Each handler describes its own route. This module adds what follows from rules: who needs the token
-//! (`domain/route.rs`), the errors that any request can get, and the routes that every service has.
+//! (`domain/access_policy.rs`), the errors that any request can get, and the routes that every service has.
 
 use axum::http::{HeaderMap, Method};
 use service_kit::problem;
@@ -11,7 +11,7 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, Secur
 use utoipa::openapi::{Content, OpenApi, RefOr, Response, ResponseBuilder, Schema};
 
 use super::error_examples::{self, Problem};
-use crate::domain::route::{Caller, caller};
+use crate::domain::access_policy::{Caller, caller};
 use crate::domain::wait::Wait;
 
 /// The name of the token in the document.

@@ -14,7 +14,7 @@ use axum::response::{IntoResponse as _, Response};
 use serde::Serialize;
 use service_kit::{Secret, bearer};
 
-use crate::domain::route::{Caller, caller};
+use crate::domain::access_policy::{Caller, caller};
 use crate::state::AppState;
 
 const WHERE_THE_TOKEN_IS: &str = "Under Docker Compose, `docker compose exec boxoffice cat \

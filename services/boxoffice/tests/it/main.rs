@@ -9,4 +9,4 @@ mod room;
 mod rounds;
 mod routing;
 mod stub;
-mod watching;
+mod topology_and_stream;

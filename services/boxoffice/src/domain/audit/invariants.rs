@@ -1,4 +1,4 @@
-//! One function per promise, from I1 to I10; `agreement.rs` has I11. Each returns a verdict and a sentence
+//! One function per promise, from I1 to I10; `consistency.rs` has I11. Each returns a verdict and a sentence
 //! with the numbers behind it.
 
 use std::collections::{BTreeMap, HashMap};
@@ -9,7 +9,7 @@ use ticketing_types::checkout::{NEEDS_DECISION, PurchaseRecord, PurchaseStatus};
 use ticketing_types::inventory::{HoldRecord, HoldStatus};
 use ticketing_types::plural;
 
-use super::agreement::records_agree;
+use super::consistency::records_agree;
 use super::findings::{Findings, name};
 use super::records::{GRACE, View};
 

@@ -27,7 +27,7 @@
 //! The services are read one after the other, so a purchase can begin or be cancelled in between. A `fail`
 //! therefore counts only after [`Records::read_again`].
 
-mod agreement;
+mod consistency;
 mod findings;
 mod invariants;
 mod records;

@@ -1,5 +1,5 @@
-mod moments;
 mod sale;
+mod staggered_reads;
 
 use chrono::TimeDelta;
 use proptest::prelude::*;
