@@ -20,8 +20,8 @@
 pub mod cli;
 mod commands;
 mod drive_goose;
+mod evaluation;
 pub mod experiment;
-mod judge;
 mod measurements;
 pub mod report;
 pub mod target;

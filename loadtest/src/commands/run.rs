@@ -15,9 +15,9 @@ use ticketing_types::plural;
 use tokio::runtime::Builder;
 
 use crate::drive_goose::output_filter::OutputFilter;
-use crate::judge::conclusion::{Check, Conclusion};
-use crate::judge::k6_outcome;
-use crate::measurements::figures::Figures;
+use crate::evaluation::conclusion::{Check, Conclusion};
+use crate::evaluation::k6_outcome;
+use crate::measurements::stats::Figures;
 use crate::report::goose_files::GooseReports;
 use crate::report::reserved_files::{self, Format, ReportFile, ReservedFiles};
 

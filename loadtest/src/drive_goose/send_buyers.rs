@@ -7,7 +7,7 @@
 //! In a [`burst`], all buyers then send at once. With [`one_by_one`] and [`on_schedule`], they arrive over
 //! time. [`Crowd::buy`] is each buyer's behavior, and [`Purchases`] records the responses for the verdict.
 //! The users of `loadtest sale` buy repeatedly, so they have their own function in
-//! `commands/sale/selling.rs`.
+//! `commands/sale/state.rs`.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

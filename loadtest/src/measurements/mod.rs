@@ -5,7 +5,7 @@
 
 pub(crate) mod build_profiles;
 pub(crate) mod comparison;
-pub(crate) mod figures;
+pub(crate) mod stats;
 pub(crate) mod surroundings;
 pub(crate) mod timeline;
 pub(crate) mod traffic;

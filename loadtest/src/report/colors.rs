@@ -2,7 +2,7 @@
 
 use console::{Style, Term};
 
-use crate::judge::conclusion::State;
+use crate::evaluation::conclusion::State;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Colors {

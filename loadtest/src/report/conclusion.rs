@@ -5,8 +5,8 @@ use ticketing_types::plural;
 
 use super::colors::Colors;
 use super::wrap::{rows, wrap};
-use crate::judge::conclusion::{Check, Conclusion, Kind, State};
-use crate::judge::story::Story;
+use crate::evaluation::conclusion::{Check, Conclusion, Kind, State};
+use crate::evaluation::explanation::Story;
 
 /// The rows of a terminal that an ending may fill.
 const ROWS_MAX: usize = 30;

@@ -19,7 +19,7 @@ use flate2::write::GzEncoder;
 use kit_output::{Stream, errln};
 use serde_json::{Value, json};
 
-use crate::judge::conclusion::{Conclusion, State};
+use crate::evaluation::conclusion::{Conclusion, State};
 
 /// The files of a run in progress. If it is dropped before they are written, they say that the run was
 /// interrupted.

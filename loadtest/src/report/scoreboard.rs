@@ -8,10 +8,10 @@ use buyers::{RoundReport, StrategyVerdict};
 use ticketing_types::plural;
 
 use super::charts::marks::{Marks, Shape};
-use crate::judge::conclusion::{Conclusion, Kind, State};
-use crate::judge::facts::{DOUBLE_CHARGES, LAST_SEAT};
+use crate::evaluation::caveats::{DOUBLE_CHARGES, LAST_SEAT};
+use crate::evaluation::conclusion::{Conclusion, Kind, State};
 use crate::measurements::comparison::{ExperimentReport, SideReport};
-use crate::measurements::figures::Tickets;
+use crate::measurements::stats::Tickets;
 
 pub(super) struct Row {
     pub(super) subject: &'static str,

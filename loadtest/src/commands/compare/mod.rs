@@ -20,8 +20,8 @@ use ticketing_types::plural;
 use self::progress_meter::Meter;
 use self::rounds::Rounds;
 use crate::cli::CompareArgs;
+use crate::evaluation::conclusion::{Conclusion, EXIT_INCOMPLETE};
 use crate::experiment::Experiment;
-use crate::judge::conclusion::{Conclusion, EXIT_INCOMPLETE};
 use crate::report::reserved_files::ReservedFiles;
 use crate::report::{self, Colors, Comparison, ExperimentReport, Profiles, Surroundings, Timeline};
 use crate::target::Target;
@@ -49,7 +49,7 @@ async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Re
     let has_details = args.details || !kit_output::stdout().is_terminal();
     let mut surroundings = Surroundings::default();
     let run = async |at_start: &_| run_experiments(args, &target, at_start, has_details).await;
-    let (experiments, timelines) = super::surroundings::watch(&target, &mut surroundings, run).await?;
+    let (experiments, timelines) = super::health_probe::watch(&target, &mut surroundings, run).await?;
     let last_tickets = experiments.iter().filter(|it| it.name == Experiment::LastTickets);
     let comparison = Comparison {
         version: format!("{} ({} build)", env!("CARGO_PKG_VERSION"), profiles.loadtest),

@@ -7,7 +7,7 @@ use buyers::{Phase, Progress, RoundReport};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use kit_output::{errln, out};
 
-use crate::judge::conclusion::State;
+use crate::evaluation::conclusion::State;
 
 const REDRAW_EVERY: Duration = Duration::from_millis(200);
 

@@ -4,7 +4,7 @@ use buyers::{Plan, RoundReport};
 use ticketing_types::plural;
 
 use crate::cli::CommandLine;
-use crate::judge::threshold::Threshold;
+use crate::evaluation::threshold::Threshold;
 
 /// The users of a suggested load. It has as many events, because each last seat is one more chance for a
 /// short race.

@@ -7,10 +7,10 @@ use ticketing_types::audit::AuditReport;
 use ticketing_types::plural;
 
 use super::advice::Load;
-use super::contest;
+use super::contention;
 use super::schedule::Schedule;
 use crate::drive_goose::purchases;
-use crate::measurements::figures::{Figures, PercentileMethod, Tickets, Times};
+use crate::measurements::stats::{Figures, PercentileMethod, Tickets, Times};
 use crate::report::{Profiles, Surroundings};
 
 pub(super) fn tickets(Evidence { plan, burst, audits, .. }: &Evidence, report: &RoundReport) -> Tickets {
@@ -24,8 +24,8 @@ pub(super) fn tickets(Evidence { plan, burst, audits, .. }: &Evidence, report: &
         oversold: report.is_counted().then_some(report.oversold),
         sold_but_offered: audits.iter().flatten().map(sold_but_offered).sum(),
         sold_out: report.sold_out,
-        contested: contest::contested(plan, burst),
-        double_clicks: contest::double_clicks(&burst.records),
+        contested: contention::contested(plan, burst),
+        double_clicks: contention::double_clicks(&burst.records),
         double_charged: report.is_counted().then_some(report.double_charged),
         ticket_ms: times_of(purchases::is_sale),
         sold_out_ms: times_of(Answer::is_sold_out),

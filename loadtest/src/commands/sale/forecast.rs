@@ -8,7 +8,7 @@ use ticketing_types::plural;
 
 use super::advice::{Advice, Load};
 use super::schedule::Schedule;
-use super::selling::{PAUSE_MAX, PAUSE_MIN};
+use super::state::{PAUSE_MAX, PAUSE_MIN};
 
 /// The number of buyers that a sale will send.
 struct Forecast {

@@ -15,10 +15,10 @@ use kit_output::errln;
 use ticketing_types::plural;
 
 use super::schedule::Schedule;
-use super::selling::Selling;
+use super::state::Selling;
 use super::tally::Tally;
 use crate::drive_goose::purchases::is_sale;
-use crate::measurements::figures::{LABEL_WIDTH, TIME_TO_SOLD_OUT, TIME_TO_TICKET, time};
+use crate::measurements::stats::{LABEL_WIDTH, TIME_TO_SOLD_OUT, TIME_TO_TICKET, time};
 
 const DRAW_EVERY: Duration = Duration::from_millis(200);
 const LOG_EVERY_S: u64 = 5;

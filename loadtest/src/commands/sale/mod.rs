@@ -19,15 +19,15 @@
 //! | `toml_script` | reads the file of `--script` |
 
 mod advice;
-mod buyers;
-mod contest;
+mod contention;
 mod description;
+mod dispatcher;
+mod explanation;
 mod forecast;
 mod live;
 mod schedule;
-mod selling;
 mod signals;
-mod story;
+mod state;
 mod strict;
 mod tally;
 mod terminal;
@@ -38,8 +38,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 
-use ::buyers::{Plan, Progress, RoundReport, RunId, StrategyReport, StrategyVerdict, judge, round};
 use anyhow::{Context as _, anyhow, bail, ensure};
+use buyers::{Plan, Progress, RoundReport, RunId, StrategyReport, StrategyVerdict, judge, round};
 use goose::config::GooseConfiguration;
 use goose::prelude::*;
 use goose::test_plan::TestPlanStepAction;
@@ -47,18 +47,18 @@ use kit_output::{errln, out};
 use service_kit::input::without_password;
 
 use self::advice::{Advice, Load};
+use self::explanation::Audited;
 use self::live::Live;
 use self::schedule::Schedule;
-use self::selling::Selling;
 use self::signals::Signals;
-use self::story::Audited;
+use self::state::Selling;
 use self::toml_script::{Count, Script};
 use crate::cli::{SaleArgs, parse};
 use crate::drive_goose::output_filter::OutputFilter;
 use crate::drive_goose::{purchases, runner};
-use crate::judge::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
-use crate::judge::threshold::Threshold;
-use crate::measurements::figures::{Figures, Tickets};
+use crate::evaluation::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
+use crate::evaluation::threshold::Threshold;
+use crate::measurements::stats::{Figures, Tickets};
 use crate::report::goose_files::{GooseReports, Tables};
 use crate::report::reserved_files::ReservedFiles;
 use crate::report::{self, Profiles, Surroundings};
@@ -112,7 +112,7 @@ async fn check_and_sell(args: SaleArgs, begun: Arc<AtomicU32>) -> anyhow::Result
     // With these options goose sends no buyer, so it needs no shop.
     if goose.list || goose.scenarios_list || goose.version {
         let nothing = Transaction::new(Arc::new(|_| Box::pin(async { Ok(()) })));
-        runner::run(args.goose, selling::scenario(nothing)).await?;
+        runner::run(args.goose, state::scenario(nothing)).await?;
         return Ok(0);
     }
     if let Some(source) = &goose.render_report {
@@ -215,7 +215,7 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
     let progress = Progress::default();
     let round = async |_: &_| round::play(&target.shop, &plan, &progress, send_buyers).await;
     let mut surroundings = Surroundings::default();
-    let evidence = super::surroundings::watch(&target, &mut surroundings, round).await?;
+    let evidence = super::health_probe::watch(&target, &mut surroundings, round).await?;
     let report = judge::round(&evidence);
     let tickets = description::tickets(&evidence, &report);
 

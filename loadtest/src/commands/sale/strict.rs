@@ -1,6 +1,6 @@
 //! `--strict`: a sale that proves nothing must not pass in CI.
 
-use crate::judge::conclusion::{Conclusion, EXIT_UNKNOWN, State};
+use crate::evaluation::conclusion::{Conclusion, EXIT_UNKNOWN, State};
 
 /// Turns exit status 0 into 2 if the audit or a threshold is untested.
 pub(super) fn apply(conclusion: &mut Conclusion) {

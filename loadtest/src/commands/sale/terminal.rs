@@ -5,7 +5,7 @@ use ticketing_types::plural;
 
 use super::{Ended, prints_tables_itself};
 use crate::cli::SaleArgs;
-use crate::measurements::figures::{Figures, LABEL_WIDTH, Tickets};
+use crate::measurements::stats::{Figures, LABEL_WIDTH, Tickets};
 use crate::report;
 use crate::report::goose_files::{GooseReports, Tables};
 

@@ -12,7 +12,7 @@ use ticketing_types::ChargeStrategy;
 use toml::Value;
 
 use crate::cli::parse;
-use crate::judge::threshold::Threshold;
+use crate::evaluation::threshold::Threshold;
 
 /// Most virtual users. Each one has its own connection.
 pub(crate) const USERS_MAX: u32 = 5000;

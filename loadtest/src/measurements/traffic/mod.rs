@@ -8,7 +8,7 @@
 //! a large hall, and `race_time` measures the time that explains it.
 
 mod estimate;
-mod race_time;
+mod race_window;
 
 use std::time::Duration;
 
@@ -193,9 +193,9 @@ fn race_ms(arrivals: &[Duration], records: &[Record]) -> Option<f64> {
         let timings = record.answer.timings?;
         let written = timings.written_at?.timestamp_micros() as f64 / 1000.0;
         let arrived = arrivals[record.index as usize].as_secs_f64() * 1000.0;
-        Some(race_time::Sale { arrived, entered: written - timings.section_ms, written })
+        Some(race_window::Sale { arrived, entered: written - timings.section_ms, written })
     };
-    race_time::race_ms(&records.iter().filter_map(sale).collect::<Vec<_>>())
+    race_window::race_ms(&records.iter().filter_map(sale).collect::<Vec<_>>())
 }
 
 impl Measured {

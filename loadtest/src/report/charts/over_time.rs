@@ -2,7 +2,7 @@
 
 use super::axis::Axis;
 use super::lines::{Plot, line};
-use crate::measurements::figures::{Course, Figures, Interval, Tickets};
+use crate::measurements::stats::{Course, Figures, Interval, Tickets};
 
 /// A longer run has minutes on its axis.
 const SECONDS_MAX: f64 = 600.0;

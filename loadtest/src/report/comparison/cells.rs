@@ -2,7 +2,7 @@
 
 use buyers::StrategyReport;
 
-use crate::judge::comparison::damage::range;
+use crate::evaluation::comparison::damage::range;
 
 /// The cell of a side that was not run.
 pub(super) const NOT_RUN: &str = "–";

@@ -6,9 +6,9 @@ use service_kit::table_of_numbers;
 use ticketing_types::Strategy;
 
 use super::cells::refused;
+use crate::evaluation::comparison::damage::range;
+use crate::evaluation::conclusion::State;
 use crate::experiment::Experiment;
-use crate::judge::comparison::damage::range;
-use crate::judge::conclusion::State;
 use crate::measurements::comparison::ExperimentReport;
 use crate::report::wrap::wrap;
 

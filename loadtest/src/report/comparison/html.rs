@@ -7,8 +7,8 @@ use askama::Template;
 
 use super::summary::Summary;
 use crate::cli::{CommandLine, Typed};
+use crate::evaluation::conclusion::{Conclusion, Kind, State};
 use crate::experiment::Experiment;
-use crate::judge::conclusion::{Conclusion, Kind, State};
 use crate::measurements::comparison::{Comparison, ExperimentReport};
 use crate::measurements::timeline::Timeline;
 use crate::report::charts::bars::Chart;

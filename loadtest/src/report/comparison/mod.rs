@@ -16,7 +16,7 @@ use super::colors::Colors;
 use super::host_path::host_path;
 use super::reserved_files::{self, Format, ReportFile};
 use crate::cli::Typed;
-use crate::judge::conclusion::Conclusion;
+use crate::evaluation::conclusion::Conclusion;
 use crate::measurements::comparison::Comparison;
 
 /// The content of `report.json`.

@@ -9,8 +9,8 @@ use ticketing_types::audit::{Invariant, Verdict};
 use super::*;
 use crate::cli::CompareArgs;
 use crate::commands::compare::round_plans;
+use crate::evaluation::caveats::test_support::{self, check_ending, count_before, prose};
 use crate::experiment::Experiment;
-use crate::judge::facts::generated::{self, check_ending, count_before, prose};
 use crate::report::wrap::rows;
 use crate::report::{ExperimentReport, SideReport, scoreboard};
 
@@ -32,9 +32,9 @@ fn rounds(
     odd: &Mishaps,
 ) -> Vec<RoundReport> {
     let labels = if random.random_bool(0.25) { odd.labels.as_slice() } else { &[] };
-    let mut round = generated::round(random, plan.buyers.into(), plan.capacity.into(), labels);
+    let mut round = test_support::round(random, plan.buyers.into(), plan.capacity.into(), labels);
     if random.random_bool(0.25) {
-        generated::add_retries(random, &mut round, &odd.retried);
+        test_support::add_retries(random, &mut round, &odd.retried);
     }
     let check = |verdict| Invariant { verdict, detail: "3 purchases pending".to_owned() };
     round.checks.insert(judge::ELECTION.to_owned(), check(Verdict::Pass));
@@ -64,7 +64,7 @@ fn held_lock_round(seed: u64) -> RoundReport {
         1 => (Verdict::Unknown, StrategyVerdict::RaceNotReproduced, 1),
         _ => (Verdict::Pass, StrategyVerdict::Pass, 0),
     };
-    let mut round = generated::round(&mut StdRng::seed_from_u64(seed), 2, 1, &[]);
+    let mut round = test_support::round(&mut StdRng::seed_from_u64(seed), 2, 1, &[]);
     round.checks.insert(judge::HELD_LOCK.to_owned(), Invariant { verdict: check, detail: String::new() });
     RoundReport { verdict, oversold, ..round }
 }
@@ -72,8 +72,8 @@ fn held_lock_round(seed: u64) -> RoundReport {
 fn comparison(seed: u64, args: &CompareArgs) -> Comparison {
     let random = &mut StdRng::seed_from_u64(seed);
     let odd = Mishaps {
-        labels: generated::labels(random),
-        retried: generated::labels(random),
+        labels: test_support::labels(random),
+        retried: test_support::labels(random),
         chance: [0.0, 0.04][random.random_range(0..2)],
     };
     let mut experiments = Vec::new();
@@ -97,7 +97,7 @@ fn comparison(seed: u64, args: &CompareArgs) -> Comparison {
             traffic: None,
         });
     }
-    Comparison { surroundings: generated::surroundings(random), ..generated::comparison(&experiments) }
+    Comparison { surroundings: test_support::surroundings(random), ..test_support::comparison(&experiments) }
 }
 
 #[test]

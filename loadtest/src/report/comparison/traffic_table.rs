@@ -3,8 +3,8 @@
 use service_kit::table_of_numbers;
 use ticketing_types::plural;
 
-use crate::judge::comparison::traffic_curve::amount;
-use crate::judge::facts::list;
+use crate::evaluation::caveats::list;
+use crate::evaluation::comparison::traffic_curve::amount;
 use crate::measurements::traffic::{BUYERS, Curve, Measured, Point};
 use crate::report::wrap::wrap;
 

@@ -23,8 +23,8 @@ pub(crate) use self::rates::Tables;
 use super::reserved_files::{self, Format, ReportFile};
 use super::single_run::RunReport;
 use crate::drive_goose::runner;
-use crate::judge::conclusion::Conclusion;
-use crate::measurements::figures::Figures;
+use crate::evaluation::conclusion::Conclusion;
+use crate::measurements::stats::Figures;
 
 const OF_GOOSE: &str = "goose.json";
 

@@ -8,7 +8,7 @@ use goose::metrics::GooseMetrics;
 use goose::test_plan::TestPlanStepAction;
 use serde_json::{Value, json};
 
-use crate::measurements::figures::{Figures, per_second, rate};
+use crate::measurements::stats::{Figures, per_second, rate};
 
 /// The heads of the columns with a rate, and of the columns with their counts.
 const COLUMNS: [(&str, &str); 4] =

@@ -3,7 +3,7 @@
 use askama::Template;
 
 use super::RunReport;
-use crate::measurements::figures::{Column, Figures, Requests, Status, Tickets, count, rate, time};
+use crate::measurements::stats::{Column, Figures, Requests, Status, Tickets, count, rate, time};
 use crate::report::charts::over_time::{self, Chart};
 use crate::report::scoreboard::{self, Card};
 use crate::report::style::sheet;

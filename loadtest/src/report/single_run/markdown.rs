@@ -2,7 +2,7 @@
 //! Markdown.
 
 use super::RunReport;
-use crate::measurements::figures::{Column, Requests, count, rate, time};
+use crate::measurements::stats::{Column, Requests, count, rate, time};
 use crate::report::conclusion::markdown_cell;
 
 /// Each column has a title, a function that reads its value, and a function that formats the value.

@@ -3,8 +3,8 @@
 mod html;
 mod markdown;
 
-use crate::judge::conclusion::Conclusion;
-use crate::measurements::figures::{Column, Figures, Requests};
+use crate::evaluation::conclusion::Conclusion;
+use crate::measurements::stats::{Column, Figures, Requests};
 
 /// The heads of the columns with a rate, on the page and in the Markdown.
 const RATES: [&str; 3] = ["per second", "RPS", "Failures/s"];

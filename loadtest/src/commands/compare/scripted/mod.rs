@@ -7,10 +7,10 @@
 //!
 //! In `script.json`, each run has the `result` of the whole command, and its own `checks` beside it.
 
-mod answers;
 mod events;
+mod explanation;
 mod request_watcher;
-mod story;
+mod responses;
 mod verdict;
 
 use std::path::Path;
@@ -31,10 +31,10 @@ use ticketing_types::plural;
 use self::request_watcher::RequestWatcher;
 use self::verdict::Added;
 use crate::cli::CompareArgs;
-use crate::commands::surroundings;
+use crate::commands::health_probe;
 use crate::drive_goose::output_filter::OutputFilter;
-use crate::judge::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
-use crate::judge::k6_outcome;
+use crate::evaluation::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
+use crate::evaluation::k6_outcome;
 use crate::report::reserved_files::{Format, ReportFile, ReservedFiles};
 use crate::report::{self, Surroundings};
 use crate::target::Target;
@@ -90,7 +90,7 @@ async fn compare(
             errln!("round {round}/{} {strategy}", args.rounds);
             let target = Target::open(&args.shop).await?;
             let run = async |_: &_| one_run(args, &target, script, strategy).await;
-            runs.push(surroundings::watch(&target, &mut surroundings, run).await?);
+            runs.push(health_probe::watch(&target, &mut surroundings, run).await?);
         }
         strategies.rotate_left(1);
     }
@@ -109,9 +109,9 @@ async fn compare(
     let checks = runs.iter().flat_map(|run| run.checks.clone()).collect();
     let conclusion = Conclusion::of_shop(&runs.iter().map(side).collect::<Vec<_>>(), checks);
     let verdicts: Vec<_> = runs.iter().map(|run| (run.strategy, run.state())).collect();
-    let facts = story::facts(&verdicts, surroundings);
+    let facts = explanation::facts(&verdicts, surroundings);
     let line = args.typed.line_of("compare").with_reports_in(&args.out);
-    let conclusion = conclusion.with_story(story::story(&verdicts, &facts, line), &facts);
+    let conclusion = conclusion.with_story(explanation::story(&verdicts, &facts, line), &facts);
     out!("\n{}\n{}{}", conclusion.story_text(), table(&runs), report::wrap(&money, 0));
     let result = Conclusion { checks: Vec::new(), ..conclusion.clone() };
     for run in &mut runs {

@@ -15,8 +15,8 @@ use serde::Deserialize;
 use service_kit::extract;
 use ticketing_types::{ChargeStrategy, EventId, PaymentKey, header};
 
-use super::answers::Answers;
 use super::events::Events;
+use super::responses::Answers;
 
 const EVENTS: &str = "/v1/events";
 

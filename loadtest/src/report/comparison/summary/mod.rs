@@ -1,12 +1,12 @@
 //! The table at the end of a comparison: the damage without a lock, with the lock alone, and with the lock
-//! and its check. `judge/comparison/damage.rs` decides what each cell says.
+//! and its check. `evaluation/comparison/damage.rs` decides what each cell says.
 
 use comfy_table::ContentArrangement;
 use service_kit::table_of_numbers;
 
 use super::cells::{NOT_RUN, refused};
+use crate::evaluation::conclusion::State;
 use crate::experiment::Experiment;
-use crate::judge::conclusion::State;
 use crate::measurements::comparison::{ExperimentReport, SideReport};
 use crate::measurements::traffic::Curve;
 use crate::report::colors::Colors;

@@ -7,8 +7,8 @@ use serde_json::json;
 use super::*;
 use crate::cli::CompareArgs;
 use crate::commands::compare::round_plans;
-use crate::judge::comparison::gaps::reasons;
-use crate::judge::facts::generated::story_of;
+use crate::evaluation::caveats::test_support::story_of;
+use crate::evaluation::comparison::gaps::reasons;
 
 const CASES: u64 = 300;
 
@@ -320,7 +320,7 @@ fn a_lock_is_untested_and_not_damaged_if_retries_have_made_all_its_extra_charges
 
 #[test]
 fn a_threshold_is_not_missed_by_a_count_that_is_unknown() {
-    let threshold = crate::judge::threshold::Threshold::try_from("sold > 100".to_owned()).unwrap();
+    let threshold = crate::evaluation::threshold::Threshold::try_from("sold > 100".to_owned()).unwrap();
     let check = threshold.check(&[], &round(Experiment::LastTickets, Unknown, 0, None), &Default::default());
     assert_eq!((check.verdict.name(), check.value), ("unknown", None));
 }
@@ -329,10 +329,10 @@ fn a_threshold_is_not_missed_by_a_count_that_is_unknown() {
 fn a_latency_threshold_says_that_it_includes_requests_without_an_answer() {
     let result =
         json!({ "rule": "max<9", "observed": "6ms", "value": 6.0, "passed": true, "aborted": false });
-    let mut figures = crate::measurements::figures::Figures::default();
+    let mut figures = crate::measurements::stats::Figures::default();
     let timeouts = json!({ "0": { "count": 35, "avg_ms": 6.0, "min_ms": 6.0, "max_ms": 6.0 } });
     figures.total.statuses = serde_json::from_value(timeouts).unwrap();
-    let threshold = crate::judge::threshold::Threshold::try_from("max<9".to_owned()).unwrap();
+    let threshold = crate::evaluation::threshold::Threshold::try_from("max<9".to_owned()).unwrap();
     let report = round(Experiment::LastTickets, Clean, 0, None);
     let check = threshold.check(&[serde_json::from_value(result).unwrap()], &report, &figures);
     assert_eq!(check.observed, "6ms for all requests, including 35 without a response");
@@ -351,8 +351,8 @@ fn an_error_rate_is_unknown_if_goose_has_counted_requests_that_were_not_sent() {
             "passed": true,
             "aborted": false
         });
-        let figures = crate::measurements::figures::Figures { prevented, ..Default::default() };
-        let threshold = crate::judge::threshold::Threshold::try_from(rule.to_owned()).unwrap();
+        let figures = crate::measurements::stats::Figures { prevented, ..Default::default() };
+        let threshold = crate::evaluation::threshold::Threshold::try_from(rule.to_owned()).unwrap();
         let check = threshold.check(&[serde_json::from_value(result).unwrap()], &report, &figures);
         assert_eq!(check.verdict.name(), verdict, "{rule}");
     }

@@ -4,10 +4,10 @@
 //! become one `conclusion`, which a `story` explains in plain words, from the `facts` of the run. Whether the
 //! shop has kept its promises in a single round is decided earlier, by [`buyers::judge`].
 
+pub(crate) mod caveats;
 pub(crate) mod comparison;
 pub(crate) mod conclusion;
-pub(crate) mod facts;
+pub(crate) mod explanation;
 pub(crate) mod k6_outcome;
-pub(crate) mod next;
-pub(crate) mod story;
+pub(crate) mod suggested_command;
 pub(crate) mod threshold;

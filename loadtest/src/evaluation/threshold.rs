@@ -17,7 +17,7 @@ use ticketing_types::audit::Verdict;
 use self::ticket_time::TicketTime;
 use super::conclusion::{Check, State};
 use crate::cli::parse;
-use crate::measurements::figures::{Figures, rate};
+use crate::measurements::stats::{Figures, rate};
 
 /// The numbers of the audit that a threshold can name.
 type Count = (&'static str, fn(&RoundReport) -> i64);

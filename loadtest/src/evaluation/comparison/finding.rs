@@ -6,8 +6,8 @@
 use buyers::RoundReport;
 use ticketing_types::{PaymentKey, Strategy, plural};
 
+use crate::evaluation::conclusion::State;
 use crate::experiment::Experiment;
-use crate::judge::conclusion::State;
 use crate::measurements::comparison::ExperimentReport;
 
 /// The words for an experiment that has not passed, the most important first.

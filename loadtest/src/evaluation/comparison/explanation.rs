@@ -6,10 +6,10 @@
 use ticketing_types::plural;
 
 use crate::cli::CommandLine;
+use crate::evaluation::caveats::{Facts, list};
+use crate::evaluation::conclusion::State;
+use crate::evaluation::explanation::Story;
 use crate::experiment::Experiment;
-use crate::judge::conclusion::State;
-use crate::judge::facts::{Facts, list};
-use crate::judge::story::Story;
 use crate::measurements::comparison::{Comparison, ExperimentReport};
 
 /// Most experiments that the first sentence names. The table shows more of them better.
@@ -98,8 +98,8 @@ fn happened(experiments: &[&ExperimentReport]) -> String {
     if experiments.iter().all(|it| it.finding().outcome == State::Skipped) {
         return "The shop cannot run any of these experiments.".to_owned();
     }
-    let damage =
-        super::lead::damage_in_numbers(experiments).unwrap_or_else(|| no_damage_in_words(experiments));
+    let damage = super::opening_sentence::damage_in_numbers(experiments)
+        .unwrap_or_else(|| no_damage_in_words(experiments));
     let is_partly_tested = |it: &&ExperimentReport| {
         it.finding().outcome == State::Untested && it.sides.iter().any(|side| it.cell(side) == "0")
     };

@@ -1,10 +1,10 @@
 //! Concludes a comparison: one check for each experiment, and one for each side that `--max-p99-ms` limits.
 
 pub(crate) mod damage;
+mod explanation;
 pub(crate) mod finding;
 pub(crate) mod gaps;
-mod lead;
-mod story;
+mod opening_sentence;
 mod suggestion;
 pub(crate) mod traffic_curve;
 

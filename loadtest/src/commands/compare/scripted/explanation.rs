@@ -3,10 +3,10 @@
 use ticketing_types::Strategy;
 
 use crate::cli::CommandLine;
-use crate::judge::conclusion::State;
-use crate::judge::facts::Facts;
-use crate::judge::next::Next;
-use crate::judge::story::Story;
+use crate::evaluation::caveats::Facts;
+use crate::evaluation::conclusion::State;
+use crate::evaluation::explanation::Story;
+use crate::evaluation::suggested_command::Next;
 use crate::measurements::surroundings::Surroundings;
 
 /// What a verdict says about its strategies, the most important first.

@@ -5,9 +5,9 @@
 //! A k6 script takes them from the requests of its summary.
 
 mod baseline;
-mod course;
 mod percentile;
 mod text;
+mod time_series;
 
 use std::collections::BTreeMap;
 
@@ -17,9 +17,9 @@ use goose_k6::Recording;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-pub(crate) use self::course::{Course, Interval, Sample};
 pub(crate) use self::percentile::PercentileMethod;
 pub(crate) use self::text::{Column, LABEL_WIDTH, TIME_TO_SOLD_OUT, TIME_TO_TICKET, count, rate, time};
+pub(crate) use self::time_series::{Course, Interval, Sample};
 
 /// The figures of a run.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

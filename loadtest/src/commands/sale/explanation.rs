@@ -6,12 +6,12 @@ use ticketing_types::{ChargeStrategy, Strategy, plural};
 
 use super::advice::{Advice, Load};
 use crate::cli::CommandLine;
-use crate::judge::conclusion::State;
-use crate::judge::facts::{DOUBLE_CHARGES, Facts, LAST_SEAT};
-use crate::judge::next::Next;
-use crate::judge::story::{Story, briefly, why_unknown};
-use crate::judge::threshold::Threshold;
-use crate::measurements::figures::Tickets;
+use crate::evaluation::caveats::{DOUBLE_CHARGES, Facts, LAST_SEAT};
+use crate::evaluation::conclusion::State;
+use crate::evaluation::explanation::{Story, briefly, why_unknown};
+use crate::evaluation::suggested_command::Next;
+use crate::evaluation::threshold::Threshold;
+use crate::measurements::stats::Tickets;
 use crate::measurements::surroundings::Surroundings;
 
 /// The share of double clicks that an ending suggests, in percent.

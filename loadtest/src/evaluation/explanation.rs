@@ -7,8 +7,8 @@ use buyers::{RoundReport, judge};
 use serde::{Deserialize, Serialize};
 use ticketing_types::audit::Verdict;
 
-use super::facts::Facts;
-use super::next::Next;
+use super::caveats::Facts;
+use super::suggested_command::Next;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Story {

@@ -8,11 +8,11 @@ use buyers::{Answer, Plan, Request, Shop};
 use goose::config::GooseConfiguration;
 use goose::prelude::*;
 
-use super::buyers::Buyers;
+use super::dispatcher::Buyers;
 use super::tally::Tally;
 use crate::drive_goose::purchases::{Purchases, is_error, is_sale};
 use crate::drive_goose::transaction_time;
-use crate::measurements::figures::{Course, PercentileMethod, Sample};
+use crate::measurements::stats::{Course, PercentileMethod, Sample};
 
 /// Between the purchases of a user.
 pub(super) const PAUSE_MIN: Duration = Duration::from_millis(500);

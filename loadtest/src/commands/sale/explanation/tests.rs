@@ -5,8 +5,8 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 use crate::cli::SaleArgs;
-use crate::judge::conclusion::{Check, Conclusion};
-use crate::judge::facts::generated::{self, check_ending, count_before, prose};
+use crate::evaluation::caveats::test_support::{self, check_ending, count_before, prose};
+use crate::evaluation::conclusion::{Check, Conclusion};
 use crate::report::wrap::rows;
 
 /// The rows of the figures, of three thresholds, and the empty ones.
@@ -14,9 +14,9 @@ const OTHER_ROWS: usize = 11;
 
 /// Returns the counts of a sale, with damage in some of them.
 fn sale(random: &mut StdRng, strategy: Strategy) -> (RoundReport, Tickets) {
-    let labels = generated::labels(random);
+    let labels = test_support::labels(random);
     let (buyers, seats) = (random.random_range(1..900), random.random_range(1..600));
-    let mut report = RoundReport { strategy, ..generated::round(random, buyers, seats, &labels) };
+    let mut report = RoundReport { strategy, ..test_support::round(random, buyers, seats, &labels) };
     let mut some_of =
         |chance, most: i64| if random.random_bool(chance) { random.random_range(0..=most) } else { 0 };
     let contested = some_of(0.9, report.sold_out.min(20)) as usize;
@@ -74,7 +74,7 @@ fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
         let audit = super::super::judge_audit(report.clone(), tickets, &Advice::for_contest(load, report));
         let verdict = State::from(audit.verdict);
         let audited = Audited { plan, load, thresholds, report, tickets, verdict, is_cut_short: false };
-        let facts = audited.facts(generated::surroundings(random), true);
+        let facts = audited.facts(test_support::surroundings(random), true);
         let story = audited.story(&facts, line.clone().with("strategy", strategy));
         let checks = vec![Check::audit(String::new(), verdict, String::new())];
         let conclusion = Conclusion::of_shop(&[audit], checks).with_story(story.clone(), &facts);

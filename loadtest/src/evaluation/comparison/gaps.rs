@@ -2,9 +2,9 @@
 
 use buyers::{StrategyVerdict, judge};
 
-use crate::judge::conclusion::State;
-use crate::judge::facts::list;
-use crate::judge::story::{briefly, why_unknown};
+use crate::evaluation::caveats::list;
+use crate::evaluation::conclusion::State;
+use crate::evaluation::explanation::{briefly, why_unknown};
 use crate::measurements::comparison::{ExperimentReport, SideReport};
 
 /// The verdicts that need a reason, the most important first. `Damage` is such that the table does not count.

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use buyers::{Account, RoundReport};
 use ticketing_types::{ProblemKind, plural};
 
-use super::next::Next;
+use super::suggested_command::Next;
 use crate::cli::quoted;
 use crate::measurements::surroundings::Surroundings;
 
@@ -253,4 +253,4 @@ impl Surroundings {
 }
 
 #[cfg(test)]
-pub(crate) mod generated;
+pub(crate) mod test_support;

@@ -9,10 +9,10 @@ use ticketing_types::strategy::Server;
 
 use super::damage::is_untested_hold;
 use crate::cli::CommandLine;
+use crate::evaluation::caveats::Facts;
+use crate::evaluation::conclusion::State;
+use crate::evaluation::suggested_command::Next;
 use crate::experiment::Experiment;
-use crate::judge::conclusion::State;
-use crate::judge::facts::Facts;
-use crate::judge::next::Next;
 use crate::measurements::comparison::Comparison;
 
 /// The flags that can make an experiment too small for its race.

@@ -9,8 +9,8 @@ use chrono::{DateTime, SubsecRound as _, Utc};
 use serde::{Deserialize, Serialize};
 use ticketing_types::plural;
 
-use super::facts::Facts;
-use super::story::Story;
+use super::caveats::Facts;
+use super::explanation::Story;
 
 /// The exit status if evidence is missing.
 pub(crate) const EXIT_UNKNOWN: u8 = 2;

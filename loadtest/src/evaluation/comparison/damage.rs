@@ -7,8 +7,8 @@
 use buyers::{RoundReport, StrategyReport, StrategyVerdict, judge};
 use ticketing_types::audit::Verdict;
 
+use crate::evaluation::conclusion::State;
 use crate::experiment::Experiment;
-use crate::judge::conclusion::State;
 use crate::measurements::comparison::{ExperimentReport, SideReport};
 
 impl ExperimentReport {

@@ -6,8 +6,8 @@ use rand::rngs::StdRng;
 use serde_json::json;
 
 use crate::cli::{Args, Typed};
-use crate::judge::conclusion::Conclusion;
-use crate::judge::story::Story;
+use crate::evaluation::conclusion::Conclusion;
+use crate::evaluation::explanation::Story;
 use crate::measurements::surroundings::{Fault, Rule};
 use crate::report::{Comparison, ExperimentReport, Profiles, Surroundings};
 

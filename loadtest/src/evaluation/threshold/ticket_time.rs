@@ -8,8 +8,8 @@ use goose_k6::condition::Operator;
 use ticketing_types::plural;
 
 use crate::cli::parse;
-use crate::judge::conclusion::{Check, State};
-use crate::measurements::figures::{PercentileMethod, time};
+use crate::evaluation::conclusion::{Check, State};
+use crate::measurements::stats::{PercentileMethod, time};
 
 #[derive(Debug)]
 pub(crate) struct TicketTime {

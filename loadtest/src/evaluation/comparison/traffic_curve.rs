@@ -4,8 +4,8 @@ use buyers::StrategyVerdict;
 use ticketing_types::plural;
 
 use super::finding::Finding;
-use crate::judge::conclusion::State;
-use crate::judge::facts::Facts;
+use crate::evaluation::caveats::Facts;
+use crate::evaluation::conclusion::State;
 use crate::measurements::comparison::ExperimentReport;
 use crate::measurements::traffic::{Curve, Estimate, Point};
 
@@ -177,8 +177,8 @@ mod tests {
     use ticketing_types::Strategy;
 
     use super::*;
+    use crate::evaluation::caveats::test_support::story_of;
     use crate::experiment::Experiment;
-    use crate::judge::facts::generated::story_of;
     use crate::measurements::traffic::{Measured, Stock};
     use crate::report::SideReport;
     use crate::report::wrap::WIDTH;
