@@ -15,7 +15,7 @@ use service_kit::shutdown::StopArgs;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::invitation::Invitation;
+use crate::public_access::Invitation;
 use crate::service::Service;
 use crate::variables::Variables;
 use crate::welcome;

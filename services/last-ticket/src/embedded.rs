@@ -10,7 +10,7 @@ use service_db::{Db, Migrations};
 use service_kit::{LockArgs, ServiceArgs};
 use tokio_util::sync::CancellationToken;
 
-use crate::own_thread::OwnThread;
+use crate::dedicated_thread::OwnThread;
 
 /// A member that runs inside a service.
 #[derive(Debug)]

@@ -13,7 +13,7 @@
 //! | `lock_folders` | refuses lock folders that do not belong together |
 //! | `lost_database` | warns if one SQLite file is missing or empty beside filled ones |
 //! | `embedded` | a member of the lock cluster inside a single service |
-//! | `own_thread` | a thread for a part that must not wait for the others |
+//! | `dedicated_thread` | a thread for a part that must not wait for the others |
 //! | `public_url` | reads the value of `--public-url` |
 //! | `secret` | the secret of the lock cluster and the presenter's token, created once per data folder |
 //! | `ready` | waits until a purchase would succeed |
@@ -24,7 +24,7 @@ mod embedded;
 pub mod lab;
 mod lock_folders;
 mod lost_database;
-mod own_thread;
+mod dedicated_thread;
 mod public_url;
 pub mod ready;
 mod resources;
@@ -46,7 +46,7 @@ pub use config::{Ports, ShopConfig};
 pub use embedded::EmbeddedMember;
 pub use resources::Resources;
 
-use crate::own_thread::OwnThread;
+use crate::dedicated_thread::OwnThread;
 
 /// How long a start may take until a purchase would succeed. Most of it is the election of the lock cluster.
 const READY_WITHIN: Duration = Duration::from_secs(30);

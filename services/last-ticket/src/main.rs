@@ -2,7 +2,7 @@
 
 mod cli;
 mod help;
-mod invitation;
+mod public_access;
 mod service;
 mod variables;
 mod welcome;

@@ -15,7 +15,7 @@ use service_kit::{LockArgs, ServiceArgs, input};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::invitation::{Invitation, random_secret};
+use crate::public_access::{Invitation, random_secret};
 use crate::welcome;
 
 /// One instance of one service.

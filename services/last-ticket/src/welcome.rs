@@ -7,7 +7,7 @@ use kit_output::announce;
 use last_ticket::{Resources, ShopConfig, ready};
 use service_kit::input::without_password;
 
-use crate::invitation::Invitation;
+use crate::public_access::Invitation;
 use crate::variables::Variables;
 
 /// How often a front door that waits for its services says what is missing.

@@ -5,7 +5,7 @@ use serde_json::Value;
 use service_kit::Secret;
 
 use crate::support::AllInOne;
-use crate::support::door::{Door, send_retrying};
+use crate::support::client::{Door, send_retrying};
 
 const TOKEN: &str = "what-the-presenter-knows";
 const LINK_CODE: &str = "what-the-link-ends-with";

@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::support::door::{BEFORE_HOLDS_EXPIRE, assert_kept, send_retrying};
+use crate::support::client::{BEFORE_HOLDS_EXPIRE, assert_kept, send_retrying};
 use crate::support::{AllInOne, Door, Reply, free_ports, program};
 
 async fn buy(door: &Door, event: &EventId, buyer: &str, strategy: &str) -> Reply {

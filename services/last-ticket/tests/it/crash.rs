@@ -12,7 +12,7 @@ use ticketing_types::Strategy;
 use ticketing_types::billing::Card;
 
 use crate::support::crowd::{assert_allowed, outcomes};
-use crate::support::door::assert_kept;
+use crate::support::client::assert_kept;
 use crate::support::{Crowd, Door, Manner, free_ports, order, program};
 
 const CAPACITY: u32 = if thorough::enabled!() { 60 } else { 30 };

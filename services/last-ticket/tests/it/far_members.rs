@@ -8,8 +8,8 @@ use reqwest::Method;
 use testkit::{DEADLINE, eventually};
 use ticketing_types::{EventId, Strategy};
 
-use crate::support::door::assert_kept;
-use crate::support::programs::{HOSTS, Programs, Wiring};
+use crate::support::client::assert_kept;
+use crate::support::deployment::{HOSTS, Programs, Wiring};
 use crate::support::{Door, order};
 
 const SEATS: u32 = 12;

@@ -5,8 +5,8 @@ use reqwest::Method;
 use serde_json::json;
 use service_kit::Secret;
 
-use crate::support::door::{cart, send_retrying};
-use crate::support::started::{Started, can_paste, paste_retrying};
+use crate::support::client::{cart, send_retrying};
+use crate::support::console::{Started, can_paste, paste_retrying};
 use crate::support::{AllInOne, Door, SharedShop, free_ports, program};
 
 const TOKEN: &str = "what-the-presenter-knows";

@@ -5,8 +5,8 @@ use std::os::unix::process::ExitStatusExt as _;
 use reqwest::Method;
 use testkit::{Reply, TestDb, for_each_engine, retry_provoked};
 
-use crate::support::door::{assert_kept, cart};
-use crate::support::programs::{Name, Programs, Wiring};
+use crate::support::client::{assert_kept, cart};
+use crate::support::deployment::{Name, Programs, Wiring};
 
 const CHECKOUT: Name = ("checkout", 1);
 const POINTS: [&str; 5] =

@@ -5,7 +5,7 @@ use serde_json::json;
 use testkit::DEADLINE;
 use ticketing_types::EventId;
 
-use crate::support::door::{assert_kept, send_retrying};
+use crate::support::client::{assert_kept, send_retrying};
 use crate::support::{Door, free_ports, program};
 
 fn cart(event: &EventId, card: &str) -> serde_json::Value {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use testkit::{DEADLINE, eventually};
 
 use crate::support::AllInOne;
-use crate::support::door::send_retrying;
+use crate::support::client::send_retrying;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {

@@ -2,8 +2,8 @@
 
 use tokio::task::JoinSet;
 
-use crate::support::door::{LASTING_SESSIONS, LOCK_WAIT, cart, on, send, send_retrying};
-use crate::support::started::Started;
+use crate::support::client::{LASTING_SESSIONS, LOCK_WAIT, cart, on, send, send_retrying};
+use crate::support::console::Started;
 use crate::support::{Door, free_ports, program};
 
 /// 64 are admitted at once. The others are admitted after 30 seconds, and wait 30 more for the lock.

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use crate::support::AllInOne;
-use crate::support::door::{BEFORE_HOLDS_EXPIRE, Door, assert_kept, send_retrying};
+use crate::support::client::{BEFORE_HOLDS_EXPIRE, Door, assert_kept, send_retrying};
 
 const TOKEN: &str = "what-the-clients-say";
 

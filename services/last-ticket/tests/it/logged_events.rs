@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use testkit::{DEADLINE, eventually};
 
-use crate::support::door::{cart, send_retrying};
-use crate::support::started::Started;
+use crate::support::client::{cart, send_retrying};
+use crate::support::console::Started;
 use crate::support::{Door, free_ports, program};
 
 struct Log {

@@ -3,8 +3,8 @@
 
 use serde_json::Value;
 
-use crate::support::door::{cart, send_retrying};
-use crate::support::started::Started;
+use crate::support::client::{cart, send_retrying};
+use crate::support::console::Started;
 use crate::support::{Door, free_ports, program};
 
 const TRACE_ID: &str = "4bf92f3577b34da6a3ce929d0e0e4736";

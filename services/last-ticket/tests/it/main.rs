@@ -7,7 +7,7 @@
 //! | [`oversell`] | the same burst, with and without a guard |
 //! | [`retry_storm`] | the same purchase several times under one key |
 //! | [`three_locks`] | what the locks of checkout, inventory and billing prevent, each by itself |
-//! | [`mixed`] | buyers with different strategies on one event |
+//! | [`mixed_strategies`] | buyers with different strategies on one event |
 //! | [`last_ticket`] | one seat and fifty buyers, again and again |
 //! | [`postgres`] | these three on PostgreSQL, also with other settings and with sessions that end |
 //! | [`cannot_write`] | a standby, a read-only database, a full disk |
@@ -18,15 +18,15 @@
 //! | [`failed_instance`] | buyers get tickets while one instance after the other is frozen, killed or restarted |
 //! | [`far_members`] | a sale while the embedded members are far apart, and their leader is killed |
 //! | [`processes`] | services as separate programs, with embedded members |
-//! | [`found_by_dns`] | an instance that is found by DNS, announces its stop, and is replaced |
+//! | [`dns_discovery`] | an instance that is found by DNS, announces its stop, and is replaced |
 //! | [`endings`] | every purchase ends: each fault point, card and mishap; restarts with other flags or another clock |
-//! | [`neighbours`] | one buyer does not harm the others, and leaves nothing behind |
+//! | [`noisy_neighbours`] | one buyer does not harm the others, and leaves nothing behind |
 //! | [`resale`] | events that sell the seats of cancelled purchases again |
 //! | [`paused_holder`] | a lock holder that is paused for longer than its session lives |
 //! | [`scene`] | two purchases that the presenter runs step by step |
 //! | [`live_log`] | the logs of the lock nodes and their majority, as the page gets them |
 //! | [`outages`] | Redis, etcd, Consul or PostgreSQL fails in the middle of a round |
-//! | [`money`] | a card gateway that is slow or ends an authorization, and errors after a commit |
+//! | [`payments`] | a card gateway that is slow or ends an authorization, and errors after a commit |
 //! | [`audit`] | the audit after each edit of the databases, and during a sale |
 //! | [`requests`] | invalid and mistyped requests, keys, carts and limits, in one shared shop |
 //! | [`public_port`] | what other machines can do, route by route and all at once |
@@ -34,7 +34,7 @@
 //! | [`tunnel`] | the shop under another host name, with and without `--public-url` |
 //! | [`first_purchase`] | the curl line of the start message, and the examples in errors |
 //! | [`api_document`] | the front door's OpenAPI document and its examples |
-//! | [`secured`] | servers with TLS and tokens, and passwords in URLs |
+//! | [`secured_servers`] | servers with TLS and tokens, and passwords in URLs |
 //! | [`lock_token`] | a lock cluster that requires a token |
 //! | [`labs`] | the labs of the workshop |
 //! | [`metrics`] | the oversold seats and double charges in `/metrics`, compared with the audit |
@@ -56,7 +56,7 @@ mod exercise;
 mod failed_instance;
 mod far_members;
 mod first_purchase;
-mod found_by_dns;
+mod dns_discovery;
 mod help;
 mod killed_checkout;
 mod labs;
@@ -68,9 +68,9 @@ mod lock_token;
 mod logged_events;
 mod logs;
 mod metrics;
-mod mixed;
-mod money;
-mod neighbours;
+mod mixed_strategies;
+mod payments;
+mod noisy_neighbours;
 mod outages;
 mod outputs;
 mod oversell;
@@ -85,7 +85,7 @@ mod resale;
 mod retry_storm;
 mod rush;
 mod scene;
-mod secured;
+mod secured_servers;
 mod starts;
 mod support;
 mod switchover;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ticketing_types::Strategy;
 
 use crate::support::crowd::{assert_allowed, outcomes};
-use crate::support::door::assert_kept;
+use crate::support::client::assert_kept;
 use crate::support::{AllInOne, Crowd, Manner, order};
 use testkit::LockServer;
 
@@ -69,7 +69,7 @@ async fn sales_continue_after_redis_was_flushed_and_etcd_and_consul_were_killed(
 async fn a_buyer_learns_that_no_retry_helps_with_a_server_that_is_not_configured() {
     let shop = AllInOne::on_sqlite().await;
     let event = shop.door.event("gala", SEATS).await;
-    let purchase = shop.door.purchase("k", &crate::support::door::cart("ana", "card_ok", &["gala"]));
+    let purchase = shop.door.purchase("k", &crate::support::client::cart("ana", "card_ok", &["gala"]));
     let refused = testkit::send_retrying(purchase.header("lock-strategy", "redis")).await;
     let refused = refused.problem(503, "strategy-unavailable");
     assert_eq!(refused.body["permanent"], true);

@@ -8,7 +8,7 @@ use testkit::{DEADLINE, binary, closed_pipe, end_of, full_disk, full_pipe, wait_
 use tokio::io::AsyncReadExt as _;
 use tokio::process::{Child, Command};
 
-use crate::support::door::{assert_kept, send_retrying};
+use crate::support::client::{assert_kept, send_retrying};
 use crate::support::program::{self};
 use crate::support::{Door, free_ports};
 

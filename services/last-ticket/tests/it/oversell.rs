@@ -6,7 +6,7 @@ use ticketing_types::Strategy;
 use ticketing_types::audit::Verdict;
 
 use crate::support::crowd::CONTENDED;
-use crate::support::door::{cart, send_retrying};
+use crate::support::client::{cart, send_retrying};
 use crate::support::{AllInOne, Door};
 
 const CAPACITY: u32 = if thorough::enabled!() { 20 } else { 10 };

@@ -8,8 +8,8 @@ use testkit::Breakpoint;
 use ticketing_types::audit::AuditReport;
 use ticketing_types::{EventId, Strategy};
 
-use crate::support::door::{assert_kept, on, send_retrying};
-use crate::support::programs::{Name, Programs, Wiring};
+use crate::support::client::{assert_kept, on, send_retrying};
+use crate::support::deployment::{Name, Programs, Wiring};
 use crate::support::{Door, Reply};
 
 /// The instance to pause. It hosts no lock node. The second checkout calls it.

@@ -9,7 +9,7 @@ use crate::last_ticket::sells_the_last_ticket_once;
 use crate::oversell::{oversells, sells_every_seat_once};
 use crate::retry_storm::{charges_each_click, charges_once};
 use crate::support::crowd::outcomes;
-use crate::support::door::assert_kept;
+use crate::support::client::assert_kept;
 use crate::support::{AllInOne, Crowd, Door, Manner, free_ports, order, program};
 
 const CAPACITY: u32 = 10;

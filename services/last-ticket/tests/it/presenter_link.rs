@@ -8,7 +8,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::time::timeout;
 
 use crate::support::AllInOne;
-use crate::support::door::send_retrying;
+use crate::support::client::send_retrying;
 
 const TOKEN: &str = "the-lasting-token";
 

@@ -3,8 +3,8 @@
 use reqwest::Method;
 use testkit::{DEADLINE, eventually};
 
-use crate::support::door::{Reply, cart};
-use crate::support::programs::{HOSTS, Programs, Wiring};
+use crate::support::client::{Reply, cart};
+use crate::support::deployment::{HOSTS, Programs, Wiring};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_services_are_the_lock_cluster_and_none_runs_without_its_member() {

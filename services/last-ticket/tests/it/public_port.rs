@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use crate::support::door::{Door, assert_kept, send_retrying};
+use crate::support::client::{Door, assert_kept, send_retrying};
 use crate::support::{AllInOne, order};
 
 const TOKEN: &str = "what-the-presenter-knows";

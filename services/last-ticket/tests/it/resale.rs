@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 use testkit::{DEADLINE, TestDb, eventually};
 use ticketing_types::Strategy;
 
-use crate::mixed::Rivals;
+use crate::mixed_strategies::Rivals;
 use crate::support::AllInOne;
-use crate::support::door::{Door, assert_kept, cart, send_retrying, try_send};
+use crate::support::client::{Door, assert_kept, cart, send_retrying, try_send};
 
 const SEATS: usize = 8;
 

@@ -9,7 +9,7 @@ use testkit::repeat_until;
 use ticketing_types::Strategy;
 
 use crate::support::crowd::{LOCK_UNAVAILABLE, outcomes};
-use crate::support::door::{assert_kept, cart, send_retrying};
+use crate::support::client::{assert_kept, cart, send_retrying};
 use crate::support::{AllInOne, Door};
 
 const BUYERS: u32 = if thorough::enabled!() { 20 } else { 5 };

@@ -6,9 +6,9 @@ use reqwest::Method;
 use testkit::{DEADLINE, StallWatch, eventually, send, send_retrying};
 use tokio::task::JoinSet;
 
-use crate::support::door::{LASTING_SESSIONS, LOCK_WAIT, assert_kept, cart, on};
-use crate::support::programs::{Programs, Wiring};
-use crate::support::started::Started;
+use crate::support::client::{LASTING_SESSIONS, LOCK_WAIT, assert_kept, cart, on};
+use crate::support::deployment::{Programs, Wiring};
+use crate::support::console::Started;
 use crate::support::{Door, Reply, free_ports, program};
 
 const SEATS: u32 = 10;

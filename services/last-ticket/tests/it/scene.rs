@@ -8,8 +8,8 @@ use ticketing_types::EventId;
 use ticketing_types::inventory::InventoryRecords;
 
 use crate::support::AllInOne;
-use crate::support::door::{Door, LASTING_SESSIONS, Reply, assert_kept, send_retrying};
-use crate::support::programs::{Programs, Wiring};
+use crate::support::client::{Door, LASTING_SESSIONS, Reply, assert_kept, send_retrying};
+use crate::support::deployment::{Programs, Wiring};
 
 pub(crate) async fn start_retrying(
     door: &Door,

@@ -11,7 +11,7 @@ use serde_json::Value;
 use testkit::{DEADLINE, TestDb, eventually, wait_ready};
 use tokio_util::sync::CancellationToken;
 
-use crate::support::door::{assert_kept, cart, on, send_retrying};
+use crate::support::client::{assert_kept, cart, on, send_retrying};
 use crate::support::{Door, free_ports, program};
 
 /// The strategy of each buyer.

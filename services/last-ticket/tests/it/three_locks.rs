@@ -9,7 +9,7 @@ use serde_json::json;
 use testkit::{Breakpoint, DEADLINE, StallWatch, TestDb, eventually, for_each_engine};
 use ticketing_types::{EventId, PaymentId};
 
-use crate::support::door::{assert_kept, cart, on, send, send_retrying};
+use crate::support::client::{assert_kept, cart, on, send, send_retrying};
 use crate::support::{AllInOne, Door};
 
 const SERVICES: [&str; 3] = ["checkout", "inventory", "billing"];

@@ -130,7 +130,7 @@ async fn a_5xx_is_exported_as_an_error_unless_the_sampler_is_off() {
         });
         let purchase =
             Door::at(&ports).purchase("k", &order).header("fault", "checkout.critical-section=error=503");
-        crate::support::door::send(purchase).await.is(503);
+        crate::support::client::send(purchase).await.is(503);
         assert!(program.terminate(DEADLINE).await.success());
         let spans = spans.lock().unwrap();
         assert_eq!(

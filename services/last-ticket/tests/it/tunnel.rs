@@ -5,8 +5,8 @@ use serde_json::json;
 use testkit::DEADLINE;
 
 use crate::public_port::presenters_routes;
-use crate::support::door::{cart, send_retrying};
-use crate::support::started::Started;
+use crate::support::client::{cart, send_retrying};
+use crate::support::console::Started;
 use crate::support::{Door, free_ports, program};
 
 const URL: &str = "https://talk.example";

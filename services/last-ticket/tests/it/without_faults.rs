@@ -11,7 +11,7 @@ use reqwest::Method;
 use testkit::{Retries, StallWatch, send, try_send};
 use ticketing_types::EventId;
 
-use crate::support::door::{assert_kept, cart};
+use crate::support::client::{assert_kept, cart};
 use crate::support::{AllInOne, Door};
 
 /// A stall excuses only one short round, not the whole sale.

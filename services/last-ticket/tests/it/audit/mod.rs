@@ -5,17 +5,17 @@
 //! | [`shop`] | a shop with one purchase of each kind, whose workers do not repair an edit |
 //! | [`tables`] | reads, edits and restores any table of a service |
 //! | [`edits`] | generates the edits of a row |
-//! | [`several`] | edits of several tables at once, and databases that are restored from a backup |
-//! | [`trial`] | makes edits, audits, and undoes them |
+//! | [`multi_table`] | edits of several tables at once, and databases that are restored from a backup |
+//! | [`runner`] | makes edits, audits, and undoes them |
 //! | `harmless.txt` | the edits that the audit may pass, each with its reason |
-//! | [`steady`] | audits while buyers buy and cancel |
+//! | [`during_sale`] | audits while buyers buy and cancel |
 
 mod edits;
-mod several;
+mod multi_table;
 mod shop;
-mod steady;
+mod during_sale;
 pub(crate) mod tables;
-mod trial;
+mod runner;
 
 use std::collections::BTreeSet;
 
@@ -24,7 +24,7 @@ use ticketing_types::audit::Verdict;
 
 use self::edits::Edit;
 use self::shop::{QuietShop, Scope};
-use self::trial::{Outcome, try_all};
+use self::runner::{Outcome, try_all};
 
 testkit::for_each_engine! {
     on_postgres: #[thorough::only];

@@ -17,7 +17,7 @@ use ticketing_types::audit::{Invariant, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use super::tables::Database;
-use crate::support::door::{assert_kept, cart, on, send_retrying};
+use crate::support::client::{assert_kept, cart, on, send_retrying};
 use crate::support::{Door, free_ports};
 
 const HOUR: Duration = Duration::from_secs(3600);

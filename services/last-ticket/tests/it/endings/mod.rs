@@ -2,16 +2,16 @@
 //!
 //! | file | what it tests |
 //! |---|---|
-//! | [`answers`] | the answers when one write or call fails, in the shop of [`rig`] |
-//! | [`decisions`] | a purchase that cannot end without a person |
-//! | [`product`] | each fault point with each test card and each mishap |
+//! | [`accurate_responses`] | the answers when one write or call fails, in the shop of [`harness`] |
+//! | [`manual_intervention`] | a purchase that cannot end without a person |
+//! | [`fault_matrix`] | each fault point with each test card and each mishap |
 //! | [`restarts`] | a restart with other flags, with another clock, or with the data of an earlier release |
 
-mod answers;
-mod decisions;
-mod product;
+mod accurate_responses;
+mod manual_intervention;
+mod fault_matrix;
 mod restarts;
-mod rig;
+mod harness;
 
 use std::time::Duration;
 
@@ -20,12 +20,12 @@ use testkit::{DEADLINE, eventually};
 use ticketing_types::EventId;
 use tokio::sync::Semaphore;
 
-use crate::support::door::{Door, Reply, assert_kept, cart, try_send};
+use crate::support::client::{Door, Reply, assert_kept, cart, try_send};
 
 /// How long a purchase may take to end after its fault is over. ARCHITECTURE.md promises this time.
 const ENDS_WITHIN: Duration = Duration::from_secs(30);
 
-/// Each test of [`product`] takes one permit, and each of [`answers`] takes both. All at once, they would
+/// Each test of [`fault_matrix`] takes one permit, and each of [`accurate_responses`] takes both. All at once, they would
 /// leave the shops of these and other tests too little processor time to keep their lock sessions.
 static PROCESSORS: Semaphore = Semaphore::const_new(2);
 

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{ENDS_WITHIN, Purchase};
 use crate::releases::{Release, data::stored_shop};
-use crate::support::door::{Door, Reply, cart, send_retrying, try_send};
+use crate::support::client::{Door, Reply, cart, send_retrying, try_send};
 use crate::support::{free_ports, program};
 
 /// The start after a kill then waits one or two seconds for what was open, and not five. Not for the first

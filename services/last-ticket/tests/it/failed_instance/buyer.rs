@@ -18,7 +18,7 @@ use testkit::eventually;
 use ticketing_types::{EventId, PurchaseId, Strategy};
 
 use super::ANSWER_WITHIN;
-use crate::support::door::try_send;
+use crate::support::client::try_send;
 use crate::support::{Door, order};
 
 const BUYERS: usize = 5;

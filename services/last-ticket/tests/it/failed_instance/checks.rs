@@ -11,7 +11,7 @@ use ticketing_types::inventory::{InventoryRecords, Ticket};
 
 use super::buyer::{EVENTS, Receipt};
 use crate::support::Door;
-use crate::support::door::{assert_kept, try_send};
+use crate::support::client::{assert_kept, try_send};
 
 /// Each purchase that was answered with 201 still shows its tickets. They are valid unless the buyer has
 /// cancelled.

@@ -28,7 +28,7 @@ use testkit::TestDb;
 
 use self::buyer::Buyers;
 use self::outage::Outage;
-use crate::support::programs::{Programs, Wiring};
+use crate::support::deployment::{Programs, Wiring};
 
 /// How long a buyer waits for the answer to one request.
 const ANSWER_WITHIN: Duration = Duration::from_secs(60);

@@ -9,7 +9,7 @@ use sqlx::{ConnectOptions as _, Connection as _};
 use sqlx_sqlite::SqliteConnectOptions;
 use testkit::{DEADLINE, eventually};
 
-use crate::support::programs::{HOSTS, Name, Programs};
+use crate::support::deployment::{HOSTS, Name, Programs};
 
 const SERVICES: [&str; 3] = ["inventory", "billing", "checkout"];
 

@@ -45,7 +45,7 @@ const BLOCKS: &[(usize, &[&str])] = &[
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_block_works_with_the_tokens_and_stops_at_the_refusal_without_them() {
-    if !crate::support::started::can_paste() {
+    if !crate::support::console::can_paste() {
         return;
     }
     let (shop, url) = guarded_shop().await;
@@ -75,7 +75,7 @@ async fn every_block_works_with_the_tokens_and_stops_at_the_refusal_without_them
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_block_accepts_an_address_copied_from_a_browser() {
-    if !crate::support::started::can_paste() {
+    if !crate::support::console::can_paste() {
         return;
     }
     let (shop, url) = guarded_shop().await;

@@ -6,7 +6,7 @@ use testkit::{DEADLINE, Program, eventually};
 use super::answer_first::assert_answers_first;
 use super::{TOKENS, command, shop_with_a_race};
 use crate::support::AllInOne;
-use crate::support::door::send_retrying;
+use crate::support::client::send_retrying;
 
 async fn is_delayed(shop: &AllInOne) -> bool {
     let faults = shop.door.get("/v1/faults").await.body;

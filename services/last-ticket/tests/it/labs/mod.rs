@@ -7,7 +7,7 @@ mod distance;
 mod failover;
 mod isolation;
 mod learner;
-mod panel;
+mod small_terminal;
 mod sql_shop;
 mod stopped;
 mod workshop;
@@ -23,7 +23,7 @@ use service_kit::Secret;
 use testkit::{DEADLINE, StallWatch};
 
 use crate::support::AllInOne;
-use crate::support::door::send_retrying;
+use crate::support::client::send_retrying;
 
 /// The variables of a learner who has the tokens of [`guarded_shop`].
 const TOKENS: [(&str, &str); 2] = [

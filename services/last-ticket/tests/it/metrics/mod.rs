@@ -11,8 +11,8 @@ use ticketing_types::EventId;
 use ticketing_types::checkout::PurchaseStatus;
 
 use self::sales::{Sale, double_charges, races};
-use crate::support::door::{LASTING_SESSIONS, cart, send_retrying};
-use crate::support::programs::{Programs, Wiring};
+use crate::support::client::{LASTING_SESSIONS, cart, send_retrying};
+use crate::support::deployment::{Programs, Wiring};
 use crate::support::{AllInOne, Door};
 
 const RULES: &str = include_str!("../../../../../docker/prometheus-rules.yml");

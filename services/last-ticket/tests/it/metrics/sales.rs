@@ -5,7 +5,7 @@ use reqwest::RequestBuilder;
 use serde_json::{Value, json};
 use ticketing_types::EventId;
 
-use crate::support::door::{cart, send_retrying};
+use crate::support::client::{cart, send_retrying};
 use crate::support::{Door, Reply};
 
 /// The series that these sales raise in each run.

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Release;
 use crate::support::Door;
-use crate::support::door::{LOCK_WAIT, assert_kept, send_retrying};
+use crate::support::client::{LOCK_WAIT, assert_kept, send_retrying};
 
 /// A line of `purchases.jsonl`.
 #[derive(Deserialize)]

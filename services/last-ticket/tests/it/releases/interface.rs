@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::Release;
 use crate::support::SharedShop;
-use crate::support::door::send_retrying;
+use crate::support::client::send_retrying;
 
 pub(super) async fn no_route_or_field_is_gone(release: Release) {
     let (documents, shop) = (release.unpack("openapi"), SharedShop::join().await);

@@ -6,7 +6,7 @@
 pub(crate) mod data;
 mod interface;
 mod interrupted;
-mod line_ends;
+mod crlf;
 
 use std::path::{Path, PathBuf};
 

@@ -4,7 +4,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use crate::support::SharedShop;
-use crate::support::door::{cart, send_retrying};
+use crate::support::client::{cart, send_retrying};
 
 #[tokio::test]
 async fn changing_or_deleting_an_event_suggests_creating_another() {

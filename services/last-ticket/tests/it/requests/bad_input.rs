@@ -4,7 +4,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use crate::support::SharedShop;
-use crate::support::door::{assert_kept, send_retrying};
+use crate::support::client::{assert_kept, send_retrying};
 
 const JSON: &str = "application/json";
 const BUY: &str = "/v1/purchases";

@@ -4,7 +4,7 @@
 use ticketing_types::Strategy;
 
 use crate::support::crowd::outcomes;
-use crate::support::door::assert_kept;
+use crate::support::client::assert_kept;
 use crate::support::{Crowd, Manner, SharedShop, order};
 
 const CARTS: u32 = if thorough::enabled!() { 200 } else { 30 };

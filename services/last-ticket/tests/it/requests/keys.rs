@@ -5,7 +5,7 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
 use crate::support::SharedShop;
-use crate::support::door::{assert_kept, send_retrying};
+use crate::support::client::{assert_kept, send_retrying};
 
 /// One ticket for the event `headers`.
 fn wish() -> Value {

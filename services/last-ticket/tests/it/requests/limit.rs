@@ -5,7 +5,7 @@ use serde_json::json;
 use ticketing_types::{Buyer, Strategy};
 
 use crate::support::crowd::outcomes;
-use crate::support::door::assert_kept;
+use crate::support::client::assert_kept;
 use crate::support::{Crowd, Manner, SharedShop, order};
 
 const PURCHASES: u32 = 30;

@@ -4,8 +4,8 @@
 //! | file | what it tests |
 //! |---|---|
 //! | [`bad_input`] | invalid requests |
-//! | [`typed_input`] | requests as people write them |
-//! | [`ignored`] | parameters and fields that the shop does not know |
+//! | [`lenient_parsing`] | requests as people write them |
+//! | [`ignored_input`] | parameters and fields that the shop does not know |
 //! | [`conventions`] | `Location`, and the list that does not exist |
 //! | [`keys`] | the `Idempotency-Key` |
 //! | [`carts`] | carts with the same events in opposite orders |
@@ -18,10 +18,10 @@ mod advice;
 mod bad_input;
 mod carts;
 mod conventions;
-mod ignored;
+mod ignored_input;
 mod keys;
 mod limit;
 mod openapi_examples;
 mod openapi_files;
 mod statements;
-mod typed_input;
+mod lenient_parsing;

@@ -9,7 +9,7 @@ use regex::Regex;
 use serde_json::{Value, json};
 
 use crate::support::SharedShop;
-use crate::support::door::{cart, send_retrying};
+use crate::support::client::{cart, send_retrying};
 
 #[test]
 fn every_example_matches_its_schema() {

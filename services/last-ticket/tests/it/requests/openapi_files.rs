@@ -8,7 +8,7 @@ use reqwest::Method;
 use serde_json::Value;
 
 use crate::support::SharedShop;
-use crate::support::door::send_retrying;
+use crate::support::client::send_retrying;
 
 const UPDATE: &str = "UPDATE_OPENAPI=1 cargo test --workspace --test it openapi_files::";
 

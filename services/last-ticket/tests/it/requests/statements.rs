@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::support::SharedShop;
-use crate::support::door::{cart, send_retrying};
+use crate::support::client::{cart, send_retrying};
 
 #[tokio::test]
 async fn a_statement_shows_the_sum_of_its_buyers_refunds() {

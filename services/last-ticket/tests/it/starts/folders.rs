@@ -9,9 +9,9 @@ use lock_node::{Node, NodeConfig};
 use ticketing_types::EventId;
 
 use super::{buy, refusal};
-use crate::support::door::assert_kept;
+use crate::support::client::assert_kept;
 use crate::support::program::{self};
-use crate::support::started::Started;
+use crate::support::console::Started;
 use crate::support::{Door, free_ports};
 
 async fn shell(script: &str, dir: &Path) {

@@ -6,7 +6,7 @@ mod pods;
 mod ports;
 mod strategies;
 mod variables;
-mod waiting;
+mod database_wait;
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use serde_json::json;
 use tokio::process::Command;
 
 use crate::support::Door;
-use crate::support::door::send_retrying;
+use crate::support::client::send_retrying;
 
 /// Shorter than the time after which a shop that is not ready gives up.
 const REFUSED_WITHIN: Duration = Duration::from_secs(25);

@@ -4,7 +4,7 @@ use testkit::{DEADLINE, Program, binary};
 use tokio::process::Command;
 
 use super::refusal;
-use crate::support::started::Started;
+use crate::support::console::Started;
 use crate::support::{free_ports, program};
 
 /// What Kubernetes sets for Services with these names.

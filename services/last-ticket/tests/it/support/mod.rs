@@ -5,22 +5,22 @@
 //! | [`all_in_one`] | the shop in the process of the test |
 //! | [`shared`] | one shop for the tests that only send requests |
 //! | [`program`] | the program `last-ticket` |
-//! | [`started`] | that program's start message and warnings |
-//! | [`programs`] | every service as a separate program, to kill them one by one |
-//! | [`door`] | requests to the front door, and the records behind it |
+//! | [`console`] | that program's start message and warnings |
+//! | [`deployment`] | every service as a separate program, to kill them one by one |
+//! | [`client`] | requests to the front door, and the records behind it |
 //! | [`crowd`] | buyers who buy at the same time |
 
 pub(crate) mod all_in_one;
 pub(crate) mod crowd;
-pub(crate) mod door;
+pub(crate) mod client;
 pub(crate) mod program;
-pub(crate) mod programs;
+pub(crate) mod deployment;
 pub(crate) mod shared;
-pub(crate) mod started;
+pub(crate) mod console;
 
 pub(crate) use all_in_one::AllInOne;
 pub(crate) use crowd::{Crowd, Manner, order};
-pub(crate) use door::{Door, Reply};
+pub(crate) use client::{Door, Reply};
 pub(crate) use shared::SharedShop;
 
 use last_ticket::Ports;

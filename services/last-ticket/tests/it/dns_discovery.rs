@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use testkit::{DEADLINE, Program, end_of, eventually};
 use tokio::process::Command;
 
-use crate::support::door::{on, send_retrying};
+use crate::support::client::{on, send_retrying};
 use crate::support::{Door, free_ports};
 
 #[tokio::test]

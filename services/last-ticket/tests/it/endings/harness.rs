@@ -19,7 +19,7 @@ use testkit::{DEADLINE, TestDb, http_client};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::support::door::{Door, on, try_send};
+use crate::support::client::{Door, on, try_send};
 use crate::support::{free_ports, log_if_asked};
 
 /// How long a request waits for its purchase before the answer is 202.

@@ -5,8 +5,8 @@ use serde_json::json;
 use testkit::{DEADLINE, eventually};
 
 use super::{ENDS_WITHIN, Purchase, says_nothing_was_done};
-use crate::support::door::send_retrying;
-use crate::support::programs::{Programs, Wiring};
+use crate::support::client::send_retrying;
+use crate::support::deployment::{Programs, Wiring};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cancellation_that_billing_refuses_asks_for_a_person_and_ends_after_the_repair() {

@@ -10,7 +10,7 @@ use testkit::TestDb;
 use ticketing_types::EventId;
 use tokio::sync::Notify;
 
-use crate::support::door::{assert_kept, send_retrying};
+use crate::support::client::{assert_kept, send_retrying};
 use crate::support::{AllInOne, Door};
 
 const AUDITS: usize = if thorough::enabled!() { 200 } else { 30 };

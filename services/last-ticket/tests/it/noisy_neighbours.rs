@@ -1,4 +1,4 @@
-//! One buyer does not harm the others, and leaves nothing behind. `mixed.rs` has buyers with different
+//! One buyer does not harm the others, and leaves nothing behind. `mixed_strategies.rs` has buyers with different
 //! strategies.
 
 use std::time::Duration;
@@ -11,7 +11,7 @@ use ticketing_types::{Buyer, PaymentId, idempotency};
 use crate::audit::tables::Connection;
 use crate::scene;
 use crate::support::AllInOne;
-use crate::support::door::{Door, LASTING_SESSIONS, LOCK_WAIT, assert_kept, cart, on, send, send_retrying};
+use crate::support::client::{Door, LASTING_SESSIONS, LOCK_WAIT, assert_kept, cart, on, send, send_retrying};
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -3,7 +3,7 @@
 use reqwest::Method;
 use serde_json::json;
 
-use crate::support::door::{cart, send_retrying};
+use crate::support::client::{cart, send_retrying};
 use crate::support::{AllInOne, SharedShop};
 
 const HEADER: &str = "ignored-input";

@@ -7,7 +7,7 @@ use testkit::{LockServer, TestDb};
 use ticketing_types::Strategy;
 
 use crate::support::crowd::{CONTENDED, assert_allowed, assert_retries_are_excused, outcomes};
-use crate::support::door::assert_kept;
+use crate::support::client::assert_kept;
 use crate::support::{AllInOne, Crowd, Manner, order};
 
 /// More seats than the buyers of two strategies want, so the third one must sell some, too.

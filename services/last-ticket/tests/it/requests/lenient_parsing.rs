@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use ticketing_types::context::FAULT_POINTS;
 
 use crate::support::SharedShop;
-use crate::support::door::send_retrying;
+use crate::support::client::send_retrying;
 
 fn order(buyer: &str, event: &Value) -> Value {
     json!({

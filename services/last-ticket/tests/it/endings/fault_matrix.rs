@@ -11,8 +11,8 @@ use ticketing_types::checkout::PurchaseStatus;
 use tokio::task::JoinSet;
 
 use super::{PROCESSORS, Purchase};
-use crate::support::door::{Door, send_retrying, try_send};
-use crate::support::programs::{Programs, Wiring};
+use crate::support::client::{Door, send_retrying, try_send};
+use crate::support::deployment::{Programs, Wiring};
 
 const SERVICES: [&str; 4] = ["checkout", "inventory", "billing", "gateway"];
 

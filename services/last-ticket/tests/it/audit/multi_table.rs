@@ -6,7 +6,7 @@ use ticketing_types::audit::Verdict;
 use super::edits::Edit;
 use super::shop::{Databases, QuietShop, SERVICES, Scope};
 use super::tables::{Database, literal};
-use super::trial::try_all;
+use super::runner::try_all;
 
 /// A service, and the statements that remove a part of the purchase `ID` from it without a trace.
 type Loss = (&'static str, &'static str);

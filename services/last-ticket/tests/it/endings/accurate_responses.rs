@@ -14,9 +14,9 @@ use testkit::{LockCluster, TestDb, eventually};
 use ticketing_types::EventId;
 use ticketing_types::billing::Card;
 
-use super::rig::{BUDGET, Mishap, Point, Rig};
+use super::harness::{BUDGET, Mishap, Point, Rig};
 use super::{ENDS_WITHIN, PROCESSORS, Purchase, says_nothing_was_done};
-use crate::support::door::{Door, Reply, send};
+use crate::support::client::{Door, Reply, send};
 
 const PRICE: i64 = 4900;
 /// Shops that run at the same time. Most cases wait for a claim to run out.

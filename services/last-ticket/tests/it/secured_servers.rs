@@ -3,7 +3,7 @@
 use serde_json::json;
 use testkit::{DEADLINE, LockServer, Program};
 
-use crate::support::door::send_retrying;
+use crate::support::client::send_retrying;
 use crate::support::program::command;
 use crate::support::{Door, free_ports};
 

@@ -7,7 +7,7 @@ use serde_json::json;
 use testkit::{DEADLINE, eventually};
 use ticketing_types::EventId;
 
-use crate::support::door::{BEFORE_HOLDS_EXPIRE, assert_kept, send_retrying};
+use crate::support::client::{BEFORE_HOLDS_EXPIRE, assert_kept, send_retrying};
 use crate::support::{AllInOne, Door};
 
 fn buy(door: &Door, key: &str, event: &EventId, card: &str) -> RequestBuilder {
