@@ -9,7 +9,7 @@
 //! wait. But even on a slow machine, 20 seats are left for the new leader. The old leader stays cut off until
 //! all buyers have their answers.
 
-pub(crate) mod course;
+pub(crate) mod timeline;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Interval, MissedTickBehavior, interval, sleep, timeout};
 
-pub use self::course::{Failover, Leader, Pause};
+pub use self::timeline::{Failover, Leader, Pause};
 use crate::shop::cluster::{Cluster, CutOwner};
 use crate::{Burst, Plan, Progress, RoundReport, Shop, ShopError, judge, round};
 

@@ -9,8 +9,8 @@ mod election;
 mod lock_survival;
 mod promises;
 mod race;
+mod reasons;
 mod retries;
-mod words;
 
 use std::collections::BTreeMap;
 
@@ -19,8 +19,8 @@ use ticketing_types::audit::{AuditReport, Invariant, Verdict};
 
 pub use self::promises::{Promises, Subject};
 pub use self::race::Race;
-use self::words::{reason_of_round, reason_of_strategy};
-use crate::failover::course::Failover;
+use self::reasons::{reason_of_round, reason_of_strategy};
+use crate::failover::timeline::Failover;
 use crate::held_lock::observations::Observations;
 use crate::stats::{Percentiles, ServedWithin, mean, median};
 use crate::{

@@ -2,8 +2,8 @@
 
 mod accept_queue;
 pub(crate) mod cluster;
+mod durability;
 mod faults;
-mod kept;
 
 use std::time::{Duration, Instant};
 

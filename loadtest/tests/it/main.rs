@@ -6,10 +6,10 @@
 #[allow(dead_code, reason = "the tests of `buyers` need more defects")]
 mod toy;
 
-mod causes;
+mod attribution;
 mod conclusions;
 mod everyday_traffic;
-mod figures;
+mod experiments;
 mod k6;
 mod last_screen;
 mod leader;
@@ -17,8 +17,8 @@ mod outputs;
 mod profiles;
 mod race;
 mod sale;
+mod signals_and_env;
 mod stalls;
-mod surroundings;
 
 use std::path::Path;
 use std::process::{Output, Stdio};

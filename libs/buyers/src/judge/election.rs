@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use ticketing_types::plural;
 
 use crate::Record;
-use crate::failover::course::Failover;
+use crate::failover::timeline::Failover;
 
 /// Describes the change of the leader, or returns which evidence is missing.
 pub(super) fn check(records: &[Record], seen: &Failover) -> Result<String, &'static str> {

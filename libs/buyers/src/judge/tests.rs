@@ -1,8 +1,8 @@
 mod election;
 mod generated;
 mod lock_survival;
+mod reasons;
 mod retries;
-mod words;
 
 use std::time::Duration;
 

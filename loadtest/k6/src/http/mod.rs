@@ -4,16 +4,16 @@
 //! `transfer` is the side of the VU, and `attack` the side of goose.
 
 mod connections;
-mod departure;
 mod encoding;
-mod evidence;
+mod last_byte_sync;
+mod overlap;
 mod reply;
 mod request;
 mod users;
 
 pub(crate) use self::connections::{Connection, Connections};
-pub(crate) use self::departure::Departure;
-pub(crate) use self::evidence::Evidence;
+pub(crate) use self::last_byte_sync::Departure;
+pub(crate) use self::overlap::Evidence;
 pub(crate) use self::reply::{NoResponse, Reading, Reply};
 pub(crate) use self::request::{Expected, Jar, is_expected, size_of_headers};
 pub use self::request::{Hook, Request};

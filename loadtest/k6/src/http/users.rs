@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
-use super::departure::Departure;
+use super::last_byte_sync::Departure;
 use super::reply::{Reading, Reply};
 use crate::recording::Group;
 

@@ -9,7 +9,7 @@
 //! again. With `noConnectionReuse`, the connections open up to 5 ms apart, so that a small server resets
 //! none.
 
-mod gathering;
+mod barrier;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use std::time::Duration;
 use indexmap::IndexMap;
 use parking_lot::Mutex;
 
-use self::gathering::{Gathering, Group};
+use self::barrier::{Gathering, Group};
 use crate::http::{Departure, Evidence, Job, Users};
 use crate::limits;
 

@@ -9,7 +9,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::Value;
 
-use super::examples::proxy;
+use super::false_passes::proxy;
 use super::{REPORTS, SALE, agreed, folder_with, json, text};
 use crate::k6::echo_server;
 use crate::toy::{Defect, ToyShop};

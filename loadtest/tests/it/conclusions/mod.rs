@@ -1,7 +1,7 @@
 //! One result for each run: the exit status, the terminal and the reports agree, and no old report looks like
 //! a new one.
 
-mod examples;
+mod false_passes;
 mod figures;
 mod files;
 mod generated;

@@ -10,7 +10,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 
-use super::beside::same;
+use super::differential::same;
 use super::parity::assert_same;
 use super::{echo_server, script};
 use crate::{command, for_each_at_once, loadtest, run};

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::beside::{folder, ours, same, same_as};
+use super::differential::{folder, ours, same, same_as};
 use crate::for_each_at_once;
 
 const ITERATION: &str = "export default function () {}";

@@ -1,12 +1,12 @@
 //! k6 scripts: beside the results of the real k6, with bad input, and with a real shop.
 
-mod as_clients;
+mod addresses_and_timeouts;
 mod audited;
-mod beside;
 mod connections;
-mod current;
+mod differential;
 mod input;
 mod libraries;
+mod newer_features;
 mod out;
 mod own_shop;
 mod parity;

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use testkit::{DEADLINE, end_of, eventually};
 use tokio::process::Command;
 
-use super::beside::{folder, ours};
+use super::differential::{folder, ours};
 use super::recorded::{Facts, assert_like_k6, case};
 use super::{echo_server, script};
 use crate::toy::ToyShop;

@@ -1,6 +1,6 @@
 //! The configuration file, the `K6_…` variables, and the flags that set options.
 
-use super::beside::{folder, ours, same};
+use super::differential::{folder, ours, same};
 use crate::for_each_at_once;
 
 /// Exports the options of the variable `OWN`, and logs the ones in effect.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::beside::{folder, ours, same};
+use super::differential::{folder, ours, same};
 use super::echo_server;
 use crate::for_each_at_once;
 

@@ -3,7 +3,7 @@
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::workers::{Plan, RACY, Shop, Write};
+use super::worker_shop::{Plan, RACY, Shop, Write};
 use crate::for_each_at_once;
 
 /// Checks that a racy shop is found, and that its safe twin passes.

@@ -1,16 +1,16 @@
 //! `loadtest race`: its verdicts for generated shops, and its flags.
 
 mod advice;
-mod answers;
+mod classification;
 mod count;
 mod flags;
 mod last_seat;
 mod named_seats;
 mod observations;
-mod passes;
-mod problems;
+mod pass_criteria;
+mod problem_types;
 mod rounds;
 mod seats;
 pub(crate) mod shop;
 mod verdicts;
-mod workers;
+mod worker_shop;

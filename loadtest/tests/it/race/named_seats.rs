@@ -4,14 +4,14 @@ use std::collections::HashSet;
 
 use super::shop::{CORRECT, Ids, Keys, Shop, Traits};
 use super::verdicts::{generate, race, seeds_or};
-use super::workers::{self, Plan, RACY, Write};
+use super::worker_shop::{self, Plan, RACY, Write};
 use crate::{for_each_at_once, loadtest};
 
 #[tokio::test]
 async fn a_race_is_found_although_the_last_seat_is_safe() {
     for_each_at_once([(Write::GuardsLastSeat, 1), (Write::Atomic, 0)], async |(write, expected)| {
         let plan = Plan { seats: 12, workers: 20, has_named_seats: true, write, ..RACY };
-        let (status, text) = workers::Shop::start(plan).await.race(&[], "/".as_ref()).await;
+        let (status, text) = worker_shop::Shop::start(plan).await.race(&[], "/".as_ref()).await;
         assert_eq!(status, expected, "{text}");
     })
     .await;

@@ -2,7 +2,7 @@
 
 use super::shop::{CORRECT, Shop, Stock, Traits, Trouble};
 use super::verdicts::race;
-use super::workers::{self, Plan, RACY, Write};
+use super::worker_shop::{self, Plan, RACY, Write};
 use crate::{for_each_at_once, loadtest, says};
 
 pub(super) const RATE_LIMIT: &str = "A rate limit can hide the race";
@@ -68,7 +68,7 @@ async fn a_pass_with_one_seat_and_identical_requests_warns_of_a_per_user_limit()
         (2, "-d user=7", false),
     ];
     for_each_at_once(cases, async |(seats, flags, has_warning)| {
-        let shop = workers::Shop::start(Plan { seats, write: Write::Atomic, ..RACY }).await;
+        let shop = worker_shop::Shop::start(Plan { seats, write: Write::Atomic, ..RACY }).await;
         let words = format!("race {}/buy/7/0 --seats {seats} --buyers 4 {flags}", shop.origin);
         let (status, text) = loadtest(&words, "/".as_ref()).await;
         assert_eq!(status, Some(0), "{text}");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::workers::{Plan, RACY, Reset, Shop, Write};
+use super::worker_shop::{Plan, RACY, Reset, Shop, Write};
 use crate::{for_each_at_once, loadtest};
 
 const SAFE: Plan = Plan { write: Write::Atomic, race: Duration::ZERO, ..RACY };

@@ -1,7 +1,7 @@
 //! `loadtest sale`: what it tests, and what it shows meanwhile.
 
-mod contest;
+mod contention;
 mod double_clicks;
-mod ending;
+mod live_progress;
 mod strict;
-mod watching;
+mod summary;

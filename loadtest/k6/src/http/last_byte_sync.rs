@@ -23,7 +23,7 @@ use tokio::sync::{oneshot, watch};
 use tracing::Dispatch;
 use tracing::instrument::WithSubscriber as _;
 
-use super::evidence::{Evidence, GroupRecord, RequestRecord};
+use super::overlap::{Evidence, GroupRecord, RequestRecord};
 use super::reply::watching_connection;
 use crate::limits;
 

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::beside::{folder, ours, same};
+use super::differential::{folder, ours, same};
 use super::{echo_server, script};
 use crate::for_each_at_once;
 
