@@ -8,8 +8,8 @@ use serde_json::Value;
 use ticketing_types::Strategy;
 
 use crate::RightGuess;
-use crate::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES, wait_until};
 use crate::guess::{Effect, Quiz};
+use crate::harness::{Bench, SAME_CHARGE_STRATEGY, TRIES, wait_until};
 use crate::missed;
 use crate::projector::Part;
 use crate::terminal::time;

@@ -10,8 +10,8 @@ use std::time::Duration;
 use buyers::{Plan, Shop};
 use ticketing_types::Strategy;
 
-use crate::bench::{Bench, TRIES};
 use crate::guess::Effect;
+use crate::harness::{Bench, TRIES};
 use crate::terminal::time;
 use crate::words::{UNKNOWN, Word, words};
 use crate::{RightGuess, missed, second_half};

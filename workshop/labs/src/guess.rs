@@ -5,7 +5,7 @@
 use console::style;
 use exercises::Lang;
 
-use crate::bench::Bench;
+use crate::harness::Bench;
 use crate::page::Page;
 use crate::pager::LAST_ROWS;
 use crate::projector::{Findings, Part};

@@ -6,8 +6,8 @@ use kit_output::{errln, outln};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::bench::Bench;
 use crate::guess::{Effect, Quiz};
+use crate::harness::Bench;
 use crate::page::Page;
 use crate::pager::Stopped;
 use crate::projector::Part;

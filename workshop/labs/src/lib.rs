@@ -16,18 +16,19 @@
 //! | `words` | the words that the labs print, in English and Spanish |
 //! | `terminal`, `keyboard`, `options` | format paragraphs and tables, read lines, and understand a guess |
 //! | `pager` | prints the results, and waits until the learner has read them |
-//! | `bench` | the shop of a lab, and what labs do with it |
+//! | `harness` | the shop of a lab, and what labs do with it |
 //! | `projector` | what the shop's page and the phones show of a lab |
 //! | `own_shop` | what a lab needs from the program that starts its shop |
 //! | `race`, `cluster`, `paused`, `money`, `locks`, `isolation` | the labs |
 //! | `distance`, `failover`, `slow_work`, `second_half` | the second experiments of labs 3, 4 and 7, and how they are printed |
-//! | `orders` | the race of lab 1 as a small model |
+//! | `interleavings` | the race of lab 1 as a small model |
 
-mod bench;
 mod cluster;
 mod distance;
 mod failover;
 mod guess;
+mod harness;
+mod interleavings;
 mod isolation;
 mod keyboard;
 mod lab;
@@ -35,7 +36,6 @@ mod locks;
 mod missed;
 mod money;
 mod options;
-mod orders;
 mod own_shop;
 mod page;
 mod pager;

@@ -11,8 +11,8 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 
 use crate::RightGuess;
-use crate::bench::{Bench, fault};
 use crate::guess::{Effect, Quiz};
+use crate::harness::{Bench, fault};
 use crate::missed;
 use crate::second_half::{heading, not_seen};
 use crate::terminal::time;

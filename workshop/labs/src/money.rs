@@ -14,7 +14,7 @@ use tokio::process::{Child, Command};
 
 use crate::OwnShop;
 use crate::RightGuess;
-use crate::bench::{Bench, fault};
+use crate::harness::{Bench, fault};
 use crate::missed;
 use crate::terminal::time;
 use crate::words::*;

@@ -11,8 +11,8 @@ use serde_json::json;
 use ticketing_types::Strategy;
 use ticketing_types::stepping::Step;
 
-use crate::bench::{Bench, REST, buy_to_the_end};
 use crate::guess::{Effect, Quiz};
+use crate::harness::{Bench, REST, buy_to_the_end};
 use crate::page::Page;
 use crate::words::*;
 use crate::{missed, projector, terminal};

@@ -12,10 +12,10 @@ use ticketing_types::inventory::{HoldView, PlaceHold};
 use ticketing_types::{CallContext, Strategy};
 
 use crate::RightGuess;
-use crate::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES};
 use crate::guess::{Effect, Quiz};
+use crate::harness::{Bench, SAME_CHARGE_STRATEGY, TRIES};
+use crate::interleavings;
 use crate::missed;
-use crate::orders;
 use crate::terminal::{paragraph, time};
 use crate::words::*;
 
@@ -35,7 +35,7 @@ pub(crate) async fn no_lock(bench: &Bench, quiz: &Quiz<'_>) -> anyhow::Result<Ef
 
     bench.pager.pause(MORE).await?;
     let mut introduction = bench.say(ALL_ORDERS);
-    let mut orders = orders::all(bench.lang);
+    let mut orders = interleavings::all(bench.lang);
     if layout::width() < layout::TEXT_WIDTH {
         introduction += " A = Ana, B = Ben.";
         for step in orders.iter_mut().flat_map(|(steps, _)| steps) {

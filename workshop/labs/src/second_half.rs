@@ -2,8 +2,8 @@
 
 use console::style;
 
-use crate::bench::Bench;
 use crate::guess::{Effect, Quiz, question};
+use crate::harness::Bench;
 use crate::missed;
 use crate::page::Page;
 use crate::projector::Part;

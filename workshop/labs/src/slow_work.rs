@@ -7,8 +7,8 @@ use futures::{StreamExt as _, stream};
 use serde_json::Value;
 use ticketing_types::Strategy;
 
-use crate::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES, fault};
 use crate::guess::Effect;
+use crate::harness::{Bench, SAME_CHARGE_STRATEGY, TRIES, fault};
 use crate::missed;
 use crate::second_half;
 use crate::words::{SOLD, UNKNOWN, Word, words};

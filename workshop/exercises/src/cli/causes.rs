@@ -5,7 +5,7 @@ use super::table::copy_name;
 use crate::judge::{Failure, FoundBy};
 use crate::lang::{Lang, tr};
 use crate::model::call::{Call, Name, Reply};
-use crate::model::order::{Loss, Step};
+use crate::model::interleaving::{Loss, Step};
 use crate::model::shop::Wrong;
 use crate::model::world::Copies;
 use crate::model::{BOTH, Who};

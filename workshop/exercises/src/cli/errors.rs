@@ -10,7 +10,7 @@ use super::{causes, limits, line_ends, old_helper};
 use crate::judge::Error;
 use crate::lang::tr;
 use crate::model::call::{Call, Next};
-use crate::model::order::{CALLS_MAX, REPEATS_MAX};
+use crate::model::interleaving::{CALLS_MAX, REPEATS_MAX};
 use crate::model::world::World;
 use crate::plan::exercise_command;
 use crate::program::Problem;

@@ -6,7 +6,7 @@ use super::{Language, old_helper};
 use crate::judge::{REAL_TIME_TRIES_MAX, RUNS_MAX};
 use crate::lang::{Lang, tr};
 use crate::model::call::Name;
-use crate::model::order::REPEATS_MAX;
+use crate::model::interleaving::REPEATS_MAX;
 use crate::model::search::STATES_MAX;
 use crate::program::Program;
 

@@ -6,7 +6,7 @@ use crate::catalogue::Exercise;
 use crate::judge::{Coverage, Failure, FoundBy, Verdict};
 use crate::lang::{Lang, plural, tr};
 use crate::layout::{self, paragraph};
-use crate::model::order::LOSSES_MAX;
+use crate::model::interleaving::LOSSES_MAX;
 use crate::model::search::Loops;
 use crate::model::shop::Wrong;
 use crate::model::world::{Copies, World};

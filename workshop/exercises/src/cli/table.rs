@@ -7,7 +7,7 @@ use comfy_table::{Table, presets};
 use crate::lang::{Lang, plural, tr};
 use crate::layout;
 use crate::model::call::{Call, Name, Reply};
-use crate::model::order::{Loss, Step};
+use crate::model::interleaving::{Loss, Step};
 use crate::model::world::{Copies, World};
 use crate::model::{Goal, Who};
 

@@ -14,11 +14,11 @@
 //! A program passes only if all of this was completed. A limit of time, calls, runs or states is an
 //! [`Error`].
 
-mod later;
+mod clock_names;
+mod concurrent;
 mod outage;
 mod runs;
-mod times;
-mod together;
+mod timestamps;
 mod waits;
 
 use std::io;
@@ -31,7 +31,7 @@ use tokio::sync::Semaphore;
 use crate::catalogue::Exercise;
 use crate::model::behaviour::Behaviour;
 use crate::model::call::{Call, Name, Next};
-use crate::model::order::{Order, Step};
+use crate::model::interleaving::{Order, Step};
 use crate::model::search::{FIRST_TURNS, Findings, INTERRUPTED_TURNS_MAX, Loops, Stop, add_wait, search};
 use crate::model::shop::Wrong;
 use crate::model::world::World;
@@ -39,8 +39,8 @@ use crate::model::{Faults, Who};
 use crate::program::clock::Moment;
 use crate::program::sleeps::Lengths;
 use crate::program::{Problem, Program, Running};
+use concurrent::Pace;
 use runs::blame;
-use together::Pace;
 
 /// Runs of the program for the search in one world, and for the first and last turns of loops in all worlds.
 pub(crate) const RUNS_MAX: usize = 2_000;

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use super::runs::{blame, next_second};
 use super::{Coverage, Error, Failure, FoundBy, Judge, Tried, failure};
 use crate::model::call::{Call, Next, Reply};
-use crate::model::order::{CALLS_MAX, LOSSES_MAX, Loss, Order, REPEATS_MAX};
+use crate::model::interleaving::{CALLS_MAX, LOSSES_MAX, Loss, Order, REPEATS_MAX};
 use crate::model::shop::Wrong;
 use crate::model::world::World;
 use crate::model::{BOTH, Faults};

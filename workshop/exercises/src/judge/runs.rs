@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use super::{Error, Judge};
 use crate::model::Who;
 use crate::model::call::Next;
-use crate::model::order::{CALLS_MAX, Order, REPEATS_MAX};
+use crate::model::interleaving::{CALLS_MAX, Order, REPEATS_MAX};
 use crate::program::{Problem, Running};
 
 impl Judge<'_> {

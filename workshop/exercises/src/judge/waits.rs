@@ -1,6 +1,6 @@
 //! Finds out whether a loop that waits for the other copy gives up later.
 //!
-//! The search takes a loop for endless after [`REPEATS_MAX`](crate::model::order::REPEATS_MAX) turns. Here it
+//! The search takes a loop for endless after [`REPEATS_MAX`](crate::model::interleaving::REPEATS_MAX) turns. Here it
 //! runs for many more. If it ends, the judge searches again, and skips so many turns that the search reaches
 //! that end.
 
@@ -10,7 +10,7 @@ use super::runs::blame;
 use super::{Error, Failure, Judge, Verdict};
 use crate::model::Who;
 use crate::model::behaviour::Behaviour;
-use crate::model::order::Order;
+use crate::model::interleaving::Order;
 use crate::model::shop::Wrong;
 use crate::program::Problem;
 

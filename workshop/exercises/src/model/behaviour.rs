@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::Who;
 use super::call::{Call, Name, Next, Reply};
-use super::order::Order;
+use super::interleaving::Order;
 use super::world::World;
 
 /// A node of the tree. Stands for one copy and all replies that it has received.

@@ -3,8 +3,8 @@
 
 pub(crate) mod behaviour;
 pub(crate) mod call;
+pub(crate) mod interleaving;
 mod locks;
-pub(crate) mod order;
 pub(crate) mod search;
 pub(crate) mod shop;
 pub(crate) mod world;

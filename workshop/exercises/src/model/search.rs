@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::behaviour::{Behaviour, View};
 use super::call::{Call, Next, Reply};
-use super::order::{Loss, Order, REPEATS_MAX, Situation};
+use super::interleaving::{Loss, Order, REPEATS_MAX, Situation};
 use super::shop::Wrong;
 use super::{BOTH, Who, other};
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::Problem;
 use super::clock::{DOUBLINGS_MAX, elapsed_ms};
 use crate::model::call::{Call, Next, Reply};
-use crate::model::order::REPEATS_MAX;
+use crate::model::interleaving::REPEATS_MAX;
 use crate::model::search::INTERRUPTED_TURNS_MAX;
 
 /// The turn after which turns are skipped. The search does not interrupt a loop in its middle.

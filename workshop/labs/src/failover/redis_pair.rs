@@ -19,7 +19,7 @@ use tokio::net::{TcpListener, UnixStream};
 use tokio::process::{Child, Command};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::bench::wait_until;
+use crate::harness::wait_until;
 
 const PRIMARY: &str = "primary";
 const REPLICA: &str = "replica";

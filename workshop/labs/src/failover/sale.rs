@@ -13,7 +13,7 @@ use ticketing_types::{ProblemKind, Strategy};
 use super::SALE_MAX;
 use super::redis_pair::RedisPair;
 use super::shop::{SeparateShop, has_lock};
-use crate::bench::{REST, wait_until};
+use crate::harness::{REST, wait_until};
 
 /// What the lock service did with a buyer's request.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -20,7 +20,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
 use super::LOCK_TTL;
-use crate::bench::wait_until;
+use crate::harness::wait_until;
 
 /// With port 0, the system chooses a free one.
 const FREE_PORTS: &str = "--port=0 --checkout-ports=0,0 --inventory-ports=0,0 --billing-ports=0,0 \

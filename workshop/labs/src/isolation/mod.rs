@@ -27,8 +27,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::LabArgs;
-use crate::bench::Bench;
 use crate::guess::{Effect, Quiz};
+use crate::harness::Bench;
 use crate::missed;
 use crate::pager::Stopped;
 use installed::OwnServer;

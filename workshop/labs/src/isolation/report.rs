@@ -8,7 +8,7 @@ use exercises::tr;
 use super::code::{self, CODES, LEVELS};
 use super::postgres::{Measured, Sale};
 use super::words;
-use crate::bench::Bench;
+use crate::harness::Bench;
 use crate::terminal::{self, paragraph};
 use crate::words::{MORE, TICKETS, Word};
 

@@ -9,14 +9,14 @@
 //! | `folder` | chooses and locks the learner's folder, and stores the progress in it |
 //! | `screen` | what all screens share: the keys, and the wait for one |
 //! | `view` | fits a screen into the terminal |
-//! | `welcome`, `path`, `lab`, `exercise`, `worksheet` | the screens |
+//! | `welcome`, `step_list`, `lab`, `exercise`, `worksheet` | the screens |
 
 mod exercise;
 mod folder;
 mod lab;
-mod path;
 mod progress;
 mod screen;
+mod step_list;
 mod view;
 mod welcome;
 mod worksheet;
@@ -109,7 +109,7 @@ async fn open(args: &WorkshopArgs, start_shop: StartShop) -> anyhow::Result<()> 
     let saved = folder::read(place, args.lang.unwrap_or_else(Lang::of_locale))?;
     let mut progress = args.apply(saved.progress);
     if !stdin().is_terminal() || !kit_output::stdout().is_terminal() {
-        path::print(&progress, saved.is_damaged, &program);
+        step_list::print(&progress, saved.is_damaged, &program);
         return Ok(());
     }
     let screen = Screen { stop: stop_at_signal()? };
@@ -152,7 +152,7 @@ async fn lead(
         let step = Step { screen, folder, progress, part };
         next = match (next, part) {
             (Move::Quit, _) => return Ok(()),
-            (Move::Path, _) => path::show(screen, step.progress).await,
+            (Move::Path, _) => step_list::show(screen, step.progress).await,
             (_, Part::Lab(number)) => lab::show(step, number, &args.database, start_shop).await?,
             (_, Part::Exercise(number)) => exercise::show(step, number, language, args.timeout).await?,
             (_, Part::Worksheet) => worksheet::show(step).await?,

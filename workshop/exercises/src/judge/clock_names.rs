@@ -4,9 +4,9 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use futures::future;
 
+use super::concurrent::Pace;
 use super::runs::next_second;
-use super::times::has_period;
-use super::together::Pace;
+use super::timestamps::has_period;
 use super::{Error, Failure, Judge, REPEATED_ORDERS, Tried, Verdict};
 use crate::model::call::{Call, Name};
 use crate::model::world::World;

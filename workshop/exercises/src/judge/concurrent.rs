@@ -5,10 +5,10 @@
 use std::time::UNIX_EPOCH;
 
 use super::runs::{blame, next_second};
-use super::times::differ_only_in_time;
+use super::timestamps::differ_only_in_time;
 use super::{Error, Failure, FoundBy, Judge, failure};
 use crate::model::call::{Call, Next, Reply};
-use crate::model::order::{CALLS_MAX, Loss, Order, REPEATS_MAX};
+use crate::model::interleaving::{CALLS_MAX, Loss, Order, REPEATS_MAX};
 use crate::model::shop::Wrong;
 use crate::model::world::World;
 use crate::model::{BOTH, Who, other};
