@@ -1,4 +1,4 @@
-//! A program that does something only while it holds a lock.
+//! A client that runs a job only while it holds a lock.
 //!
 //! ```text
 //! cargo run -p lock-node --example client -- http://127.0.0.1:8501 http://127.0.0.1:8502 http://127.0.0.1:8503
@@ -15,14 +15,14 @@ async fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns how it went.
+/// Returns a description of the outcome.
 pub(crate) async fn run(urls: impl Iterator<Item = String>) -> anyhow::Result<&'static str> {
     let mut config = ClientConfig::new(urls);
-    // How long the lock outlives this process. Short: others wait less after a crash. Long: it survives
-    // longer hiccups.
+    // How long the lock outlives this process. A short TTL frees it sooner after a crash, and a long one
+    // survives longer pauses and outages.
     config.ttl = Duration::from_secs(10);
     config.label = "the nightly report".to_owned();
-    // One for the whole program; clones share its session.
+    // Use one client for the whole program; clones share its session.
     let client = LockClient::connect(config).await?;
 
     let grant = match client.acquire(&["report".to_owned()], Duration::from_secs(5)).await {
@@ -32,10 +32,10 @@ pub(crate) async fn run(urls: impl Iterator<Item = String>) -> anyhow::Result<&'
     };
     let outcome = tokio::select! {
         () = work(grant.fencing_token()) => "done",
-        // Reported before another client can get the lock. Stop, and write nothing any more.
+        // An expiry is reported before another client can get the lock. Stop writing at once.
         () = grant.lost() => "the lock was lost on the way",
     };
-    // Dropping it would release it as well, but not wait until that is done.
+    // Dropping the grant would also release it, but without waiting for the result.
     if !grant.is_lost() {
         grant.release().await?;
     }

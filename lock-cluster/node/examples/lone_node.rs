@@ -4,8 +4,8 @@
 //! cargo run -p lock-node --example lone_node
 //! ```
 //!
-//! A lone member survives its own crashes, as every grant is on its disk before it is answered. It does not
-//! survive its machine: for that there are three (`three_in_one_process`, or one in each of three programs).
+//! A single member survives crashes, because it writes every grant to disk before it responds. To survive the
+//! loss of a machine, run three members on separate machines (see `three_in_one_process` for the setup).
 #![allow(clippy::print_stdout, reason = "an example")]
 
 use std::path::Path;
@@ -20,9 +20,9 @@ async fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the token of the grant.
+/// Returns the grant's fencing token.
 pub(crate) async fn run(data_dir: &Path) -> anyhow::Result<u64> {
-    // Loopback, and whatever ports are free.
+    // Listens on free loopback ports.
     let node = Node::start(NodeConfig::alone(data_dir)).await?;
     println!("the lock service is at {}", node.client_url());
 

@@ -1,4 +1,4 @@
-//! Three members in one process: a whole cluster to try things on, here by taking its leader away.
+//! Runs a three-member cluster in one process, and demonstrates a failover by stopping its leader.
 //!
 //! ```text
 //! cargo run -p lock-node --example three_in_one_process
@@ -16,8 +16,8 @@ use lock_node::{Member, Node, NodeConfig};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    // id = where the other members reach it, where clients reach it. Not the usual ports: the shop may be
-    // running.
+    // Each entry is ID=PEER_ADDR,CLIENT_ADDR. These avoid the default ports, which a running shop may be
+    // using.
     let members = [
         "1=127.0.0.1:8611,127.0.0.1:8511".parse()?,
         "2=127.0.0.1:8612,127.0.0.1:8512".parse()?,
@@ -27,7 +27,7 @@ async fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the tokens of two grants, one before and one after the leader went away.
+/// Returns the fencing tokens of two grants, one before and one after the failover.
 pub(crate) async fn run(members: &[Member], data_dir: &Path) -> anyhow::Result<(u64, u64)> {
     let mut nodes = Vec::new();
     for member in members {
@@ -46,7 +46,7 @@ pub(crate) async fn run(members: &[Member], data_dir: &Path) -> anyhow::Result<(
         nodes.remove(at).shutdown().await;
     }
 
-    // What was held is still held, and the next grant has a higher token.
+    // The locks survive the failover, and the next grant has a higher token.
     assert!(!before.is_lost());
     let after = client.acquire(&["seat/14".to_owned()], Duration::from_secs(10)).await?;
     let tokens = (before.fencing_token(), after.fencing_token());

@@ -1,4 +1,4 @@
-//! The flags of a member: in the `lock-node` program, and in a program that hosts one beside its own work.
+//! A member's command-line flags, for the `lock-node` program and for programs that embed a member.
 //!
 //! A member listens at the addresses in its `--member` entry unless other flags say otherwise, so the same
 //! list works on every member. Secrets come from a file or the environment: every user of the machine can
@@ -132,28 +132,28 @@ impl NodeArgs {
         Ok(setup)
     }
 
-    /// Does the same as [`NodeArgs::into_setup`], for a program that does not offer `--max-round-trip`.
+    /// Like [`NodeArgs::into_setup`], for a program that does not offer `--max-round-trip`.
     ///
     /// # Errors
-    /// Those of [`NodeArgs::into_setup`], or that flag is set.
+    /// Fails like [`NodeArgs::into_setup`], and if `--max-round-trip` is above its default.
     pub fn into_config(self) -> anyhow::Result<NodeConfig> {
         only_config(self.into_setup()?)
     }
 }
 
 impl EmbeddedNodeArgs {
-    /// Does the same as [`NodeArgs::into_setup`]. Returns `None` if the program hosts no member.
+    /// Like [`NodeArgs::into_setup`], but returns `None` if the program hosts no member.
     ///
     /// # Errors
-    /// Those of [`NodeArgs::into_setup`].
+    /// See [`NodeArgs::into_setup`].
     pub fn into_setup(self, enable_faults: bool) -> anyhow::Result<Option<NodeSetup>> {
         self.embed_lock_node.map(|id| self.member.into_setup(id, enable_faults)).transpose()
     }
 
-    /// Does the same as [`NodeArgs::into_config`]. Returns `None` if the program hosts no member.
+    /// Like [`NodeArgs::into_config`], but returns `None` if the program hosts no member.
     ///
     /// # Errors
-    /// Those of [`NodeArgs::into_config`].
+    /// See [`NodeArgs::into_config`].
     pub fn into_config(self, enable_faults: bool) -> anyhow::Result<Option<NodeConfig>> {
         self.into_setup(enable_faults)?.map(only_config).transpose()
     }
@@ -206,7 +206,7 @@ impl MemberArgs {
     }
 }
 
-/// Refuses a setting that a [`NodeConfig`] cannot hold, so that it is not silently ignored.
+/// Rejects a setting that a [`NodeConfig`] cannot hold, so that it is not silently ignored.
 fn only_config(setup: NodeSetup) -> anyhow::Result<NodeConfig> {
     anyhow::ensure!(
         setup.timing == Timing::default(),
@@ -215,7 +215,7 @@ fn only_config(setup: NodeSetup) -> anyhow::Result<NodeConfig> {
     Ok(setup.config)
 }
 
-/// Resolves an address to listen at. In Docker Compose, this is the member's own host name.
+/// Resolves a listen address. In Docker Compose, this is the member's own host name.
 fn resolve(addr: &str) -> anyhow::Result<SocketAddr> {
     let mut found = addr
         .to_socket_addrs()
@@ -260,8 +260,9 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_leads_to_loopback_needs_an_address_to_listen_at_if_another_member_is_remote() {
-        // The system resolves this short form as it does a name.
+    fn a_name_that_resolves_to_loopback_needs_listen_flags_if_a_peer_is_remote() {
+        // `127.1` is not a valid `IpAddr`, so it counts as a host name, which the system resolves to
+        // loopback.
         let args = [
             "lock-node",
             "--id",

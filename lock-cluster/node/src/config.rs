@@ -15,7 +15,7 @@ pub use service_kit::Secret;
 
 use crate::timing::Timing;
 
-/// The fewest characters of a peer secret. A random one of this length cannot be guessed.
+/// The minimum length of a peer secret, in characters. A random one of this length cannot be guessed.
 const PEER_SECRET_MIN: usize = 16;
 
 /// A configured member of the cluster, written `1=127.0.0.1:8601,127.0.0.1:8501`.
@@ -45,7 +45,7 @@ impl std::str::FromStr for Member {
         let malformed = || ConfigError::MalformedMember(text.to_owned());
         let (id, addresses) = text.split_once('=').ok_or_else(malformed)?;
         let (peer_addr, client_addr) = addresses.split_once(',').ok_or_else(malformed)?;
-        // People also write a space after the comma, or paste the URL of a member.
+        // Tolerate a space after the comma, and a pasted URL.
         let [peer_addr, client_addr] = [peer_addr, client_addr]
             .map(|addr| addr.trim().trim_start_matches("http://").trim_end_matches('/'));
         let has_port = |addr: &str| {
@@ -69,30 +69,30 @@ pub struct NodeConfig {
     pub id: u64,
     /// Where the HTTP API listens. Port 0 takes a free one.
     pub client_addr: SocketAddr,
-    /// Further host names by which clients call this member, beside that of its entry in `members`.
+    /// Host names that clients may use for this member, besides the one in its `members` entry.
     pub hosts: Hosts,
     /// Where the other members connect. Port 0 takes a free one.
     pub peer_addr: SocketAddr,
-    /// All members that found the cluster, the same on each of them. On a member that is added later: itself
-    /// and the others.
+    /// The initial members, identical on each of them. A member that is added later lists itself and the
+    /// others.
     pub members: Vec<Member>,
     /// The directory of the log, the vote and the snapshots. Only one process can use it.
     pub data_dir: PathBuf,
-    /// Whether this member may found the cluster. Set it on every founding member, at every start: the
-    /// cluster is founded once, when all of them have answered.
+    /// Whether this member may bootstrap the cluster. Set it on every initial member, at every start: the
+    /// cluster is bootstrapped only once, when all of them have responded.
     pub bootstrap: bool,
-    /// The secret that members prove to each other, and that encrypts their connections.
+    /// The shared secret that authenticates the members and encrypts their connections.
     pub peer_secret: Option<Secret>,
-    /// The bearer token of administrators. Without one, their calls are refused.
+    /// The bearer token for administrators. Without one, the admin API is disabled.
     pub admin_token: Option<Secret>,
-    /// The bearer token of clients. Without one, all clients are answered.
+    /// The bearer token for clients. Without one, clients are not authenticated.
     pub client_token: Option<Secret>,
     /// Whether faults can be injected.
     pub enable_faults: bool,
 }
 
 impl NodeConfig {
-    /// A single member on loopback, on free ports: for the locks of one program, and for tests.
+    /// Configures a single member on free loopback ports, for one program's own locks and for tests.
     pub fn alone(data_dir: impl Into<PathBuf>) -> Self {
         let free_port = SocketAddr::from(([127, 0, 0, 1], 0));
         let me = Member { id: 1, peer_addr: free_port.to_string(), client_addr: free_port.to_string() };
@@ -111,10 +111,10 @@ impl NodeConfig {
         }
     }
 
-    /// The member `id` of `members`, listening at the addresses of its entry, without secrets.
+    /// Configures the member `id` to listen on the addresses of its entry in `members`, without secrets.
     ///
     /// # Errors
-    /// `id` is not in the list, or an address is no `IP:port`.
+    /// `id` is not in the list, or an address is not `IP:port`.
     pub fn member(id: u64, members: &[Member], data_dir: impl Into<PathBuf>) -> Result<Self, ConfigError> {
         let config = Self { id, members: members.to_vec(), ..Self::alone(data_dir) };
         let me = config.me()?;
@@ -127,7 +127,7 @@ impl NodeConfig {
     /// This member's own entry in `members`.
     ///
     /// # Errors
-    /// There is none.
+    /// `members` has no entry with this member's id.
     pub fn me(&self) -> Result<&Member, ConfigError> {
         self.members.iter().find(|member| member.id == self.id).ok_or_else(|| ConfigError::NotAMember {
             id: self.id,
@@ -135,7 +135,8 @@ impl NodeConfig {
         })
     }
 
-    /// Refuses a configuration that cannot work or would be open to strangers.
+    /// Checks that the member list is consistent, and that the peer port has a long enough secret or is
+    /// loopback-only.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let mut seen = BTreeSet::new();
         if let Some(twice) = self.members.iter().find(|member| !seen.insert(member.id)) {
@@ -155,7 +156,7 @@ impl NodeConfig {
     }
 }
 
-/// A [`NodeConfig`], and the settings that have a default.
+/// A [`NodeConfig`] plus optional settings.
 ///
 /// ```
 /// use lock_node::{NodeConfig, NodeSetup};
@@ -170,7 +171,7 @@ impl NodeConfig {
 pub struct NodeSetup {
     /// The id, the addresses, the folder and the secrets.
     pub config: NodeConfig,
-    /// How slow the network and the disks may be.
+    /// The network and disk latency to tolerate.
     pub timing: Timing,
     /// The program that hosts the member, such as `inventory-1`. `GET /v1/cluster` shows it.
     pub host: Option<String>,
@@ -212,7 +213,7 @@ fn host(addr: &str) -> &str {
     addr.rsplit_once(':').map_or(addr, |(host, _)| host).trim_matches(['[', ']'])
 }
 
-/// Why a member refuses to start with a configuration.
+/// Why a configuration is invalid.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum ConfigError {
     /// The text is not `ID=PEER_HOST:PORT,CLIENT_HOST:PORT`.
@@ -235,12 +236,12 @@ pub enum ConfigError {
          every member, or use loopback addresses"
     )]
     OpenPeerPort(String),
-    /// The peer secret could be guessed.
+    /// The peer secret is too short.
     #[error(
         "the peer secret has fewer than {PEER_SECRET_MIN} characters: generate one with openssl rand -hex 32"
     )]
     ShortPeerSecret,
-    /// An address to listen at is not an IP address with a port.
+    /// A listen address is not an IP address with a port.
     #[error("invalid listen address {0:?}: expected an IP address and a port")]
     NoAddress(String),
 }
@@ -310,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_that_is_no_member_and_a_host_name_are_refused() {
+    fn an_unlisted_id_and_a_host_name_are_rejected() {
         let members = ["1=localhost:8601,127.0.0.1:8501".parse().unwrap()];
         assert!(NodeConfig::member(2, &members, "unused").is_err());
         let error = NodeConfig::member(1, &members, "unused").unwrap_err();

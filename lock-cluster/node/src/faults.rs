@@ -3,9 +3,9 @@
 //! | point | where | effects |
 //! |---|---|---|
 //! | `raft.append` | before a flush of the log is reported | `delay`: a slow disk |
-//! | `raft.peer/<id>` | every frame to and from another member | `error`: the connection is cut; `drop-reply`: it is cut one way, and this member receives nothing |
-//! | `raft.round-trip` | every answer of another member | `delay`: each round trip from this member takes so much longer |
-//! | `lock.after-commit` | between the commit of a log entry and its answers | `delay`; `drop-reply` and `error`: the answers are lost, and callers get an unknown outcome |
+//! | `raft.peer/<id>` | every frame to and from another member | `error`: a partition; `drop-reply`: a one-way partition, in which this member receives nothing |
+//! | `raft.round-trip` | every response from another member | `delay`: each round trip from this member takes that much longer |
+//! | `lock.after-commit` | between the commit of a log entry and its responses | `delay`; `drop-reply` and `error`: the responses are lost, and callers get an unknown outcome |
 //!
 //! `pause` works like `delay`. `exit` stops the process at any of them. They are armed over HTTP
 //! (`/v1/faults`) like those of any service. On a member that was started without `--enable-faults` they
@@ -26,9 +26,9 @@ const AFTER_COMMIT: &str = "lock.after-commit";
 /// The effect of `lock.after-commit`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AfterCommit {
-    /// The answers are late.
+    /// The responses are delayed.
     Delay(Duration),
-    /// The answers are lost.
+    /// The responses are dropped.
     DropReply,
 }
 
@@ -36,12 +36,13 @@ pub(crate) enum AfterCommit {
 #[derive(Clone)]
 pub struct NodeFaults {
     switches: Faults,
-    /// The name of each member's point. The names stay in memory until the process ends.
+    /// The `raft.peer/<id>` name for each member. The names are leaked, because `Faults` needs `'static`
+    /// strings.
     links: Arc<BTreeMap<u64, &'static str>>,
 }
 
 impl NodeFaults {
-    /// The points of one member, in a cluster of these `members`. They can be armed only if `enabled`.
+    /// Creates the fault points for one of `members`. They can be armed only if `enabled`.
     pub fn new(enabled: bool, members: &[Member]) -> Self {
         if !enabled {
             return Self { switches: Faults::disabled(), links: Arc::default() };
@@ -54,17 +55,17 @@ impl NodeFaults {
         Self { switches: Faults::new(true, &points), links: Arc::new(links) }
     }
 
-    /// For the HTTP API and for tests.
+    /// Returns the handle that arms and disarms the fault points.
     pub fn switches(&self) -> &Faults {
         &self.switches
     }
 
-    /// The additional time of a flush.
+    /// Returns the delay to inject into a log flush.
     pub(crate) fn append_delay(&self) -> Option<Duration> {
         self.delay(APPEND)
     }
 
-    /// The additional time of a round trip to another member.
+    /// Returns the delay to inject into a round trip to another member.
     pub(crate) fn round_trip_delay(&self) -> Option<Duration> {
         self.delay(ROUND_TRIP)
     }

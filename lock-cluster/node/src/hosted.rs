@@ -1,4 +1,4 @@
-//! A member in another program: it starts before the program's own work, and stops after it.
+//! A member embedded in another program. It starts before the program's own work, and stops after it.
 
 use anyhow::{Context as _, anyhow};
 use tokio::task::JoinHandle;
@@ -6,10 +6,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{Node, NodeConfig, NodeSetup};
 
-/// A member that this process hosts beside its own work.
+/// A member that runs inside a program with other work.
 ///
 /// If the member fails (for example, its disk does), it cancels the process's shutdown token, so that the
-/// whole program stops. It closes its own ports at once; the program uses the locks of the other members
+/// whole program stops. It closes its own ports at once; the program gets its locks from the other members
 /// until it has stopped.
 #[derive(Debug)]
 pub struct HostedNode {
@@ -40,9 +40,9 @@ impl HostedNode {
         Self::start_from(NodeSetup { host: Some(host.into()), ..NodeSetup::new(config) }, shutdown).await
     }
 
-    /// Does the same as [`HostedNode::start_in`], for a program that hosts all members and may give them
-    /// other ports at each start. The member and its clients use only the addresses in `config`, never the
-    /// earlier ones in the log.
+    /// Like [`HostedNode::start_in`], for a program that hosts all members and may give them other ports at
+    /// each start. The member and its clients use only the addresses in `config`, never the earlier ones in
+    /// the log.
     ///
     /// # Errors
     /// The member did not start.
@@ -59,7 +59,7 @@ impl HostedNode {
         Self::start_from(setup, shutdown).await
     }
 
-    /// Does the same as [`HostedNode::start`], with further settings.
+    /// Like [`HostedNode::start`], with the optional settings of [`NodeSetup`].
     ///
     /// # Errors
     /// The member did not start.
@@ -85,8 +85,8 @@ impl HostedNode {
         Ok(Self { stop, hosting })
     }
 
-    /// Stops the member. Call it after everything in the process that holds locks has stopped.
-    /// A leader first lets another member take over.
+    /// Stops the member. Call it after everything in the process that holds locks has stopped. A leader first
+    /// transfers leadership.
     ///
     /// # Errors
     /// The member had failed. The program should exit with an error, so that its supervisor notices.
@@ -95,7 +95,7 @@ impl HostedNode {
         self.hosting.await?
     }
 
-    /// Does the same as [`HostedNode::stop`], and only logs an error.
+    /// Like [`HostedNode::stop`], but logs an error instead of returning it.
     pub async fn leave(self) {
         if let Err(error) = self.stop().await {
             tracing::error!(%error, "the lock cluster's member did not stop cleanly");

@@ -10,7 +10,7 @@
 //! A member that joins later is started without `--bootstrap`, and an administrator adds it
 //! (`lockctl members add`).
 //!
-//! Prints `ready http://…` when it answers clients. `/readyz` says whether there is a leader, too.
+//! Prints `ready http://…` once it serves clients. `/readyz` also checks that there is a leader.
 
 use std::process::ExitCode;
 
@@ -22,7 +22,7 @@ use lock_node::cli::NodeArgs;
 use service_kit::args::only_own_variables;
 use service_kit::{TelemetryArgs, limits, shutdown, telemetry, traces};
 
-/// The system's allocator is the largest single cost of a busy leader outside of the kernel.
+/// The system allocator would be a busy leader's largest CPU cost outside the kernel.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -134,8 +134,8 @@ fn run_command(command: clap::Command, matches: &clap::ArgMatches) -> anyhow::Re
     result
 }
 
-/// Returns the variables in use that the shell may have for another project, such as Django's
-/// `ALLOWED_HOSTS`.
+/// Returns the environment variables in use that lack the `LOCK_` prefix. They may be meant for another
+/// project, like Django's `ALLOWED_HOSTS`.
 fn common_variables<'a>(command: &'a clap::Command, matches: &clap::ArgMatches) -> Vec<&'a str> {
     let in_use = command.get_arguments().filter_map(|arg| {
         let name = arg.get_env()?.to_str()?;

@@ -11,7 +11,7 @@
 //! ```
 //!
 //! One process may run several members, each with its own directory. After a crash, start the member again on
-//! its directory, which has everything that it promised and acknowledged.
+//! its directory, which has its vote and all entries that it acknowledged.
 
 use std::sync::Arc;
 
@@ -51,24 +51,24 @@ pub struct Node {
     clients: Running,
     peers: Arc<Peers>,
     advice: RecoveryAdvice,
-    /// They serve the peer port, ask the members about the cluster, and watch the members and the disk.
+    /// The peer port's server, the bootstrap task, and the monitors for peers and the disk.
     tasks: [JoinHandle<()>; 3],
 }
 
 impl Node {
-    /// Binds both ports, opens the disk, takes part in the cluster and serves clients.
+    /// Binds both ports, opens the data directory, starts Raft and serves clients.
     ///
     /// # Errors
-    /// The configuration is refused, a port or the directory is in use, or the data on the disk is damaged
-    /// or known to be a stale copy.
+    /// The configuration is invalid, a port or the directory is in use, or the data on the disk is corrupt or
+    /// known to be a stale copy.
     pub fn start(config: NodeConfig) -> BoxFuture<'static, anyhow::Result<Self>> {
         Self::start_from(NodeSetup::new(config))
     }
 
-    /// Does the same as [`Node::start`], with further settings.
+    /// Like [`Node::start`], with the optional settings of [`NodeSetup`].
     ///
     /// # Errors
-    /// Those of [`Node::start`].
+    /// See [`Node::start`].
     pub fn start_from(setup: NodeSetup) -> BoxFuture<'static, anyhow::Result<Self>> {
         // A trait object, so that this code is compiled here, and not again in every program that embeds a
         // member.
@@ -78,7 +78,7 @@ impl Node {
     /// Checks that the data directory is this member's, in a format that this version reads. Changes nothing.
     ///
     /// # Errors
-    /// It is not.
+    /// The directory's identity file is unreadable, belongs to another member, or has an unknown format.
     pub fn check(config: &NodeConfig) -> anyhow::Result<()> {
         let checked = Identity::needs_upgrade(&config.data_dir, config.id).map(drop);
         checked.with_context(|| format!("opening the data directory {}", config.data_dir.display()))
@@ -94,7 +94,7 @@ impl Node {
         let client_port =
             service_kit::server::bind_for_flag(config.client_addr, "--client-addr or --member")?;
         let peer_port = service_kit::server::bind_for_flag(config.peer_addr, "--peer-addr or --member")?;
-        note_free_ports(&mut config, &client_port, &peer_port)?;
+        fill_in_bound_ports(&mut config, &client_port, &peer_port)?;
         let me = config.me()?.clone();
         let client_url = me.client_url();
         let hosts = config.hosts.clone().and(&me.client_addr);
@@ -149,21 +149,21 @@ impl Node {
             timing,
         )
         .await?;
-        // Only `peers` knows for how long no leader has sent anything.
+        // Only `peers` tracks the time since the last message from a leader.
         let contact = peers.clone();
         let consensus = consensus.with_addresses(book).with_silence(move || contact.silence());
-        // From now on `peers` knows the disks and the addresses that the log records.
+        // Give `peers` access to the disk ids and addresses in the log.
         peers.read_log(consensus.raft().metrics());
         if let Some(cluster) = consensus.cluster() {
-            // Writes the cluster's id if a founder crashed before it was written. Fails if the log is another
-            // cluster's.
+            // Persist the cluster id, in case this member crashed during bootstrap. Fails if the log belongs
+            // to another cluster.
             identity.join(cluster).with_context(in_dir)?;
         }
 
         // 6. Start the tasks that serve the peer port, bootstrap the cluster, and watch members and disk.
         let closing = CancellationToken::new();
         let port = PeerPort { network: network.clone(), consensus: consensus.clone() };
-        // A process that hosts all members announces its own start, so it omits the first election.
+        // A process that hosts all members announces its own start, so the first election is not logged.
         let monitor = LeaderMonitor::new(consensus.clone(), !is_among_all);
         let known = peers.clone();
         let watching = join4(
@@ -227,15 +227,15 @@ impl Node {
     /// disk failed, or no longer has what this member has acknowledged.
     pub async fn failed(&self) -> String {
         tokio::select! {
-            // The first reason causes the second.
+            // A halt also stops openraft, so prefer the halt's reason.
             biased;
             why = self.peers.halted() => self.advice.explain(&why),
             why = self.consensus.stopped() => why,
         }
     }
 
-    /// Does the same as [`Node::shutdown`]. A leader first lets another member take over, so that clients do
-    /// not have to wait for an election. By default it waits for at most a second and two round trips.
+    /// Like [`Node::shutdown`], but a leader first transfers leadership, so that clients need not wait for an
+    /// election timeout. By default, the transfer takes at most a second plus two round trips.
     pub async fn hand_over_and_shut_down(self) {
         if !self.is_among_all {
             self.consensus.hand_over(&self.service.status()).await;
@@ -245,7 +245,7 @@ impl Node {
 
     /// Stops serving, and closes the connections and the disk.
     pub async fn shutdown(self) {
-        // First: it answers the waiting requests, so that the server does not have to wait for them.
+        // Stop the service first. That fails the waiting requests, so the server can drain.
         self.service.stop();
         self.closing.cancel();
         if let Err(error) = self.clients.join().await {
@@ -261,8 +261,8 @@ impl Node {
     }
 }
 
-/// Ends this member's part in the consensus as soon as its data is known to be lost. A program that
-/// embeds the member may not wait for [`Node::failed`].
+/// Stops Raft as soon as this member's data is known to be unusable. A program that embeds the member may not
+/// wait for [`Node::failed`].
 async fn stop_on_data_loss(watchdog: FileWatchdog, peers: Arc<Peers>, consensus: Consensus<Tokio>) {
     tokio::select! {
         why = watchdog.lost() => peers.halt(UnusableData::Lost(why)),
@@ -271,8 +271,8 @@ async fn stop_on_data_loss(watchdog: FileWatchdog, peers: Arc<Peers>, consensus:
     consensus.shutdown().await;
 }
 
-/// Replaces port 0 in the member's own entry by the port that the system has chosen.
-fn note_free_ports(
+/// Replaces port 0 in this member's own entry with the port that was actually bound.
+fn fill_in_bound_ports(
     config: &mut NodeConfig,
     client_port: &TcpListener,
     peer_port: &TcpListener,

@@ -2,9 +2,10 @@
 //!
 //! The modules `service`, `raft` (without its sockets and files) and `replica` are generic over
 //! [`ServiceRt`]. In the simulation several members, their clients and their disks share one thread and a
-//! virtual clock, and every run can be repeated exactly from its seed. So this code must not ask the machine
-//! for anything: no `tokio::spawn`, `tokio::time` or `tokio::sync::watch`, no `Instant::now` or `SystemTime`,
-//! no unbiased `select!`, no iteration over a `HashMap`. The other channels and locks of tokio are fine.
+//! virtual clock, and every run can be repeated exactly from its seed. So this code must not use real time or
+//! any other source of nondeterminism: no `tokio::spawn`, `tokio::time` or `tokio::sync::watch`, no
+//! `Instant::now` or `SystemTime`, no unbiased `select!`, no iteration over a `HashMap`. The other channels
+//! and locks of tokio are fine.
 
 use std::io;
 use std::time::Duration;
@@ -32,7 +33,7 @@ pub trait ServiceRt: AsyncRuntime + Send + Sync + 'static {
         async move { Ok(work()) }
     }
 
-    /// Lets every other task that is ready run first.
+    /// Yields to the other tasks that are ready.
     fn let_others_run() -> impl Future<Output = ()> + Send {
         Self::sleep(Duration::ZERO)
     }
@@ -48,7 +49,7 @@ impl ServiceRt for Tokio {
         Self::spawn_blocking(work)
     }
 
-    /// Also reads from the sockets. A sleep of no time would not even leave the task.
+    /// Yielding also lets tokio poll its sockets. A zero-length sleep might not yield at all.
     fn let_others_run() -> impl Future<Output = ()> + Send {
         tokio::task::yield_now()
     }

@@ -1,5 +1,5 @@
-//! [`Stored`]: what a data directory contains. A program that hosts all members can compare theirs before it
-//! starts one.
+//! Inspects a data directory without changing it, so that a program that hosts all members can compare their
+//! directories before it starts any.
 
 use anyhow::Context as _;
 
@@ -13,7 +13,7 @@ use crate::raft::{ClusterId, Identity};
 pub enum Stored {
     /// The directory is missing or empty.
     Nothing,
-    /// The member has run, and has not joined a cluster.
+    /// The member has run, but has not joined a cluster.
     NoCluster,
     /// The data of a member of this cluster.
     Member(ClusterId),

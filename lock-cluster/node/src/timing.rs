@@ -1,25 +1,25 @@
 //! The one setting from which a member derives its deadlines: the longest round trip to expect.
 //!
-//! Each deadline is a constant that suits the default, and grows in proportion to the setting.
-//! These deadlines decide only how soon a failure is noticed. No promise about a lock depends on
-//! them, so members with different settings are safe together.
+//! Each deadline is a constant that suits the default, and grows in proportion to the setting. These
+//! deadlines decide only how soon a failure is noticed. No safety guarantee depends on them, so members with
+//! different settings are safe together.
 
 use std::str::FromStr;
 use std::time::Duration;
 
-/// Enough for two continents.
+/// Enough for members on two continents.
 const ROUND_TRIP_DEFAULT: Duration = Duration::from_millis(300);
 /// With more, an election would take longer than clients wait.
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(2);
-/// The default, and a margin for the time in the members.
+/// The default plus a margin for processing time.
 const ROUND_TRIP_SLOW: Duration = Duration::from_millis(350);
-/// Enough for a round trip and two writes to the disk: one in progress, and that of the request.
+/// Enough for a round trip and two disk writes: one already in progress, and the request's own.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The setting, as messages name it.
+/// The setting's name, for use in messages.
 pub(crate) const SETTING: &str = "--max-round-trip (LOCK_NODE_MAX_ROUND_TRIP)";
 
-/// How slow the network and the disks of the members may be.
+/// The network and disk latency that a member tolerates.
 ///
 /// The default allows 300 ms for a round trip between two members, and as much for a write to a
 /// disk. With twice that value, it takes twice as long to replace a leader that has failed.
@@ -62,7 +62,7 @@ impl Timing {
         self.max_round_trip
     }
 
-    /// Adapts a deadline that suits the default to this setting.
+    /// Scales a deadline that was chosen for the default setting.
     pub(crate) fn scale(self, deadline: Duration) -> Duration {
         deadline.mul_f64(self.max_round_trip.div_duration_f64(ROUND_TRIP_DEFAULT))
     }
@@ -78,7 +78,7 @@ impl Timing {
     }
 }
 
-/// Says what to do if a round trip or a write usually takes this time.
+/// Returns advice for an operator whose round trips or writes take this long.
 pub(crate) fn advice(time: Duration) -> String {
     match time > ROUND_TRIP_MAX {
         true => format!("Reduce the latency: {SETTING} allows at most {ROUND_TRIP_MAX:?}"),
@@ -89,8 +89,8 @@ pub(crate) fn advice(time: Duration) -> String {
 impl FromStr for Timing {
     type Err = anyhow::Error;
 
-    /// Reads the longest round trip, such as `600ms`. An empty text means the default: Compose
-    /// passes that for a variable that is not set.
+    /// Parses the longest round trip, such as `600ms`. An empty string means the default: Compose passes that
+    /// for a variable that is not set.
     fn from_str(text: &str) -> anyhow::Result<Self> {
         match text.trim() {
             "" => Ok(Self::default()),

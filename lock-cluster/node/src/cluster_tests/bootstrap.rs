@@ -1,4 +1,4 @@
-//! A cluster is founded once, by all members, and has an id.
+//! Bootstrap: it happens once, needs all configured members, and gives the cluster an id.
 
 use std::fs;
 
@@ -8,19 +8,19 @@ use testkit::found_within;
 use super::*;
 use crate::raft::ClusterId;
 
-/// Several times as long as founding a cluster takes.
-const LONG_ENOUGH: Duration = Duration::from_millis(if thorough::enabled!() { 7_000 } else { 1_000 });
+/// Several times as long as a bootstrap takes.
+const OBSERVE_FOR: Duration = Duration::from_millis(if thorough::enabled!() { 7_000 } else { 1_000 });
 
-/// Asserts that no cluster is founded within that time.
-async fn no_cluster_is_founded(cluster: &Cluster) {
-    let founded = found_within(LONG_ENOUGH, async || {
+/// Asserts that no member bootstraps a cluster within [`OBSERVE_FOR`].
+async fn assert_no_bootstrap(cluster: &Cluster) {
+    let founded = found_within(OBSERVE_FOR, async || {
         cluster.running().find_map(|(_, node)| node.service().status().last_log_index)
     });
     assert_eq!(founded.await, None, "a log was begun");
 }
 
-/// The cluster that all running nodes belong to.
-async fn one_cluster(cluster: &Cluster) -> Uuid {
+/// Waits until all running members report the same cluster id, and returns it.
+async fn agreed_cluster_id(cluster: &Cluster) -> Uuid {
     eventually(DEADLINE, "all to be of one cluster", async || {
         let mut known = cluster.running().map(|(_, node)| node.service().status().cluster_id);
         let first = known.next()??;
@@ -33,7 +33,7 @@ fn identity(cluster: &Cluster, at: usize) -> String {
     fs::read_to_string(cluster.dirs[at].path().join("identity")).unwrap()
 }
 
-/// The identity file of a member, once it names the cluster. The log names it first.
+/// Returns a member's identity file once it contains the cluster id, which can reach the log first.
 async fn identity_of(cluster: &Cluster, at: usize, name: Uuid) -> String {
     let line = format!("cluster {name}\n");
     eventually(DEADLINE, "its identity to name the cluster", async || {
@@ -43,38 +43,38 @@ async fn identity_of(cluster: &Cluster, at: usize, name: Uuid) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_is_founded_when_all_members_answer_and_each_writes_down_its_id() {
+async fn bootstrap_waits_for_all_members_and_each_stores_the_cluster_id() {
     let mut cluster = Cluster::stopped(3);
     for at in [0, 1] {
         cluster.launch(at).await;
     }
-    no_cluster_is_founded(&cluster).await;
+    assert_no_bootstrap(&cluster).await;
     cluster.launch(2).await;
     let leader = cluster.leader().await;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     let members = cluster.service(leader).status().members;
     assert!(members.iter().all(|member| member.disk_recorded), "the first entry has all disks");
-    let name = one_cluster(&cluster).await;
+    let name = agreed_cluster_id(&cluster).await;
     for at in 0..3 {
         identity_of(&cluster, at, name).await;
     }
 
     // A member that is added later belongs to it, too.
-    let new = cluster.take_in().await;
-    assert_eq!(one_cluster(&cluster).await, name);
+    let new = cluster.add_voter().await;
+    assert_eq!(agreed_cluster_id(&cluster).await, name);
     identity_of(&cluster, new, name).await;
 }
 
 /// Two of three have lost their disks, and the third, which has the only copy, is down. The two are a
-/// majority, and must not found another cluster.
+/// majority, and must not bootstrap another cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_majority_of_empty_disks_founds_no_second_cluster_while_the_third_may_have_the_first() {
+async fn a_majority_with_empty_disks_does_not_bootstrap_a_second_cluster() {
     let mut cluster = Cluster::start(3).await;
     let session_id = cluster.open_session(300_000).await;
     cluster.acquire_now(session_id, 1, "gate").await;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     let kept = cluster.service(1).status().last_log_index;
-    let name = one_cluster(&cluster).await;
+    let name = agreed_cluster_id(&cluster).await;
     for at in 0..3 {
         cluster.stop(at).await;
     }
@@ -82,9 +82,9 @@ async fn a_majority_of_empty_disks_founds_no_second_cluster_while_the_third_may_
         cluster.dirs[at] = tempfile::tempdir().unwrap();
         cluster.launch(at).await;
     }
-    no_cluster_is_founded(&cluster).await;
+    assert_no_bootstrap(&cluster).await;
 
-    // The third refuses both.
+    // The third rejects both.
     cluster.launch(1).await;
     for at in [0, 2] {
         let why = tokio::time::timeout(DEADLINE, cluster.node(at).failed()).await;
@@ -99,7 +99,7 @@ async fn a_majority_of_empty_disks_founds_no_second_cluster_while_the_third_may_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_founder_that_crashed_before_it_wrote_its_identity_does_so_at_its_next_start() {
     let mut cluster = Cluster::start(1).await;
-    let name = one_cluster(&cluster).await;
+    let name = agreed_cluster_id(&cluster).await;
     let whole = identity_of(&cluster, 0, name).await;
     cluster.stop(0).await;
     let file = cluster.dirs[0].path().join("identity");
@@ -109,10 +109,10 @@ async fn a_founder_that_crashed_before_it_wrote_its_identity_does_so_at_its_next
     fs::write(&file, &without).unwrap();
     cluster.launch(0).await;
     assert_eq!(identity(&cluster, 0), whole);
-    assert_eq!(one_cluster(&cluster).await, name);
+    assert_eq!(agreed_cluster_id(&cluster).await, name);
     cluster.stop(0).await;
 
-    // A log of another cluster than the identity names is refused.
+    // The member must not start if its log and its identity file name different clusters.
     let other = ClusterId::from_u128(7);
     fs::write(&file, format!("{without}cluster {other}\n")).unwrap();
     let started = start_node(cluster.config(0)).await;
@@ -120,10 +120,10 @@ async fn a_founder_that_crashed_before_it_wrote_its_identity_does_so_at_its_next
     assert!(error.contains("belongs to cluster"), "{error}");
 }
 
-/// It crashed when it was added, or its log was truncated.
+/// This state arises if a member crashed while it was being added, or if its log was truncated.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_disk_of_a_cluster_without_any_log_founds_no_other_cluster() {
-    // The founder, and the other member.
+async fn a_member_with_a_cluster_id_but_an_empty_log_prevents_a_bootstrap() {
+    // Run once for the bootstrapping member, and once for the other one.
     join_all([0, 1].map(async |of_another| {
         let mut cluster = Cluster::stopped(2);
         cluster.launch(of_another).await;
@@ -134,7 +134,7 @@ async fn a_disk_of_a_cluster_without_any_log_founds_no_other_cluster() {
         for at in [0, 1] {
             cluster.launch(at).await;
         }
-        no_cluster_is_founded(&cluster).await;
+        assert_no_bootstrap(&cluster).await;
     }))
     .await;
 }

@@ -1,4 +1,4 @@
-//! The limits of a node: its log, and the requests that wait.
+//! A member's resource bounds: its log length, and the number of waiting requests.
 
 use axum::body::Body;
 use axum::http::{Request, StatusCode, header};
@@ -14,9 +14,9 @@ use crate::raft::storage::log::device::LogDevice as _;
 use crate::raft::storage::log::disk::DiskLog;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_log_ends_a_snapshot_or_two_behind_the_present() {
+async fn compaction_bounds_the_log_length() {
     let mut cluster = Cluster::start(1).await;
-    let service = cluster.lead().await;
+    let service = cluster.leader_service().await;
     for _ in 0..6 * SNAPSHOT_EVERY {
         service.propose(Command::Expire).await.unwrap();
     }
@@ -35,7 +35,7 @@ async fn the_log_ends_a_snapshot_or_two_behind_the_present() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_full_of_waiting_acquires_refuses_the_next_and_still_keeps_sessions_alive() {
     let cluster = Cluster::start(1).await;
-    let service = cluster.lead().await;
+    let service = cluster.leader_service().await;
     let session_id = open_session(service, 300_000).await;
     let tokens = Tokens { client: None, admin: None };
     let api = Api::new(service.clone(), tokens, None, CancellationToken::new());
@@ -62,9 +62,9 @@ async fn a_node_full_of_waiting_acquires_refuses_the_next_and_still_keeps_sessio
     drop(full);
 
     let full = api.fill_connections();
-    let refused = api.over_a_pipe(piped_acquire).await.unwrap_err();
+    let refused = api.call_over_pipe(piped_acquire).await.unwrap_err();
     assert_eq!(refused.reason, Reason::Overloaded);
-    assert!(api.over_a_pipe(keep_alive).await.is_ok(), "it does not wait");
+    assert!(api.call_over_pipe(keep_alive).await.is_ok(), "it does not wait");
     let refused = post("acquisitions", acquire).await.unwrap();
     assert_eq!(refused.status(), StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(post("keep-alive", "{}").await.unwrap().status(), StatusCode::OK);

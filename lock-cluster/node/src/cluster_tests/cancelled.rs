@@ -10,7 +10,7 @@ const POLLS_MAX: usize = 50;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_acquire_of_a_free_lock_is_dropped_at_each_await() {
     let cluster = Cluster::start(1).await;
-    let service = cluster.lead().await.clone();
+    let service = cluster.leader_service().await.clone();
     let session_id = open_session(&service, 300_000).await;
     for polls in 0..POLLS_MAX {
         let id = AcquireId::new(polls as u64 + 1);
@@ -28,7 +28,7 @@ async fn an_acquire_of_a_free_lock_is_dropped_at_each_await() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_acquire_of_a_held_lock_is_dropped_at_each_await() {
     let cluster = Cluster::start(1).await;
-    let service = cluster.lead().await.clone();
+    let service = cluster.leader_service().await.clone();
     let holder = open_session(&service, 300_000).await;
     let session_id = open_session(&service, 300_000).await;
     for polls in 0..POLLS_MAX {
@@ -36,7 +36,7 @@ async fn an_acquire_of_a_held_lock_is_dropped_at_each_await() {
         acquire_now(&service, holder, id.get(), "gate").await;
         let acquire = service.acquire(session_id, id, names(&["gate"]), wait(60_000));
         // The lock is handed over as soon as the acquire waits, so it is also dropped between the grant and
-        // its answer.
+        // its response.
         let hand_over = async {
             eventually(DEADLINE, "it waits", async || (service.status().waiters == 1).then_some(())).await;
             release(&service, holder, id).await;
@@ -46,7 +46,7 @@ async fn an_acquire_of_a_held_lock_is_dropped_at_each_await() {
             cut = cut_after(polls, acquire) => cut,
             cut = async { hand_over.await; std::future::pending().await } => cut,
         };
-        // A repetition, or the first try if the dropped one was never sent.
+        // This is a retry, or the first attempt if `hand_over` was dropped before it sent its release.
         release(&service, holder, id).await;
         if let Some(answer) = cut {
             token(&answer.unwrap());
@@ -78,9 +78,9 @@ async fn a_client_that_hangs_up_after_an_election_leaves_no_waiter() {
     cluster.allow_elections();
     assert!(waiter.await.unwrap().is_err(), "another node has to be asked");
 
-    // It does not repeat the acquire, which is abandoned after a while. So a release grants the lock to no
-    // vanished client.
-    let service = cluster.lead().await;
+    // The client does not retry, so the new leader abandons its acquire. A release then cannot grant the lock
+    // to a client that is gone.
+    let service = cluster.leader_service().await;
     eventually(BEFORE_EXPIRY, "it is abandoned", async || (service.status().waiters == 0).then_some(()))
         .await;
     let release = Command::Release { session_id: holder, acquire_id: AcquireId::new(1) };
@@ -88,7 +88,7 @@ async fn a_client_that_hangs_up_after_an_election_leaves_no_waiter() {
     nothing_is_left(service).await;
 }
 
-/// On one thread, because only there can the clock be moved forward.
+/// Single-threaded, because tokio can pause its clock only on that runtime.
 #[tokio::test]
 async fn a_client_that_hangs_up_after_a_repeat_leaves_no_waiter() {
     let cluster = Cluster::start(1).await;
@@ -103,7 +103,7 @@ async fn a_client_that_hangs_up_after_a_repeat_leaves_no_waiter() {
     node.faults().switches().set("lock.after-commit", None).unwrap();
     let repeat = tokio::time::timeout(Duration::from_millis(200), acquire()).await;
     assert!(repeat.is_err(), "it waits, and its client hangs up");
-    // The first request keeps its place for five seconds.
+    // The first request keeps its queue position for five seconds.
     tokio::time::pause();
     tokio::time::advance(Duration::from_secs(5)).await;
     tokio::time::resume();
@@ -131,7 +131,7 @@ async fn a_waiter_that_hangs_up_while_the_leader_accepts_no_commands_gets_no_loc
     eventually(DEADLINE, "no majority", async || service.status().leader.is_none().then_some(())).await;
     drop(waiter);
     assert_eq!(service.propose(Command::Expire).await, Err(Reason::NoLeader.into()));
-    cluster.mend(leader);
+    cluster.heal(leader);
 
     let release = Command::Release { session_id: holder, acquire_id: AcquireId::new(1) };
     eventually(DEADLINE, "the release", async || service.propose(release.clone()).await.ok()).await;

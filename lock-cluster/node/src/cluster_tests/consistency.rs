@@ -1,14 +1,14 @@
-//! All nodes have the same log and give the same answers, through stops, restarts and snapshots.
+//! Replica consistency: all members return the same responses across failovers, restarts and snapshots.
 
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_nodes_elect_a_leader_and_apply_the_same() {
+async fn three_nodes_elect_a_leader_and_apply_the_same_entries() {
     let cluster = Cluster::start(3).await;
     let service = cluster.service(cluster.pin_leader().await);
     let session_id = cluster.open_session(300_000).await;
     let answer = cluster.acquire_now(session_id, 1, "gate").await;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     let leader = service.status().id;
     for (_, node) in cluster.running() {
         let status = node.service().status();
@@ -33,7 +33,7 @@ async fn three_nodes_elect_a_leader_and_apply_the_same() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn answers_survive_the_leader_and_a_restart_of_all() {
+async fn responses_survive_a_failover_and_a_full_restart() {
     let mut cluster = Cluster::start(3).await;
     let session_id = cluster.open_session(300_000).await;
     let first = cluster.acquire_now(session_id, 1, "gate").await;
@@ -67,27 +67,27 @@ async fn a_lagging_and_a_new_node_are_given_the_snapshot() {
     let first = cluster.acquire_now(session_id, 1, "gate").await;
     let leader = cluster.leader().await;
     let (lagging, lost) = ((leader + 1) % 3, (leader + 2) % 3);
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     cluster.stop(lagging).await;
-    // Far more entries than the log keeps behind a snapshot.
+    // Write far more entries than log compaction keeps.
     for _ in 0..4 * SNAPSHOT_EVERY {
         cluster.propose(Command::Expire).await.unwrap();
     }
     eventually(DEADLINE, "a snapshot", async || {
-        (cluster.lead().await.status().snapshot_index >= Some(2 * SNAPSHOT_EVERY)).then_some(())
+        (cluster.leader_service().await.status().snapshot_index >= Some(2 * SNAPSHOT_EVERY)).then_some(())
     })
     .await;
 
     cluster.launch(lagging).await;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
 
     // A disk is lost. A new member with an empty disk replaces it.
     cluster.stop(lost).await;
-    cluster.take_in().await;
+    cluster.add_voter().await;
     cluster.remove(lost).await.unwrap();
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
 
-    // Only the two nodes that have received a snapshot are left. They must answer like those that have
+    // Only the two members that were restored from a snapshot remain. They must respond like those that
     // applied the log.
     cluster.stop(leader).await;
     let again = cluster.acquire_now(session_id, 1, "gate").await;
@@ -97,20 +97,20 @@ async fn a_lagging_and_a_new_node_are_given_the_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_node_that_was_given_a_snapshot_and_leads_answers_as_the_old_ones_did() {
+async fn a_leader_restored_from_a_snapshot_returns_the_same_responses() {
     let mut cluster = Cluster::start(1).await;
-    let service = cluster.lead().await.clone();
+    let service = cluster.leader_service().await.clone();
     let session_id = open_session(&service, 300_000).await;
     let held = acquire_now(&service, session_id, 1, "gate").await;
     let refused = acquire_now(&service, session_id, 2, "gate").await;
     acquire_now(&service, session_id, 3, "yard").await;
     let release = |id| Command::Release { session_id, acquire_id: AcquireId::new(id) };
     assert_eq!(service.propose(release(3)).await, Ok(Reply::Released));
-    // Far more entries than the log keeps behind a snapshot.
+    // Write far more entries than log compaction keeps.
     for _ in 0..4 * SNAPSHOT_EVERY {
         service.propose(Command::Expire).await.unwrap();
     }
-    let new = cluster.take_in().await;
+    let new = cluster.add_voter().await;
     cluster.remove(0).await.unwrap();
     let lead = eventually(DEADLINE, "the new one to lead", async || {
         let service = cluster.service(new);

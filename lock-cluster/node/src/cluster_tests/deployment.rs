@@ -1,4 +1,4 @@
-//! [`Site`]: a cluster as its operator sees it, with the steps that `operations.rs` combines.
+//! [`Deployment`]: a cluster as its operator sees it, with the steps that `operations.rs` combines.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,8 +8,8 @@ use futures::FutureExt as _;
 
 use super::*;
 
-/// A cluster, and the last token that it has granted.
-pub(super) struct Site {
+/// A cluster, and the last fencing token that it granted.
+pub(super) struct Deployment {
     pub(super) cluster: Cluster,
     token: u64,
     /// The id of a member that stays down.
@@ -18,15 +18,16 @@ pub(super) struct Site {
     pub(super) lists: BTreeMap<u64, Vec<Member>>,
 }
 
-impl Site {
-    pub(super) async fn found() -> Self {
-        let mut site = Self { cluster: Cluster::stopped(3), token: 0, down: None, lists: BTreeMap::new() };
-        site.start().await;
-        site.grant().await;
-        site
+impl Deployment {
+    pub(super) async fn bootstrap() -> Self {
+        let mut deployment =
+            Self { cluster: Cluster::stopped(3), token: 0, down: None, lists: BTreeMap::new() };
+        deployment.start().await;
+        deployment.grant().await;
+        deployment
     }
 
-    /// Returns a copy that does not run. The members must be stopped.
+    /// Returns a stopped copy. The original's members must be stopped too.
     pub(super) fn copy(&self) -> Self {
         let Cluster { members, founders, dirs, secret, .. } = &self.cluster;
         let (dirs, nodes) = (dirs.iter().map(copy_of).collect(), members.iter().map(|_| None).collect());
@@ -57,8 +58,8 @@ impl Site {
         self.start_in_order(self.missing(), None).await;
     }
 
-    /// Asks for a lock as soon as a majority runs, so the later members cannot correct the earlier ones. Only
-    /// the member `older_copy` may refuse to start.
+    /// Starts the members in `order`, and acquires a lock as soon as a majority runs, so that later members
+    /// cannot correct earlier ones. Only the member `older_copy` may fail to start.
     pub(super) async fn start_in_order(&mut self, order: Vec<usize>, older_copy: Option<usize>) {
         let is_founded = self.token > 0;
         for at in order {
@@ -100,19 +101,19 @@ impl Site {
         self.launch(at).await.unwrap();
         let cluster = &self.cluster;
         eventually(DEADLINE, "a learner", async || {
-            cluster.lead().await.add_learner(member.clone()).await.ok()
+            cluster.leader_service().await.add_learner(member.clone()).await.ok()
         })
         .await;
-        eventually(DEADLINE, "a voter", async || cluster.lead().await.promote(id).await.ok()).await;
+        eventually(DEADLINE, "a voter", async || cluster.leader_service().await.promote(id).await.ok()).await;
     }
 
-    /// Returns the process of the removed member, if it runs.
+    /// Removes a member from the cluster, and returns it if it is still running.
     pub(super) async fn remove(&mut self, at: usize) -> Option<(Node, TempDir)> {
         let cluster = &mut self.cluster;
         let id = cluster.members[at].id;
         eventually(DEADLINE, "the removal", async || {
-            let _ = cluster.lead().await.remove_member(id).await;
-            let status = cluster.lead().await.status();
+            let _ = cluster.leader_service().await.remove_member(id).await;
+            let status = cluster.leader_service().await.status();
             let is_smaller = status.members.len() < cluster.members.len();
             (status.id != id && !status.changing_members && is_smaller).then_some(())
         })
@@ -122,7 +123,7 @@ impl Site {
         cluster.nodes.remove(at).map(|node| (node, dir))
     }
 
-    /// Waits until each running member has the present addresses of all running members in its log.
+    /// Waits until each running member has the current addresses of all running members in its log.
     pub(super) async fn until_addresses_are_logged(&self) {
         let has_all = |node: &Node| {
             let log = node.consensus.logged_members();
@@ -159,7 +160,7 @@ impl Site {
             for (at, node) in self.cluster.running() {
                 assert_eq!(node.failed().now_or_never(), None, "member {at} has stopped");
             }
-            let leader = self.cluster.lead().await;
+            let leader = self.cluster.leader_service().await;
             leader.propose(Command::OpenSession { session_id, ttl, label: label.clone() }).await.ok()?;
             let answer =
                 leader.acquire(session_id, AcquireId::new(1), name.clone(), WaitMs::ZERO).await.ok()?;
@@ -167,7 +168,7 @@ impl Site {
             let runs = |id| self.cluster.running().any(|(at, _)| self.cluster.members[at].id == id);
             let all_have_it =
                 || leader.status().replication.iter().all(|it| !runs(it.id) || it.matched_index >= index);
-            // Then it asks again which member leads.
+            // On a timeout, start over, because the leader may have changed.
             testkit::found_within(Duration::from_secs(1), async || all_have_it().then_some(())).await?;
             Some(token(&answer))
         });

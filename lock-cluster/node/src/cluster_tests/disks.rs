@@ -7,50 +7,51 @@ use tokio_util::sync::CancellationToken;
 use super::*;
 use crate::HostedNode;
 
-/// Several times the half second that a founder without others waits before it founds a cluster.
-const LONG_ENOUGH: Duration = Duration::from_millis(if thorough::enabled!() { 3_000 } else { 1_500 });
+/// Several times the half second that a sole configured member waits before it bootstraps.
+const OBSERVE_FOR: Duration = Duration::from_millis(if thorough::enabled!() { 3_000 } else { 1_500 });
 
-/// The reason for which the node has to stop.
-async fn stops(cluster: &Cluster, at: usize) -> String {
+/// Waits until the member fails, and returns the reason.
+async fn failure_reason(cluster: &Cluster, at: usize) -> String {
     tokio::time::timeout(DEADLINE, cluster.node(at).failed()).await.expect("it notices in time")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_lost_its_disk_is_refused_with_what_to_do() {
+async fn a_member_that_lost_its_disk_is_rejected_with_recovery_advice() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let lost = (leader + 1) % 3;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     cluster.stop(lost).await;
     cluster.dirs[lost] = tempfile::tempdir().unwrap();
     cluster.launch(lost).await;
-    let why = stops(&cluster, lost).await;
+    let why = failure_reason(&cluster, lost).await;
     assert!(why.contains("add it again"), "{why}");
     let status = cluster.service(lost).status();
-    assert_eq!((status.applied_index, status.term), (None, 0), "it has received no entry and has not voted");
+    assert_eq!(status.applied_index, None, "it has received no entry");
+    assert_eq!(status.term, 0, "it has not voted");
     cluster.stop(lost).await;
 
     // A member with a new id can replace it, too.
-    let new = cluster.take_in().await;
+    let new = cluster.add_voter().await;
     cluster.remove(lost).await.unwrap();
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     assert_eq!(cluster.service(new).status().members.len(), 3);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_founder_that_lost_its_disk_founds_no_second_cluster() {
+async fn a_founder_that_lost_its_disk_does_not_bootstrap_again() {
     let mut cluster = Cluster::start(3).await;
     let session_id = cluster.open_session(300_000).await;
     let held = cluster.acquire_now(session_id, 1, "gate").await;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     for at in 0..3 {
         cluster.stop(at).await;
     }
     cluster.dirs[0] = tempfile::tempdir().unwrap();
-    // The other members do not run yet. It waits for them, and does not found a cluster alone.
+    // The other members are not running yet. This one must wait for them instead of bootstrapping alone.
     cluster.launch(0).await;
     cluster.launch(1).await;
-    let why = stops(&cluster, 0).await;
+    let why = failure_reason(&cluster, 0).await;
     assert!(why.contains("add it again"), "{why}");
     assert_eq!(cluster.service(0).status().members, []);
     cluster.stop(0).await;
@@ -62,14 +63,14 @@ async fn a_founder_that_lost_its_disk_founds_no_second_cluster() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_disk_of_a_new_member_is_recorded_before_it_votes() {
     let mut cluster = Cluster::start(2).await;
-    let new = cluster.take_in().await;
-    let members = cluster.lead().await.status().members;
+    let new = cluster.add_voter().await;
+    let members = cluster.leader_service().await.status().members;
     assert!(members.iter().all(|member| member.disk_recorded), "{members:?}");
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     cluster.stop(new).await;
     cluster.dirs[new] = tempfile::tempdir().unwrap();
     cluster.launch(new).await;
-    let why = stops(&cluster, new).await;
+    let why = failure_reason(&cluster, new).await;
     assert!(why.contains("add it again"), "{why}");
 }
 
@@ -77,7 +78,7 @@ async fn the_disk_of_a_new_member_is_recorded_before_it_votes() {
 async fn a_member_that_is_added_again_under_its_id_is_recorded_with_its_new_disk() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.pin_leader().await;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     let service = cluster.service(leader).clone();
     let lost = (leader + 1) % 3;
     let id = lost as u64 + 1;
@@ -88,7 +89,7 @@ async fn a_member_that_is_added_again_under_its_id_is_recorded_with_its_new_disk
         let members = service.status().members;
         members.iter().any(|member| member.id == id && member.disk_recorded)
     };
-    // It does not run, so the leader knows only the disk that it has shown before the removal.
+    // The member is down, so the leader has only seen its disk id from before the removal.
     let shown = found_within(Duration::from_millis(1_500), async || recorded().then_some(())).await;
     assert!(shown.is_none(), "the disk that is gone was recorded again");
 
@@ -97,11 +98,11 @@ async fn a_member_that_is_added_again_under_its_id_is_recorded_with_its_new_disk
     cluster.launch(lost).await;
     cluster.promote(lost).await.unwrap();
     eventually(DEADLINE, "its disk to be recorded", async || recorded().then_some(())).await;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
 }
 
-/// Asserts that no other member has made the node stop.
-async fn keeps_running(cluster: &Cluster, at: usize) {
+/// Asserts that the member does not fail within 200 ms.
+async fn assert_keeps_running(cluster: &Cluster, at: usize) {
     let told = tokio::time::timeout(Duration::from_millis(200), cluster.node(at).failed()).await;
     assert!(told.is_err(), "it stops: {told:?}");
 }
@@ -121,14 +122,14 @@ async fn replace_disk(cluster: &mut Cluster, at: usize) {
     .await;
 }
 
-/// Its record of disks is outdated, and only the member that it would refuse can send it the new one.
+/// The learner's disk ids are stale, and only the member that it would reject can send it the new ones.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_learner_with_an_outdated_record_of_disks_follows_the_member_with_the_new_disk() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let (renewed, third) = ((leader + 1) % 3, (leader + 2) % 3);
     let asleep = cluster.add_learner().await;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     let slept_from = cluster.service(asleep).status().last_log_index;
     cluster.stop(asleep).await;
     replace_disk(&mut cluster, renewed).await;
@@ -140,43 +141,43 @@ async fn a_learner_with_an_outdated_record_of_disks_follows_the_member_with_the_
     assert_eq!(cluster.leader().await, renewed);
 
     cluster.launch(asleep).await;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     assert!(cluster.service(asleep).status().last_log_index > slept_from);
-    keeps_running(&cluster, renewed).await;
+    assert_keeps_running(&cluster, renewed).await;
 }
 
-/// A removed node receives no changes, so its record of disks becomes outdated.
+/// A removed member receives no more entries, so its recorded disk ids become stale.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_removed_node_refuses_no_new_disk() {
+async fn a_removed_member_does_not_reject_a_replaced_disk() {
     let mut cluster = Cluster::start(4).await;
     let leader = cluster.leader().await;
     let (removed, renewed) = ((leader + 1) % 4, (leader + 2) % 4);
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     cluster.remove(removed).await.unwrap();
     eventually(DEADLINE, "it to know that it was removed", async || {
         (cluster.service(removed).status().role == Role::Removed).then_some(())
     })
     .await;
     replace_disk(&mut cluster, renewed).await;
-    keeps_running(&cluster, renewed).await;
+    assert_keeps_running(&cluster, renewed).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_founder_of_a_cluster_that_grew_founds_no_second_one_on_an_empty_disk() {
+async fn the_sole_founder_of_a_grown_cluster_does_not_bootstrap_again_on_an_empty_disk() {
     let mut cluster = Cluster::start(1).await;
     for _ in 0..2 {
-        cluster.take_in().await;
+        cluster.add_voter().await;
     }
-    cluster.in_step().await;
-    // The founder waits half a second for a call of the leader. During a stall, the leader cannot call.
+    cluster.wait_for_catch_up().await;
+    // The founder waits half a second for a leader to connect, which a machine stall can prevent.
     repeat_until("the founder does not lead alone", async || {
         cluster.stop(0).await;
         cluster.dirs[0] = tempfile::tempdir().unwrap();
-        // Configured without the others, as when it founded the cluster.
+        // Configured without the others, as when it bootstrapped the cluster.
         let alone = NodeConfig { members: vec![cluster.members[0].clone()], ..cluster.config(0) };
         assert_ne!(cluster.leader().await, 0);
         cluster.nodes[0] = Some(start_node(alone).await.unwrap());
-        let leader = found_within(LONG_ENOUGH, async || cluster.service(0).status().leader).await;
+        let leader = found_within(OBSERVE_FOR, async || cluster.service(0).status().leader).await;
         leader.is_none().then_some(())
     })
     .await;
@@ -187,7 +188,7 @@ async fn the_founder_of_a_cluster_that_grew_founds_no_second_one_on_an_empty_dis
 async fn a_hosted_member_that_lost_its_disk_closes_its_ports_before_its_host_has_drained() {
     let mut cluster = Cluster::start(3).await;
     let lost = (cluster.leader().await + 1) % 3;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     cluster.stop(lost).await;
     cluster.dirs[lost] = tempfile::tempdir().unwrap();
     let program = CancellationToken::new();

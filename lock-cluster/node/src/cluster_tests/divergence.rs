@@ -1,4 +1,4 @@
-//! Folders that were copied at different moments.
+//! Log divergence and mismatched files, after restoring copies that were taken at different times.
 
 use std::fs;
 use std::sync::Arc;
@@ -16,21 +16,22 @@ use crate::raft::{Identity, nodes};
 
 /// The member with the newest copy.
 const NEWEST: usize = 2;
-/// The entries that only its copy has. All logs stay too short for a snapshot, which would replace its state.
+/// The number of entries that only the newest copy has. All logs stay too short for a snapshot, which would
+/// replace its state.
 const AHEAD: u64 = 12;
 
 async fn write(cluster: &Cluster, entries: u64) {
     for _ in 0..entries {
         cluster.propose(Command::Expire).await.unwrap();
     }
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
 }
 
 /// Restores copies of running members, and starts the two older ones.
 async fn restored_from_two_moments() -> Cluster {
     let mut cluster = Cluster::start(3).await;
     cluster.pin_leader().await;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     let older = [0, 1].map(|at| copy_of(&cluster.dirs[at]));
     write(&cluster, AHEAD).await;
     for at in 0..3 {
@@ -51,12 +52,13 @@ async fn assert_newest_stops(cluster: &mut Cluster) {
     {
         assert!(why.contains(words), "{why}");
     }
-    assert!(!why.contains("older") && !why.contains("put it back"), "{why}");
+    assert!(!why.contains("older"), "{why}");
+    assert!(!why.contains("put it back"), "{why}");
     cluster.stop(NEWEST).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_newest_copy_stops_if_the_cluster_has_passed_it_and_the_printed_steps_bring_it_back() {
+async fn a_diverged_member_with_a_shorter_log_stops_and_the_printed_steps_recover_it() {
     let mut cluster = restored_from_two_moments().await;
     write(&cluster, AHEAD).await;
     assert_newest_stops(&mut cluster).await;
@@ -71,14 +73,14 @@ async fn the_newest_copy_stops_if_the_cluster_has_passed_it_and_the_printed_step
     for at in [0, 1] {
         cluster.remove(at).await.unwrap();
     }
-    // A leader that was removed still leads until it has handed over.
+    // A removed leader keeps leading until it has transferred leadership.
     eventually(DEADLINE, "it leads alone", async || (cluster.leader().await == NEWEST).then_some(())).await;
     assert_eq!(cluster.acquire_now(holder, 2, "gate").await, AcquireAnswer::Ended(EndReason::Held));
     assert!(token(&cluster.acquire_now(holder, 3, "yard").await) > held);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_newest_copy_stops_if_its_log_is_longer_and_is_not_called_older_at_its_next_start() {
+async fn a_diverged_member_with_a_longer_log_stops_and_is_never_reported_as_stale() {
     let mut cluster = restored_from_two_moments().await;
     assert_newest_stops(&mut cluster).await;
     write(&cluster, AHEAD).await;
@@ -93,7 +95,7 @@ async fn a_copy_of_the_leader_with_another_history_is_refused_and_stops_no_origi
     let follower = cluster.node((leader + 1) % 3);
     let before = follower.service().status();
     let (id, members) = (cluster.members[leader].id, nodes(&cluster.members));
-    let identity = Arc::new(Identity::of_directory(cluster.dirs[leader].path(), id).unwrap());
+    let identity = Arc::new(Identity::load_or_create(cluster.dirs[leader].path(), id).unwrap());
     let (key, peers) = (Key::new(cluster.secret.as_ref()), Arc::new(Peers::new(None)));
     let mut copy = PeerNetwork::new(key, identity, peers, NodeFaults::new(false, &[]), members.clone());
     // The copy may lead in a later term than its original, or in the same one.
@@ -111,7 +113,7 @@ async fn a_copy_of_the_leader_with_another_history_is_refused_and_stops_no_origi
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_log_and_a_snapshot_of_different_moments_are_refused_with_the_repair() {
+async fn a_mismatched_log_and_snapshot_are_rejected_with_recovery_advice() {
     let mut cluster = Cluster::start(1).await;
     cluster.leader().await;
     cluster.stop(0).await;
@@ -131,7 +133,8 @@ async fn a_log_and_a_snapshot_of_different_moments_are_refused_with_the_repair()
     for data_dir in [older, newer] {
         let refused = start_node(NodeConfig { data_dir, ..cluster.config(0) }).await;
         let why = format!("{:#}", refused.err().expect("it does not start"));
-        assert!(why.contains("do not belong together") && why.contains("put it back"), "{why}");
+        assert!(why.contains("do not belong together"), "{why}");
+        assert!(why.contains("put it back"), "{why}");
     }
 }
 

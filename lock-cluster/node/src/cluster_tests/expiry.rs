@@ -1,17 +1,17 @@
-//! The promise that a session ends within a second after its time to live. The clock is paused and the disk
-//! answers at once, so the times do not depend on the machine.
+//! Tests the guarantee that a session expires within a second after its TTL. The clock and the disk flushes
+//! are simulated, so the times do not depend on the machine.
 
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use super::*;
-use crate::raft::tests::{Held, lone_node};
+use crate::raft::tests::{HeldFlushes, lone_node};
 
 const TTL_MS: u64 = 2_000;
 
 #[tokio::test]
 async fn a_dead_holder_and_49_dead_waiters_are_gone_within_a_second_after_their_time_to_live() {
-    let (dir, held) = (tempfile::tempdir().unwrap(), Held::default());
+    let (dir, held) = (tempfile::tempdir().unwrap(), HeldFlushes::default());
     let (_consensus, service) = lone_node(dir.path(), held.clone()).await;
     eventually(DEADLINE, "it leads", async || service.propose(Command::Expire).await.ok()).await;
     *held.lock().unwrap() = Some(Vec::new());

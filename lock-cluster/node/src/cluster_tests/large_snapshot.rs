@@ -1,4 +1,4 @@
-//! A large state is installed and written while the node's thread continues with everything else.
+//! Installing or building a large snapshot must not block the member's runtime thread.
 
 use std::sync::Arc;
 
@@ -37,20 +37,20 @@ fn large_state() -> LockState {
     state
 }
 
-/// Also returns the processor time that this thread has used for the work. Other programs on the machine do
-/// not add to it.
-async fn on_this_thread<T>(work: impl Future<Output = T>) -> (T, Duration) {
+/// Runs `work`, and also returns the CPU time that this thread used. Unlike elapsed time, it does not depend
+/// on the machine's load.
+async fn with_thread_cpu_time<T>(work: impl Future<Output = T>) -> (T, Duration) {
     let used = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
     let before = used();
     (work.await, used() - before)
 }
 
-/// On one thread, as a node has by default.
+/// Single-threaded, like a member with the default settings.
 #[thorough::only]
 #[tokio::test]
 async fn a_large_snapshot_delays_no_other_task() {
     let state = large_state().snapshot();
-    let (state, encoding) = on_this_thread(async { postcard::to_stdvec(&state).unwrap() }).await;
+    let (state, encoding) = with_thread_cpu_time(async { postcard::to_stdvec(&state).unwrap() }).await;
     let dir = tempfile::tempdir().unwrap();
     let snapshots = Arc::new(SnapshotDir::open(dir.path()).unwrap());
     let replica = Arc::new(Replica::default());
@@ -58,12 +58,12 @@ async fn a_large_snapshot_delays_no_other_task() {
         StateMachine::<crate::Tokio>::new(replica.clone(), Arc::new(ClusterClock::default()), snapshots);
     let meta = Meta { last_log_id: None, last_membership: Membership::default() };
 
-    let (installed, installing) = on_this_thread(machine.install_snapshot(&meta, state.into())).await;
+    let (installed, installing) = with_thread_cpu_time(machine.install_snapshot(&meta, state.into())).await;
     installed.unwrap();
     assert_eq!(replica.look(LockState::counts).locks as u64, SESSIONS * ACQUISITIONS * NAMES);
     let mut builder = RaftStateMachine::<Cfg<crate::Tokio>>::get_snapshot_builder(&mut machine).await;
     let (built, building) =
-        on_this_thread(RaftSnapshotBuilder::<Cfg<crate::Tokio>>::build_snapshot(&mut builder)).await;
+        with_thread_cpu_time(RaftSnapshotBuilder::<Cfg<crate::Tokio>>::build_snapshot(&mut builder)).await;
     built.unwrap();
     // If this thread decoded or encoded the state itself, it would need about as long as it did above, or
     // longer.

@@ -1,19 +1,19 @@
-//! How a test calls the leader of several members.
+//! Helpers that call the leader of a multi-member cluster.
 //!
-//! These tests provoke elections by starting, stopping and cutting off members, and a stall of the machine
-//! can add another. So these calls find the leader and retry, as a client does. A test that needs the same
-//! leader for several steps calls [`Cluster::pin_leader`] first. A lone member needs none of this.
+//! These tests provoke elections by starting, stopping and partitioning members, and a machine stall can add
+//! another. So these calls find the leader and retry, as a client does. A test that needs the same leader for
+//! several steps calls [`Cluster::pin_leader`] first. A lone member needs none of this.
 
 use std::time::Instant;
 
 use super::*;
 
-/// The answers after which a client repeats its call.
+/// The errors after which a client retries.
 pub(super) const TEMPORARY: &[Reason] =
     &[Reason::NotLeader, Reason::NoLeader, Reason::OutcomeUnknown, Reason::MembershipPending];
 
 impl Cluster {
-    /// Calls the member that leads, until there is a final answer.
+    /// Calls the current leader, and retries after [`TEMPORARY`] errors.
     pub(super) async fn retry_at_leader<T>(
         &self,
         call: impl AsyncFn(&LockService) -> Result<T, Problem>,
@@ -21,7 +21,7 @@ impl Cluster {
         retry_on(TEMPORARY, || async {
             let services = self.running().map(|(_, node)| node.service());
             let leaders = services.filter(|service| service.status().role == Role::Leader);
-            // A leader that is cut off does not know of its successor.
+            // A partitioned leader does not know that it was replaced.
             let newest = leaders.max_by_key(|service| service.status().term);
             call(newest.ok_or(Reason::NoLeader)?).await
         })
@@ -57,7 +57,7 @@ impl Cluster {
         self.acquire(session_id, id, name, WaitMs::ZERO).await.unwrap()
     }
 
-    /// A new leader refuses to change the members until it has committed its first entry.
+    /// Commits an entry first, because a new leader rejects membership changes until it has done so.
     async fn change_members(
         &self,
         change: impl AsyncFn(&LockService) -> Result<(), Problem>,
@@ -69,7 +69,7 @@ impl Cluster {
         .await
     }
 
-    /// Adds the member at this place as a learner.
+    /// Adds the member at index `at` as a learner.
     pub(super) async fn add(&self, at: usize) -> Result<(), Problem> {
         self.change_members(async |leader| leader.add_learner(self.members[at].clone()).await).await
     }
@@ -107,7 +107,7 @@ impl Cluster {
     }
 }
 
-/// Repeats a call while it fails for one of these reasons. Unlike `eventually`, it can run in a spawned task.
+/// Retries a call while it fails for one of these reasons. Unlike `eventually`, it can run in a spawned task.
 pub(crate) async fn retry_on<T, F>(reasons: &[Reason], call: impl Fn() -> F) -> Result<T, Problem>
 where
     F: Future<Output = Result<T, Problem>>,

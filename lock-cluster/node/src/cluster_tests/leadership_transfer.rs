@@ -1,4 +1,4 @@
-//! A leader that is asked to stop. The simulation tests the deadlines, and followers that fail.
+//! Leadership transfer on graceful shutdown. The simulation tests the deadlines and failing followers.
 
 use lock_api::ClusterStatus;
 use tokio_util::sync::CancellationToken;
@@ -6,9 +6,10 @@ use tokio_util::sync::CancellationToken;
 use super::*;
 use crate::HostedNode;
 
-/// With two members, the one that remains cannot win an election. So it leads only after a hand-over.
+/// With two members, the one that remains cannot win an election. So it leads only after a leadership
+/// transfer.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hosted_leader_hands_over_before_it_stops() {
+async fn a_hosted_leader_transfers_leadership_before_it_stops() {
     let mut cluster = Cluster::stopped(2);
     cluster.launch(1).await;
     // Without its timer, member 2 begins an election only if the leader asks for one.
@@ -25,7 +26,7 @@ async fn a_hosted_leader_hands_over_before_it_stops() {
     let taking_over = async {
         let wait = follower.raft().wait(Some(DEADLINE));
         wait.metrics(|metrics| metrics.current_term > term, "member 2 begins an election").await.unwrap();
-        // On a busy machine, the request for the vote can time out. The timer repeats it.
+        // On a busy machine, the vote request can time out. The election timer retries it.
         follower.set_campaigning(true);
         wait.current_leader(2, "member 2 leads").await.unwrap();
     };

@@ -1,4 +1,4 @@
-//! Several nodes in one process, with real sockets and real files, through failures of one or all of them.
+//! In-process cluster tests with real sockets and files, in which one or all members fail.
 //!
 //! These tests are inside the crate because they need what clients cannot reach: a snapshot every few
 //! entries, a node's disk, its fault points. The tests over HTTP are in `tests/it`. `testkit::LockCluster`
@@ -38,11 +38,11 @@ use self::leader::TEMPORARY;
 pub(crate) use self::leader::retry_on;
 use crate::{LockService, Member, Node, NodeConfig, NodeSetup, Secret};
 
-/// Shorter than the minute for which the acquires here wait. After that, a waiter would leave by itself.
+/// A deadline below the one-minute lock wait in these tests, after which a waiter would time out anyway.
 const BEFORE_EXPIRY: Duration = Duration::from_secs(30);
 const SNAPSHOT_EVERY: u64 = 40;
 
-/// A cluster whose members can be stopped and started one by one; their disks stay.
+/// A cluster whose members can be stopped and restarted individually, keeping their data directories.
 struct Cluster {
     /// The founders, then the members that were added later.
     members: Vec<Member>,
@@ -93,7 +93,7 @@ impl Cluster {
     }
 
     /// Adds a new member with an empty disk as a voter.
-    async fn take_in(&mut self) -> usize {
+    async fn add_voter(&mut self) -> usize {
         let at = self.add_learner().await;
         self.promote(at).await.unwrap();
         at
@@ -127,14 +127,14 @@ impl Cluster {
         self.node(at).service()
     }
 
-    /// Cuts the connections of a member.
+    /// Partitions a member from the other founders.
     fn isolate(&self, at: usize) {
         for point in self.links(at) {
             self.node(at).faults().switches().arm(&point, always("error=503")).unwrap();
         }
     }
 
-    fn mend(&self, at: usize) {
+    fn heal(&self, at: usize) {
         for point in self.links(at) {
             self.node(at).faults().switches().set(&point, None).unwrap();
         }
@@ -167,13 +167,13 @@ impl Cluster {
         .await
     }
 
-    async fn lead(&self) -> &LockService {
+    async fn leader_service(&self) -> &LockService {
         self.node(self.leader().await).service()
     }
 
     /// Waits until all running nodes have applied as much as the leader has now.
-    async fn in_step(&self) {
-        let target = self.lead().await.status().applied_index;
+    async fn wait_for_catch_up(&self) {
+        let target = self.leader_service().await.status().applied_index;
         eventually(DEADLINE, "every node to catch up", async || {
             self.running().all(|(_, node)| node.service().status().applied_index >= target).then_some(())
         })
@@ -221,7 +221,7 @@ fn token(answer: &AcquireAnswer) -> u64 {
     }
 }
 
-/// A fault that always happens.
+/// Returns a fault rule that triggers every time.
 fn always(effect: &str) -> Rule {
     Rule {
         effect: serde_json::from_value(effect.into()).unwrap(),

@@ -1,4 +1,4 @@
-//! Wrong secrets, strangers, cut connections, lost replies.
+//! Network faults: wrong peer secrets, invalid connections, partitions and lost responses.
 
 use lock_core::LockState;
 
@@ -7,9 +7,9 @@ use super::*;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_does_not_know_the_secret_is_kept_out() {
     let mut cluster = Cluster::start(3).await;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     cluster.stop(2).await;
-    let before = cluster.lead().await.status();
+    let before = cluster.leader_service().await.status();
     cluster.secret = Secret::new("guessed by a stranger");
     cluster.launch(2).await;
     // Two members write a hundred entries. The third connects to them and they to it, but it receives none.
@@ -22,11 +22,11 @@ async fn a_node_that_does_not_know_the_secret_is_kept_out() {
     cluster.stop(2).await;
     cluster.secret = Secret::new("only the members know");
     cluster.launch(2).await;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_is_cut_off_is_replaced_and_reports_an_unknown_outcome() {
+async fn a_partitioned_leader_is_replaced_and_reports_an_unknown_outcome() {
     let cluster = Cluster::start(3).await;
     let old = cluster.pin_leader().await;
     let session_id = cluster.open_session(300_000).await;
@@ -55,7 +55,7 @@ async fn a_leader_that_is_cut_off_is_replaced_and_reports_an_unknown_outcome() {
         tokio::time::timeout(BEFORE_EXPIRY, waiter).await.expect("long before its wait is over").unwrap();
     assert_eq!(waited, Err(Reason::OutcomeUnknown.into()), "this node does not know how it ended");
 
-    // Only now, because a new leader keeps the place of the waiter for just five seconds.
+    // Not earlier, because a new leader keeps the waiter's queue position for only five seconds.
     cluster.allow_elections();
     eventually(DEADLINE, "another leader", async || {
         let leads = |at: &usize| *at != old && cluster.service(*at).status().role == Role::Leader;
@@ -67,12 +67,12 @@ async fn a_leader_that_is_cut_off_is_replaced_and_reports_an_unknown_outcome() {
     let place = |state: &LockState| state.acquisition(session_id, AcquireId::new(2));
     let again = cluster.retry_at_leader(async |leader| leader.read(place).await).await;
     assert_eq!(again, Ok(Some(AcquireAnswer::Queued)), "its place is kept for a repetition");
-    cluster.mend(old);
-    cluster.in_step().await;
+    cluster.heal(old);
+    cluster.wait_for_catch_up().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_reply_is_an_unknown_outcome_and_a_repetition_gets_it() {
+async fn a_lost_reply_is_an_unknown_outcome_and_a_retry_gets_the_grant() {
     let cluster = Cluster::start(1).await;
     let node = cluster.node(cluster.leader().await);
     let session_id = open_session(node.service(), 300_000).await;
@@ -95,11 +95,11 @@ async fn strangers_on_the_peer_port_are_disconnected() {
         let mut stranger = tokio::net::TcpStream::connect(port).await.unwrap();
         stranger.write_all(garbage).await.unwrap();
         let mut heard = Vec::new();
-        // Wrong messages at once, silence and half messages after a deadline.
+        // An invalid handshake is disconnected at once, and a missing or partial one after a timeout.
         let _ = tokio::time::timeout(DEADLINE, stranger.read_to_end(&mut heard))
             .await
             .expect("it is disconnected");
     }))
     .await;
-    cluster.lead().await.propose(Command::Expire).await.unwrap();
+    cluster.leader_service().await.propose(Command::Expire).await.unwrap();
 }

@@ -1,5 +1,5 @@
-//! What operators do with a cluster, in generated order: restart, copy, try a copy, restore, add,
-//! remove, move and clean up. One member may be down meanwhile, and members start in any order.
+//! Random sequences of operator actions: restarts, backups, trial runs of a backup, restores, membership
+//! changes, address changes and cleanups. One member may be down meanwhile, and members start in any order.
 //!
 //! After each step the cluster must grant a lock, and no member may have stopped. The token must be
 //! higher than all earlier ones, except for those that were granted after a backup that was restored.
@@ -12,7 +12,7 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::deployment::{Site, copy_of, on_free_ports};
+use super::deployment::{Deployment, copy_of, on_free_ports};
 use super::*;
 
 const STEPS: usize = 8;
@@ -30,7 +30,8 @@ enum Step {
     /// Runs the backup at other ports, while the originals run.
     TryCopy,
     RestoreAll,
-    /// A mistake, which is refused. The operator first restarts all members, and only then undoes it.
+    /// Restores a single member, a mistake that must be detected. The operator restarts all members before
+    /// undoing it.
     RestoreOne,
     Add,
     /// The process of the removed member keeps running.
@@ -41,8 +42,8 @@ enum Step {
 }
 
 struct Operator {
-    live: Site,
-    backup: Site,
+    live: Deployment,
+    backup: Deployment,
     removed: Vec<(Node, TempDir)>,
     last_id: u64,
     rng: StdRng,
@@ -53,7 +54,9 @@ impl Operator {
         let Self { live, backup, removed, last_id, rng } = self;
         let size = live.cluster.members.len();
         let at = rng.random_range(0..size);
-        let ids = |site: &Site| Vec::from_iter(site.cluster.members.iter().map(|member| member.id));
+        let ids = |deployment: &Deployment| {
+            Vec::from_iter(deployment.cluster.members.iter().map(|member| member.id))
+        };
         match step {
             Step::RestartOne if live.cluster.nodes[at].is_some() => live.cluster.stop(at).await,
             Step::TakeDown => {
@@ -111,7 +114,7 @@ impl Operator {
                 live.move_all();
             }
             Step::RemoveEmptyFolders => {
-                // It fails if there is a snapshot.
+                // `remove_dir` fails harmlessly if the folder contains a snapshot.
                 live.cluster.dirs.iter().for_each(|dir| drop(fs::remove_dir(dir.path().join("snapshots"))));
             }
         }
@@ -127,7 +130,7 @@ fn shuffled(members: impl IntoIterator<Item = usize>, rng: &mut StdRng) -> Vec<u
 }
 
 async fn operate(seed: u64, steps: Vec<Step>) {
-    let mut live = Site::found().await;
+    let mut live = Deployment::bootstrap().await;
     live.stop().await;
     let (backup, rng) = (live.copy(), StdRng::seed_from_u64(seed));
     live.start().await;
@@ -158,7 +161,7 @@ async fn operate_with(seeds: impl IntoIterator<Item = u64>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_refused_copy_elects_no_leader_with_a_member_that_was_down() {
-    let mut live = Site::found().await;
+    let mut live = Deployment::bootstrap().await;
     live.stop().await;
     let backup = live.copy();
     live.down = Some(3);
@@ -172,8 +175,8 @@ async fn a_refused_copy_elects_no_leader_with_a_member_that_was_down() {
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_that_have_moved_one_by_one_start_with_their_lists_after_the_third_was_replaced() {
-    let mut live = Site::found().await;
+async fn members_that_moved_one_by_one_can_restart_after_the_third_is_replaced() {
+    let mut live = Deployment::bootstrap().await;
     for at in [1, 2] {
         live.stop().await;
         live.move_member(at);
@@ -191,7 +194,7 @@ async fn members_that_have_moved_one_by_one_start_with_their_lists_after_the_thi
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_records_its_own_new_addresses() {
-    let mut live = Site::found().await;
+    let mut live = Deployment::bootstrap().await;
     live.cluster.stop(2).await;
     live.grant().await;
     live.stop().await;
@@ -203,8 +206,8 @@ async fn a_leader_records_its_own_new_addresses() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_whose_list_lacks_a_member_does_not_call_its_original_also_after_a_restart() {
-    let mut trial = Site::found().await;
+async fn a_copied_cluster_never_dials_an_unlisted_original_member() {
+    let mut trial = Deployment::bootstrap().await;
     trial.stop().await;
     let original = service_kit::bind(trial.cluster.members[2].peer_addr.parse().unwrap()).unwrap();
     trial.move_all();
@@ -228,7 +231,7 @@ async fn a_trial_with_copies_at_other_ports_leaves_the_originals_alone() {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_a_move_the_log_has_the_new_addresses_and_a_copy_can_use_the_old_ones() {
-    let mut live = Site::found().await;
+    let mut live = Deployment::bootstrap().await;
     live.stop().await;
     let old = live.cluster.members.clone();
     live.move_all();
@@ -249,7 +252,7 @@ async fn after_a_move_the_log_has_the_new_addresses_and_a_copy_can_use_the_old_o
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copy_of_one_member_that_calls_the_others_gets_none_of_their_clients() {
     let mut cluster = Cluster::start(3).await;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     cluster.stop(2).await;
     let copy = copy_of(&cluster.dirs[2]);
     cluster.launch(2).await;

@@ -1,8 +1,8 @@
-//! Changes of members whose leader fails before they are complete.
+//! Membership changes with failed, slow, removed and moved members.
 
 use super::*;
 
-/// Asks this leader for the change, and retries if it refuses for a moment after a stall.
+/// Requests the change from this leader. Retries on `NoLeader`, which can briefly follow a machine stall.
 async fn change_members_retrying(leader: LockService, voters: BTreeSet<u64>) -> Result<(), Problem> {
     retry_on(&[Reason::NoLeader], || leader.change_members(voters.clone())).await
 }
@@ -11,7 +11,7 @@ async fn change_members_retrying(leader: LockService, voters: BTreeSet<u64>) -> 
 async fn a_change_whose_leader_died_half_way_is_finished_by_the_next_one() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.pin_leader().await;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     // Removing two voters takes two entries. The voter that stays is stopped, so the change cannot get beyond
     // the first.
     let (next, stopped) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -44,16 +44,16 @@ async fn a_change_whose_leader_died_half_way_is_finished_by_the_next_one() {
 async fn a_voter_that_has_just_died_is_not_counted_on_when_another_is_removed() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.pin_leader().await;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     let (dead, alive) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.stop(dead).await;
-    // Its last answer is too recent for the leader to notice.
+    // The dead member responded so recently that the leader has not noticed its failure.
     let why = eventually(DEADLINE, "a refusal by a leader that has its majority", async || {
         let removed = cluster.remove(alive).await;
         let Err(Problem { reason: Reason::MembershipRefused, detail: why, .. }) = removed else {
             panic!("it was counted on: {removed:?}");
         };
-        // Directly after a stall, no member has answered, and the leader gives that as its reason.
+        // Right after a stall, no member has responded, and the leader reports that instead.
         (!why.starts_with("a membership change needs a quorum")).then_some(why)
     })
     .await;
@@ -66,17 +66,17 @@ async fn a_voter_that_has_just_died_is_not_counted_on_when_another_is_removed() 
 async fn a_change_that_waits_for_a_dead_voter_says_so_and_is_finished_when_it_is_back() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.pin_leader().await;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     let service = cluster.service(leader).clone();
     let (dead, leaves) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.stop(dead).await;
-    // Without the check that the others answer, as if the member had failed right after it.
+    // `change_members` skips the liveness check, as if the member had failed right after passing it.
     let stay = BTreeSet::from([leader as u64 + 1, dead as u64 + 1]);
     let changing = tokio::spawn(change_members_retrying(service.clone(), stay.clone()));
     eventually(DEADLINE, "the change to begin", async || service.status().changing_members.then_some(()))
         .await;
     changing.abort();
-    // Directly after a stall, the answer also names the voter that runs.
+    // Right after a stall, the error also names the running voter.
     let only_the_dead = format!("[{}] are not responding", dead + 1);
     eventually(DEADLINE, &only_the_dead, async || {
         let problem = service.remove_member(leaves as u64 + 1).await.err()?;
@@ -102,7 +102,7 @@ async fn a_change_that_waits_for_a_dead_voter_says_so_and_is_finished_when_it_is
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_node_learns_of_it_and_grants_nothing() {
     let mut cluster = Cluster::start(3).await;
-    cluster.take_in().await;
+    cluster.add_voter().await;
     let leader = cluster.pin_leader().await;
     let lead = cluster.service(leader);
     let voter = (leader + 1) % 4;
@@ -110,7 +110,7 @@ async fn a_removed_node_learns_of_it_and_grants_nothing() {
     let session_id = cluster.open_session(300_000).await;
     let term = lead.status().term;
     for at in [voter, other] {
-        // Cut off when it is removed, so that it does not receive the entry.
+        // The leader stops replicating to a removed member, so that member may never receive this entry.
         cluster.remove(at).await.unwrap();
         // It may ask for votes, but that must not disturb the leader.
         cluster.node(at).consensus.set_campaigning(true);
@@ -132,7 +132,7 @@ async fn a_removed_node_learns_of_it_and_grants_nothing() {
     }
     assert_eq!(lead.status().term, term, "the leader is still the same");
 
-    // Added again with the same disk, it is a member again.
+    // A removed member can rejoin with the same disk.
     cluster.node(voter).consensus.set_campaigning(false);
     cluster.add(voter).await.unwrap();
     cluster.promote(voter).await.unwrap();
@@ -146,8 +146,8 @@ async fn a_removed_node_learns_of_it_and_grants_nothing() {
 async fn refusal_of_a_slow_learner(point: &str, effect: &str) -> String {
     let mut cluster = Cluster::start(1).await;
     let learner = cluster.add_learner().await;
-    cluster.in_step().await;
-    // A round trip is delayed at the member that asks.
+    cluster.wait_for_catch_up().await;
+    // `raft.round-trip` takes effect on the calling member, which is the leader.
     let faults = cluster.node(if point == "raft.append" { learner } else { 0 }).faults().switches();
     faults.arm(point, always(effect)).unwrap();
     let leader = cluster.service(0);
@@ -171,11 +171,10 @@ async fn a_learner_that_is_too_far_away_or_has_too_slow_a_disk_does_not_become_a
         refusal_of_a_slow_learner("raft.round-trip", "delay=600ms"),
         refusal_of_a_slow_learner("raft.append", "delay=1200ms"),
     );
-    assert!(far.contains("a round trip to it took") && far.contains("--max-round-trip"), "{far}");
-    assert!(
-        slow_disk.contains("ms to store an entry") && slow_disk.contains("--max-round-trip"),
-        "{slow_disk}"
-    );
+    assert!(far.contains("a round trip to it took"), "{far}");
+    assert!(far.contains("--max-round-trip"), "{far}");
+    assert!(slow_disk.contains("ms to store an entry"), "{slow_disk}");
+    assert!(slow_disk.contains("--max-round-trip"), "{slow_disk}");
 }
 
 #[thorough::only]
@@ -203,7 +202,7 @@ async fn a_member_that_was_added_again_at_another_address_is_reached_there() {
     let leader = cluster.leader().await;
     let moved = (leader + 1) % 3;
     let id = moved as u64 + 1;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     cluster.stop(moved).await;
     cluster.remove(moved).await.unwrap();
     cluster.dirs[moved] = tempfile::tempdir().unwrap();
@@ -212,16 +211,16 @@ async fn a_member_that_was_added_again_at_another_address_is_reached_there() {
     // The others were started with the old address.
     cluster.add(moved).await.unwrap();
     cluster.promote(moved).await.unwrap();
-    let members = cluster.lead().await.status().members;
+    let members = cluster.leader_service().await.status().members;
     let listed = members.into_iter().find(|member| member.id == id).unwrap();
     assert_eq!(listed.peer_addr, cluster.members[moved].peer_addr);
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_whose_members_have_all_moved_elects_a_leader() {
     let mut cluster = Cluster::start(3).await;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     for at in 0..3 {
         cluster.stop(at).await;
         move_away(&mut cluster, at);
@@ -229,5 +228,5 @@ async fn a_cluster_whose_members_have_all_moved_elects_a_leader() {
     for at in 0..3 {
         cluster.launch(at).await;
     }
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
 }

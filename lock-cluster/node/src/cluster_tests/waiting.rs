@@ -1,4 +1,4 @@
-//! Acquires that wait, and acquires whose client has left.
+//! Waiting acquires: wakeup order, timeouts, session expiry and abandonment.
 
 use lock_core::{ClusterTime, Delivery, Refusal};
 
@@ -37,9 +37,9 @@ async fn a_waiter_is_woken_by_the_release_and_in_order() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_wait_that_is_over_and_a_wait_that_was_dropped_leave_nothing() {
+async fn timed_out_and_dropped_acquires_leave_no_waiter() {
     let cluster = Cluster::start(1).await;
-    let service = cluster.lead().await.clone();
+    let service = cluster.leader_service().await.clone();
     let session_id = open_session(&service, 300_000).await;
     acquire_now(&service, session_id, 1, "gate").await;
     let over = service.acquire(session_id, AcquireId::new(2), names(&["gate"]), wait(100)).await;
@@ -69,7 +69,7 @@ async fn a_silent_session_expires_also_across_an_election() {
         matches!(acquired, Ok(AcquireAnswer::Granted { .. })).then_some(silent)
     })
     .await;
-    cluster.in_step().await;
+    cluster.wait_for_catch_up().await;
     let old = cluster.leader().await;
     cluster.stop(old).await;
     let granted = cluster.acquire(waiting, 1, "gate", wait(60_000)).await;
@@ -82,7 +82,7 @@ async fn a_silent_session_expires_also_across_an_election() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_waiter_that_was_told_shutting_down_can_be_granted_and_is_then_abandoned() {
     let mut cluster = Cluster::start(1).await;
-    let service = cluster.lead().await.clone();
+    let service = cluster.leader_service().await.clone();
     let session_id = open_session(&service, 300_000).await;
     let held = token(&acquire_now(&service, session_id, 1, "gate").await);
     let waiting = service.acquire(session_id, AcquireId::new(2), names(&["gate"]), wait(60_000));
@@ -92,7 +92,8 @@ async fn a_waiter_that_was_told_shutting_down_can_be_granted_and_is_then_abandon
         cluster.stop(0).await;
     });
     let reason = told.unwrap_err().reason;
-    assert!(reason == Reason::ShuttingDown && reason.outcome_unknown(), "{reason}");
+    assert_eq!(reason, Reason::ShuttingDown, "{reason}");
+    assert!(reason.outcome_unknown(), "{reason}");
 
     cluster.launch(0).await;
     cluster.propose(Command::Release { session_id, acquire_id: AcquireId::new(1) }).await.unwrap();

@@ -1,4 +1,4 @@
-//! The status of the cluster, its members, and its backup.
+//! The `/v1/cluster` routes: status, recent log entries, membership changes, backup and restore.
 
 use axum::Json;
 use axum::extract::State;
@@ -68,7 +68,7 @@ pub(crate) async fn add_member(
     _admin: Admin,
     ApiJson(AddMember { id, peer_addr, client_addr, voter }): ApiJson<AddMember>,
 ) -> Result<Json<ClusterStatus>, ApiError> {
-    // As text, because its parser checks the addresses.
+    // Go through `Member`'s parser, which validates the addresses.
     let member: Member = format!("{id}={peer_addr},{client_addr}")
         .parse()
         .map_err(|error: ConfigError| Problem::invalid("", error.to_string()))?;

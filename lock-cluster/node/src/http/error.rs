@@ -1,4 +1,4 @@
-//! Problems as HTTP answers (RFC 9457).
+//! Converts errors into HTTP problem details (RFC 9457).
 
 use std::time::Duration;
 
@@ -9,11 +9,11 @@ use lock_api::Problem;
 /// Sent as `Retry-After` with every 429 and 503. An election takes about a second.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// The error answer of a handler.
+/// A handler's error response.
 pub(crate) struct ApiError(pub(super) service_kit::Problem);
 
 impl ApiError {
-    /// Adds the member `reason`, if there is one.
+    /// Adds a `reason` field to the body, if there is one.
     pub(crate) fn because(self, reason: Option<&str>) -> Self {
         match reason {
             Some(reason) => Self(self.0.with("reason", reason)),

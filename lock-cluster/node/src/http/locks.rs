@@ -1,4 +1,4 @@
-//! Shows locks, and breaks them.
+//! The `/v1/locks` routes, which list, inspect and break locks.
 //!
 //! The name of a lock is everything after `/v1/locks/`, percent-decoded once: `a/../b` is not `b`, and `%2F`
 //! is a slash like any other. To break the lock `a`, send a POST to `a/break`. This slash must not be
@@ -22,10 +22,10 @@ use crate::service::refused;
 
 const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 1_000;
-/// Waiters in the list of each lock. A thousand locks may have four thousand waiters each, and the state
-/// cannot change while it is read.
+/// The most waiters listed per lock. A thousand locks may have four thousand waiters each, and the read
+/// blocks the state machine.
 const WAITERS_MAX: usize = 100;
-/// Waiters in one answer, which is therefore about a megabyte at most.
+/// The most waiters in one response, which limits its size to about a megabyte.
 const WAITERS_TOTAL_MAX: usize = 1_000;
 
 /// Which locks to list.
@@ -149,7 +149,7 @@ pub(crate) async fn break_lock(
     }
 }
 
-/// Answers `/v1/locks/` without a name.
+/// Rejects `/v1/locks/` without a name.
 pub(crate) async fn empty_name() -> Problem {
     parse("").err().unwrap_or_else(Problem::internal)
 }

@@ -1,9 +1,9 @@
-//! The client port: JSON over HTTP, and the binary pipe.
+//! The client port: JSON over HTTP, and a multiplexed binary protocol (the *pipe*).
 //!
-//! Handlers read a request, pass it to the [`LockService`], and turn the answer into a status and a body.
-//! Every error is a problem document (RFC 9457), also the errors of the framework.
+//! Handlers parse a request, pass it to the [`LockService`], and convert the result into a response. Every
+//! error, including axum's own, is a problem document (RFC 9457).
 //!
-//! | method, path | answer |
+//! | method, path | response |
 //! |---|---|
 //! | `PUT /v1/sessions/{id}` | 201; 200 if the session was open |
 //! | `POST /v1/sessions/{id}/keep-alive` | 200 |
@@ -17,8 +17,8 @@
 //! | `POST /v1/cluster/members`, `POST /v1/cluster/members/{id}/promote`, `DELETE /v1/cluster/members/{id}` | 200 (administrators) |
 //! | `GET /v1/cluster/backup`, `POST /v1/cluster/restore` | 200 (administrators) |
 //!
-//! When a client disconnects, the server drops the handler. That drops the service's future, which gives an
-//! acquire up.
+//! When a client disconnects, the server drops the handler. That drops the service's future, which abandons a
+//! pending acquire.
 
 mod access;
 mod cluster;
@@ -42,21 +42,21 @@ use utoipa::OpenApi as _;
 pub(crate) use self::access::Tokens;
 use self::error::ApiError;
 use self::pipe::Pipes;
-use self::waiter_limit::Waiting;
-use crate::latency_monitor::DiskWatch;
+use self::waiter_limit::WaiterLimit;
+use crate::latency_monitor::DiskMonitor;
 use crate::service::LockService;
 
-/// Requests in progress at once.
+/// The limit on concurrent requests.
 const IN_FLIGHT_MAX: usize = 16_384;
 
-/// What the handlers share.
+/// The handlers' shared state.
 #[derive(Clone)]
 pub(crate) struct Api {
     service: LockService,
     tokens: Arc<Tokens>,
     /// The program that hosts this member.
     host: Option<Arc<str>>,
-    waiting: Waiting,
+    waiting: WaiterLimit,
     pipes: Pipes,
     metrics: Metrics,
     /// Ends the pipes, which would otherwise delay the shutdown.
@@ -76,7 +76,7 @@ impl Api {
             service,
             tokens: Arc::new(tokens),
             host,
-            waiting: Waiting::new(limits::connections_max()),
+            waiting: WaiterLimit::new(limits::connections_max()),
             pipes: Pipes::new(&metrics),
             metrics,
             closing,
@@ -88,11 +88,10 @@ impl Api {
         self.pipes.closed().await;
     }
 
-    /// Answers the only call of a pipe.
+    /// Handles a call as if it were the only one on a pipe.
     #[cfg(test)]
-    pub(crate) async fn over_a_pipe(&self, call: lock_api::Call) -> lock_api::Answer {
-        pipe::answer(self, &waiter_limit::PipeWaiting::default(), crate::service::Batching::AtOnce, call)
-            .await
+    pub(crate) async fn call_over_pipe(&self, call: lock_api::Call) -> lock_api::Answer {
+        pipe::answer(self, &waiter_limit::PipePermit::default(), crate::service::Batching::AtOnce, call).await
     }
 
     /// Takes all permits for waiting connections, so that no further connection may wait.
@@ -107,7 +106,7 @@ fn instance(service: &LockService) -> String {
 }
 
 /// All routes of the client port.
-pub(crate) fn router(api: Api, faults: Faults, disk: DiskWatch) -> Router {
+pub(crate) fn router(api: Api, faults: Faults, disk: DiskMonitor) -> Router {
     let timing = api.service.timing();
     let mut service = HttpService::new("lock-node", &instance(&api.service))
         .faults(faults)

@@ -10,16 +10,16 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use lock_api::{Problem, Reason};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The connections that may wait for locks. Clones share the limit.
+/// Caps the connections that are blocked on locks. Clones share the limit.
 #[derive(Clone)]
-pub(crate) struct Waiting(Arc<Semaphore>);
+pub(crate) struct WaiterLimit(Arc<Semaphore>);
 
-/// One pipe's part of the limit: taken by its first acquire in progress, returned by the last.
+/// One pipe's permit, which its first in-flight acquire takes and its last one returns.
 #[derive(Default)]
-pub(crate) struct PipeWaiting(Mutex<Weak<OwnedSemaphorePermit>>);
+pub(crate) struct PipePermit(Mutex<Weak<OwnedSemaphorePermit>>);
 
-impl Waiting {
-    /// For a port with so many connection slots.
+impl WaiterLimit {
+    /// Creates the limit for a port with `slots` connection slots.
     pub(crate) fn new(slots: usize) -> Self {
         Self(Arc::new(Semaphore::new(slots - slots / 8)))
     }
@@ -32,9 +32,9 @@ impl Waiting {
     }
 }
 
-impl PipeWaiting {
+impl PipePermit {
     /// Counts the pipe until the permits of all its acquires are dropped.
-    pub(crate) fn begin(&self, waiting: &Waiting) -> Result<Arc<OwnedSemaphorePermit>, Problem> {
+    pub(crate) fn begin(&self, waiting: &WaiterLimit) -> Result<Arc<OwnedSemaphorePermit>, Problem> {
         let mut held = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(permit) = held.upgrade() {
             return Ok(permit);
@@ -51,7 +51,7 @@ mod tests {
 
     #[test]
     fn an_eighth_of_the_slots_is_reserved_for_short_requests() {
-        let waiting = Waiting::new(64);
+        let waiting = WaiterLimit::new(64);
         let mut held: Vec<_> = (0..56).map(|_| waiting.begin().unwrap()).collect();
         assert_eq!(waiting.begin().unwrap_err().reason, Reason::Overloaded);
         held.pop();
@@ -60,8 +60,8 @@ mod tests {
 
     #[test]
     fn a_pipe_counts_once_until_its_last_acquire_has_ended() {
-        let waiting = Waiting::new(2);
-        let (pipe, other) = (PipeWaiting::default(), PipeWaiting::default());
+        let waiting = WaiterLimit::new(2);
+        let (pipe, other) = (PipePermit::default(), PipePermit::default());
         let mut waits: Vec<_> = (0..3).map(|_| pipe.begin(&waiting).unwrap()).collect();
         let _second = waiting.begin().unwrap();
         assert!(other.begin(&waiting).is_err(), "no slot is left");

@@ -1,11 +1,11 @@
 //! Decides at which address a member is dialed, and which address operators and clients are given.
 //!
-//! The log has the addresses of all members, and it follows each change. An operator writes a new address
-//! into `--member`. The member announces it in each handshake, and the leader writes it to the log.
+//! The log records every member's addresses. To change one, an operator writes the new address into
+//! `--member`. The member announces it in each handshake, and the leader writes it to the log.
 //!
-//! A copy of a cluster has the log of its original, and must never call the addresses in there. So if
-//! `--member` shares no address with the log, only that list counts, until a leader has written all of it to
-//! the log. A cluster that has moved looks the same, and needs the same (decision 0016).
+//! A copied cluster has the original's log, and must never dial the addresses in it. So if `--member` shares
+//! no address with the log, that list overrides the log until a leader has recorded all of it. A cluster that
+//! has moved looks the same, and needs the same treatment (decision 0016).
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -20,7 +20,7 @@ use crate::runtime::ServiceRt;
 /// Members by their ids.
 pub(super) type Members = BTreeMap<u64, PeerNode>;
 
-/// Returns the newest members in a log.
+/// Returns the members in the log's newest membership.
 pub(super) fn members_of<R: ServiceRt>(metrics: &RaftMetrics<Cfg<R>>) -> Members {
     metrics.membership_config.nodes().map(|(id, node)| (*id, node.clone())).collect()
 }
@@ -31,7 +31,7 @@ pub(crate) struct AddressBook {
     source: Addresses,
     /// The list in `--member`.
     configured: Members,
-    /// From the members that run, including this one.
+    /// The addresses that running members, including this one, have announced.
     announced: Mutex<BTreeMap<u64, Announced>>,
 }
 
@@ -39,7 +39,7 @@ pub(crate) struct AddressBook {
 #[derive(Clone)]
 pub(super) struct Announced {
     pub(super) disk: DiskId,
-    /// `None` unless another member has reached it there. It may know itself by a name that only it can use.
+    /// `None` unless another member has reached it at that address, which might otherwise work only locally.
     pub(super) peer_addr: Option<String>,
     pub(super) client_url: String,
 }
@@ -53,7 +53,7 @@ impl AddressBook {
         self.announced().insert(id, addresses);
     }
 
-    /// Forgets what a member has announced, because it cannot be reached. It may have other addresses by now.
+    /// Forgets an unreachable member's announced addresses, which may have changed.
     pub(super) fn forget(&self, id: u64) {
         self.announced().remove(&id);
     }
@@ -63,60 +63,61 @@ impl AddressBook {
         self.announced().get(&id).is_some_and(|announced| announced.client_url == client_url)
     }
 
-    /// Returns where a member may be called, the best address first. `record` is its record in the log.
-    pub(super) fn to_call(&self, id: u64, record: &PeerNode, log: &Members) -> Vec<String> {
+    /// Returns the addresses at which to dial a member, best first. `record` is its record in the log.
+    pub(super) fn to_dial(&self, id: u64, record: &PeerNode, log: &Members) -> Vec<String> {
         let listed = self.configured.get(&id).map(|node| node.peer_addr.clone());
         let logged = record.peer_addr.clone();
         match listed {
             None if self.shares_nothing_with(log) => Vec::new(),
-            Some(listed) if self.overrules(log) || is_unspecified(&logged) => vec![listed],
-            // Either can be outdated. The disk shows whether the right process has answered.
+            Some(listed) if self.overrides(log) || is_unspecified(&logged) => vec![listed],
+            // Either can be stale. The disk id in the handshake shows whether the right process responded.
             Some(listed) if listed != logged && record.disk.is_some() => vec![logged, listed],
             Some(_) | None => vec![logged],
         }
     }
 
-    /// Returns the addresses of a member for people and clients.
+    /// Returns a member's addresses as shown to operators and clients.
     pub(super) fn to_show(&self, id: u64, log: &Members) -> Option<PeerNode> {
         match log.get(&id) {
-            Some(record) if id != self.me => Some(self.present(id, record, log)),
+            Some(record) if id != self.me => Some(self.current(id, record, log)),
             record => self.configured.get(&id).or(record).cloned(),
         }
     }
 
-    /// Returns the records that the leader must write, so that the log has the present addresses.
+    /// Returns the records that the leader must write, so that the log has the current addresses.
     pub(super) fn to_record(&self, log: &Members) -> Members {
-        // After this change the log counts again, so no address of an original may remain in it.
+        // After this change the log is trusted again, so it must not keep any address of the original
+        // cluster.
         if self.shares_nothing_with(log) && log.keys().any(|id| self.listed(*id).is_none()) {
             return Members::new();
         }
-        let present = log.iter().map(|(id, record)| (*id, self.present(*id, record, log)));
-        present.filter(|(id, present)| *present != log[id]).collect()
+        let current = log.iter().map(|(id, record)| (*id, self.current(*id, record, log)));
+        current.filter(|(id, current)| *current != log[id]).collect()
     }
 
     /// Returns the record of a member with the newest addresses that others can use.
-    fn present(&self, id: u64, record: &PeerNode, log: &Members) -> PeerNode {
-        let mut present = record.clone();
+    fn current(&self, id: u64, record: &PeerNode, log: &Members) -> PeerNode {
+        let mut current = record.clone();
         if let Some(listed) = self.listed(id) {
-            if self.overrules(log) {
-                present.peer_addr.clone_from(&listed.peer_addr);
+            if self.overrides(log) {
+                current.peer_addr.clone_from(&listed.peer_addr);
             }
-            if self.overrules(log) || is_unspecified(&record.client_url) {
-                present.client_url.clone_from(&listed.client_url);
+            if self.overrides(log) || is_unspecified(&record.client_url) {
+                current.client_url.clone_from(&listed.client_url);
             }
         }
-        // An earlier member with this id had another disk.
+        // Ignore the announcement of an earlier member with this id, which had another disk id.
         if let Some(announced) = self.announced().get(&id)
             && Some(announced.disk) == record.disk
         {
             if let Some(peer_addr) = &announced.peer_addr {
-                present.peer_addr.clone_from(peer_addr);
+                current.peer_addr.clone_from(peer_addr);
             }
-            if self.can_replace(id, &present.client_url, &announced.client_url) {
-                present.client_url.clone_from(&announced.client_url);
+            if self.can_replace(id, &current.client_url, &announced.client_url) {
+                current.client_url.clone_from(&announced.client_url);
             }
         }
-        present
+        current
     }
 
     /// Whether clients can use the `new` URL of a member. It may know itself only as 0.0.0.0 or 127.0.0.1,
@@ -127,13 +128,13 @@ impl AddressBook {
         !is_unspecified(new) && (!is_loopback(new) || was_local || is_in_both_lists)
     }
 
-    /// Whether `--member` counts in place of the log.
-    fn overrules(&self, log: &Members) -> bool {
+    /// Whether `--member` overrides the addresses in the log.
+    fn overrides(&self, log: &Members) -> bool {
         self.source == Addresses::Configured || self.shares_nothing_with(log)
     }
 
     fn shares_nothing_with(&self, log: &Members) -> bool {
-        // The member's own entry alone says nothing: it may have been added under another name.
+        // The member's own entry alone proves nothing: it may have been added under another name.
         let lists_others = log.keys().any(|id| *id != self.me && self.listed(*id).is_some());
         let shares_an_address = log
             .iter()
@@ -141,7 +142,7 @@ impl AddressBook {
         lists_others && !shares_an_address
     }
 
-    /// Returns the entry of a member in `--member`, if it names a machine.
+    /// Returns a member's entry in `--member`, unless its peer address is a wildcard such as 0.0.0.0.
     fn listed(&self, id: u64) -> Option<&PeerNode> {
         self.configured.get(&id).filter(|node| !is_unspecified(&node.peer_addr))
     }
@@ -190,7 +191,7 @@ mod tests {
             ("a b 0.0.0.0", "a b c", "c:1", true),
         ] {
             let log = members(log);
-            assert_eq!(book(list).to_call(3, &log[&3], &log).join(" "), calls_of_3, "{list}");
+            assert_eq!(book(list).to_dial(3, &log[&3], &log).join(" "), calls_of_3, "{list}");
             assert_eq!(!book(list).to_record(&log).is_empty(), is_recorded, "{list}");
         }
     }
@@ -210,14 +211,14 @@ mod tests {
     }
 
     #[test]
-    fn clients_are_not_sent_to_an_address_that_names_no_machine() {
+    fn clients_are_not_sent_to_a_wildcard_address() {
         let book = book("me a");
         book.announce(2, for_clients("0.0.0.0"));
         assert_eq!(book.to_show(2, &members("me 0.0.0.0")).unwrap().client_url, "http://a:2");
     }
 
     #[test]
-    fn a_leader_does_not_record_that_it_knows_itself_as_loopback() {
+    fn a_leader_does_not_replace_its_logged_address_with_loopback() {
         let book = book("127.0.0.1 b");
         book.announce(1, for_clients("127.0.0.1"));
         assert_eq!(book.to_record(&members("a b")), Members::new());

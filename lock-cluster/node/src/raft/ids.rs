@@ -23,7 +23,7 @@ impl ClusterId {
         Self(Uuid::new_v4())
     }
 
-    /// A given id, for simulations.
+    /// Creates a fixed id, for simulations.
     pub fn from_u128(number: u128) -> Self {
         Self(Uuid::from_u128(number))
     }

@@ -1,7 +1,7 @@
-//! The end of this member's log, for people to read.
+//! Describes this member's most recent log entries, for `GET /v1/cluster/log`.
 //!
-//! The replica remembers what the last applied entries did. The entries behind them are read from the log:
-//! they are not applied yet, and on a leader that is cut off they never will be.
+//! The replica remembers what the last applied entries did. Later entries are read from the log: they are not
+//! applied yet, and on a partitioned leader they never will be.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,7 +15,7 @@ use super::types::{LogEntry, Position};
 use crate::replica::{Replica, Summary};
 use crate::runtime::ServiceRt;
 
-/// How many entries are read from one place in the log, and how many bytes.
+/// The limits for one read from the log.
 const ENTRIES_MAX: u64 = 8;
 const BYTES_MAX: usize = 64 << 10;
 
@@ -23,8 +23,8 @@ impl<R: ServiceRt> Consensus<R> {
     /// Returns the last applied entries with actions, the next entries to apply, and some entries from the
     /// index `from` on.
     pub(crate) fn tail(&self, replica: &Replica, from: Option<u64>) -> io::Result<LogTail> {
-        // Before the log is read: an entry up to this index is never replaced, so none is wrongly shown as
-        // committed.
+        // Read the applied index before the log. Entries up to it are never replaced, so none is wrongly
+        // shown as committed.
         let (applied, last_index) = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();

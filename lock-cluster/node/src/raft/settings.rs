@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_may_take_a_round_trip_and_two_writes() {
+    fn the_election_timeout_covers_a_round_trip_and_two_writes() {
         for ms in [300, 1_000, 2_000] {
             let settings = settings(SNAPSHOT_EVERY, format!("{ms}ms").parse().unwrap());
             assert!(settings.election_timeout_max > 3 * ms);

@@ -20,8 +20,8 @@ use crate::runtime::ServiceRt;
 use crate::timing::Timing;
 
 impl<R: ServiceRt> Consensus<R> {
-    /// Starts from what is on the disk: installs the snapshot, and applies the log behind it as far as it is
-    /// known to be committed.
+    /// Starts Raft from the stored data: installs the snapshot, and replays the later entries that are known
+    /// to be committed.
     pub async fn start<N>(
         id: u64,
         members: &[Member],
@@ -75,7 +75,7 @@ impl<R: ServiceRt> Consensus<R> {
             // Ends when this member stops, or when openraft has stopped.
             let _ = R::select2(stopping.cancelled(), timers.run()).await;
         };
-        // The task continues without its handle.
+        // Dropping the handle detaches the task.
         drop(R::spawn(run_timers));
         Ok(consensus)
     }

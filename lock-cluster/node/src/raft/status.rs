@@ -16,7 +16,7 @@ use crate::replica::Replica;
 use crate::runtime::ServiceRt;
 
 impl<R: ServiceRt> Consensus<R> {
-    /// This member's view of the cluster, with what its replica contains.
+    /// This member's view of the cluster, with its replica's session and lock counts.
     pub(crate) fn status(&self, replica: &Replica, commands_queued: usize) -> ClusterStatus {
         // Copied, because the reference holds a lock that openraft needs.
         let metrics: RaftMetrics<Cfg<R>> = self.raft.metrics().borrow_watched().clone();
@@ -26,8 +26,8 @@ impl<R: ServiceRt> Consensus<R> {
             cluster_id: cluster_of(&metrics).map(|cluster| cluster.0),
             role: self.role(&metrics),
             term: metrics.current_term,
-            // openraft keeps naming the last leader, even if it is silent, has handed over,
-            // or has lost its majority.
+            // openraft keeps naming the last leader, even if it is silent, has transferred leadership, or has
+            // lost its quorum.
             leader: metrics.current_leader.filter(|id| match *id == self.id {
                 true => metrics.state == ServerState::Leader && !self.cannot_commit(),
                 false => metrics.state != ServerState::Shutdown && !self.is_leader_silent(),
@@ -49,17 +49,17 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
-    /// The last round trip to each member that answers.
+    /// The latest round-trip time to each reachable peer.
     pub(crate) fn round_trips(&self) -> BTreeMap<u64, Duration> {
         self.round_trips.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The round trip to the farthest member that answers, but no more than the setting allows.
+    /// The longest round-trip time to a reachable peer, capped at `--max-round-trip`.
     pub(super) fn longest_round_trip(&self) -> Option<Duration> {
         Some(self.round_trips().into_values().max()?.min(self.timing.max_round_trip()))
     }
 
-    /// Notes the round trip to a member; `None` if it has not answered.
+    /// Records the round-trip time to a member, or `None` if it did not respond.
     #[doc(hidden)] // Public only for the simulation.
     pub fn set_round_trip(&self, member: u64, round_trip: Option<Duration>) {
         let mut round_trips = self.round_trips.lock().unwrap_or_else(PoisonError::into_inner);
@@ -97,7 +97,7 @@ impl<R: ServiceRt> Consensus<R> {
         membership.nodes().map(status).collect()
     }
 
-    /// The progress of the others; only a leader has a report of it.
+    /// The other members' replication progress, which only a leader knows.
     fn replication(&self, metrics: &RaftMetrics<Cfg<R>>) -> Vec<Replication> {
         let Some(matched) = &metrics.replication else {
             return Vec::new();

@@ -29,7 +29,7 @@ pub type NodeId = u64;
 
 /// A term and its candidate.
 pub type LeaderId = leader_id_std::LeaderId<u64, NodeId>;
-/// The term, as it is in log ids.
+/// The leader id within a log id, which is only the term.
 pub type CommittedLeaderId = <LeaderId as RaftLeaderId>::Committed;
 /// A log id: term and index.
 pub type Position = LogId<CommittedLeaderId>;
@@ -41,14 +41,14 @@ pub type Members = openraft::Membership<NodeId, PeerNode>;
 pub type Payload = EntryPayload<Batch, Members>;
 /// An entry of the log.
 pub type LogEntry = Entry<CommittedLeaderId, Payload>;
-/// The members, and the log id of the entry that has made them so.
+/// A membership, and the log id of the entry that set it.
 pub type Membership = StoredMembership<CommittedLeaderId, Members>;
 /// The last entry and the members in a snapshot.
 pub type Meta = SnapshotMeta<CommittedLeaderId, Members>;
 /// A snapshot with the encoded state.
 pub type Snapshot = openraft::storage::Snapshot<CommittedLeaderId, Members, Bytes>;
 
-/// The size of a log entry. Only its commands can be large.
+/// Returns the size of an entry's commands, the only part that can be large.
 pub fn content_bytes(payload: &Payload) -> usize {
     match payload {
         EntryPayload::Normal(batch) => batch.0.len(),
@@ -86,7 +86,7 @@ impl<R: ServiceRt> RaftTypeConfig for Cfg<R> {
     type ErrorSource = anyerror::AnyError;
 }
 
-// openraft needs these. A derive would also demand them of `R`.
+// Implemented by hand, because a derive would also require these traits of `R`.
 impl<R> Clone for Cfg<R> {
     fn clone(&self) -> Self {
         *self
@@ -128,9 +128,9 @@ pub struct PeerNode {
     pub peer_addr: String,
     /// Base URL for clients.
     pub client_url: String,
-    /// Its disk; `None` until the leader has seen it.
+    /// Its disk id; `None` until the leader has seen it.
     pub disk: Option<DiskId>,
-    /// The cluster, the same for all members. It says to which cluster a log or a snapshot belongs.
+    /// The cluster id, which is the same for all members. It ties a log or a snapshot to its cluster.
     pub cluster: Option<ClusterId>,
 }
 
@@ -140,7 +140,7 @@ pub struct PeerNode {
 pub struct Batch(Bytes);
 
 impl Batch {
-    /// The first byte of every batch. A member that finds another one is too old for the log, and stops.
+    /// The format version, which is the first byte of every batch. A member stops if it finds an unknown one.
     const FORMAT: u8 = 2;
 
     /// Encodes commands.

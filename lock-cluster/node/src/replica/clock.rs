@@ -1,14 +1,14 @@
-//! Cluster time: the clock by which sessions and waits end.
+//! Cluster time: the clock by which sessions and waits expire.
 //!
-//! All replicas must agree on the time, and wall clocks jump and differ. So the leader of a term puts into
-//! each batch
+//! All replicas must agree on the time, and wall clocks jump and differ. So the leader of a term stamps each
+//! batch with
 //!
 //! > the cluster time at which the first entry of its term was applied
 //! > + the time that has passed since then on its own monotonic clock
 //!
 //! and applying the batch keeps the later of that and the time in the state. Therefore time never goes back.
 //! During an election it stands still, which makes sessions live longer and never shorter. A leader that was
-//! stopped and continues cannot end sessions: the other members have a higher term by then and refuse its
+//! paused and resumes cannot expire sessions: the other members have a higher term by then and reject its
 //! entries.
 //!
 //! Before its first entry is applied, a new leader does not know the time. Its batches carry zero, "no time
@@ -25,7 +25,7 @@ pub struct ClusterClock<R: ServiceRt> {
     start: Mutex<Option<Start<R>>>,
 }
 
-/// The first entry of a term.
+/// When a term's first entry was applied, in cluster time and in local time.
 struct Start<R: ServiceRt> {
     term: u64,
     cluster_time: ClusterTime,
@@ -39,7 +39,7 @@ impl<R: ServiceRt> Default for ClusterClock<R> {
 }
 
 impl<R: ServiceRt> ClusterClock<R> {
-    /// Notes that an entry of `term` was applied. The first one of a term sets the clock to `cluster_time`.
+    /// Records that an entry of `term` was applied. The first one of a term sets the clock to `cluster_time`.
     pub(crate) fn applied(&self, term: u64, cluster_time: impl FnOnce() -> ClusterTime) {
         let mut start = self.start.lock().unwrap_or_else(PoisonError::into_inner);
         if start.as_ref().is_none_or(|start| start.term < term) {
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_goes_on_from_the_time_it_found() {
+    fn a_new_leader_continues_from_the_applied_cluster_time() {
         let clock = ClusterClock::<Tokio>::default();
         assert_eq!(clock.now(1), None, "nothing applied yet");
         clock.applied(1, || at(5_000));

@@ -15,7 +15,7 @@ pub(crate) struct ExpiredHolder {
 
 /// Applies [`Command::Expire`].
 pub(super) fn expire(state: &mut LockState, at: ClusterTime) -> (Applied, Vec<ExpiredHolder>) {
-    // The labels end with their sessions, so read them first.
+    // The labels are removed with their sessions, so read them first.
     let mut sessions: BTreeMap<_, _> = state
         .overdue_sessions(at)
         .map(|(id, label)| (id, ExpiredHolder { label: label.clone(), locks: 0, token: 0 }))

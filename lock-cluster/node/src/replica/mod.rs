@@ -122,7 +122,7 @@ impl Replica {
         self.lock().recent.add(index, term, Summary::of(kind));
     }
 
-    /// Returns the lock holders that the last `Expire` command has ended.
+    /// Returns the lock holders that the last `Expire` command ended.
     pub(crate) fn take_expired(&self) -> Vec<ExpiredHolder> {
         mem::take(&mut self.lock().expired)
     }

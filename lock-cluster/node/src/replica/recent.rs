@@ -1,8 +1,8 @@
 //! What the last applied entries did, for `GET /v1/cluster/log`.
 //!
-//! The log alone cannot say: a fencing token is the result of applying a command. And most entries of an idle
-//! cluster are keep-alives, so the last grant may be thousands of entries ago. A summary allocates nothing;
-//! this is on the path of every commit.
+//! The log alone is not enough: a fencing token is the result of applying a command. And most entries of an
+//! idle cluster are keep-alives, so the last grant may be thousands of entries ago. A summary allocates
+//! nothing, because one is built for every commit.
 
 use std::collections::VecDeque;
 
@@ -14,7 +14,7 @@ use lock_core::{
 /// How many entries with actions are remembered.
 const KEPT_MAX: usize = 16;
 
-/// One action of an entry, and the number of the others.
+/// The action to show for an entry, and a count of its other actions.
 #[derive(Debug, Default)]
 pub(crate) struct Summary {
     shown: Option<(ActionKind, Option<LockNames>, Option<FencingToken>)>,
@@ -33,7 +33,7 @@ impl Summary {
         for command in commands {
             match command {
                 Command::Acquire { names, .. } => summary.add(ActionKind::Acquire, names, None),
-                // A health check is a release, too, but of nothing.
+                // A client's health check is also a release, but holds no lock, and is not shown.
                 Command::Release { session_id, acquire_id } => {
                     if let Some(AcquireAnswer::Granted { names, fencing_token }) =
                         state.acquisition(*session_id, *acquire_id)
@@ -73,7 +73,7 @@ impl Summary {
         if self.shown.is_some() {
             self.more += 1;
         }
-        // A release often shares its entry with the next acquire, which says more.
+        // A release often shares its entry with the next acquire, which is more informative.
         if matches!(self.shown, None | Some((ActionKind::Release, ..))) {
             self.shown = Some((kind, Some(names.clone()), token));
         }

@@ -1,6 +1,6 @@
-//! What tools and administrators ask for: the status, changes of members, and the counter of fencing tokens.
+//! Administrative operations: the status, membership changes, and the fencing token counter.
 //!
-//! Databases refuse writes with a lower fencing token than the highest that they have seen. A cluster that
+//! Databases reject writes with a lower fencing token than the highest that they have seen. A cluster that
 //! has lost its data must therefore continue above its old tokens. It learns of them from a backup, and from
 //! clients that remember the highest token they have seen. The counter can only be raised: doing so twice, or
 //! by mistake, is safe.
@@ -20,19 +20,19 @@ use crate::runtime::ServiceRt;
 use crate::timing::Timing;
 
 /// How far a restore goes above the backup's counter: more than a cluster grants in days at full speed. The
-/// lost cluster has granted an unknown number of tokens after the backup was made.
+/// lost cluster granted an unknown number of tokens after the backup was made.
 const RESTORE_MARGIN: u64 = 1 << 32;
 
-/// How often the member looks for unfinished changes of members.
+/// The interval between checks for an unfinished membership change.
 const MEMBERSHIP_CHECK: Duration = Duration::from_millis(500);
 
 impl<R: ServiceRt> LockService<R> {
-    /// This member's view of the cluster, at once and without asking the others.
+    /// Returns this member's local view of the cluster, which may be stale.
     pub fn status(&self) -> ClusterStatus {
         self.inner.consensus.status(&self.inner.replica, self.inner.queue.len())
     }
 
-    /// The last round trip to each member that answers.
+    /// The latest round-trip time to each reachable peer.
     pub(crate) fn round_trips(&self) -> BTreeMap<u64, Duration> {
         self.inner.consensus.round_trips()
     }
@@ -41,9 +41,9 @@ impl<R: ServiceRt> LockService<R> {
         self.inner.consensus.timing
     }
 
-    /// The end of this member's log, and some entries from the index `from` on.
+    /// Returns this member's most recent log entries, and some starting at index `from`.
     pub(crate) fn log_tail(&self, from: Option<u64>) -> Result<LogTail, Problem> {
-        // A log that cannot be read was closed, or has failed, which stops the member.
+        // A read fails only if the log is closed or has failed. Either way, the member is stopping.
         let tail = self.inner.consensus.tail(&self.inner.replica, from);
         tail.map_err(|error| Problem::new(Reason::ShuttingDown, format!("the log cannot be read: {error}")))
     }
@@ -58,13 +58,13 @@ impl<R: ServiceRt> LockService<R> {
         self.inner.consensus.add_learner(&member).await
     }
 
-    /// Makes a member a voter, once it has received the log. Refuses one that is too slow.
+    /// Promotes a learner to a voter once it has caught up. Rejects a learner that is too slow.
     pub async fn promote(&self, id: u64) -> Result<(), Problem> {
-        let write = || drop(self.inner.queue.ask_from_reserve(Command::Expire));
+        let write = || drop(self.inner.queue.push_reserved(Command::Expire));
         self.inner.consensus.promote(id, write).await
     }
 
-    /// Removes a member. A leader may remove itself: it hands over when that is committed.
+    /// Removes a member. A leader may remove itself: it transfers leadership when that is committed.
     pub async fn remove_member(&self, id: u64) -> Result<(), Problem> {
         self.inner.consensus.remove(id).await
     }
@@ -92,13 +92,14 @@ impl<R: ServiceRt> LockService<R> {
     }
 
     /// Makes all later tokens higher than one that a client has seen. This has an effect only on a cluster
-    /// that has lost its data. A token above [`CLIENT_TOKEN_FLOOR_MAX`] is lowered to it.
+    /// that has lost its data. A token above [`CLIENT_TOKEN_FLOOR_MAX`] is clamped to it.
     pub(super) async fn continue_above(&self, seen: FencingToken) -> Result<(), Problem> {
         let floor = seen.min(FencingToken::new(CLIENT_TOKEN_FLOOR_MAX));
         if floor <= self.inner.replica.look(LockState::last_token) {
             return Ok(());
         }
-        // That state can lag, for example after a restart. Only the leader's confirmed state shows a loss.
+        // The local state can be stale, for example after a restart. Only a linearizable read proves data
+        // loss.
         let last = self.last_token().await?;
         if floor > last {
             tracing::warn!(%last, %floor, "a client has seen higher fencing tokens: continuing above them");
@@ -115,8 +116,8 @@ impl<R: ServiceRt> LockService<R> {
     }
 }
 
-/// Completes a change of members whose leader has died half-way. Until then the cluster needs the majorities
-/// of both the old and the new members for everything.
+/// Completes any joint consensus change whose leader died halfway. Until then, every commit needs majorities
+/// of both the old and the new voters.
 pub(super) async fn maintain_membership<R: ServiceRt>(consensus: Consensus<R>, stopped: CancellationToken) {
     while !stopped.is_cancelled() {
         consensus.finish_joint_consensus().await;

@@ -5,11 +5,11 @@
 //! is due. A keep-alive that is ordered before the `Expire` therefore wins on every replica. A leader that
 //! was replaced without noticing cannot end anything, because its proposal is never committed.
 //!
-//! It proposes `Expire` when a deadline has passed, and also when no command has carried the time for
+//! It proposes `Expire` when a deadline has passed, and also when no command has advanced the time for
 //! [`TICK_MS`] while sessions are open. Otherwise an election would restart the time from the last command,
 //! and the sessions of vanished clients would live longer.
 //!
-//! On a new leader it also abandons the acquires whose clients do not repeat them here.
+//! On a new leader it also abandons the acquires whose clients do not retry them here.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,19 +17,20 @@ use std::time::Duration;
 use lock_core::Command;
 use tokio_util::sync::CancellationToken;
 
-use super::REPEAT_WITHIN;
+use super::RETRY_WINDOW;
 use super::queue::Queue;
 use crate::cluster_log::log_cluster;
 use crate::raft::Consensus;
 use crate::replica::{ClusterClock, Replica};
 use crate::runtime::ServiceRt;
 
-/// How often the deadlines are checked. Part of the promise "gone within the time to live and one second".
+/// How often deadlines are checked. This counts towards the guarantee that a session expires within a second
+/// after its TTL.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
-/// The longest time that cluster time stands still while sessions are open. An election loses as much of it
-/// at most, so this is part of the promise, too.
+/// The longest that cluster time stands still while sessions are open. An election can lose this much, so it
+/// also counts towards that guarantee.
 const TICK_MS: u64 = 500;
-/// Commands that are queued at once: a quarter of the queue's reserve.
+/// How many `Abandon` commands are queued at once: a quarter of the queue's reserve.
 const BATCH: usize = 1_024;
 /// The pause between two batches, in which they reach the log.
 const BATCH_PAUSE: Duration = Duration::from_millis(50);
@@ -41,7 +42,7 @@ pub(super) struct Expiry<R: ServiceRt> {
     clock: Arc<ClusterClock<R>>,
     replica: Arc<Replica>,
     queue: Arc<Queue>,
-    /// The last term in which this member has led.
+    /// The last term in which this member led.
     led: Option<u64>,
 }
 
@@ -64,14 +65,14 @@ impl<R: ServiceRt> Expiry<R> {
 
     async fn check(&mut self) {
         let Ok(term) = self.consensus.leader_term() else {
-            // The next leader finds the acquires without a client by itself.
+            // No need to retry these: the next leader abandons orphaned acquires itself.
             self.queue.failed.commands().clear();
             return;
         };
         // The clock is set by the first entry of the term, which may not be applied yet.
         let Some(now) = self.clock.now(term) else { return };
         if self.led.replace(term) != Some(term) {
-            let within = self.consensus.timing.scale(REPEAT_WITHIN);
+            let within = self.consensus.timing.scale(RETRY_WINDOW);
             drop(R::spawn(abandon_orphans::<R>(self.replica.clone(), self.queue.clone(), within)));
         }
         let needed = self.replica.look(|state| {
@@ -79,13 +80,13 @@ impl<R: ServiceRt> Expiry<R> {
             let quiet = state.counts().sessions > 0 && now.ms_since(state.now()) >= TICK_MS;
             due || quiet
         });
-        // Commands that wait for their repetition go with the next one.
+        // Failed commands are retried only with a new entry, so they need an `Expire` too.
         if !needed && self.queue.failed.commands().is_empty() {
             return;
         }
         // Waiting for the outcome limits this to one proposal at a time. After an error the next check tries
         // again.
-        if let Ok(proposed) = self.queue.ask_from_reserve(Command::Expire)
+        if let Ok(proposed) = self.queue.push_reserved(Command::Expire)
             && let Ok(Ok(_)) = proposed.await
         {
             self.log_expired();
@@ -112,15 +113,15 @@ impl<R: ServiceRt> Expiry<R> {
     }
 }
 
-/// Runs on a new leader: abandons the acquires of earlier leaders' clients that are not repeated here in
-/// time.
+/// Runs on a new leader: abandons the acquires that were waiting when its term began, unless their clients
+/// retry in time.
 async fn abandon_orphans<R: ServiceRt>(replica: Arc<Replica>, queue: Arc<Queue>, within: Duration) {
     let cleanup = replica.orphan_cleanup();
     R::sleep(within).await;
     for commands in cleanup.chunks(BATCH) {
-        // Without effect if this member does not lead any more: the next leader does the same.
+        // This has no effect if this member has lost leadership, but the next leader does the same.
         for abandon in commands {
-            queue.tell(abandon.clone());
+            queue.push_without_reply(abandon.clone());
         }
         R::sleep(BATCH_PAUSE).await;
     }

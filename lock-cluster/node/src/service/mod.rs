@@ -58,7 +58,7 @@ const WAIT_GRACE: Duration = Duration::from_secs(5);
 const CONTACT_CHECK: Duration = Duration::from_secs(1);
 /// How long a client has to retry an acquire after an unknown outcome or a leader change. The Rust client
 /// needs two seconds at most.
-const REPEAT_WITHIN: Duration = Duration::from_secs(5);
+const RETRY_WINDOW: Duration = Duration::from_secs(5);
 
 /// The lock service of one member. Clones share it.
 pub struct LockService<R: ServiceRt = Tokio> {
@@ -167,7 +167,7 @@ impl<R: ServiceRt> LockService<R> {
 
     async fn propose_with(&self, batching: Batching, command: Command) -> Result<Reply, Problem> {
         self.inner.consensus.leader_term()?;
-        let answered = self.inner.queue.ask(command, batching)?;
+        let answered = self.inner.queue.push(command, batching)?;
         match R::timeout(self.timing().scale(PROPOSE_DEADLINE), answered).await {
             Ok(Ok(answer)) => answer,
             // The batcher has stopped, or the command is still in flight.
@@ -289,7 +289,7 @@ impl AbandonOnDrop {
         self.armed = false;
     }
 
-    /// After an unknown outcome, gives the client [`REPEAT_WITHIN`] to retry, and then abandons the delivery.
+    /// After an unknown outcome, gives the client [`RETRY_WINDOW`] to retry, and then abandons the delivery.
     /// The window restarts while this leader cannot commit, because the retry would be rejected.
     fn after_retry_window<R: ServiceRt>(&mut self, consensus: Consensus<R>) {
         self.armed = false;
@@ -297,13 +297,13 @@ impl AbandonOnDrop {
         let abandon = self.command();
         drop(R::spawn(async move {
             let mut began = R::now();
-            while R::since(began) < consensus.timing.scale(REPEAT_WITHIN) {
+            while R::since(began) < consensus.timing.scale(RETRY_WINDOW) {
                 R::sleep(CONTACT_CHECK).await;
                 if consensus.cannot_commit() {
                     began = R::now();
                 }
             }
-            queue.tell(abandon);
+            queue.push_without_reply(abandon);
         }));
     }
 
@@ -317,7 +317,7 @@ impl Drop for AbandonOnDrop {
     fn drop(&mut self) {
         self.replica.forget(self.session_id, self.acquire_id, self.delivery);
         if self.armed {
-            self.queue.tell(self.command());
+            self.queue.push_without_reply(self.command());
         }
     }
 }
@@ -359,7 +359,7 @@ mod test_support {
     use super::*;
 
     impl<R: ServiceRt> LockService<R> {
-        /// Registers as many waiting requests as there may be, until the result is dropped.
+        /// Fills the table of waiting requests until the result is dropped.
         pub(crate) fn fill_up(&self) -> Vec<AbandonOnDrop> {
             let Inner { replica, queue, .. } = &*self.inner;
             let waiting = (0..).map_while(|id| {

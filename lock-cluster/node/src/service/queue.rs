@@ -1,20 +1,20 @@
-//! The commands that wait for the next log entry, and when that entry is complete.
+//! The proposal queue, and the batching policy that decides when a log entry is complete.
 //!
 //! An entry costs an fsync on a majority and a round trip, whether it holds one command or a thousand. So
-//! commands wait in a [`Queue`], and the [`Collector`] takes all that are there for one entry. They keep
-//! their order: a keep-alive that arrived before an `Expire` wins. What makes the entries fewer:
+//! commands wait in a [`Queue`], and the [`Collector`] takes all queued ones for one entry. They keep their
+//! order: a keep-alive that arrived before an `Expire` wins. Three rules make the batches larger:
 //!
-//! * Before it takes the commands, the collector lets the member's other tasks run a few times
-//!   ([`TURNS_MIN`]). So calls that have arrived on a socket become part of this entry.
+//! * Before it takes the commands, the collector yields to the member's other tasks a few times
+//!   ([`YIELDS_MIN`]). So calls that have arrived on a socket become part of this entry.
 //! * A keep-alive may be delayed until another command comes, because no client waits for it. So may an
-//!   acquire that has to wait for the lock anyway: it goes with the release that it waits for.
+//!   acquire that has to wait for the lock anyway: it shares an entry with the release that it waits for.
 //! * A client can allow a batching delay. Its release may then be delayed while no request waits for that
 //!   lock, and its acquire while the cluster is busy (decision 0028).
 //!
-//! A command whose reply is not needed has no caller that could repeat it. So if its entry fails, it
-//! becomes the beginning of a later one.
+//! A fire-and-forget command has no caller to retry it. So if its entry fails, it is retried at the start of
+//! a later entry.
 //!
-//! The queue is bounded. A part of it is reserved for the member's own commands, which make room.
+//! The queue is bounded. A part of it is reserved for the member's own commands, which free resources.
 
 #[cfg(test)]
 mod tests;
@@ -30,12 +30,12 @@ use tokio::sync::{mpsc, oneshot};
 use crate::replica::Replica;
 use crate::runtime::ServiceRt;
 
-/// The most commands of one entry.
+/// The most commands in one entry.
 pub(super) const BATCH_COMMANDS_MAX: usize = 1_024;
-/// The size of one entry, roughly. It limits the frames between members, and how long one entry delays the
-/// next.
+/// The approximate size limit for one entry. It bounds the frames between members, and how long one entry
+/// delays the next.
 const BATCH_BYTES_MAX: usize = 256 << 10;
-/// How long a keep-alive may be delayed: a small part of the shortest time to live (500 ms).
+/// How long a keep-alive may be delayed: a fraction of the minimum TTL (500 ms).
 const KEEP_ALIVE_DELAY: Duration = Duration::from_millis(50);
 /// How long an acquire that has to wait may be delayed: longer than the next release takes.
 const WAITING_DELAY: Duration = Duration::from_millis(2);
@@ -44,22 +44,22 @@ const ACQUIRE_DELAY: Duration = Duration::from_millis(5);
 /// How long a release may be delayed if its client allows that: longer than a busy cluster needs for its next
 /// command.
 const RELEASE_DELAY: Duration = Duration::from_millis(20);
-/// How often the other tasks may run before the commands are taken. The first time reads what has arrived,
-/// the second puts it into the queue. Each command of the last entry adds a turn, because its client may soon
-/// send the next one.
-const TURNS_MIN: usize = 2;
-const TURNS_MAX: usize = 24;
-/// Commands of clients that may wait.
+/// How often the collector yields before it takes the commands. The first yield lets requests be read, and
+/// the second lets them be queued. Each command in the previous entry adds a yield, because its client may
+/// soon send another.
+const YIELDS_MIN: usize = 2;
+const YIELDS_MAX: usize = 24;
+/// The queue's capacity for client commands.
 const QUEUE_MAX: usize = 8_192;
-/// Room for the member's own commands.
+/// Extra capacity for the member's own commands.
 const RESERVE: usize = 4_096;
 
-/// Commands without a caller that may wait for their repetition: one for each request that may wait.
+/// The most fire-and-forget commands kept for a retry: one for each request that may wait for a lock.
 const FAILED_MAX: usize = QUEUE_MAX + RESERVE;
 
 pub(super) type Answer = Result<Reply, Problem>;
 
-/// Whether a client allows that its commands wait for others, to share their entry.
+/// Whether a client allows its commands to be delayed, so that they share an entry with others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Batching {
     AtOnce,
@@ -73,11 +73,11 @@ struct Proposal {
     delay_max: Duration,
 }
 
-/// The commands without a caller whose entry has failed. Clones share them.
+/// Fire-and-forget commands whose entry failed, kept for a retry. Clones share them.
 #[derive(Clone, Default)]
-pub(super) struct Failed(Arc<Mutex<VecDeque<Command>>>);
+pub(super) struct RetryQueue(Arc<Mutex<VecDeque<Command>>>);
 
-impl Failed {
+impl RetryQueue {
     pub(super) fn add(&self, commands: Vec<Command>) {
         let mut failed = self.commands();
         let room = FAILED_MAX - failed.len();
@@ -92,17 +92,17 @@ impl Failed {
 /// The commands that wait for the next entry.
 pub(super) struct Queue {
     sender: mpsc::Sender<Proposal>,
-    pub(super) failed: Failed,
+    pub(super) failed: RetryQueue,
     replica: Arc<Replica>,
 }
 
 impl Queue {
     pub(super) fn new(replica: Arc<Replica>) -> (Self, Collector) {
         let (sender, queue) = mpsc::channel(QUEUE_MAX + RESERVE);
-        let failed = Failed::default();
+        let failed = RetryQueue::default();
         (
             Self { sender, failed: failed.clone(), replica: replica.clone() },
-            Collector { queue, failed, replica, turns: TURNS_MIN, acquires_before: Vec::new() },
+            Collector { queue, failed, replica, yields: YIELDS_MIN, acquires_in_flight: Vec::new() },
         )
     }
 
@@ -110,8 +110,8 @@ impl Queue {
         self.sender.max_capacity() - self.sender.capacity()
     }
 
-    /// Adds the command of a client.
-    pub(super) fn ask(
+    /// Queues a client's command. Fails if only the reserve is left.
+    pub(super) fn push(
         &self,
         command: Command,
         batching: Batching,
@@ -125,15 +125,15 @@ impl Queue {
         Ok(answered)
     }
 
-    /// Adds a command of the member itself, also when the queue is full for clients.
-    pub(super) fn ask_from_reserve(&self, command: Command) -> Result<oneshot::Receiver<Answer>, Problem> {
+    /// Queues one of the member's own commands, even if the queue is full for clients.
+    pub(super) fn push_reserved(&self, command: Command) -> Result<oneshot::Receiver<Answer>, Problem> {
         let (answer, answered) = oneshot::channel();
         self.put(Proposal { command, answer: Some(answer), delay_max: Duration::ZERO })?;
         Ok(answered)
     }
 
-    /// Adds an `Abandon`, whose reply is not needed. Does not wait, because it is called from `drop`.
-    pub(super) fn tell(&self, command: Command) {
+    /// Queues a fire-and-forget command (an `Abandon`). Never blocks, because it is called from `drop`.
+    pub(super) fn push_without_reply(&self, command: Command) {
         if let Err(error) = self.put(Proposal { command, answer: None, delay_max: Duration::ZERO }) {
             tracing::warn!(%error, "an acquire without a client stays until its session ends");
         }
@@ -147,27 +147,27 @@ impl Queue {
     }
 }
 
-/// The end of the [`Queue`] that fills entries.
+/// The receiving end of the [`Queue`], which collects commands into entries.
 pub(super) struct Collector {
     queue: mpsc::Receiver<Proposal>,
-    pub(super) failed: Failed,
+    pub(super) failed: RetryQueue,
     replica: Arc<Replica>,
-    turns: usize,
-    /// The acquires of the entries in progress, which the state does not know yet.
-    acquires_before: Vec<Weak<Vec<Command>>>,
+    yields: usize,
+    /// The acquires in in-flight entries, which are not applied yet.
+    acquires_in_flight: Vec<Weak<Vec<Command>>>,
 }
 
 impl Collector {
-    /// Waits for a command, and takes all that are there. As long as all of them may be delayed, waits for
-    /// more. `None` if the queue is closed.
+    /// Waits for a command, then moves queued ones into `next` until it is full. Keeps waiting for more while
+    /// all of them may be delayed. Returns `None` if the queue is closed.
     pub(super) async fn fill<R: ServiceRt>(&mut self, next: &mut NextEntry) -> Option<()> {
         let first = self.queue.recv().await?;
-        // These come first: a release must not pass the lock to a waiter whose client has gone.
+        // Retries come first: a release must not pass the lock to a waiter whose client has gone.
         for command in (0..BATCH_COMMANDS_MAX / 2).map_while(|_| self.failed.commands().pop_front()) {
             next.add(Proposal { command, answer: None, delay_max: Duration::ZERO });
         }
         next.add(first);
-        for _ in 0..self.turns {
+        for _ in 0..self.yields {
             R::let_others_run().await;
         }
         let began = R::now();
@@ -185,21 +185,20 @@ impl Collector {
                 next.add(proposal?);
             }
         }
-        self.turns = (TURNS_MIN + next.commands.len()).min(TURNS_MAX);
+        self.yields = (YIELDS_MIN + next.commands.len()).min(YIELDS_MAX);
         let acquires = next.commands.iter().filter(|command| matches!(command, Command::Acquire { .. }));
         next.acquires = Arc::new(acquires.cloned().collect());
-        self.acquires_before.retain(|acquires| acquires.strong_count() > 0);
-        self.acquires_before.push(Arc::downgrade(&next.acquires));
+        self.acquires_in_flight.retain(|acquires| acquires.strong_count() > 0);
+        self.acquires_in_flight.push(Arc::downgrade(&next.acquires));
         Some(())
     }
 
-    /// Whether a request may wait for one of the releases among `commands`. The state does not know the
-    /// requests that are not applied yet. If one of them has to wait for any lock, it counts as waiting for
-    /// these.
+    /// Whether an acquire may be waiting for one of the releases in `commands`. Unapplied acquires are not in
+    /// the state, so if any of them would have to wait for any lock, this conservatively assumes so.
     fn has_awaited_release(&self, commands: &[Command]) -> bool {
         self.replica.look(|state| {
             let has_waiter = |commands: &[Command]| commands.iter().any(|it| has_to_wait(state, it));
-            let mut before = self.acquires_before.iter().filter_map(Weak::upgrade);
+            let mut before = self.acquires_in_flight.iter().filter_map(Weak::upgrade);
             let is_waiter_coming = has_waiter(commands) || before.any(|acquires| has_waiter(&acquires));
             commands.iter().any(|command| match *command {
                 Command::Release { session_id, acquire_id } => {
@@ -210,7 +209,7 @@ impl Collector {
         })
     }
 
-    /// Accepts no more commands, and returns the callers of those that wait.
+    /// Closes the queue, and returns the reply channels of the remaining commands.
     pub(super) fn close(&mut self) -> impl Iterator<Item = Option<oneshot::Sender<Answer>>> {
         self.queue.close();
         std::iter::from_fn(|| Some(self.queue.try_recv().ok()?.answer))
@@ -224,7 +223,7 @@ pub(super) struct NextEntry {
     /// The acquires among the commands. The [`Collector`] considers them until this is dropped.
     pub(super) acquires: Arc<Vec<Command>>,
     bytes: usize,
-    /// How long all of them may be delayed.
+    /// The shortest delay that any of the commands allows.
     delay_max: Duration,
 }
 
@@ -258,7 +257,7 @@ fn delay_max(state: &LockState, command: &Command, batching: Batching) -> Durati
     match (command, batching) {
         (Command::KeepAlive { .. }, _) => KEEP_ALIVE_DELAY,
         _ if has_to_wait(state, command) => WAITING_DELAY,
-        // A lock with waiters limits the speed. When it is released, the delayed commands go with that
+        // A contended lock limits the throughput anyway. The delayed acquires share an entry with its next
         // release.
         (Command::Acquire { .. }, Batching::Delayed) if state.counts().waiters > 0 => ACQUIRE_DELAY,
         (Command::Release { .. }, Batching::Delayed) => RELEASE_DELAY,
@@ -266,8 +265,7 @@ fn delay_max(state: &LockState, command: &Command, batching: Batching) -> Durati
     }
 }
 
-/// Whether the command is an acquire that has to wait for another one, as far as this member has applied the
-/// log.
+/// Whether the command is an acquire that would be queued behind another, according to the applied state.
 fn has_to_wait(state: &LockState, command: &Command) -> bool {
     match command {
         Command::Acquire { session_id, acquire_id, names, wait, .. } if *wait > WaitMs::ZERO => {

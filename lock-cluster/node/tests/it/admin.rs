@@ -1,4 +1,4 @@
-//! Administrators break locks.
+//! The admin API: breaking locks, and inspecting the cluster.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ async fn only_an_administrator_breaks_a_lock() {
 async fn a_break_affects_only_the_grant_with_the_given_token() {
     let cluster = Cluster::start_steady(3).await;
     let admin = cluster.admin();
-    // The test waits for a keep-alive, which comes after a third of this time.
+    // The test waits for a keep-alive, which comes after a third of the TTL.
     let client = cluster.client("a holder", Duration::from_secs(6)).await;
     let names = ["gate".to_owned(), "yard".to_owned()];
     let grant = client.acquire(&names, Duration::ZERO).await.expect("granted");
@@ -69,7 +69,7 @@ async fn a_break_affects_only_the_grant_with_the_given_token() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_tool_sees_every_member() {
+async fn the_admin_client_sees_every_member() {
     let cluster = Cluster::start(3).await;
     let admin = cluster.admin();
     let status = eventually(DEADLINE, "a leader that sees its followers in step", async || {

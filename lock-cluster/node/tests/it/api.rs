@@ -1,4 +1,4 @@
-//! A plain HTTP client, to see statuses and bodies as they are.
+//! Test support: a plain HTTP client that exposes raw statuses and bodies.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use crate::cluster::BEFORE_EXPIRY;
 
-/// One answer.
+/// An HTTP response.
 #[derive(Debug)]
 pub(crate) struct Reply {
     pub(crate) status: StatusCode,
@@ -20,7 +20,7 @@ pub(crate) struct Reply {
 }
 
 impl Reply {
-    /// The last segment of a problem's type; empty for other answers.
+    /// The last segment of a problem's type; empty for other responses.
     pub(crate) fn slug(&self) -> &str {
         self.body["type"].as_str().and_then(|kind| kind.strip_prefix("/problems/")).unwrap_or_default()
     }
@@ -60,7 +60,7 @@ impl Api {
         Self { http, urls, is_lone_member: false }
     }
 
-    /// One request to one node, once.
+    /// Sends one request, without retries.
     pub(crate) async fn once(
         &self,
         method: Method,
@@ -74,8 +74,8 @@ impl Api {
         read(request.send().await?).await
     }
 
-    /// One request to the leader: tries all nodes until one answers as the leader. With several members,
-    /// this needs no stall: the tests provoke elections by starting, stopping and cutting off members.
+    /// Tries all nodes until the leader responds. With several members, it retries even without a machine
+    /// stall, because the tests provoke elections by starting, stopping and partitioning members.
     pub(crate) async fn retry_at_leader(&self, method: Method, path: &str, body: Option<&Value>) -> Reply {
         // Not `eventually`: its closure borrows, and such a future cannot be spawned.
         let begun = Instant::now();
@@ -107,7 +107,7 @@ impl Api {
         let id = Uuid::new_v4();
         let body = json!({ "ttl_ms": ttl.as_millis() as u64, "label": "a test" });
         let reply = self.retry_at_leader(Method::PUT, &format!("/v1/sessions/{id}"), Some(&body)).await;
-        // After an unknown outcome, `retry_at_leader` asks again, and the session may be open already.
+        // After an unknown outcome, `retry_at_leader` retries, and the session may be open already.
         assert!(matches!(reply.status.as_u16(), 200 | 201), "{reply:?}");
         Session { api: self.clone(), id }
     }
@@ -139,7 +139,7 @@ async fn read(response: reqwest::Response) -> reqwest::Result<Reply> {
     Ok(Reply { status, retry_after, body })
 }
 
-/// A session whose every step is one visible request.
+/// A session that the test drives request by request, without automatic keep-alives.
 #[derive(Clone)]
 pub(crate) struct Session {
     pub(crate) api: Api,
@@ -160,7 +160,7 @@ impl Session {
         self.api.retry_at_leader(Method::POST, &format!("{}/acquisitions", self.path()), Some(&body)).await
     }
 
-    /// The fencing token of a grant.
+    /// Acquires the locks, asserts that they are granted, and returns the fencing token.
     pub(crate) async fn granted(&self, acquire_id: u64, names: &[&str], wait_ms: u64) -> u64 {
         let body = self.acquire(acquire_id, names, wait_ms).await.expect(201);
         assert_eq!(body["acquire_id"], acquire_id);
@@ -190,7 +190,7 @@ pub(crate) async fn waiters(api: &Api, name: &str) -> usize {
     lock["waiters"].as_array().expect("a list").len()
 }
 
-/// Waits until so many acquires wait for a lock.
+/// Waits until exactly `count` acquires wait for a lock.
 pub(crate) async fn until_waiters(api: &Api, name: &str, count: usize) {
     eventually(BEFORE_EXPIRY, &format!("{count} waiters for {name}"), async || {
         (waiters(api, name).await == count).then_some(())

@@ -38,7 +38,7 @@ async fn a_restored_cluster_continues_above_all_tokens_of_the_lost_one() {
     assert!(next.fencing_token() > early.fencing_token());
     assert!(!early.is_lost(), "sessions of the new cluster stay");
 
-    // Again, with a given floor: tokens only go up.
+    // Restore again with an explicit floor. Tokens never decrease.
     let again = new.admin().restore(&file, Some(held.fencing_token())).await.expect("restored");
     assert_eq!(again.token_floor, next.fencing_token());
     let higher = next.fencing_token() + 5;
@@ -49,7 +49,7 @@ async fn a_restored_cluster_continues_above_all_tokens_of_the_lost_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_no_backup_is_refused_and_changes_nothing() {
+async fn an_invalid_restore_is_rejected_and_changes_nothing() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client("somebody", TTL).await;
     let token = |grant: lock_client::Grant| grant.fencing_token();

@@ -1,4 +1,4 @@
-//! Each bad request: its status, its slug, and nothing held afterwards.
+//! Invalid requests get the right status and problem type, and leave no lock behind.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -87,7 +87,7 @@ async fn a_wrong_acquire_is_refused_and_holds_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_never_opened_or_acquired_cannot_be_used() {
+async fn unknown_sessions_and_acquire_ids_are_rejected() {
     let cluster = Cluster::start(1).await;
     let stranger = crate::api::Session { api: cluster.api.clone(), id: Uuid::new_v4() };
     stranger.keep_alive(None).await.expect_problem(410, "session-expired");
@@ -96,7 +96,7 @@ async fn what_was_never_opened_or_acquired_cannot_be_used() {
     stranger.close().await.expect(204);
     let session = cluster.session().await;
     session.release(7).await.expect_problem(404, "not-held");
-    // The id is used up: an acquire that was overtaken on its way is not granted any more.
+    // The release consumed the id, so a delayed acquire with that id is not granted.
     session.acquire(7, &["a"], 0).await.expect_problem(409, "already-released");
     session.close().await.expect(204);
     session.acquire(8, &["a"], 0).await.expect_problem(410, "session-expired");
@@ -125,7 +125,8 @@ async fn paths_methods_and_bodies_that_are_wrong_get_a_problem() {
         .await
         .expect_problem(400, "invalid-request");
     let (status, answer) = api.raw(&cluster.url(0), "GET", "/v1/locks/%FF").await;
-    assert!(status == 400 && answer.contains("invalid-request"), "{answer}");
+    assert_eq!(status, 400, "{answer}");
+    assert!(answer.contains("invalid-request"), "{answer}");
 
     let http = reqwest::Client::builder().no_proxy().build().expect("a client");
     let url = format!("{}{}", cluster.url(0), session.path());
@@ -144,7 +145,7 @@ async fn paths_methods_and_bodies_that_are_wrong_get_a_problem() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_tells_about_itself() {
+async fn a_node_serves_its_health_status_metrics_and_openapi_document() {
     let cluster = Cluster::start_steady(3).await;
     let follower = cluster.url(cluster.follower().await);
     let api = &cluster.api;
@@ -163,12 +164,12 @@ async fn a_node_tells_about_itself() {
     assert_eq!(status["members"].as_array().map(Vec::len), Some(3));
     let (code, metrics) = api.raw(&follower, "GET", "/metrics").await;
     assert_eq!(code, 200);
-    assert!(metrics.contains("raft_term{") && metrics.contains("lock_sessions{"), "{metrics}");
+    assert!(metrics.contains("raft_term{"), "{metrics}");
+    assert!(metrics.contains("lock_sessions{"), "{metrics}");
     let leader = cluster.url(cluster.leader().await);
     let status =
         api.once(Method::GET, &format!("{leader}/v1/cluster"), None).await.expect("it answers").expect(200);
     assert_eq!(status["replication"].as_array().map(Vec::len), Some(2));
-    assert!(
-        !status.to_string().contains("secret") && !status.to_string().contains(crate::cluster::ADMIN_TOKEN)
-    );
+    assert!(!status.to_string().contains("secret"));
+    assert!(!status.to_string().contains(crate::cluster::ADMIN_TOKEN));
 }

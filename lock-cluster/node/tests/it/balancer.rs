@@ -1,4 +1,4 @@
-//! The Rust client, when one load balancer is its only way to the members.
+//! The Rust client behind a load balancer, with no direct route to the members.
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
 
 use std::sync::Mutex;
@@ -17,7 +17,7 @@ struct Balanced {
     /// Where the members really listen.
     urls: Vec<String>,
     balancer: Proxy,
-    /// The address that the members name as theirs. It never answers.
+    /// The client address that the members advertise. It never responds.
     _unreachable: TcpListener,
 }
 
@@ -34,7 +34,7 @@ impl Balanced {
         })
         .await;
         let urls = urls.into_inner().unwrap();
-        Self { cluster, balancer: Proxy::in_turn(&urls).await, urls, _unreachable: unreachable }
+        Self { cluster, balancer: Proxy::round_robin(&urls).await, urls, _unreachable: unreachable }
     }
 
     fn config(&self, ttl: Duration) -> ClientConfig {
@@ -65,7 +65,7 @@ async fn clients_find_the_leader_also_during_a_rolling_restart() {
     assert_eq!(tool.locks("", 10).await.unwrap().locks.len(), 2);
 }
 
-/// A leader that is cut off keeps a command for 10 seconds, which is longer than this session has left.
+/// A partitioned leader holds a command for 10 seconds, which is longer than this session has left.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_holder_keeps_its_lock_when_the_leader_is_cut_off_just_before_a_keep_alive() {

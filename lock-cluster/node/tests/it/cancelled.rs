@@ -1,6 +1,5 @@
-//! An acquire of the Rust client that is dropped at any of its await points, whose replies are lost, or whose
-//! process dies: nothing of it is left, at once when the client lives, and after its time to live when it
-//! does not.
+//! Cancellation safety of the Rust client. An acquire that is dropped at any await point leaves no holder or
+//! waiter, even if responses are lost. If the client dies instead, session expiry cleans up.
 
 use std::time::Duration;
 
@@ -14,16 +13,16 @@ use crate::cluster::{BEFORE_EXPIRY, Cluster, EXPIRES_WITHIN, WAIT};
 
 /// More polls than an acquire takes.
 const POLLS_MAX: usize = 200;
-/// Of a client that lives: far longer than anything may be left.
+/// A live client's TTL. It exceeds the cleanup deadline, so session expiry cannot hide a leak.
 const TTL: Duration = Duration::from_secs(60);
 
 fn gate() -> [String; 1] {
     ["gate".to_owned()]
 }
 
-/// Cuts acquires after 0, 1, 2, … polls, until one is granted. Each leaves nothing, although the session
-/// lives on.
-async fn cut_at_each_await(cluster: &Cluster, client: &LockClient) {
+/// Cancels acquires after 0, 1, 2, … polls, until one is granted. None may leave a holder or waiter, although
+/// the session stays open.
+async fn cancel_at_each_await(cluster: &Cluster, client: &LockClient) {
     for polls in 0..POLLS_MAX {
         if let Some(granted) = cut_after(polls, client.acquire(&gate(), WAIT)).await {
             granted.expect("granted").release().await.expect("released");
@@ -38,12 +37,12 @@ async fn cut_at_each_await(cluster: &Cluster, client: &LockClient) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_acquire_that_is_dropped_at_any_await_leaves_nothing() {
     let cluster = Cluster::start(3).await;
-    // Opens its session on the way, and that is cut as well.
+    // The first acquire opens the session, so that step is cancelled too.
     let client = cluster.client("cut", TTL).await;
-    cut_at_each_await(&cluster, &client).await;
-    // And with a session that is there.
-    cut_at_each_await(&cluster, &client).await;
-    // Two acquires that were cut while they opened one may have opened one each; only the last is kept.
+    cancel_at_each_await(&cluster, &client).await;
+    // Repeat with an open session.
+    cancel_at_each_await(&cluster, &client).await;
+    // Each acquire that was cancelled while opening a session may have opened one. Only the last is kept.
     eventually(BEFORE_EXPIRY, "one session", async || (cluster.counts().await == (1, 0, 0)).then_some(()))
         .await;
 }
@@ -56,7 +55,7 @@ async fn an_acquire_that_is_dropped_while_replies_are_lost_leaves_nothing() {
         let effect = json!({ "effect": "drop-reply", "percent": 50, "seed": 11 });
         cluster.arm(at, "lock.after-commit", effect).await;
     }
-    cut_at_each_await(&cluster, &client).await;
+    cancel_at_each_await(&cluster, &client).await;
     for at in 0..3 {
         cluster.disarm(at, "lock.after-commit").await;
     }
@@ -64,10 +63,10 @@ async fn an_acquire_that_is_dropped_while_replies_are_lost_leaves_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_that_dies_at_any_await_leaves_nothing_behind_its_time_to_live() {
+async fn a_client_that_dies_at_any_await_leaves_nothing_after_its_ttl() {
     const CLIENTS: usize = 12;
     let cluster = Cluster::start(3).await;
-    // Commits are answered late, so that some die between the commit and its reply.
+    // Delay the responses, so that some clients die between the commit and its response.
     for at in 0..3 {
         let effect = json!({ "effect": "delay=50ms" });
         cluster.arm(at, "lock.after-commit", effect).await;
@@ -84,7 +83,7 @@ async fn a_client_that_dies_at_any_await_leaves_nothing_behind_its_time_to_live(
                 config.ttl = Duration::from_secs(1);
                 let client = LockClient::connect(config).await.expect("a client");
                 let granted = cut_after(polls, client.acquire(&gate(), WAIT)).await;
-                // Neither released nor closed.
+                // Skip the destructors, which would release the lock and close the session.
                 std::mem::forget((granted, client));
             });
             process.shutdown_background();

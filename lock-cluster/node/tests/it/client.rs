@@ -1,4 +1,4 @@
-//! The Rust client against a real cluster: what it holds, what it gives back, and when it says "lost".
+//! The Rust client against a real cluster: acquiring, releasing, and detecting a lost lock.
 
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ async fn a_cancelled_acquire_leaves_no_holder_and_no_waiter() {
     let holder = cluster.client("a holder", TTL).await;
     let grant = holder.acquire(&gate(), Duration::ZERO).await.expect("granted");
     let client = cluster.client("impatient", TTL).await;
-    // While it waits.
+    // Cancel an acquire while it waits.
     let names = gate();
     tokio::select! {
         answer = client.acquire(&names, WAIT_MAX) => panic!("it does not wait: {answer:?}"),
@@ -51,18 +51,18 @@ async fn a_cancelled_acquire_leaves_no_holder_and_no_waiter() {
     }
     until_waiters(&cluster.api, "gate", 0).await;
     grant.release().await.expect("released");
-    // At many other moments, before and after it may have been granted.
+    // Cancel at many other moments, before and after it may have been granted.
     for micros in (0..20_000).step_by(400) {
         let _ = timeout(Duration::from_micros(micros), client.acquire(&gate(), WAIT)).await;
     }
     cluster.nothing_is_left().await;
-    // A cancelled acquire may still be on its way, and hold the lock until its release arrives.
+    // A cancelled acquire may still be in flight, and hold the lock until its release arrives.
     let grant = holder.acquire(&gate(), WAIT).await.expect("free");
     grant.release().await.expect("released");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_paused_holder_hears_of_the_loss_before_anybody_else_is_granted() {
+async fn a_paused_holder_sees_its_lock_as_lost_before_the_next_grant() {
     let cluster = Cluster::start(3).await;
     let ttl = Duration::from_secs(1);
     let client = cluster.client("paused", ttl).await;
@@ -104,10 +104,10 @@ async fn a_pause_shorter_than_the_ttl_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_client_outgrows_the_attempts_of_one_session() {
+async fn a_client_opens_a_new_session_when_too_many_acquires_are_unacknowledged() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client("busy", TTL).await;
-    // Held all the time, so that nothing behind it can be acknowledged.
+    // Hold one lock throughout, so that no later acquire id can be acknowledged.
     let held = client.acquire(&["held".to_owned()], Duration::ZERO).await.expect("granted");
     let mut workers = Vec::new();
     for worker in 0..16 {
@@ -171,7 +171,7 @@ async fn without_a_cluster_an_acquire_ends_by_its_own_deadline() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn names_that_cannot_be_are_invalid() {
+async fn invalid_names_and_waits_are_rejected_as_not_retryable() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client("wrong", TTL).await;
     for (names, wait) in [
@@ -191,7 +191,7 @@ async fn names_that_cannot_be_are_invalid() {
 
 /// After any problem with its session, the client opens another one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_session_that_takes_no_attempts_any_more_is_replaced() {
+async fn a_session_that_rejects_acquires_is_replaced() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client("a client", TTL).await;
     for damage in ["acknowledged", "full", "closed", "taken"] {
@@ -229,8 +229,9 @@ async fn a_kept_session_outlives_many_ttls() {
     let ttl = Duration::from_secs(4);
     let client = cluster.client("a survivor", ttl).await;
     let grant = client.acquire(&gate(), Duration::ZERO).await.expect("granted");
-    // Not lost for four times its TTL: waiting for what must not happen takes the whole time.
+    // The lock must survive four TTLs, so the test waits for that whole time.
     let lost = timeout(ttl * 4, grant.lost()).await;
-    assert!(lost.is_err() && !grant.is_lost());
+    assert!(lost.is_err());
+    assert!(!grant.is_lost());
     grant.release().await.expect("released");
 }

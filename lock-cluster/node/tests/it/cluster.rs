@@ -1,5 +1,4 @@
-//! The test cluster of `testkit`, with what only the tests of the node need: an administrator, sessions and
-//! fault points.
+//! Test support: extends `testkit`'s cluster with an admin client, sessions and fault injection.
 
 use std::ffi::OsString;
 use std::ops::{Deref, DerefMut};
@@ -17,18 +16,17 @@ use testkit::{LockCluster, eventually};
 
 use crate::api::{Api, Session};
 
-/// The deadline for what a timer of a minute would also cause. For example, a waiter that was cancelled must
-/// leave the queue before [`WAIT_MAX`] is over.
+/// The deadline for a condition that a one-minute timeout would make true anyway. For example, a waiter that
+/// was cancelled must leave the queue before [`WAIT_MAX`] is over.
 pub(crate) const BEFORE_EXPIRY: Duration = Duration::from_secs(40);
 /// A session with a time to live of a few seconds must have ended after this time.
 pub(crate) const EXPIRES_WITHIN: Duration = Duration::from_secs(30);
-/// The wait for a lock that must be granted. The cluster refuses a wait as long as the tests' deadline.
+/// The wait for a lock that must be granted. `testkit::DEADLINE` would exceed [`WAIT_MAX`].
 pub(crate) const WAIT: Duration = Duration::from_secs(40);
-/// The longest wait for a lock.
+/// The longest lock wait that the cluster allows.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(60);
 /// The time to live of a session that must not expire during a test.
 pub(crate) const TTL: Duration = Duration::from_secs(300);
-/// What administrators of a test cluster say.
 pub(crate) const ADMIN_TOKEN: &str = "let me in";
 
 /// A [`LockCluster`] with secrets and faults.
@@ -55,7 +53,7 @@ impl Cluster {
         Self::start_with_guests(size, 0).await
     }
 
-    /// The same with so many nodes beside it that can [`Cluster::join`].
+    /// Starts `founders` members, and prepares `guests` more that can [`Cluster::join`] later.
     pub(crate) async fn start_with_guests(founders: usize, guests: usize) -> Self {
         let mut cluster = Self::stopped(founders, guests);
         cluster.start_all().await;
@@ -81,7 +79,7 @@ impl Cluster {
         Self { api, nodes }
     }
 
-    /// Starts a guest on an empty disk and takes it in.
+    /// Starts a guest on an empty disk and adds it to the cluster.
     pub(crate) async fn join(&mut self, at: usize, voter: bool) {
         self.launch(at).await;
         let Member { id, peer_addr, client_addr } = self.member(at).clone();
@@ -106,7 +104,7 @@ impl Cluster {
         voters.map(|member| member.id).collect()
     }
 
-    /// A session over plain HTTP, as curl would have it.
+    /// Opens a session over plain HTTP, as a curl user would.
     pub(crate) async fn session(&self) -> Session {
         self.session_with(TTL).await
     }
@@ -144,14 +142,14 @@ impl Cluster {
         reply.expect("the node answers").expect(200);
     }
 
-    /// Disarms it.
+    /// Disarms a fault point of a node.
     pub(crate) async fn disarm(&self, at: usize, point: &str) {
         let url = format!("{}/v1/faults/{point}", self.url(at));
         let reply = self.api.once(Method::DELETE, &url, None).await;
         reply.expect("the node answers").expect(204);
     }
 
-    /// What the leader counts: sessions, locks, waiters.
+    /// Returns the leader's counts of sessions, locks and waiters.
     pub(crate) async fn counts(&self) -> (usize, usize, usize) {
         let leader = self.leader().await;
         let status = self.node(leader).service().status();
@@ -168,8 +166,8 @@ impl Cluster {
     }
 }
 
-/// Returns the flags with which the program `lock-node` founds a cluster as the member `at`. Its files are in
-/// `dirs/<id>`.
+/// Returns the flags with which the program `lock-node` bootstraps a cluster as the member `at`. Its files
+/// are in `dirs/<id>`.
 pub(crate) fn founder_flags(members: &[Member], at: usize, dirs: &Path) -> Vec<OsString> {
     let id = members[at].id.to_string();
     let mut flags = Vec::from(["--id", &id, "--bootstrap", "--data-dir"].map(OsString::from));

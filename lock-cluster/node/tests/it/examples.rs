@@ -1,4 +1,4 @@
-//! The examples, run as they are.
+//! Runs the programs in `examples/` unchanged.
 
 use testkit::eventually;
 
@@ -15,7 +15,7 @@ mod lone_node;
 mod three_in_one_process;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lone_node_goes_on_where_it_left_off() {
+async fn a_lone_node_continues_its_tokens_after_a_restart() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let first = lone_node::run(dir.path()).await.expect("it runs");
     let second = lone_node::run(dir.path()).await.expect("it runs again");
@@ -23,7 +23,7 @@ async fn a_lone_node_goes_on_where_it_left_off() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_nodes_in_one_process_lose_their_leader_and_nothing_else() {
+async fn three_nodes_in_one_process_survive_a_failover() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let (before, after) =
         three_in_one_process::run(&testkit::lock_members(3), dir.path()).await.expect("it runs");

@@ -1,4 +1,4 @@
-//! Nodes that stop and come back: what was granted stays granted, and tokens only grow.
+//! Failovers, restarts and quorum loss: grants survive, and fencing tokens only increase.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::api::{Session, until_waiters};
 use crate::cluster::{BEFORE_EXPIRY, Cluster, TTL, WAIT, WAIT_MAX};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tokens_grow_and_answers_stay_across_an_election_and_a_restart_of_all() {
+async fn tokens_increase_and_responses_survive_an_election_and_a_full_restart() {
     let mut cluster = Cluster::start(3).await;
     let session = cluster.session().await;
     let held = session.granted(1, &["held"], 0).await;
@@ -98,7 +98,7 @@ async fn a_follower_that_is_left_alone_names_no_leader() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let (alone, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    // The leader last: with two of them left, another one would be elected.
+    // Stop the leader last, or the other two would elect a new one.
     cluster.stop(other).await;
     cluster.stop(leader).await;
     let ask = async |cluster: &Cluster, path: &str| {
@@ -120,9 +120,9 @@ async fn a_follower_that_is_left_alone_names_no_leader() {
     .await;
 }
 
-/// A lone node needs no answers.
+/// A sole member gets no heartbeat acknowledgements, and must not mistake that for quorum loss.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lone_node_is_its_own_majority_for_as_long_as_it_lives() {
+async fn a_lone_node_never_reports_quorum_loss() {
     let cluster = Cluster::start(1).await;
     let holder = cluster.session().await;
     holder.granted(1, &["gate"], 0).await;
@@ -166,10 +166,10 @@ async fn a_leader_that_is_cut_off_is_replaced_and_its_waiters_move_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_replies_are_asked_for_again_and_nothing_is_granted_twice() {
+async fn lost_replies_are_retried_and_nothing_is_granted_twice() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client("in doubt", TTL).await;
-    // Half of the log entries lose their answers, on every node.
+    // On every node, drop the responses for half of the log entries.
     for at in 0..3 {
         cluster
             .arm(at, "lock.after-commit", json!({ "effect": "drop-reply", "percent": 50, "seed": 7 }))
@@ -186,7 +186,7 @@ async fn lost_replies_are_asked_for_again_and_nothing_is_granted_twice() {
         cluster.disarm(at, "lock.after-commit").await;
     }
     cluster.nothing_is_left().await;
-    // One grant for each attempt, however often it was asked for.
+    // Each acquire was granted once, however often it was retried.
     let next = client.acquire(&["gate".to_owned()], WAIT).await.expect("granted");
     assert_eq!(next.fencing_token(), tokens[0] + 20);
 }

@@ -1,4 +1,5 @@
-//! Clients at work while the cluster under them is changed: what they saw must be what locks are for.
+//! Test support: a background workload that checks mutual exclusion and token order while the cluster
+//! changes.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,24 +18,24 @@ const TTL: Duration = Duration::from_secs(20);
 const NAMES: usize = 4;
 const WORKERS: usize = if thorough::enabled!() { 8 } else { 5 };
 
-/// Sessions that do nothing but live and hold, and workers that hand a few locks around.
+/// Sessions that each hold one lock throughout, and workers that contend for a few shared locks.
 pub(crate) struct Load {
     holders: Vec<(LockClient, Grant)>,
     workers: Vec<JoinHandle<()>>,
     stop: Arc<AtomicBool>,
-    seen: Arc<Seen>,
+    checker: Arc<Checker>,
 }
 
-/// What the workers saw inside of their sections.
+/// Checks and counts the workers' critical sections.
 #[derive(Default)]
-struct Seen {
+struct Checker {
     /// For each name: whether a worker is inside, and the highest token.
     names: Mutex<BTreeMap<String, (bool, u64)>>,
     grants: AtomicU64,
     violations: Mutex<Vec<String>>,
 }
 
-impl Seen {
+impl Checker {
     fn enter(&self, name: &str, token: u64) {
         let mut names = self.names.lock().expect("no panic in here");
         let (inside, highest) = names.entry(name.to_owned()).or_default();
@@ -54,7 +55,7 @@ impl Seen {
 }
 
 impl Load {
-    /// Starts it, with so many sessions that each hold their own lock until the end.
+    /// Starts the workers, and `sessions` holders that each keep their own lock until the end.
     pub(crate) async fn start(cluster: &Cluster, sessions: usize) -> Self {
         let mut holders = Vec::new();
         for number in 0..sessions {
@@ -62,28 +63,28 @@ impl Load {
             let grant = client.acquire(&[format!("own/{number}")], TTL).await.expect("granted");
             holders.push((client, grant));
         }
-        let (stop, seen) = (Arc::new(AtomicBool::new(false)), Arc::new(Seen::default()));
+        let (stop, checker) = (Arc::new(AtomicBool::new(false)), Arc::new(Checker::default()));
         let mut workers = Vec::new();
         for number in 0..WORKERS {
             let client = cluster.client(&format!("worker {number}"), TTL).await;
-            let (stop, seen) = (stop.clone(), seen.clone());
-            workers.push(tokio::spawn(async move { work(&client, number, &stop, &seen).await }));
+            let (stop, checker) = (stop.clone(), checker.clone());
+            workers.push(tokio::spawn(async move { work(&client, number, &stop, &checker).await }));
         }
-        Self { holders, workers, stop, seen }
+        Self { holders, workers, stop, checker }
     }
 
-    /// Waits until so many more grants were seen: the cluster works in the state it is in now.
-    pub(crate) async fn keeps_running(&self, grants: u64) {
-        let target = self.seen.grants.load(Ordering::Relaxed) + grants;
+    /// Waits for `grants` more grants, which shows that the cluster works in its current state.
+    pub(crate) async fn wait_for_grants(&self, grants: u64) {
+        let target = self.checker.grants.load(Ordering::Relaxed) + grants;
         testkit::eventually(DEADLINE, "more grants", async || {
-            (self.seen.grants.load(Ordering::Relaxed) >= target).then_some(())
+            (self.checker.grants.load(Ordering::Relaxed) >= target).then_some(())
         })
         .await;
     }
 
-    /// Ends it, and asserts that no session was lost, no two workers were inside together, and tokens only
-    /// grew.
-    pub(crate) async fn ends_well(self) -> u64 {
+    /// Stops the workload, and returns the number of grants. Asserts that no session was lost, no critical
+    /// sections overlapped, and tokens only increased.
+    pub(crate) async fn stop_and_verify(self) -> u64 {
         self.stop.store(true, Ordering::Relaxed);
         for worker in self.workers {
             worker.await.expect("no worker panics");
@@ -95,25 +96,25 @@ impl Load {
             grant.release().await.expect("still held, and now released");
             client.close().await;
         }
-        let violations = self.seen.violations.lock().expect("no panic in here").clone();
+        let violations = self.checker.violations.lock().expect("no panic in here").clone();
         assert_eq!(violations, Vec::<String>::new());
-        self.seen.grants.load(Ordering::Relaxed)
+        self.checker.grants.load(Ordering::Relaxed)
     }
 }
 
-async fn work(client: &LockClient, number: usize, stop: &AtomicBool, seen: &Seen) {
+async fn work(client: &LockClient, number: usize, stop: &AtomicBool, checker: &Checker) {
     let mut turn = number;
     while !stop.load(Ordering::Relaxed) {
         turn += 1;
         let name = format!("shared/{}", turn % NAMES);
-        // A request that was not answered in time is repeated, and is not a violation.
+        // A failed acquire, such as a timeout, is not a violation.
         let Ok(grant) = client.acquire(std::slice::from_ref(&name), TTL).await else {
             continue;
         };
-        seen.enter(&name, grant.fencing_token());
+        checker.enter(&name, grant.fencing_token());
         tokio::task::yield_now().await;
         assert!(!grant.is_lost(), "a worker's session was lost");
-        seen.leave(&name);
+        checker.leave(&name);
         drop(grant);
     }
     client.close().await;

@@ -1,4 +1,4 @@
-//! Acquire, wait and release.
+//! Acquiring, waiting for, releasing and listing locks.
 
 use std::sync::Arc;
 
@@ -63,18 +63,18 @@ async fn waiters_are_granted_in_the_order_in_which_they_came() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_held_lock_is_refused_to_who_does_not_wait_and_to_who_waited_in_vain() {
+async fn acquiring_a_held_lock_fails_at_once_or_when_the_wait_times_out() {
     let cluster = Cluster::start(3).await;
     let holder = cluster.session().await;
     holder.granted(1, &["gate"], 0).await;
     let other = cluster.session().await;
     other.acquire(1, &["gate"], 0).await.expect_problem(409, "lock-held");
     other.acquire(2, &["gate"], 150).await.expect_problem(503, "lock-wait-timeout");
-    // The same attempts again are answered the same.
+    // Retries get the same responses.
     other.acquire(1, &["gate"], 0).await.expect_problem(409, "lock-held");
     other.acquire(2, &["gate"], 150).await.expect_problem(503, "lock-wait-timeout");
     until_waiters(&cluster.api, "gate", 0).await;
-    // Nothing of them stays behind: with the holder gone, the lock is free.
+    // They left no waiter behind, so a release frees the lock.
     holder.release(1).await.expect(204);
     cluster.nothing_is_left().await;
     other.granted(3, &["gate"], 0).await;
@@ -119,7 +119,7 @@ async fn the_same_acquire_id_is_answered_alike_by_every_node() {
     let again = cluster.api.once(Method::POST, &url, Some(&body)).await.expect("it answers").expect(201);
     assert_eq!(again["fencing_token"], token);
 
-    // For other names it is a mistake; once released it stays so; acknowledged it is forgotten.
+    // The id cannot be reused for other names, after its release, or after its acknowledgement.
     session.acquire(1, &["other"], 0).await.expect_problem(409, "names-differ");
     session.release(1).await.expect(204);
     let over = session.acquire(1, &["gate"], 0).await.expect_problem(409, "already-released");
@@ -194,15 +194,14 @@ async fn names_are_taken_literally() {
     ] {
         let (status, answer) = cluster.api.raw(&leader, "GET", &format!("/v1/locks/{path}")).await;
         let shown = format!("\"name\":{}", json!(name));
-        assert!(
-            status == 200 && answer.contains(&shown) && answer.contains("fencing_token"),
-            "{path}: {answer}"
-        );
+        assert_eq!(status, 200, "{path}: {answer}");
+        assert!(answer.contains(&shown), "{path}: {answer}");
+        assert!(answer.contains("fencing_token"), "{path}: {answer}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lock_list_can_be_narrowed_and_cut() {
+async fn the_lock_list_supports_a_prefix_and_a_limit() {
     let cluster = Cluster::start(1).await;
     let session = cluster.session().await;
     session.granted(1, &["a/1", "a/2", "b/1"], 0).await;
@@ -227,7 +226,7 @@ async fn a_lock_list_can_be_narrowed_and_cut() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_long_line_is_counted_whole_and_listed_from_its_head() {
+async fn a_long_wait_queue_is_counted_in_full_but_listed_only_in_part() {
     const WAITING: u64 = 130;
     let cluster = Cluster::start(1).await;
     let holder = cluster.session().await;

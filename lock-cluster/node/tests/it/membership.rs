@@ -1,4 +1,4 @@
-//! Members that come and go while clients hold locks and ask for more.
+//! Membership changes and rolling restarts, with and without client load.
 
 use std::time::Duration;
 
@@ -11,32 +11,32 @@ use crate::load::Load;
 
 const SESSIONS: usize = if thorough::enabled!() { 50 } else { 5 };
 /// Grants between two changes: enough to know that each state of the cluster works.
-const A_WHILE: u64 = if thorough::enabled!() { 50 } else { 10 };
+const GRANTS_PER_STEP: u64 = if thorough::enabled!() { 50 } else { 10 };
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_three_five_three_members_under_load_lose_no_session_and_grant_nothing_twice() {
+async fn growing_and_shrinking_under_load_loses_no_session_and_grants_nothing_twice() {
     let mut cluster = Cluster::start_with_guests(1, 5).await;
     let load = Load::start(&cluster, SESSIONS).await;
-    load.keeps_running(A_WHILE).await;
+    load.wait_for_grants(GRANTS_PER_STEP).await;
 
     // 1 → 3, straight to voters; 3 → 5, as learners first.
     for at in [1, 2] {
         cluster.join(at, true).await;
-        load.keeps_running(A_WHILE).await;
+        load.wait_for_grants(GRANTS_PER_STEP).await;
     }
     for at in [3, 4] {
         cluster.join(at, false).await;
         let id = at as u64 + 1;
         cluster.admin().promote_member(id).await.expect("it has caught up");
-        load.keeps_running(A_WHILE).await;
+        load.wait_for_grants(GRANTS_PER_STEP).await;
     }
     assert_eq!(cluster.voters().await, [1, 2, 3, 4, 5]);
 
     // 5 → 4: the leader itself.
     let leader = cluster.leader().await;
     cluster.remove(leader).await;
-    load.keeps_running(A_WHILE).await;
+    load.wait_for_grants(GRANTS_PER_STEP).await;
     assert!(!cluster.voters().await.contains(&(leader as u64 + 1)));
 
     // A node dies and its disk with it; another, under a new id and on an empty disk, takes its place.
@@ -44,17 +44,17 @@ async fn one_three_five_three_members_under_load_lose_no_session_and_grant_nothi
     cluster.stop(dead).await;
     cluster.join(5, true).await;
     cluster.remove(dead).await;
-    load.keeps_running(A_WHILE).await;
+    load.wait_for_grants(GRANTS_PER_STEP).await;
 
     // 4 → 3.
     let one_more = cluster.follower().await;
     cluster.remove(one_more).await;
-    load.keeps_running(A_WHILE).await;
+    load.wait_for_grants(GRANTS_PER_STEP).await;
     let voters = cluster.voters().await;
     assert_eq!(voters.len(), 3, "{voters:?}");
     assert!(voters.contains(&6), "{voters:?}");
 
-    let grants = load.ends_well().await;
+    let grants = load.stop_and_verify().await;
     println!("{grants} grants while the members changed");
     cluster.nothing_is_left().await;
 }
@@ -62,10 +62,10 @@ async fn one_three_five_three_members_under_load_lose_no_session_and_grant_nothi
 /// `cluster_tests::disks` tests the same without load.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_emptied_disk_is_turned_away_under_load_and_comes_back_under_its_id_once_it_was_removed() {
+async fn a_member_that_loses_its_disk_under_load_is_rejected_until_it_is_added_again() {
     let mut cluster = Cluster::start(3).await;
     let load = Load::start(&cluster, SESSIONS).await;
-    load.keeps_running(A_WHILE).await;
+    load.wait_for_grants(GRANTS_PER_STEP).await;
     // First a follower, then the leader.
     for leads in [false, true] {
         let lost = match leads {
@@ -74,24 +74,25 @@ async fn an_emptied_disk_is_turned_away_under_load_and_comes_back_under_its_id_o
         };
         cluster.stop(lost).await;
         cluster.lose_disk(lost);
-        load.keeps_running(A_WHILE).await;
+        load.wait_for_grants(GRANTS_PER_STEP).await;
 
-        // As if nothing had happened, `--bootstrap` and all.
+        // Restart it with its old configuration, including `--bootstrap`.
         cluster.launch(lost).await;
         let why = tokio::time::timeout(DEADLINE, cluster.node(lost).failed()).await;
         let why = why.expect("it notices in time");
         assert!(why.contains("disk id differs"), "{why}");
         cluster.stop(lost).await;
-        load.keeps_running(A_WHILE).await;
+        load.wait_for_grants(GRANTS_PER_STEP).await;
 
-        // In two steps, as it should be: what was removed has promised nothing any more.
+        // Remove it and add it again. After the removal, the cluster no longer relies on its lost votes and
+        // entries.
         cluster.remove(lost).await;
-        load.keeps_running(A_WHILE).await;
+        load.wait_for_grants(GRANTS_PER_STEP).await;
         cluster.join(lost, true).await;
-        load.keeps_running(A_WHILE).await;
+        load.wait_for_grants(GRANTS_PER_STEP).await;
         assert_eq!(cluster.voters().await, [1, 2, 3]);
     }
-    let grants = load.ends_well().await;
+    let grants = load.stop_and_verify().await;
     println!("{grants} grants while disks were lost");
     cluster.nothing_is_left().await;
 }
@@ -104,17 +105,17 @@ async fn a_rolling_restart_under_load_loses_no_session_and_grants_nothing_twice(
     let load = Load::start(&cluster, SESSIONS).await;
     for at in [0, 1, 2] {
         cluster.stop(at).await;
-        load.keeps_running(A_WHILE).await;
+        load.wait_for_grants(GRANTS_PER_STEP).await;
         cluster.start_all().await;
-        // The next one goes down only when this one is back in step.
+        // Let this member catch up before stopping the next.
         let target = cluster.node(cluster.leader().await).service().status().applied_index;
         eventually(DEADLINE, "the restarted node to catch up", async || {
             (cluster.node(at).service().status().applied_index >= target).then_some(())
         })
         .await;
-        load.keeps_running(A_WHILE).await;
+        load.wait_for_grants(GRANTS_PER_STEP).await;
     }
-    let grants = load.ends_well().await;
+    let grants = load.stop_and_verify().await;
     println!("{grants} grants while the nodes were restarted");
     cluster.nothing_is_left().await;
 }
@@ -138,8 +139,8 @@ async fn two_administrators_at_once_do_not_undo_each_others_change() {
     assert_eq!(cluster.voters().await, [1, 2, 3, 4, 5]);
 }
 
-/// Waits until the leader has not heard from a node for longer than it counts on it.
-async fn silent(cluster: &Cluster, at: usize) {
+/// Waits until the node has been unresponsive for so long that the leader counts it as down.
+async fn until_unresponsive(cluster: &Cluster, at: usize) {
     let leader = cluster.node(cluster.leader().await).service().clone();
     eventually(DEADLINE, "a dead node to be noticed", async || {
         let replication = leader.status().replication;
@@ -167,14 +168,14 @@ async fn a_change_that_would_stop_the_cluster_is_refused() {
     let dead = cluster.follower().await;
     cluster.stop(dead).await;
     let alive = cluster.follower().await as u64 + 1;
-    silent(&cluster, dead).await;
+    until_unresponsive(&cluster, dead).await;
     let detail = refused(cluster.admin().remove_member(alive).await, "membership-refused");
     assert!(detail.contains("would lose its quorum"), "{detail}");
     cluster.admin().remove_member(dead as u64 + 1).await.expect("the dead one can go");
     assert_eq!(cluster.voters().await.len(), 2);
 }
 
-/// On one thread, because only there can the clock be moved forward.
+/// Single-threaded, because tokio can pause its clock only on that runtime.
 #[tokio::test]
 async fn only_a_learner_that_answers_is_promoted_and_the_last_voter_stays() {
     let mut cluster = Cluster::start_with_guests(1, 1).await;
@@ -198,10 +199,8 @@ async fn only_a_learner_that_answers_is_promoted_and_the_last_voter_stays() {
         tokio::time::resume();
     });
     let absent = absent.expect_err("the learner has just died");
-    assert!(
-        absent.reason == Reason::MembershipRefused && absent.detail.contains("is not responding"),
-        "{absent}"
-    );
+    assert_eq!(absent.reason, Reason::MembershipRefused, "{absent}");
+    assert!(absent.detail.contains("is not responding"), "{absent}");
 
     cluster.admin().remove_member(2).await.expect("a learner can be removed");
     cluster.admin().remove_member(2).await.expect("removing it again succeeds");

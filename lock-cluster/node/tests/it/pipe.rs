@@ -1,6 +1,6 @@
-//! The pipe as any program could speak it: what it answers, what ends it, what it cannot do to a node.
+//! The binary protocol at the frame level: parity with HTTP, malformed frames, limits and shutdown.
 //!
-//! A long file, because all of it is said with the raw client at its top, which no other file should need.
+//! All tests use [`RawPipe`], which no other file should need.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use uuid::Uuid;
 use crate::api::{Session, until_waiters};
 use crate::cluster::{BEFORE_EXPIRY, Cluster};
 
-/// A client that knows frames and nothing else.
+/// A minimal client that only sends and receives frames.
 pub(crate) struct RawPipe {
     reader: FrameReader<OwnedReadHalf>,
     writer: OwnedWriteHalf,
@@ -61,7 +61,7 @@ impl RawPipe {
         self.send(&Request { id, call }).await;
     }
 
-    /// The next answer; `None` at the end of the pipe.
+    /// Returns the next response, or `None` once the pipe is closed.
     pub(crate) async fn next(&mut self) -> Option<Response> {
         let frame = timeout(BEFORE_EXPIRY, self.reader.next(usize::MAX)).await.expect("it says something");
         frame.ok().flatten().map(|frame| decode(&frame).expect("a response"))
@@ -88,9 +88,9 @@ fn acquire(session_id: SessionId, acquire_id: u64, names: &[&str], wait_ms: u64)
     )
 }
 
-/// An answer without what differs from one session to another.
+/// A response without its session-specific fields, for comparing the two protocols.
 #[derive(Debug, PartialEq, Eq)]
-struct Heard {
+struct Normalized {
     status: u16,
     slug: String,
     detail: String,
@@ -99,8 +99,8 @@ struct Heard {
     ttl_ms: Value,
 }
 
-/// The same call in JSON.
-async fn over_http(cluster: &Cluster, url: &str, call: &Call) -> Heard {
+/// Sends the call through the JSON API.
+async fn over_http(cluster: &Cluster, url: &str, call: &Call) -> Normalized {
     let (method, path, body) = match call {
         Call::Open(session_id, open) => (Method::PUT, format!("/v1/sessions/{session_id}"), json!(open)),
         Call::KeepAlive(session_id, keep_alive) => {
@@ -117,7 +117,7 @@ async fn over_http(cluster: &Cluster, url: &str, call: &Call) -> Heard {
     let body = (!body.is_null()).then_some(&body);
     let reply = cluster.api.once(method, &format!("{url}{path}"), body).await;
     let reply = reply.expect("it answers");
-    Heard {
+    Normalized {
         status: reply.status.as_u16(),
         slug: reply.slug().to_owned(),
         detail: reply.body["detail"].as_str().unwrap_or_default().to_owned(),
@@ -127,7 +127,7 @@ async fn over_http(cluster: &Cluster, url: &str, call: &Call) -> Heard {
     }
 }
 
-async fn over_pipe(pipe: &mut RawPipe, call: Call) -> Heard {
+async fn over_pipe(pipe: &mut RawPipe, call: Call) -> Normalized {
     let (status, body) = match pipe.ask(call).await {
         Ok(Done::Opened(opened)) => (if opened.created { 201 } else { 200 }, json!(opened)),
         Ok(Done::KeptAlive(alive)) => (200, json!(alive)),
@@ -135,7 +135,7 @@ async fn over_pipe(pipe: &mut RawPipe, call: Call) -> Heard {
         Ok(Done::Closed | Done::Released) => (204, Value::Null),
         Err(problem) => (problem.reason.status(), json!(problem)),
     };
-    Heard {
+    Normalized {
         status,
         slug: body["reason"].as_str().unwrap_or_default().to_owned(),
         detail: body["detail"].as_str().unwrap_or_default().to_owned(),
@@ -185,15 +185,15 @@ async fn a_pipe_and_http_answer_the_same_calls_alike() {
     // One after the other, each in its own session, so that both find the same names free.
     let mut expected = Vec::new();
     for (call, status) in script(SessionId::new(Uuid::new_v4())) {
-        let heard = over_http(&cluster, &cluster.url(leader), &call).await;
-        assert_eq!(heard.status, status, "{call:?}: {heard:?}");
-        expected.push(heard);
+        let response = over_http(&cluster, &cluster.url(leader), &call).await;
+        assert_eq!(response.status, status, "{call:?}: {response:?}");
+        expected.push(response);
     }
     for ((call, _), expected) in script(SessionId::new(Uuid::new_v4())).into_iter().zip(expected) {
         let asked = format!("{call:?}");
         assert_eq!(over_pipe(&mut pipe, call).await, expected, "{asked}");
     }
-    // A node that does not lead.
+    // A follower's `not-leader` errors must match too.
     let keep_alive = Call::KeepAlive(id(&holder), KeepAlive::default());
     let expected = over_http(&cluster, &cluster.url(follower), &keep_alive).await;
     assert_eq!((expected.status, &expected.leader["id"]), (421, &json!(leader + 1)));
@@ -202,7 +202,7 @@ async fn a_pipe_and_http_answer_the_same_calls_alike() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn answers_come_as_they_are_decided_and_a_closed_pipe_gives_its_waits_up() {
+async fn responses_can_arrive_out_of_order_and_closing_a_pipe_abandons_its_waits() {
     let cluster = Cluster::start(1).await;
     let session = cluster.session().await;
     session.granted(1, &["gate"], 0).await;
@@ -213,12 +213,13 @@ async fn answers_come_as_they_are_decided_and_a_closed_pipe_gives_its_waits_up()
     until_waiters(&cluster.api, "gate", 2).await;
     pipe.call(4, acquire(id(&session), 4, &["free"], 0)).await;
     let overtakes = pipe.next().await.expect("an answer");
-    assert!(overtakes.id == 4 && overtakes.answer.is_ok(), "{overtakes:?}");
+    assert_eq!(overtakes.id, 4, "{overtakes:?}");
+    assert!(overtakes.answer.is_ok(), "{overtakes:?}");
     session.release(1).await.expect(204);
     let next = pipe.next().await.expect("an answer");
     let Ok(Done::Granted(granted)) = next.answer else { panic!("{next:?}") };
     assert_eq!(next.id, 2);
-    // The client disconnects with a grant that it has received, and a wait without an answer.
+    // The client disconnects with one grant received, and one acquire still waiting.
     drop(pipe);
     until_waiters(&cluster.api, "gate", 0).await;
     let lock = cluster.api.get("/v1/locks/gate").await.expect(200);
@@ -226,7 +227,7 @@ async fn answers_come_as_they_are_decided_and_a_closed_pipe_gives_its_waits_up()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_no_frame_ends_the_pipe_and_nothing_else() {
+async fn a_malformed_frame_closes_only_its_own_pipe() {
     let cluster = Cluster::start(1).await;
     let session = cluster.session().await;
     let mut good = RawPipe::open(&cluster.url(0)).await;
@@ -254,7 +255,8 @@ async fn what_is_no_frame_ends_the_pipe_and_nothing_else() {
 async fn without_the_right_upgrade_there_is_no_pipe() {
     let cluster = Cluster::start(1).await;
     let (status, answer) = cluster.api.raw(&cluster.url(0), "GET", "/v1/pipe").await;
-    assert!(status == 426 && answer.contains("upgrade-required"), "{answer}");
+    assert_eq!(status, 426, "{answer}");
+    assert!(answer.contains("upgrade-required"), "{answer}");
     assert!(answer.contains("upgrade: lock-pipe/5"), "{answer}");
     let upgrade = "/v1/pipe HTTP/1.1\r\nconnection: upgrade\r\nupgrade: lock-pipe/4\r\nx: y\r\nx:";
     let (status, answer) = cluster.api.raw(&cluster.url(0), "GET", upgrade).await;
@@ -262,7 +264,7 @@ async fn without_the_right_upgrade_there_is_no_pipe() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_acquire_too_many_is_told_to_come_back_and_sessions_are_kept_alive() {
+async fn a_pipe_at_its_acquire_limit_rejects_acquires_but_serves_keep_alives() {
     const CALLS_MAX: u64 = 4_096;
     let cluster = Cluster::start(1).await;
     let holder = cluster.session().await;
@@ -281,7 +283,8 @@ async fn one_acquire_too_many_is_told_to_come_back_and_sessions_are_kept_alive()
     pipe.call(0, too_many.clone()).await;
     let refused = pipe.next().await.expect("an answer");
     let problem = refused.answer.expect_err("a refusal");
-    assert_eq!((refused.id, problem.reason), (0, Reason::Overloaded));
+    assert_eq!(refused.id, 0);
+    assert_eq!(problem.reason, Reason::Overloaded);
     // Calls that do not wait have a separate limit. Otherwise, a client with many waiting calls would lose
     // its sessions.
     let keep_alive = Call::KeepAlive(id(&holder), KeepAlive::default());
@@ -290,7 +293,7 @@ async fn one_acquire_too_many_is_told_to_come_back_and_sessions_are_kept_alive()
     assert!(answered.answer.is_ok(), "{answered:?}");
     let counts = || async { (cluster.counts().await.2 == 4_096).then_some(()) };
     testkit::eventually(DEADLINE, "all of them wait", counts).await;
-    // The release is answered, and so is the acquire that it ends.
+    // Expect two responses: one to the release, and one to the acquire that it cancels.
     pipe.call(0, Call::Release(first.expect("a session"), AcquireId::new(0))).await;
     for _ in 0..2 {
         pipe.next().await.expect("an answer");
@@ -304,7 +307,7 @@ async fn one_acquire_too_many_is_told_to_come_back_and_sessions_are_kept_alive()
 /// clock.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_that_does_not_read_is_not_read_from_and_then_hung_up_on() {
+async fn a_client_that_does_not_read_gets_backpressure_and_is_disconnected() {
     let cluster = Cluster::start(1).await;
     let url = cluster.url(0);
     let addr = url.strip_prefix("http://").expect("a plain URL");
@@ -332,7 +335,8 @@ async fn a_node_that_stops_tells_its_pipes_and_does_not_wait_for_them() {
     waiting.call(1, acquire(id(&session), 2, &["gate"], 60_000)).await;
     until_waiters(&cluster.api, "gate", 1).await;
     let (code, metrics) = cluster.api.raw(&cluster.url(0), "GET", "/metrics").await;
-    assert!(code == 200 && metrics.contains("lock_pipes{"), "{metrics}");
+    assert_eq!(code, 200, "{metrics}");
+    assert!(metrics.contains("lock_pipes{"), "{metrics}");
     timeout(BEFORE_EXPIRY, cluster.stop(0)).await.expect("it stops");
     let told = waiting.next().await.expect("an answer");
     assert_eq!(told.answer.expect_err("no grant").reason, Reason::ShuttingDown);

@@ -1,4 +1,4 @@
-//! The connection of the Rust client: lost answers and broken connections.
+//! The Rust client's connection handling: multiplexing, lost responses and reconnects.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ async fn client(url: String) -> LockClient {
     LockClient::connect(config).await.expect("a client")
 }
 
-/// The token under which the gate is held, once it is.
+/// Waits until the lock `gate` is held, and returns its fencing token.
 async fn holders_token(cluster: &Cluster) -> u64 {
     eventually(DEADLINE, "a client to hold the gate", async || {
         let lock = cluster.api.get("/v1/locks/gate").await.expect(200);
@@ -29,7 +29,7 @@ async fn holders_token(cluster: &Cluster) -> u64 {
     .await
 }
 
-/// How many pipes the node at this place has.
+/// Returns the number of open pipes on node `at`.
 async fn pipes(cluster: &Cluster, at: usize) -> u64 {
     let (_, metrics) = cluster.api.raw(&cluster.url(at), "GET", "/metrics").await;
     let line = metrics.lines().find(|line| line.starts_with("lock_pipes{"));
@@ -82,7 +82,7 @@ async fn a_dropped_acquire_leaves_nothing_and_its_pipe_keeps_running() {
         until_waiters(&cluster.api, "gate", 0).await;
         assert!(!grant.is_lost());
         grant.release().await.expect("released");
-        // At many moments, before and after it may have been granted.
+        // Cancel at many moments, before and after it may have been granted.
         for micros in (0..20_000).step_by(400) {
             let _ = timeout(Duration::from_micros(micros), client.acquire(&gate(), WAIT)).await;
         }
@@ -93,11 +93,11 @@ async fn a_dropped_acquire_leaves_nothing_and_its_pipe_keeps_running() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_answer_is_found_again_under_the_same_id() {
+async fn a_retry_after_a_lost_response_gets_the_same_grant() {
     let cluster = Cluster::start(1).await;
     let proxy = Proxy::to(&cluster.url(0)).await;
     let client = client(proxy.url()).await;
-    // The session, and its pipe, are there before anything goes wrong.
+    // Open the session and its pipe before injecting the fault.
     let first = client.acquire(&gate(), Duration::ZERO).await.expect("granted");
     first.release().await.expect("released");
     proxy.mute(true);
@@ -116,7 +116,7 @@ async fn a_lost_answer_is_found_again_under_the_same_id() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_outcome_that_the_node_does_not_know_is_asked_for_again() {
+async fn an_unknown_outcome_is_retried() {
     let cluster = Cluster::start(1).await;
     let client = client(cluster.url(0)).await;
     let first = client.acquire(&gate(), Duration::ZERO).await.expect("granted");
@@ -145,7 +145,7 @@ async fn a_pipe_that_breaks_under_a_waiter_is_replaced() {
         let before = proxy.accepted();
         proxy.cut();
         eventually(DEADLINE, "a new pipe", async || (proxy.accepted() > before).then_some(())).await;
-        // The place of the broken one is given up, and taken again.
+        // The disconnect abandons the acquire, and the client queues again.
         until_waiters(&cluster.api, "gate", 1).await;
     }
     holder.release(1).await.expect(204);
@@ -159,7 +159,7 @@ async fn a_pipe_that_breaks_under_a_waiter_is_replaced() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_without_pipes_is_reported_by_its_url() {
     let proxy = Proxy::to(&format!("http://127.0.0.1:{}", testkit::free_ports(1)[0])).await;
-    proxy.speak_no_pipe();
+    proxy.reject_upgrades();
     let refused = client(proxy.url()).await.acquire(&gate(), Duration::ZERO).await;
     let Err(LockError::Unavailable { detail }) = &refused else { panic!("{refused:?}") };
     assert!(detail.contains(&proxy.url()), "{detail}");
@@ -183,7 +183,7 @@ async fn with_a_batching_delay_a_release_waits_and_is_answered_only_when_the_loc
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_waiter_whose_connection_is_forgotten_gets_the_lock_in_its_turn_over_a_new_one() {
+async fn a_waiter_on_a_blackholed_connection_reconnects_and_keeps_its_queue_position() {
     let cluster = Cluster::start(1).await;
     let proxy = Proxy::to(&cluster.url(0)).await;
     let (direct, behind_firewall) = (client(cluster.url(0)).await, client(proxy.url()).await);
@@ -195,7 +195,7 @@ async fn a_waiter_whose_connection_is_forgotten_gets_the_lock_in_its_turn_over_a
     let second = wait(direct.clone());
     until_waiters(&cluster.api, "gate", 2).await;
 
-    proxy.forget();
+    proxy.blackhole();
     let token = held.fencing_token();
     held.release().await.expect("released");
     let grant = first.await.expect("no panic").expect("granted");

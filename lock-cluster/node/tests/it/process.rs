@@ -1,4 +1,4 @@
-//! The `lock-node` program: killed, terminated, asked for help.
+//! The `lock-node` binary: signals, flags and startup errors.
 
 use std::path::Path;
 use std::time::Duration;
@@ -17,7 +17,7 @@ fn start(members: &[Member], at: usize, dirs: &Path) -> Program {
     Program::spawn(&format!("lock-node-{}", members[at].id), command).expect("it starts")
 }
 
-/// Which node leads, by its place.
+/// Waits for a leader, and returns its index.
 pub(crate) async fn leader(cluster: &ClusterClient, within: Duration) -> usize {
     let id = eventually(within, "a leader", async || {
         for url in cluster.urls() {
@@ -60,7 +60,7 @@ async fn after_kill_9_of_the_leader_the_next_grant_has_a_higher_token() {
     }
     assert!(!held.is_lost(), "the session lived on");
 
-    // All at once: what was acknowledged is on the disks.
+    // Kill all nodes. Acknowledged grants must be on their disks.
     for node in &mut nodes {
         node.kill().await;
     }
@@ -101,7 +101,7 @@ async fn a_waiter_at_a_frozen_leader_moves_to_the_new_one() {
     })
     .await;
     let leads = leader(&cluster, DEADLINE).await;
-    // Its connections stay open, without any answer.
+    // Its connections stay open, but it does not respond.
     nodes[leads].pause().await;
     let before = grant.fencing_token();
     grant.release().await.expect("released at the new leader");
@@ -112,7 +112,7 @@ async fn a_waiter_at_a_frozen_leader_moves_to_the_new_one() {
 }
 
 #[test]
-fn the_contracts_flags_are_there_and_mistakes_are_one_clear_sentence() {
+fn help_lists_the_main_flags_and_an_open_peer_port_needs_a_secret() {
     let run = |args: &[&str]| {
         let output = testkit::blocking_command(PROGRAM).args(args).output().expect("it runs");
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -124,7 +124,8 @@ fn the_contracts_flags_are_there_and_mistakes_are_one_clear_sentence() {
         assert!(help.contains(flag), "{flag} is missing in\n{help}");
     }
     let (good, _, error) = run(&["--id", "1", "--peer-addr", "0.0.0.0:8601"]);
-    assert!(!good && error.contains("peer secret"), "{error}");
+    assert!(!good, "{error}");
+    assert!(error.contains("peer secret"), "{error}");
 }
 
 #[test]
@@ -137,9 +138,7 @@ fn a_failed_start_names_the_flag_of_a_taken_port_and_the_common_variables_in_use
         let output = node.env("LOCK_NODE_ID", "1").env("ALLOWED_HOSTS", "django.example").output().unwrap();
         let log = String::from_utf8(output.stderr).unwrap();
         assert!(log.contains(&format!("another port with {flag}")), "{log}");
-        assert!(
-            log.contains("environment variables: ALLOWED_HOSTS") && !log.contains("LOCK_NODE_ID"),
-            "{log}"
-        );
+        assert!(log.contains("environment variables: ALLOWED_HOSTS"), "{log}");
+        assert!(!log.contains("LOCK_NODE_ID"), "{log}");
     }
 }

@@ -1,4 +1,4 @@
-//! A proxy between a client and a node, which can cut, silence or slow down the connections.
+//! Test support: a TCP proxy in front of a node, which can close, blackhole or throttle connections.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -11,7 +11,7 @@ use tokio::task::AbortHandle;
 
 const PACKET_BYTES: usize = 1_400;
 
-/// Passes connections on to one node, or to several in turn.
+/// Forwards connections to one node, or round-robin to several.
 pub(crate) struct Proxy {
     url: String,
     state: Arc<State>,
@@ -20,19 +20,19 @@ pub(crate) struct Proxy {
 
 #[derive(Default)]
 struct State {
-    /// The answers of the node are lost.
+    /// Drops the node's responses.
     mute: AtomicBool,
-    /// Refuses upgrades, like a node without a pipe.
+    /// Rejects upgrades, like a server without the binary protocol.
     no_pipe: AtomicBool,
-    /// Connections that were made so far.
+    /// The number of connections accepted so far.
     accepted: AtomicU32,
-    /// Counts cuts: each ends the connections of its time.
+    /// Each increment closes all open connections.
     cuts: watch::Sender<u32>,
-    /// Counts how often a firewall has forgotten the open connections.
-    forgotten: watch::Sender<u32>,
-    /// Forgotten connections that the client has closed.
+    /// Each increment blackholes all open connections, like a firewall that has lost its state.
+    blackholes: watch::Sender<u32>,
+    /// The number of those blackholed connections that the client has closed.
     given_up: AtomicU32,
-    /// A connection becomes silent when more than a packet comes at once for the node.
+    /// Blackholes traffic to the node once a read exceeds one packet, like a path with a wrong MTU.
     drops_large: AtomicBool,
     /// The node gets about 20 kB per second.
     is_slow: AtomicBool,
@@ -40,11 +40,11 @@ struct State {
 
 impl Proxy {
     pub(crate) async fn to(url: &str) -> Self {
-        Self::in_turn(&[url.to_owned()]).await
+        Self::round_robin(&[url.to_owned()]).await
     }
 
     /// A load balancer without health checks.
-    pub(crate) async fn in_turn(urls: &[String]) -> Self {
+    pub(crate) async fn round_robin(urls: &[String]) -> Self {
         let nodes = Vec::from_iter(urls.iter().map(|url| url.replace("http://", "")));
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url = format!("http://{}", listener.local_addr().expect("an address"));
@@ -75,7 +75,7 @@ impl Proxy {
         self.state.mute.store(mute, Ordering::SeqCst);
     }
 
-    pub(crate) fn speak_no_pipe(&self) {
+    pub(crate) fn reject_upgrades(&self) {
         self.state.no_pipe.store(true, Ordering::SeqCst);
     }
 
@@ -83,9 +83,9 @@ impl Proxy {
         self.state.accepted.load(Ordering::SeqCst)
     }
 
-    /// Makes the open connections silent, without closing them. New ones work.
-    pub(crate) fn forget(&self) {
-        self.state.forgotten.send_modify(|times| *times += 1);
+    /// Drops all traffic on the open connections, without closing them. New ones work.
+    pub(crate) fn blackhole(&self) {
+        self.state.blackholes.send_modify(|times| *times += 1);
     }
 
     pub(crate) fn given_up(&self) -> u32 {
@@ -126,7 +126,7 @@ async fn pass(state: &State, mut client: TcpStream, node: &str) {
     };
     let (mut from_client, mut to_client) = client.into_split();
     let (mut from_node, mut to_node) = node.into_split();
-    let mut forgotten = state.forgotten.subscribe();
+    let mut blackholes = state.blackholes.subscribe();
     let there = async {
         let mut buffer = [0; 2_000];
         while let Ok(read @ 1..) = from_client.read(&mut buffer).await {
@@ -155,7 +155,7 @@ async fn pass(state: &State, mut client: TcpStream, node: &str) {
     };
     tokio::select! {
         biased;
-        _ = forgotten.changed() => {}
+        _ = blackholes.changed() => {}
         () = there => return,
         () = back => return,
     }

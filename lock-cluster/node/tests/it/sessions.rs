@@ -1,4 +1,4 @@
-//! Sessions: how long they live, and what their end frees.
+//! Sessions: expiry, closing, acknowledgements and token floors.
 
 use std::time::{Duration, Instant};
 
@@ -67,7 +67,7 @@ async fn closing_a_session_frees_what_it_holds_and_its_places_in_line() {
     let granted = tokio::spawn(async move { last.granted(1, &["gate"], 60_000).await });
     until_waiters(&cluster.api, "gate", 2).await;
     waiter.close().await.expect(204);
-    // Its own waiting request gets the answer that the session has ended.
+    // Its own waiting acquire fails with `session-expired`.
     waiting.await.expect("no panic").expect_problem(410, "session-expired");
     holder.close().await.expect(204);
     granted.await.expect("the last waiter gets the lock");
@@ -116,7 +116,7 @@ async fn no_answer_to_another_client_contains_a_session_id() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn to_acknowledge_what_was_never_answered_is_refused_and_harms_nothing() {
+async fn acknowledging_an_unused_acquire_id_is_rejected_without_harm() {
     let cluster = Cluster::start(1).await;
     let session = cluster.session().await;
     for ahead in [1, 1 << 63, u64::MAX] {

@@ -1,11 +1,10 @@
-//! Serves one pipe, from its first frame to its last.
+//! Serves one binary protocol connection (a *pipe*).
 //!
-//! One task receives requests, polls the calls in progress, and writes the answers. Answers come before
-//! writing and writing before reading, so that all answers that are ready leave in one write, and a client
-//! that does not read is not read from either. Everything has a limit: the calls in progress, the bytes that
-//! wait to be written and their time, and the silence of a client.
+//! One task polls the in-flight calls, writes responses and reads requests, in that order of priority. So
+//! responses that are ready together share one write, and a client that does not read gets backpressure. The
+//! in-flight calls and the write buffer are bounded, and slow writes and idle clients time out.
 //!
-//! When the task ends, the calls in progress are dropped. Dropping an acquire gives it up.
+//! When the task ends, its in-flight calls are dropped, which abandons their acquires.
 
 use std::io;
 use std::mem::take;
@@ -25,34 +24,33 @@ use tokio::net::TcpStream;
 use tokio::time::{interval_at, sleep, sleep_until};
 
 use super::super::Api;
-use super::super::waiter_limit::PipeWaiting;
+use super::super::waiter_limit::PipePermit;
 use crate::service::Batching;
 
-/// Acquires of one pipe in progress: as many as may wait for one name.
+/// The number of in-flight calls at which a pipe rejects acquires. It equals the waiter limit of one lock.
 const ACQUIRES_MAX: usize = 4_096;
-/// All calls in progress. However many acquires a client has waiting, it can keep its sessions alive and
-/// release locks.
+/// The limit for other calls. It is higher, so that waiting acquires cannot block keep-alives and releases.
 const CALLS_MAX: usize = 2 * ACQUIRES_MAX;
-/// When so many bytes wait to be written, the member stops reading.
+/// The member stops reading once this many bytes are waiting to be written.
 const OUT_BYTES_MAX: usize = 256 << 10;
-/// The read buffer, which an idle pipe keeps.
+/// The size of the read buffer, which even an idle pipe keeps.
 const READ_BYTES: usize = 8 << 10;
-/// How long the last answers may take when the member stops.
+/// How long a pipe may take to drain on shutdown.
 const CLOSE_DEADLINE: Duration = Duration::from_secs(2);
 
-/// Serves an upgraded connection. `read` was received together with the upgrade.
+/// Serves an upgraded connection. `read` holds any bytes that followed the upgrade request.
 pub(super) async fn serve(api: &Api, slot: &Slot, batching: Batching, stream: TcpStream, read: &[u8]) {
     let (reader, writer) = stream.into_split();
     let reader = FrameReader::new(reader).after(read).reading(READ_BYTES);
-    let waiting = PipeWaiting::default();
-    let ask = |call| answer(api, &waiting, batching, call);
+    let waiting = PipePermit::default();
+    let handle = |call| answer(api, &waiting, batching, call);
     let busy = |busy: bool| if busy { slot.work() } else { slot.rest() };
     let closing_deadline = async {
         api.closing.cancelled().await;
         sleep(CLOSE_DEADLINE).await;
     };
     let ended = tokio::select! {
-        ended = converse(reader, writer, api.closing.cancelled(), busy, ask) => ended,
+        ended = run_calls(reader, writer, api.closing.cancelled(), busy, handle) => ended,
         () = slot.lost() => Err(io::Error::other("a new connection needed its slot")),
         () = closing_deadline => Ok(()),
     };
@@ -61,11 +59,11 @@ pub(super) async fn serve(api: &Api, slot: &Slot, batching: Batching, stream: Tc
     }
 }
 
-/// Answers a call and measures the time. A pipe with an acquire in progress counts as a connection that
-/// waits.
+/// Handles a call and records its latency. While an acquire is in flight, the pipe counts as one waiting
+/// connection.
 pub(in crate::http) async fn answer(
     api: &Api,
-    waiting: &PipeWaiting,
+    waiting: &PipePermit,
     batching: Batching,
     call: Call,
 ) -> Answer {
@@ -83,14 +81,14 @@ pub(in crate::http) async fn answer(
     answer
 }
 
-/// Answers requests until the client disconnects or breaks a rule, or until `closing` resolves and all calls
-/// are answered. Calls `busy` when the first call begins and when the last one has ended.
-async fn converse<A: Future<Output = Answer>>(
+/// Serves requests until the client disconnects or violates the protocol, or until `closing` resolves and all
+/// responses are written. Calls `busy` whenever the pipe changes between idle and having in-flight calls.
+async fn run_calls<A: Future<Output = Answer>>(
     mut reader: FrameReader<impl AsyncRead + Unpin>,
     mut writer: impl AsyncWrite + Unpin,
     closing: impl Future<Output = ()>,
     busy: impl Fn(bool),
-    ask: impl Fn(Call) -> A,
+    handle: impl Fn(Call) -> A,
 ) -> io::Result<()> {
     let mut was_busy = false;
     let mut out = BytesMut::new();
@@ -126,14 +124,13 @@ async fn converse<A: Future<Output = Answer>>(
                             let answer = Err(Problem::new(Reason::Overloaded, detail));
                             put(&mut out, &Response { id, answer }, RESPONSE_BYTES_MAX)?;
                         }
-                        Request { id, call } => calls.push(respond(id, ask(call))),
+                        Request { id, call } => calls.push(respond(id, handle(call))),
                     },
                 }
             }
-            // The service has stopped before: all calls in progress are being answered, and no other is
-            // taken.
+            // The service has already stopped, so the in-flight calls will finish. Accept no new ones.
             () = &mut closing, if open => open = false,
-            // In a block, so that the timer is made only if the write has to wait.
+            // The async block creates the timer only if the write has to wait.
             () = async { sleep_until(written_by).await }, if !out.is_empty() => {
                 return Err(io::Error::new(io::ErrorKind::TimedOut, "the client does not read"));
             }
@@ -149,7 +146,7 @@ async fn converse<A: Future<Output = Answer>>(
     Ok(())
 }
 
-/// How many calls may be in progress when this one begins.
+/// Returns the number of in-flight calls at which `call` is rejected.
 fn calls_max(call: &Call) -> usize {
     match call {
         Call::Acquire(..) => ACQUIRES_MAX,
@@ -182,7 +179,7 @@ mod tests {
         for request in requests {
             put(&mut frames, request, REQUEST_BYTES_MAX).unwrap();
         }
-        // What follows the frames never comes.
+        // Keep the other end open, so that a read after these frames blocks forever.
         let (far, near) = duplex(1);
         std::mem::forget(far);
         FrameReader::new(near).after(&frames)
@@ -196,7 +193,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_silent_client_is_disconnected_and_one_that_sends_empty_frames_is_not() {
-        let ended = timeout(2 * SILENCE_MAX, converse(requests(&[]), sink(), pending(), idle, done)).await;
+        let ended = timeout(2 * SILENCE_MAX, run_calls(requests(&[]), sink(), pending(), idle, done)).await;
         assert_eq!(ended.unwrap().unwrap_err().kind(), io::ErrorKind::TimedOut);
 
         let (mut client, node) = duplex(64);
@@ -211,7 +208,7 @@ mod tests {
             }
         };
         tokio::select! {
-            ended = converse(FrameReader::new(reader), writer, pending(), idle, done) => panic!("{ended:?}"),
+            ended = run_calls(FrameReader::new(reader), writer, pending(), idle, done) => panic!("{ended:?}"),
             () = living => {}
         }
     }
@@ -220,21 +217,21 @@ mod tests {
     async fn a_client_that_reads_nothing_or_a_byte_a_second_is_disconnected_in_time() {
         for reads in [false, true] {
             let (mut client, writer): (DuplexStream, DuplexStream) = duplex(1);
-            let dawdling = tokio::spawn(async move {
+            let slow_reader = tokio::spawn(async move {
                 while !reads || client.read_u8().await.is_ok() {
                     sleep(Duration::from_secs(1)).await;
                 }
             });
             let asked: Vec<Request> = (0..50).map(|id| Request { id, call: CALL }).collect();
-            let conversing = converse(requests(&asked), writer, pending(), idle, done);
-            let ended = timeout(WRITE_DEADLINE + Duration::from_millis(1), conversing).await;
+            let running = run_calls(requests(&asked), writer, pending(), idle, done);
+            let ended = timeout(WRITE_DEADLINE + Duration::from_millis(1), running).await;
             let ended = ended.expect("in time").unwrap_err();
             assert_eq!(ended.kind(), io::ErrorKind::TimedOut);
-            dawdling.abort();
+            slow_reader.abort();
         }
     }
 
-    /// Notes how much each write took.
+    /// Records the size of each write.
     struct Writes<'w>(&'w RefCell<Vec<usize>>);
 
     impl AsyncWrite for Writes<'_> {
@@ -253,11 +250,11 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn answers_that_are_ready_together_leave_in_one_write() {
+    async fn responses_that_are_ready_together_share_one_write() {
         let asked: Vec<Request> = (0..50).map(|id| Request { id, call: CALL }).collect();
         let writes = RefCell::default();
         let decided = tokio::sync::Semaphore::new(0);
-        let ask = async |_: Call| {
+        let handle = async |_: Call| {
             let _ = decided.acquire().await;
             Ok(Done::Closed)
         };
@@ -267,7 +264,7 @@ mod tests {
             sleep(Duration::from_millis(1)).await;
         };
         tokio::select! {
-            ended = converse(requests(&asked), Writes(&writes), pending(), idle, ask) => panic!("{ended:?}"),
+            ended = run_calls(requests(&asked), Writes(&writes), pending(), idle, handle) => panic!("{ended:?}"),
             () = deciding => {}
         }
         assert_eq!(writes.into_inner(), [50 * 7]);
@@ -276,24 +273,24 @@ mod tests {
     #[tokio::test]
     async fn a_pipe_is_busy_from_its_first_call_to_its_last_answer() {
         let asked = [1, 2].map(|id| Request { id, call: CALL });
-        let heard = RefCell::new(Vec::new());
-        let busy = |busy| heard.borrow_mut().push(busy);
-        let ask = async |_: Call| {
+        let changes = RefCell::new(Vec::new());
+        let busy = |busy| changes.borrow_mut().push(busy);
+        let handle = async |_: Call| {
             tokio::task::yield_now().await;
             Ok(Done::Closed)
         };
-        converse(requests(&asked), sink(), ready(()), busy, ask).await.unwrap();
-        assert_eq!(heard.into_inner(), [true, false]);
+        run_calls(requests(&asked), sink(), ready(()), busy, handle).await.unwrap();
+        assert_eq!(changes.into_inner(), [true, false]);
     }
 
     #[tokio::test]
     async fn a_pipe_that_closes_answers_the_calls_in_progress() {
         let asked = [Request { id: 1, call: CALL }];
-        let ended = converse(requests(&asked), sink(), ready(()), idle, async |_| {
+        let ended = run_calls(requests(&asked), sink(), ready(()), idle, async |_| {
             tokio::task::yield_now().await;
             Ok(Done::Closed)
         });
         ended.await.unwrap();
-        converse(FrameReader::new(empty()), sink(), pending(), idle, done).await.unwrap();
+        run_calls(FrameReader::new(empty()), sink(), pending(), idle, done).await.unwrap();
     }
 }

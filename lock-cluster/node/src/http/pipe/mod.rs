@@ -1,7 +1,7 @@
-//! The member's end of the pipe: the calls of a session in binary, many at once over one connection.
+//! The server side of the *pipe*: a binary protocol that multiplexes session calls over one connection.
 //!
-//! `GET /v1/pipe` with the right `Upgrade` is answered with 101, and from then on a separate task serves the
-//! connection (`connection.rs`). The crate [`lock_api`] describes the protocol.
+//! `GET /v1/pipe` with the right `Upgrade` header gets a 101 response, and from then on a separate task
+//! serves the connection (`connection.rs`). The crate [`lock_api`] describes the protocol.
 
 mod connection;
 
@@ -27,7 +27,7 @@ pub(super) use self::connection::answer;
 use super::Api;
 use crate::service::Batching;
 
-/// The pipes of a member, and what is measured of them. Clones share it.
+/// The tasks and metrics of a member's pipes. Clones share them.
 #[derive(Clone)]
 pub(crate) struct Pipes {
     tasks: TaskTracker,
@@ -85,9 +85,10 @@ impl Pipes {
 )]
 pub(crate) async fn open(State(api): State<Api>, mut request: Request) -> Response {
     let headers = request.headers();
-    let is_asked_for = lists(headers, "connection", "upgrade") && lists(headers, "upgrade", PROTOCOL);
+    let is_asked_for =
+        header_contains(headers, "connection", "upgrade") && header_contains(headers, "upgrade", PROTOCOL);
     let batching =
-        if lists(headers, "prefer", BATCHING_DELAY) { Batching::Delayed } else { Batching::AtOnce };
+        if header_contains(headers, "prefer", BATCHING_DELAY) { Batching::Delayed } else { Batching::AtOnce };
     let extensions = request.extensions_mut();
     let connection = extensions.remove::<OnUpgrade>().zip(extensions.remove::<Arc<Slot>>());
     let (upgrade, slot) = match connection {
@@ -118,8 +119,9 @@ pub(super) fn upgrade_required() -> Problem {
         .detail(format!("send the headers Connection: upgrade and Upgrade: {PROTOCOL}"))
 }
 
-/// These headers are lists, and their words are case-insensitive (RFC 9110 §7.6.1 and §7.8, RFC 7240 §2).
-fn lists(headers: &HeaderMap, name: &str, wanted: &str) -> bool {
+/// Whether the comma-separated header `name` contains `wanted`, ignoring case (RFC 9110 §7.6.1 and §7.8, RFC
+/// 7240 §2).
+fn header_contains(headers: &HeaderMap, name: &str, wanted: &str) -> bool {
     let values = headers.get_all(name).into_iter().filter_map(|value| value.to_str().ok());
     values.flat_map(|value| value.split(',')).any(|word| word.trim().eq_ignore_ascii_case(wanted))
 }

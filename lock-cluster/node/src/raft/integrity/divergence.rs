@@ -29,7 +29,7 @@ impl LogClaim {
         named.map(|entry| Self { leader: request.vote, entry })
     }
 
-    /// Whether this cannot be true in the cluster of a member with this term and this committed entry.
+    /// Whether this claim is impossible, given a member's current term and its last committed entry.
     fn contradicts(self, term: u64, committed: Position) -> bool {
         // A leader that was replaced may have entries that were never committed.
         let has_all_committed = self.leader.leader_id.term >= term;
@@ -38,7 +38,7 @@ impl LogClaim {
         has_all_committed && !fit_into_one_log
     }
 
-    /// Whether this member has that vote and that entry.
+    /// Whether this member has the claim's vote and entry.
     pub(in crate::raft) fn is_true_of(self, consensus: &Consensus<Tokio>) -> io::Result<bool> {
         let state = consensus.log.state()?;
         let index = self.entry.index;
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn two_entries_are_a_proof_exactly_if_no_log_has_both() {
+    fn two_entries_prove_divergence_exactly_if_no_log_can_contain_both() {
         let all_terms = (0..81).map(|number: u64| [1, 3, 9, 27].map(|digit| number / digit % 3));
         let logs = Vec::from_iter(all_terms.filter(|terms| terms.is_sorted()));
         let entries = || (0..3).flat_map(|term| (0..4).map(move |index| at(term, index)));
@@ -88,7 +88,7 @@ mod tests {
 
     /// Figure 8 of the Raft paper: the leader of term 4 has committed an entry of term 2.
     #[test]
-    fn a_late_request_of_a_replaced_leader_is_no_proof() {
+    fn a_late_request_from_a_deposed_leader_does_not_prove_divergence() {
         assert!(!claim(3, at(3, 2)).contradicts(4, at(2, 2)));
         assert!(claim(5, at(3, 2)).contradicts(4, at(2, 2)));
     }

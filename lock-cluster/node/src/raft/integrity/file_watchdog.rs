@@ -25,7 +25,7 @@ pub(crate) struct FileWatchdog {
     identity: Arc<Identity>,
     log: LogFiles,
     snapshots: Arc<SnapshotDir>,
-    /// The files of the log, as the last check has found them.
+    /// The log files' metadata at the last check.
     seen: BTreeMap<PathBuf, Metadata>,
 }
 
@@ -47,14 +47,14 @@ impl FileWatchdog {
             file.sync_all()?;
             seen.insert(path, file.metadata()?);
         }
-        // The other files were synced before they got their names.
+        // The other files were synced before they were renamed into place.
         for folder in [dir.join(LOG), dir.join(snapshot::FOLDER), dir.clone()] {
             File::open(folder)?.sync_all()?;
         }
         Ok(Self { dir, identity, log, snapshots, seen })
     }
 
-    /// Waits until the directory no longer has what the member writes, and returns the reason.
+    /// Waits until one of the member's files is lost or replaced, and returns the reason.
     pub(crate) async fn lost(mut self) -> String {
         loop {
             tokio::time::sleep(CHECK_EVERY).await;
@@ -90,7 +90,7 @@ impl FileWatchdog {
         log.iter().find(|file| is_lost(self.has_records(file))).map(|file| file.path.clone())
     }
 
-    /// Whether the path still leads to all that the log has written to this file.
+    /// Whether the file at this path still contains everything that the log wrote to it.
     fn has_records(&mut self, file: &LogFile) -> io::Result<bool> {
         let found = fs::metadata(self.dir.join(&file.path))?;
         // The log keeps its files open, so no other file can get their inode. It only appends.
@@ -103,7 +103,8 @@ impl FileWatchdog {
     }
 }
 
-/// Other errors, such as too many open files, say nothing about the data.
+/// Whether a check found its file missing or changed. Other errors, such as too many open files, say nothing
+/// about the data.
 fn is_lost(is_there: io::Result<bool>) -> bool {
     match is_there {
         Ok(is_there) => !is_there,

@@ -4,7 +4,7 @@ use crate::config::Member;
 use crate::raft::LOST_DATA_HELP;
 use crate::raft::integrity::StaleMarker;
 
-/// Why a member must not take part with its data directory.
+/// Why a member must not run on its data directory.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum UnusableData {
     /// The directory lacks something that the member has acknowledged.
@@ -26,7 +26,7 @@ pub(crate) struct RecoveryAdvice {
 }
 
 impl RecoveryAdvice {
-    /// Returns the reason, and commands to copy.
+    /// Returns the reason and, unless one program hosts all members, the recovery commands.
     pub(crate) fn explain(&self, why: &UnusableData) -> String {
         if self.is_among_all {
             return why.to_string();

@@ -22,8 +22,8 @@ use crate::runtime::Tokio;
 
 /// A term, and the last entry that a member has from the leader of that term.
 ///
-/// Only a later leader can remove such an entry. So an intact disk never falls below a progress
-/// that it has reached, if the term is compared first.
+/// Only a later leader can remove such an entry. So an intact disk's progress never decreases, provided that
+/// terms are compared first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(in crate::raft) struct Progress {
     pub(in crate::raft) term: u64,
@@ -50,8 +50,8 @@ pub(in crate::raft) struct ObservedProgress {
 pub(in crate::raft) struct ProgressTracker {
     /// The highest progress that each other member has reported.
     reported: Mutex<BTreeMap<u64, ObservedProgress>>,
-    /// The end of the newest snapshot that this member has received. openraft may acknowledge
-    /// a snapshot before it tells the log.
+    /// The last entry of the newest snapshot that this member has received. openraft may acknowledge a
+    /// snapshot before the log reflects it.
     snapshot: Mutex<Option<Position>>,
 }
 
@@ -114,7 +114,7 @@ mod tests {
 
     #[test]
     fn a_disk_is_behind_if_it_lacks_a_vote_or_an_entry_that_no_later_leader_has_removed() {
-        let (memory, disk) = (ProgressTracker::default(), DiskId::new());
+        let (tracker, disk) = (ProgressTracker::default(), DiskId::new());
         let seen = ObservedProgress { disk, progress: Progress { term: 3, last: at(3, 10) } };
         for (own, is_behind) in [
             (log(3, at(3, 10)), false),
@@ -125,23 +125,24 @@ mod tests {
             (log(2, at(2, 20)), true),
             (DeviceState::default(), true),
         ] {
-            assert_eq!(memory.is_behind(seen, disk, own), is_behind, "{own:?}");
-            assert!(!memory.is_behind(seen, DiskId::new(), own), "that was seen on its earlier disk");
+            assert_eq!(tracker.is_behind(seen, disk, own), is_behind, "{own:?}");
+            assert!(!tracker.is_behind(seen, DiskId::new(), own), "that was seen on its earlier disk");
         }
-        memory.record_snapshot(at(3, 10));
-        assert!(!memory.is_behind(seen, disk, log(3, at(3, 2))));
+        tracker.record_snapshot(at(3, 10));
+        assert!(!tracker.is_behind(seen, disk, log(3, at(3, 2))));
     }
 
     #[test]
     fn a_lower_report_counts_only_for_a_new_disk() {
-        let (memory, disk) = (ProgressTracker::default(), DiskId::new());
+        let (tracker, disk) = (ProgressTracker::default(), DiskId::new());
         let seen =
             |disk, index| ObservedProgress { disk, progress: Progress { term: 3, last: at(3, index) } };
-        memory.record(2, seen(disk, 10));
-        memory.record(2, seen(disk, 4));
-        assert_eq!((memory.seen(2, None), memory.seen(3, None)), (Some(seen(disk, 10)), None));
+        tracker.record(2, seen(disk, 10));
+        tracker.record(2, seen(disk, 4));
+        assert_eq!(tracker.seen(2, None), Some(seen(disk, 10)));
+        assert_eq!(tracker.seen(3, None), None);
         let replaced = seen(DiskId::new(), 1);
-        memory.record(2, replaced);
-        assert_eq!(memory.seen(2, None), Some(replaced));
+        tracker.record(2, replaced);
+        assert_eq!(tracker.seen(2, None), Some(replaced));
     }
 }

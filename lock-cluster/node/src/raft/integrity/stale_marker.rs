@@ -29,7 +29,8 @@ impl StaleMarker {
         Self { dir: dir.to_owned() }
     }
 
-    /// Writes what the member `witness` has seen on this disk. Returns why this member must stop.
+    /// Writes the marker, with the progress that `witness` observed on this disk. Returns why this member
+    /// must stop.
     pub(in crate::raft) fn write(&self, witness: u64, seen: ObservedProgress) -> String {
         let why = older_copy(&format!("member {witness}"));
         let content = postcard::to_extend(&seen, Vec::new()).expect("plain data");
@@ -117,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn the_mark_holds_until_the_disk_has_both_the_vote_and_the_entry() {
+    fn the_marker_blocks_startup_until_the_disk_has_both_the_vote_and_the_entry() {
         let dir = tempfile::tempdir().unwrap();
         let stale_marker = StaleMarker::in_directory(dir.path());
         for (disk, log, snapshot, is_refused) in [
@@ -135,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_mark_holds() {
+    fn a_corrupt_marker_still_blocks_startup() {
         let dir = tempfile::tempdir().unwrap();
         let stale_marker = StaleMarker::in_directory(dir.path());
         fs::write(stale_marker.path(), "").unwrap();
@@ -143,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn the_operator_learns_of_a_mark_that_could_not_be_written() {
+    fn a_failure_to_write_the_marker_is_reported() {
         let dir = tempfile::tempdir().unwrap();
         durable::break_next_sync(dir.path(), FILE);
         let why = StaleMarker::in_directory(dir.path()).write(2, seen());

@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use crate::timing::Timing;
 
-// In election timeouts.
+// These four durations are multiples of the election timeout.
 const UNANSWERED_MAX: u32 = 2;
 /// Longer than it takes to replace a connection that has stalled.
 const UNCOMMITTED_MAX: u32 = 3;
-/// Enough for an election and its repetition.
+/// How long heartbeats pause: enough for an election and one retry.
 const SILENT_FOR: u32 = 4;
 const SENDING_FOR: u32 = 2;
 
@@ -105,8 +105,8 @@ mod tests {
         LogIndexes { last: Some(last), committed: Some(committed) }
     }
 
-    /// Returns a letter for the middle of each of twelve seconds: `.` healthy, `s` silent, `h` in trouble
-    /// with heartbeats.
+    /// Returns a letter for the middle of each of twelve seconds: `.` healthy, `s` stalled and silent, `h`
+    /// stalled but sending heartbeats.
     fn seconds(mut at: impl FnMut(u64) -> (Option<Duration>, LogIndexes)) -> String {
         let mut health = Health::new(Timing::default(), Duration::from_millis(100));
         let steps = (0..120).map(|step| {
@@ -128,12 +128,12 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_was_never_answered_gives_way() {
+    fn a_leader_without_acknowledgements_pauses_its_heartbeats() {
         assert_eq!(seconds(|_| (None, log(8, 7))), "..sssshhssss");
     }
 
     #[test]
-    fn a_leader_whose_heartbeats_pass_gives_way_until_an_entry_is_committed() {
+    fn a_leader_that_cannot_commit_pauses_its_heartbeats_until_it_can() {
         assert_eq!(seconds(|_| (FRESH, log(8, 7))), "...sssshhsss");
         assert_eq!(seconds(|step| (FRESH, log(8, if step < 50 { 7 } else { 8 }))), "...ss.......");
     }

@@ -14,7 +14,7 @@ use crate::runtime::Tokio;
 /// An election starts one heartbeat after the timeout. This is shorter, so that the cause is logged first.
 const CHECK_EVERY: Duration = Duration::from_millis(50);
 
-/// What this member has logged so far.
+/// Remembers the last logged state, so that only changes are logged.
 pub(crate) struct LeaderMonitor {
     consensus: Consensus<Tokio>,
     logs_first_leader: bool,

@@ -32,9 +32,9 @@ const TURN: Duration = Duration::from_millis(150);
 /// The task that runs the timers of one member.
 pub(in crate::raft) struct Timers<R: ServiceRt> {
     consensus: Consensus<R>,
-    /// This member's vote, and when a leader or candidate has last renewed it.
+    /// This member's vote, and when a leader or candidate last renewed it.
     seen: Option<(Vote, Option<R::Instant>)>,
-    /// When to ask for votes, unless `seen` changes.
+    /// When to campaign, unless `seen` changes.
     election_at: R::Instant,
     /// Whether this member, while it leads, can grant locks.
     health: Health,
@@ -65,7 +65,7 @@ impl<R: ServiceRt> Timers<R> {
             let metrics = metrics.borrow_watched();
             LogIndexes { last: metrics.last_log_index, committed: metrics.local_committed.map(|it| it.index) }
         };
-        // A lone voter needs no answers.
+        // A sole voter is its own quorum.
         let has_others = self.consensus.has_other_voters();
         let answered = if has_others { answered.map(R::since) } else { Some(Duration::ZERO) };
         let before = self.health.stall();
@@ -85,7 +85,7 @@ impl<R: ServiceRt> Timers<R> {
         Ok(HEARTBEAT)
     }
 
-    /// Asks for votes if it is time. Returns the pause until the next step.
+    /// Campaigns if the election timer has expired. Returns the delay until the next step.
     async fn follow(&mut self) -> Result<Duration, Fatal<Cfg<R>>> {
         let Consensus { raft, timing, is_stalled, .. } = &self.consensus;
         self.health = Health::new(*timing, HEARTBEAT);
@@ -113,24 +113,25 @@ impl<R: ServiceRt> Timers<R> {
         Ok(self.election_at.saturating_duration_since(R::now()).min(HEARTBEAT))
     }
 
-    /// Returns when to ask for votes if no further message comes.
+    /// Returns when to campaign if no further message arrives.
     fn next_election(&self, (vote, renewed): (Vote, Option<R::Instant>)) -> R::Instant {
         let Consensus { id, raft, timing, .. } = &self.consensus;
         let voters = raft.metrics().borrow_watched().membership_config.voter_ids().collect::<Vec<_>>();
         let turn = TURN + self.consensus.longest_round_trip().unwrap_or(timing.max_round_trip());
         let until_own_turn = match vote.committed {
-            true => turn * place(*id, vote.leader_id.voted_for, &voters),
+            true => turn * turn_index(*id, vote.leader_id.voted_for, &voters),
             // After an election without a winner, the members do not agree on an order.
             false => random::<R>(2 * turn),
         };
-        // The others refuse until their own timeout is over, and may have got one heartbeat more.
+        // The others reject candidates until their own timeout expires, and may have received one more
+        // heartbeat.
         let timeout = timing.election_timeout() + HEARTBEAT;
         match (self.seen, renewed) {
-            // This member has just started. If there is a leader, the others refuse its pre-vote.
+            // This member has just started. If there is a leader, the others reject its pre-vote.
             (None, _) if voters == [*id] => R::now(),
             (None, _) => R::now() + timing.max_round_trip() + until_own_turn,
             (Some((before, _)), Some(renewed)) if before == vote => renewed + timeout + until_own_turn,
-            // A new vote was written to the disk, and that time does not count.
+            // The vote has changed. Count from now, to exclude the time spent writing it to disk.
             (Some(_), _) => R::now() + timeout + until_own_turn,
         }
     }
@@ -161,8 +162,8 @@ impl<R: ServiceRt> Drop for Timers<R> {
 
 /// Keeps a follower's report of a newer leader from counting as a heartbeat of that leader.
 ///
-/// The old leader steps down all the same. But if the newer one has failed meanwhile, it can vote at
-/// once, instead of waiting for another election timeout.
+/// The old leader steps down anyway. But if the newer one has failed meanwhile, it can vote at once, instead
+/// of waiting for another election timeout.
 #[doc(hidden)] // Public only for the simulation.
 pub fn without_lease<R: ServiceRt>(mut answer: AppendResult<Cfg<R>>) -> AppendResult<Cfg<R>> {
     if let Err(AppendError::HigherVote(vote)) = &mut answer {
@@ -172,7 +173,7 @@ pub fn without_lease<R: ServiceRt>(mut answer: AppendResult<Cfg<R>>) -> AppendRe
 }
 
 /// Returns how many voters have their turn before `me`. The order begins after the leader's id.
-fn place(me: u64, leader: u64, voters: &[u64]) -> u32 {
+fn turn_index(me: u64, leader: u64, voters: &[u64]) -> u32 {
     // `false` sorts before `true`, so the ids above the leader's come first.
     let order = |id: u64| (id <= leader, id);
     voters.iter().filter(|&&id| order(id) < order(me)).count() as u32
@@ -189,7 +190,7 @@ mod tests {
     #[test]
     fn each_voter_has_its_own_turn_and_the_old_leader_the_last() {
         let voters = [1, 2, 5, 9];
-        let places = |leader| voters.map(|me| place(me, leader, &voters));
+        let places = |leader| voters.map(|me| turn_index(me, leader, &voters));
         assert_eq!(places(2), [2, 3, 0, 1]);
         assert_eq!(places(9), [0, 1, 2, 3]);
         assert_eq!(places(7), [1, 2, 3, 0], "a leader that was removed");

@@ -19,23 +19,24 @@ use crate::runtime::ServiceRt;
 /// The unit tests run on a real clock, and a busy machine must not end their transfer. The simulation tests
 /// the real limits.
 const TIME_FACTOR: u64 = if cfg!(test) { 60 } else { 1 };
-/// How long a leader delays its stop. The usual election would not take much longer.
+/// The longest that a transfer delays the shutdown. A normal election would not take much longer.
 const TRANSFER_MAX: Duration = Duration::from_secs(TIME_FACTOR);
-/// A follower that has not answered for so long has probably stopped, too.
+/// A follower that has not responded for this long has probably stopped, too.
 const SILENT_MS_MAX: u64 = 500 * TIME_FACTOR;
 /// How long the leader waits before it asks the next follower. If it asked all at once, they would split the
 /// votes. The first one must have time to write its vote to a slow disk.
 const ATTEMPT_MAX: Duration = Duration::from_millis(400);
 
 impl<R: ServiceRt> Consensus<R> {
-    /// Waits until another member leads, if this one does. The member must stop afterwards.
+    /// If this member leads, transfers leadership and waits for the successor or a timeout. The member must
+    /// stop afterwards.
     #[doc(hidden)] // Public only for the simulation.
     pub async fn hand_over(&self, status: &ClusterStatus) {
         let round_trip = self.longest_round_trip().unwrap_or_default();
         // Two round trips carry the request, the election and the successor's first message.
         let attempt_max = self.timing.scale(ATTEMPT_MAX) + 2 * round_trip;
         let total_max = self.timing.scale(TRANSFER_MAX) + 2 * round_trip;
-        // A silence counts from the sending of the last heartbeat that was answered.
+        // Silence is measured from when the last acknowledged heartbeat was sent.
         let silent_max = self.timing.scale(Duration::from_millis(SILENT_MS_MAX)) + 2 * round_trip;
         let successors = successors(status, silent_max);
         if successors.is_empty() {
@@ -45,7 +46,7 @@ impl<R: ServiceRt> Consensus<R> {
             |metrics: &RaftMetrics<Cfg<R>>| metrics.current_leader.is_some_and(|id| id != self.id);
         let transfer = async {
             for &successor in successors.iter().cycle() {
-                // openraft ignores this if an earlier successor has already got this member's vote.
+                // openraft ignores this if an earlier successor already has this member's vote.
                 self.raft.trigger().transfer_leader(successor).await.ok()?;
                 if self.raft.wait(Some(attempt_max)).metrics(another_leads, "a new leader").await.is_ok() {
                     break;
@@ -65,7 +66,7 @@ impl<R: ServiceRt> Consensus<R> {
     }
 }
 
-/// Returns the running voters, first those that lack the fewest entries. Only a leader's status lists any.
+/// Returns the responsive voters, least lagging first. Only a leader's status lists any.
 fn successors(status: &ClusterStatus, silent_max: Duration) -> Vec<u64> {
     let is_voter = |id| status.members.iter().any(|member| member.id == id && member.voter);
     let voters = status.replication.iter().filter(|follower| is_voter(follower.id));
@@ -84,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn successors_are_the_voters_that_answer_in_the_order_of_their_logs() {
+    fn successors_are_the_responsive_voters_ordered_by_lag() {
         let mut status: ClusterStatus = from_value(json!({
             "id": 1, "role": "leader", "term": 1, "members": [], "replication": [], "changing_members": false,
             "sessions": 0, "locks": 0, "holders": 0, "waiters": 0,

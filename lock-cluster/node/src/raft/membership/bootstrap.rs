@@ -24,7 +24,7 @@ use crate::raft::transport::{PeerNetwork, Peers};
 use crate::runtime::Tokio;
 
 /// How often the bootstrapping member queries the others.
-const ASK_EVERY: Duration = Duration::from_millis(100);
+const QUERY_EVERY: Duration = Duration::from_millis(100);
 /// How long a sole configured member waits for a leader, which would dial it ten times a second.
 const LEADER_WAIT: Duration = Duration::from_millis(500);
 /// That wait if the leader may be on another machine: one failed attempt and a new connection.
@@ -60,7 +60,7 @@ impl Bootstrap {
     async fn work(self) {
         let may_found = self.bootstrap && self.identity.cluster().is_none();
         if may_found && matches!(self.consensus.may_found().await, Ok(true)) {
-            self.found_or_wait().await;
+            self.bootstrap_or_wait().await;
         }
         // Query at once the first time: a member that has lost its disk must halt before it does anything
         // else.
@@ -68,7 +68,7 @@ impl Bootstrap {
         let mut has_warned = false;
         let mut logged = Instant::now();
         loop {
-            if !has_warned && self.could_found_second_cluster() {
+            if !has_warned && self.could_bootstrap_second_cluster() {
                 has_warned = true;
                 tracing::warn!(
                     "the cluster has grown, but this member has --bootstrap and lists only itself. With an \
@@ -84,7 +84,7 @@ impl Bootstrap {
                 self.consensus.record_disks(&disks).await;
             } else if !has_asked || self.peers.silence() > self.consensus.timing.scale(SILENCE) {
                 has_asked = true;
-                self.ask_all().await;
+                self.query_peers().await;
             }
             if logged.elapsed() >= self.consensus.timing.scale(FIRST_LEADER_WAIT)
                 && self.waits_for_leader().await
@@ -102,7 +102,7 @@ impl Bootstrap {
     }
 
     /// Whether this configuration would bootstrap a second cluster if the disk were lost.
-    fn could_found_second_cluster(&self) -> bool {
+    fn could_bootstrap_second_cluster(&self) -> bool {
         self.bootstrap && self.consensus.configured.len() == 1 && !self.consensus.peers().is_empty()
     }
 
@@ -114,14 +114,14 @@ impl Bootstrap {
     }
 
     /// Bootstraps the cluster once all peers have responded. Returns early if a cluster exists.
-    async fn found_or_wait(&self) {
+    async fn bootstrap_or_wait(&self) {
         let began = Instant::now();
         let mut logged = began;
         let others = self.consensus.peers();
         let leader_wait =
             self.consensus.timing.scale(if self.is_on_loopback { LEADER_WAIT } else { FAR_LEADER_WAIT });
         loop {
-            let answers = self.ask_all().await;
+            let answers = self.query_peers().await;
             if answers.values().any(|(_, has_cluster)| *has_cluster) || self.peers.had_leader() {
                 return;
             }
@@ -141,7 +141,7 @@ impl Bootstrap {
                      running, and that this member can reach their addresses in --member"
                 );
             }
-            sleep(ASK_EVERY).await;
+            sleep(QUERY_EVERY).await;
         }
     }
 
@@ -157,7 +157,7 @@ impl Bootstrap {
     }
 
     /// Queries all peers. Returns each responder's disk id, and whether it belongs to a cluster.
-    async fn ask_all(&self) -> BTreeMap<u64, (DiskId, bool)> {
+    async fn query_peers(&self) -> BTreeMap<u64, (DiskId, bool)> {
         let membership = self.consensus.membership_position();
         let asking = self.consensus.peers().into_iter().map(|(id, node)| async move {
             let (disk, status) = self.network.query_status(id, &node, membership).await?;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use lock_api::Problem;
 
-use super::reconfiguration::{CHECK_EVERY, Change, View, refused};
+use super::reconfiguration::{CHECK_EVERY, Change, MembershipView, refused};
 use crate::raft::consensus::Consensus;
 use crate::runtime::ServiceRt;
 use crate::timing::advice;
@@ -17,20 +17,21 @@ use crate::timing::advice;
 const CATCH_UP_DEADLINE: Duration = Duration::from_secs(15);
 
 impl<R: ServiceRt> Consensus<R> {
-    /// Makes a member a voter, once it is fit for that. `write` proposes an entry that changes nothing.
+    /// Promotes a learner once it has caught up. `write` proposes an entry for it to store.
     pub(crate) async fn promote(&self, id: u64, write: impl Fn() + Send) -> Result<(), Problem> {
-        self.wait_until_fit(id, write).await?;
+        self.wait_until_caught_up(id, write).await?;
         self.change(|view| {
             if view.voters().contains(&id) { Ok(None) } else { Ok(Some(Change::AddVoterIds([id].into()))) }
         })
         .await
     }
 
-    /// Must run outside of `change`, which allows one change of the members at a time. It waits until the
-    /// leader has recorded the member's disk (see `obstacle`), and that record is such a change, too.
-    async fn wait_until_fit(&self, id: u64, write: impl Fn() + Send) -> Result<(), Problem> {
+    /// Waits until the learner passes a *trial*: storing a new entry in time. Must run outside `change`,
+    /// which serializes membership changes, because recording the learner's disk id (see `obstacle`) is such
+    /// a change too.
+    async fn wait_until_caught_up(&self, id: u64, write: impl Fn() + Send) -> Result<(), Problem> {
         let began = R::now();
-        // The entries that the member must have at the end of this trial, and when it began.
+        // The log length that the learner must reach in the current trial, and when that trial began.
         let mut trial = None;
         let mut last_trial_took = None;
         loop {
@@ -77,12 +78,12 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
-    /// Returns why a member is not ready for a trial. It must have answered within this time.
-    fn obstacle(&self, view: &View<R>, id: u64, within: Duration) -> Option<String> {
+    /// Returns why a member is not ready for a trial. It must have responded in the last `within`.
+    fn obstacle(&self, view: &MembershipView<R>, id: u64, within: Duration) -> Option<String> {
         let round_trip = self.round_trips().get(&id).copied();
         if let Some(slow) = round_trip.filter(|time| *time > self.timing.slow_round_trip()) {
             Some(format!("a round trip to it took {} ms. {}", slow.as_millis(), advice(slow)))
-        } else if round_trip.is_none() || !view.answers(id, within) {
+        } else if round_trip.is_none() || !view.is_responsive(id, within) {
             Some(
                 "it is not responding to the leader (if it is running, see the leader's log for the cause)"
                     .to_owned(),
@@ -96,7 +97,7 @@ impl<R: ServiceRt> Consensus<R> {
     }
 }
 
-impl<R: ServiceRt> View<R> {
+impl<R: ServiceRt> MembershipView<R> {
     fn has_recorded_disk(&self, id: u64) -> bool {
         let membership = self.metrics.membership_config.membership();
         membership.get_node(&id).is_some_and(|node| node.disk.is_some())

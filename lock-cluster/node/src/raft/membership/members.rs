@@ -17,7 +17,7 @@ use crate::raft::types::{Cfg, PeerNode, Position};
 use crate::runtime::ServiceRt;
 
 impl<R: ServiceRt> Consensus<R> {
-    /// Notes that this member is not part of the membership at this position.
+    /// Records a peer's report that the membership at `position` excludes this member.
     pub(crate) fn learn_removal(&self, position: Position) {
         let mut removed = self.removed.lock().unwrap_or_else(PoisonError::into_inner);
         *removed = (*removed).max(Some(position));
@@ -65,7 +65,7 @@ impl<R: ServiceRt> Consensus<R> {
         others.map(|(id, node)| (*id, node.clone())).collect()
     }
 
-    /// Asks for votes now, instead of after an election timeout: a new cluster has no leader.
+    /// Starts an election now, instead of after an election timeout: a new cluster has no leader.
     pub(crate) async fn campaign(&self) {
         // An error means that the node has stopped, which is reported elsewhere.
         let _ = self.raft.trigger().elect(true).await;
@@ -76,9 +76,9 @@ impl<R: ServiceRt> Consensus<R> {
         cluster_of(&self.raft.metrics().borrow_watched())
     }
 
-    /// The disk that a member must show. `None` if this member has no record of it, or an outdated one:
-    /// because the member knows a newer membership, or because this member was removed and receives no
-    /// changes.
+    /// Returns the disk id that `member` must present. `None` if this member has no record of it, or if the
+    /// record may be stale: `member` knows a newer membership, or this member was removed and receives no
+    /// entries.
     pub(crate) fn recorded_disk(&self, member: u64, its_membership: Option<Position>) -> Option<DiskId> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -90,7 +90,7 @@ impl<R: ServiceRt> Consensus<R> {
         newest.membership().get_node(&member)?.disk
     }
 
-    /// On a leader: records the disks of members that have none in the log and have shown one.
+    /// On the leader: records the disk ids in `shown` for the members that have none in the log.
     pub(crate) async fn record_disks(&self, shown: &BTreeMap<u64, DiskId>) {
         let with_disk = |(id, node): (&u64, &PeerNode)| {
             if node.disk.is_some() {
@@ -116,7 +116,8 @@ impl<R: ServiceRt> Consensus<R> {
         if renewed(&self.raft.metrics().borrow_watched()).is_none() {
             return;
         }
-        // Computed again: naming a member that was removed meanwhile would add it again.
+        // Recompute under the lock, because writing the record of a member that was just removed would add it
+        // again.
         if let Err(error) = self.change(|view| Ok(renewed(&view.metrics).map(ChangeMembers::SetNodes))).await
         {
             tracing::debug!(%error, "the disks or addresses of members are not recorded yet");

@@ -26,28 +26,29 @@ use crate::raft::consensus::Consensus;
 use crate::raft::types::{Cfg, PeerNode, Position};
 use crate::runtime::ServiceRt;
 
-/// How long a change may take.
+/// The timeout for a membership change.
 const CHANGE_DEADLINE: Duration = Duration::from_secs(30);
 pub(super) const CHECK_EVERY: Duration = Duration::from_millis(50);
-/// How long openraft may take to report a change that it has made.
-const REPORT_DEADLINE: Duration = Duration::from_secs(1);
-/// A member that has not answered the leader for so long does not count.
-const ANSWERS_WITHIN: Duration = Duration::from_millis(1_200);
-/// How long the other voters may take to answer before one is removed. Heartbeats ask ten times a second.
+/// How long a completed change may take to appear in openraft's metrics.
+const METRICS_DEADLINE: Duration = Duration::from_secs(1);
+/// A member that has not responded to the leader for this long counts as down.
+const RESPONSIVE_WITHIN: Duration = Duration::from_millis(1_200);
+/// How long a removal waits for the remaining voters to respond. They get ten heartbeats a second.
 const OTHERS_DEADLINE: Duration = Duration::from_secs(3);
 
 pub(super) type Change = ChangeMembers<u64, PeerNode>;
 
 impl<R: ServiceRt> Consensus<R> {
-    /// Adds a member that receives the log without voting. An existing member stays what it is.
+    /// Adds a member that receives the log without voting. An existing member keeps its role.
     pub(crate) async fn add_learner(&self, member: &Member) -> Result<(), Problem> {
-        // First, because a cluster that has just moved calls no member that is missing from its list.
+        // Do this first: until its new addresses are in the log, a moved cluster dials only the members in
+        // `--member`.
         self.record_addresses().await;
         let peer_addr = member.peer_addr.clone();
         let client_url = member.client_url();
-        // The disk is recorded when the leader has seen it.
+        // The leader records the disk id later, after a handshake with the new member.
         let node = PeerNode { peer_addr, client_url, disk: None, cluster: self.cluster() };
-        // The command may be repeated after the member has announced another address for clients.
+        // The request may be retried after the member has announced another client address.
         let is_repeated = |known: &PeerNode| {
             known.peer_addr == member.peer_addr
                 && (known.client_url == member.client_url()
@@ -64,7 +65,7 @@ impl<R: ServiceRt> Consensus<R> {
         .await
     }
 
-    /// Removes a member, which may be this one. Without effect if it is none.
+    /// Removes a member, possibly this one. Does nothing if `id` is not a member.
     pub(crate) async fn remove(&self, id: u64) -> Result<(), Problem> {
         self.wait_for_others(id).await?;
         self.change(|view| {
@@ -78,7 +79,7 @@ impl<R: ServiceRt> Consensus<R> {
             if others.is_empty() {
                 return Err(Reason::LastMember.into());
             }
-            view.check_majority_answers(&others, view.answers_within)?;
+            view.check_live_quorum(&others, view.responsive_within)?;
             Ok(Some(Change::RemoveVoters([id].into())))
         })
         .await
@@ -90,7 +91,7 @@ impl<R: ServiceRt> Consensus<R> {
         self.change(|_| Ok(Some(Change::ReplaceAllVoters(voters)))).await
     }
 
-    /// Completes a change whose leader has died between the two entries.
+    /// Completes a joint consensus change whose leader died between the two entries.
     pub(crate) async fn finish_joint_consensus(&self) {
         let Ok(_lock) = self.changing.try_lock() else {
             return;
@@ -111,7 +112,7 @@ impl<R: ServiceRt> Consensus<R> {
     /// Makes the change that `decide` returns, if any. One change at a time.
     pub(super) async fn change(
         &self,
-        decide: impl FnOnce(&View<R>) -> Result<Option<Change>, Problem> + Send,
+        decide: impl FnOnce(&MembershipView<R>) -> Result<Option<Change>, Problem> + Send,
     ) -> Result<(), Problem> {
         let changing = async {
             let _lock = self.changing.lock().await;
@@ -128,7 +129,7 @@ impl<R: ServiceRt> Consensus<R> {
             };
             match self.raft.change_membership(change, false).await {
                 Ok(changed) => {
-                    self.wait_for_report(changed.log_id).await;
+                    self.wait_for_metrics(changed.log_id).await;
                     Ok(())
                 }
                 Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
@@ -137,7 +138,7 @@ impl<R: ServiceRt> Consensus<R> {
                 Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => {
                     Err(Reason::OutcomeUnknown.into())
                 }
-                // An earlier change, whose caller does not wait any more.
+                // An earlier change is still in progress, although its caller has stopped waiting.
                 Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
                     ChangeMembershipError::InProgress(_),
                 ))) => Err(self.view().pending()),
@@ -152,18 +153,18 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
-    /// Waits until this member's report contains the change at `position`. The caller and the next change
-    /// read that report.
-    async fn wait_for_report(&self, position: Position) {
+    /// Waits until openraft's metrics show the change at `position`, because the caller and the next change
+    /// read them.
+    async fn wait_for_metrics(&self, position: Position) {
         let has_it = |metrics: &RaftMetrics<Cfg<R>>| {
             *metrics.membership_config.log_id() >= Some(position)
                 && *metrics.committed_membership_config.log_id() >= Some(position)
         };
-        // An error means that the member is stopping or slow. The change is made all the same.
-        let _ = self.raft.wait(Some(REPORT_DEADLINE)).metrics(has_it, "a membership change").await;
+        // An error means that the member is stopping or slow. The change is committed anyway.
+        let _ = self.raft.wait(Some(METRICS_DEADLINE)).metrics(has_it, "a membership change").await;
     }
 
-    /// Waits until a majority of the voters without this one has answered since the call.
+    /// Waits until a majority of the voters other than `id` has responded since this call began.
     async fn wait_for_others(&self, id: u64) -> Result<(), Problem> {
         let began = R::now();
         loop {
@@ -174,7 +175,7 @@ impl<R: ServiceRt> Consensus<R> {
                 // It does not vote, or it is the last voter.
                 return Ok(());
             }
-            match view.check_majority_answers(&others, R::since(began)) {
+            match view.check_live_quorum(&others, R::since(began)) {
                 Err(_) if R::since(began) <= self.timing.scale(OTHERS_DEADLINE) => {
                     R::sleep(CHECK_EVERY).await
                 }
@@ -189,23 +190,23 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
-    pub(super) fn view(&self) -> View<R> {
-        View {
+    pub(super) fn view(&self) -> MembershipView<R> {
+        MembershipView {
             id: self.id,
-            answers_within: self.timing.scale(ANSWERS_WITHIN),
+            responsive_within: self.timing.scale(RESPONSIVE_WITHIN),
             metrics: self.raft.metrics().borrow_watched().clone(),
         }
     }
 }
 
 /// The membership as of openraft's latest metrics.
-pub(super) struct View<R: ServiceRt> {
+pub(super) struct MembershipView<R: ServiceRt> {
     id: u64,
-    answers_within: Duration,
+    responsive_within: Duration,
     pub(super) metrics: RaftMetrics<Cfg<R>>,
 }
 
-impl<R: ServiceRt> View<R> {
+impl<R: ServiceRt> MembershipView<R> {
     pub(super) fn is_member(&self, id: u64) -> bool {
         self.metrics.membership_config.membership().get_node(&id).is_some()
     }
@@ -216,7 +217,7 @@ impl<R: ServiceRt> View<R> {
         membership.get_joint_config().last().cloned().unwrap_or_default()
     }
 
-    /// Whether the newest entry about the members is committed.
+    /// Whether the newest membership entry is committed.
     fn is_committed(&self) -> bool {
         self.metrics.membership_config.log_id() == self.metrics.committed_membership_config.log_id()
     }
@@ -226,14 +227,14 @@ impl<R: ServiceRt> View<R> {
         self.metrics.membership_config.membership().get_joint_config().len() > 1 && self.is_committed()
     }
 
-    /// Whether a member has answered the leader within this time.
-    pub(super) fn answers(&self, id: u64, within: Duration) -> bool {
+    /// Whether a member has responded to the leader in the last `within`.
+    pub(super) fn is_responsive(&self, id: u64, within: Duration) -> bool {
         let answered = self.metrics.heartbeat.as_ref().and_then(|all| all.get(&id)?.as_ref());
         id == self.id || answered.is_some_and(|answered| R::since(**answered) < within)
     }
 
-    fn check_majority_answers(&self, voters: &BTreeSet<u64>, within: Duration) -> Result<(), Problem> {
-        let answering = voters.iter().filter(|id| self.answers(**id, within)).count();
+    fn check_live_quorum(&self, voters: &BTreeSet<u64>, within: Duration) -> Result<(), Problem> {
+        let answering = voters.iter().filter(|id| self.is_responsive(**id, within)).count();
         match answering > voters.len() / 2 {
             true => Ok(()),
             false => Err(refused(format!(
@@ -243,12 +244,12 @@ impl<R: ServiceRt> View<R> {
         }
     }
 
-    /// The problem with a change that is in progress.
+    /// Returns the error for an unfinished change, naming any unresponsive voters.
     fn pending(&self) -> Problem {
         let needs = "the membership change is waiting for a quorum";
         let voters: BTreeSet<u64> = self.metrics.membership_config.membership().voter_ids().collect();
         let silent: Vec<u64> =
-            voters.into_iter().filter(|id| !self.answers(*id, self.answers_within)).collect();
+            voters.into_iter().filter(|id| !self.is_responsive(*id, self.responsive_within)).collect();
         let detail = match silent.as_slice() {
             [] => format!("{needs}. The leader completes it as soon as it can"),
             silent => format!("{needs}. Members {silent:?} are not responding: restart them"),

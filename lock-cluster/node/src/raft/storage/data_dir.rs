@@ -17,8 +17,8 @@ pub(crate) struct DataDir {
 }
 
 impl DataDir {
-    /// Opens or creates the directory of `member`. Errors of the log and the snapshot pass through `explain`.
-    /// Blocks on the disk.
+    /// Opens or creates the directory of `member`. Log and snapshot errors pass through `explain`. Blocks on
+    /// the disk.
     pub(crate) fn open(
         dir: &Path,
         member: u64,
@@ -26,7 +26,7 @@ impl DataDir {
         explain: impl Fn(io::Error) -> io::Error,
     ) -> io::Result<Self> {
         upgrade::run(dir, member)?;
-        let identity = Arc::new(Identity::of_directory(dir, member)?);
+        let identity = Arc::new(Identity::load_or_create(dir, member)?);
         let log = DiskLog::open(&dir.join(LOG), faults).map_err(&explain)?;
         let snapshots = Arc::new(SnapshotDir::open(&dir.join(snapshot::FOLDER)).map_err(&explain)?);
         Ok(Self { identity, log, snapshots })

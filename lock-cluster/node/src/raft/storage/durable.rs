@@ -1,8 +1,7 @@
 //! Writes files and directories so that they survive a power failure.
 //!
-//! A write is at first only in the system's cache, from where its parts reach the disk in any order.
-//! `sync_all` waits for the disk. The name of a file belongs to its directory, so a new name needs a
-//! sync of the directory.
+//! A write first goes to the page cache, whose pages reach the disk in any order. `sync_all` (fsync) waits
+//! for the disk. A file's name is stored in its directory, so a new name also needs a sync of that directory.
 //!
 //! A missing sync shows only after a power failure. So each function has a private form that takes
 //! the sync as an argument, and the tests watch when it is called.
@@ -11,7 +10,7 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-/// Replaces the file `name` in `dir`. After a crash it has its old content, or all of `parts`.
+/// Atomically replaces the file `name` in `dir`. After a crash it has its old content, or all of `parts`.
 pub(in crate::raft) fn replace(dir: &Path, name: &str, parts: &[&[u8]]) -> io::Result<()> {
     replace_with(dir, name, parts, File::sync_all)
 }
@@ -21,7 +20,7 @@ pub(in crate::raft) fn create_dir(dir: &Path) -> io::Result<()> {
     create_dir_with(dir, File::sync_all)
 }
 
-/// Returns where [`replace`] writes the next content of a file. A crash may leave it there.
+/// Returns the path of [`replace`]'s temporary file. A crash may leave it behind.
 pub(in crate::raft) fn new_file(dir: &Path, name: &str) -> PathBuf {
     dir.join(format!("{name}.new"))
 }
@@ -37,10 +36,10 @@ fn replace_with(
     for part in parts {
         file.write_all(part)?;
     }
-    // Otherwise the name could reach the disk before the content.
+    // Otherwise the rename could reach the disk before the content.
     sync(&file)?;
     fs::rename(new, dir.join(name))?;
-    // Otherwise the old file could return.
+    // Otherwise a power failure could undo the rename.
     sync(&File::open(dir)?)
 }
 
@@ -49,7 +48,7 @@ fn create_dir_with(dir: &Path, sync: impl FnOnce(&File) -> io::Result<()>) -> io
     sync(&File::open(dir.join(".."))?)
 }
 
-/// Makes the sync of the next content of a file fail: `/dev/null` accepts writes, but no sync.
+/// Makes the next [`replace`] of this file fail at its sync: `/dev/null` accepts writes, but no sync.
 #[cfg(test)]
 pub(in crate::raft) fn break_next_sync(dir: &Path, name: &str) {
     std::os::unix::fs::symlink("/dev/null", new_file(dir, name)).unwrap();
@@ -66,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_synced_before_it_gets_its_name_and_its_directory_afterwards() {
+    fn a_file_is_synced_before_its_rename_and_its_directory_afterwards() {
         let dir = tempfile::tempdir().unwrap();
         let (dir, path) = (dir.path(), dir.path().join("file"));
         fs::write(&path, "old").unwrap();

@@ -1,13 +1,13 @@
 //! The file `identity` in a member's data directory: which disk this is, and to which cluster it belongs.
 //!
-//! **The disk.** Raft relies on what a member has voted and written down. A member that comes back under its
-//! old id with an empty disk has forgotten that, and could help to elect a leader that lacks committed
-//! entries. So each data directory gets an id when it is first used, the log records the id for each member,
-//! and a member that shows another one is rejected (`transport/handshake.rs`, decision 0016).
+//! **The disk.** Raft relies on each member's stored vote and log. A member that comes back under its old id
+//! with an empty disk has lost both, and could help to elect a leader that lacks committed entries. So each
+//! data directory gets an id when it is first used, the log records the id for each member, and a member that
+//! presents another one is rejected (`transport/handshake.rs`, decision 0016).
 //!
 //! **The cluster.** Bootstrap creates a random cluster id, which is in the log from the first entry on. A
 //! member joins the cluster that first sends it entries or a snapshot or asks for its vote, and stays in it:
-//! members of different clusters refuse each other.
+//! members of different clusters reject each other.
 //!
 //! ```text
 //! lock-node 4
@@ -17,7 +17,7 @@
 //! cluster 0c9b3a44-58d1-4d57-9a6a-8f0e2b6f3d10
 //! ```
 //!
-//! `log begun` is added when there is a log. From then on a directory without a log is refused.
+//! `log begun` is added when there is a log. From then on a directory without a log is rejected.
 
 use std::fs;
 use std::io;
@@ -31,7 +31,7 @@ use super::durable;
 use super::log::disk::{LOG, has_records};
 use crate::raft::ids::{ClusterId, DiskId};
 
-/// What the data directory says about the member.
+/// A member's persistent ids: its own, its disk's and its cluster's.
 #[derive(Debug)]
 pub(crate) struct Identity {
     dir: PathBuf,
@@ -40,19 +40,19 @@ pub(crate) struct Identity {
     cluster: Mutex<Option<Joined>>,
 }
 
-/// What a member shows to the others.
+/// The ids that a member presents in a handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PeerId {
     pub(crate) member: u64,
     pub(crate) disk: DiskId,
-    /// `None` until the node has founded or joined a cluster.
+    /// `None` until the member has bootstrapped or joined a cluster.
     pub(crate) cluster: Option<ClusterId>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Joined {
     cluster: ClusterId,
-    /// Whether the file says so, too.
+    /// Whether the cluster id is in the identity file yet.
     is_written: bool,
 }
 
@@ -64,16 +64,16 @@ pub(crate) struct OtherCluster {
     other: ClusterId,
 }
 
-/// Where the manual says how a member returns after it has lost its disk.
+/// The manual's section on recovering a member that lost its disk.
 pub(crate) const LOST_DATA_HELP: &str = "docs/operations.md#a-member-has-lost-its-data";
 
 pub(crate) const FILE: &str = "identity";
-/// Change it with the format of the directory, so that other versions refuse the directory.
+/// Change this whenever the directory's format changes, so that other versions reject the directory.
 const FORMAT: &str = "lock-node 4";
 /// The format of version 0.1, which `upgrade.rs` converts.
 const FORMAT_2: &str = "lock-node 2";
 const LOG_BEGUN: &str = "log begun";
-/// Version 0.6 has added this line on the word of another member, also to intact directories. It is ignored.
+/// Ignored, because version 0.6 added this line based on a peer's report, even to intact directories.
 const OLDER_COPY_MARK: &str = "older copy";
 
 impl Identity {
@@ -82,7 +82,7 @@ impl Identity {
     /// # Errors
     /// The directory belongs to another member, was written by another version, or lacks its log or its
     /// identity.
-    pub(crate) fn of_directory(dir: &Path, member: u64) -> io::Result<Self> {
+    pub(crate) fn load_or_create(dir: &Path, member: u64) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
         let identity = |disk, cluster: Option<ClusterId>| Self {
             dir: dir.to_owned(),
@@ -94,7 +94,7 @@ impl Identity {
             Ok(text) => {
                 let (disk, log_begun, cluster) = parse(&text, member)?;
                 if log_begun && !Self::has_log(dir) {
-                    return Err(wrong(&format!(
+                    return Err(invalid_data(&format!(
                         "its log is gone, and with it what this member voted and acknowledged. If the log \
                          still exists, put it back. Otherwise remove the member, and add it again with an \
                          empty directory. Start it without --bootstrap, or with all members in --member: see \
@@ -105,7 +105,7 @@ impl Identity {
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 if dir.join(LOG).exists() || dir.join("snapshots").exists() {
-                    return Err(wrong(&format!(
+                    return Err(invalid_data(&format!(
                         "it has a log and no identity: an earlier version wrote it, or a part of it is lost. \
                          If the file identity still exists, put it back. Otherwise start with an empty \
                          directory. In a cluster that continues, remove the member first, and start it \
@@ -146,12 +146,12 @@ impl Identity {
         files.filter_map(Result::ok).any(|file| has_records(&file.path()))
     }
 
-    /// Notes that the directory has today's format.
+    /// Records that the directory has the current format.
     pub(crate) fn mark_upgraded(&self) -> io::Result<()> {
         self.write(true, self.cluster())
     }
 
-    /// Notes that the log exists.
+    /// Records that the log exists.
     pub(crate) fn log_begun(&self) -> io::Result<()> {
         let cluster = self.cluster();
         match fs::read_to_string(self.dir.join(FILE))? == self.text(true, cluster) {
@@ -166,7 +166,6 @@ impl Identity {
         Ok(parse(&String::from_utf8_lossy(&text), self.member).is_ok_and(|(disk, ..)| disk == self.disk))
     }
 
-    /// What this member shows to the others.
     pub(crate) fn peer_id(&self) -> PeerId {
         PeerId { member: self.member, disk: self.disk, cluster: self.cluster() }
     }
@@ -177,12 +176,12 @@ impl Identity {
     }
 
     /// Whether the file says that this member belongs to `cluster`.
-    pub(crate) fn is_of(&self, cluster: ClusterId) -> bool {
+    pub(crate) fn has_joined(&self, cluster: ClusterId) -> bool {
         self.joined().is_some_and(|joined| joined.cluster == cluster && joined.is_written)
     }
 
-    /// Notes that this member founds a cluster. The file says so only when the log does ([`Identity::join`]):
-    /// after a crash in between, the member belongs to no cluster, and can found one.
+    /// Sets the cluster id for a bootstrap, in memory only. [`Identity::join`] persists it once the log has
+    /// it, so after a crash before that log write, the member belongs to no cluster and can bootstrap again.
     pub(crate) fn found(&self, new: ClusterId) -> Result<(), OtherCluster> {
         let mut joined = self.joined();
         match *joined {
@@ -194,7 +193,7 @@ impl Identity {
         }
     }
 
-    /// Makes this member belong to `new`, durably. Blocks on the disk the first time.
+    /// Durably joins the cluster `new`. Blocks on the disk the first time.
     ///
     /// # Errors
     /// It belongs to another cluster, or the disk fails.
@@ -229,11 +228,11 @@ impl Identity {
     }
 }
 
-/// The disk, whether the log has begun, and the cluster.
+/// Parses the identity file into the disk id, whether the log has begun, and the cluster id.
 fn parse(text: &str, member: u64) -> io::Result<(DiskId, bool, Option<ClusterId>)> {
     let mut lines = text.lines();
     let damaged = || {
-        wrong(&format!(
+        invalid_data(&format!(
             "its identity is damaged. Put the file back, or replace the member: see {LOST_DATA_HELP}"
         ))
     };
@@ -252,7 +251,7 @@ fn parse(text: &str, member: u64) -> io::Result<(DiskId, bool, Option<ClusterId>
     let owner: u64 = value("member ").and_then(|id| id.parse().ok()).ok_or_else(damaged)?;
     let disk: Uuid = value("disk ").and_then(|disk| disk.parse().ok()).ok_or_else(damaged)?;
     if owner != member {
-        return Err(wrong(&format!("it belongs to member {owner}, but this is member {member}")));
+        return Err(invalid_data(&format!("it belongs to member {owner}, but this is member {member}")));
     }
     let rest: Vec<&str> = lines.filter(|line| *line != OLDER_COPY_MARK).collect();
     let cluster = match rest.as_slice() {
@@ -266,7 +265,7 @@ fn parse(text: &str, member: u64) -> io::Result<(DiskId, bool, Option<ClusterId>
     Ok((DiskId(disk), !rest.is_empty(), cluster))
 }
 
-fn wrong(what: &str) -> io::Error {
+fn invalid_data(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what.to_owned())
 }
 
@@ -275,7 +274,7 @@ mod tests {
     use super::*;
 
     fn begun(dir: &Path, member: u64) -> Identity {
-        let identity = Identity::of_directory(dir, member).unwrap();
+        let identity = Identity::load_or_create(dir, member).unwrap();
         fs::create_dir_all(dir.join(LOG)).unwrap();
         fs::write(dir.join(LOG).join("chunk.wal"), "a first record, and entries").unwrap();
         identity.log_begun().unwrap();
@@ -285,7 +284,7 @@ mod tests {
     #[test]
     fn a_directory_keeps_its_id_and_two_never_share_one() {
         let (one, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let disk = |dir: &Path| Identity::of_directory(dir, 3).unwrap().peer_id().disk;
+        let disk = |dir: &Path| Identity::load_or_create(dir, 3).unwrap().peer_id().disk;
         let named = disk(one.path());
         assert_eq!(disk(one.path()), named);
         assert_ne!(disk(other.path()), named);
@@ -294,8 +293,8 @@ mod tests {
     #[test]
     fn a_directory_of_another_member_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        Identity::of_directory(dir.path(), 3).unwrap();
-        let error = Identity::of_directory(dir.path(), 4).unwrap_err();
+        Identity::load_or_create(dir.path(), 3).unwrap();
+        let error = Identity::load_or_create(dir.path(), 4).unwrap_err();
         assert_eq!(error.to_string(), "it belongs to member 3, but this is member 4");
     }
 
@@ -303,7 +302,7 @@ mod tests {
     fn a_log_without_an_identity_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("log")).unwrap();
-        let error = Identity::of_directory(dir.path(), 1).unwrap_err();
+        let error = Identity::load_or_create(dir.path(), 1).unwrap_err();
         assert!(error.to_string().contains("no identity"), "{error}");
     }
 
@@ -312,15 +311,15 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let identity = begun(dir.path(), 1);
         identity.log_begun().unwrap();
-        let again = Identity::of_directory(dir.path(), 1).unwrap();
+        let again = Identity::load_or_create(dir.path(), 1).unwrap();
         assert_eq!(again.peer_id().disk, identity.peer_id().disk);
 
         let log = dir.path().join(LOG);
         fs::remove_file(log.join("chunk.wal")).unwrap();
-        let error = Identity::of_directory(dir.path(), 1).unwrap_err();
+        let error = Identity::load_or_create(dir.path(), 1).unwrap_err();
         assert!(error.to_string().contains("its log is gone"), "{error}");
         fs::remove_dir(&log).unwrap();
-        assert!(Identity::of_directory(dir.path(), 1).is_err());
+        assert!(Identity::load_or_create(dir.path(), 1).is_err());
     }
 
     #[test]
@@ -335,12 +334,12 @@ mod tests {
         assert_eq!(error.kind(), io::ErrorKind::PermissionDenied);
         assert!(error.to_string().contains(&other.to_string()), "{error}");
 
-        let again = Identity::of_directory(dir.path(), 1).unwrap();
+        let again = Identity::load_or_create(dir.path(), 1).unwrap();
         assert_eq!(again.cluster(), Some(ours));
         assert!(again.join(other).is_err());
         assert!(again.found(other).is_err());
         again.log_begun().unwrap();
-        assert_eq!(Identity::of_directory(dir.path(), 1).unwrap().cluster(), Some(ours));
+        assert_eq!(Identity::load_or_create(dir.path(), 1).unwrap().cluster(), Some(ours));
     }
 
     #[test]
@@ -350,20 +349,20 @@ mod tests {
         let identity = begun(dir.path(), 1);
         identity.found(first).unwrap();
         assert!(identity.join(second).is_err(), "it founds its own");
-        let again = Identity::of_directory(dir.path(), 1).unwrap();
+        let again = Identity::load_or_create(dir.path(), 1).unwrap();
         assert_eq!(again.cluster(), None);
         again.found(second).unwrap();
         again.join(second).unwrap();
-        let founded = Identity::of_directory(dir.path(), 1).unwrap();
+        let founded = Identity::load_or_create(dir.path(), 1).unwrap();
         assert_eq!(founded.cluster(), Some(second));
     }
 
     #[test]
-    fn a_directory_of_another_version_is_refused_with_what_to_do() {
+    fn a_directory_of_another_version_is_rejected_with_advice() {
         let dir = tempfile::tempdir().unwrap();
         let disk = DiskId::new();
         fs::write(dir.path().join(FILE), format!("lock-node 1\nmember 1\ndisk {disk}\n")).unwrap();
-        let error = Identity::of_directory(dir.path(), 1).unwrap_err().to_string();
+        let error = Identity::load_or_create(dir.path(), 1).unwrap_err().to_string();
         assert!(error.contains("(lock-node 1; this one writes lock-node 4)"), "{error}");
         assert!(error.contains("start that version"), "{error}");
     }
@@ -381,7 +380,7 @@ mod tests {
             format!("lock-node 4\nmember 1\ndisk {disk}\ncluster {disk}\n"),
         ] {
             fs::write(dir.path().join(FILE), &text).unwrap();
-            assert!(Identity::of_directory(dir.path(), 1).is_err(), "{text:?} was accepted");
+            assert!(Identity::load_or_create(dir.path(), 1).is_err(), "{text:?} was accepted");
         }
     }
 }

@@ -11,7 +11,7 @@
 //! leader. If the older one replaced it, the log between the two would be missing, and the member could not
 //! start again.
 //!
-//! A damaged snapshot stops the member at its start. Continuing without it would forget acknowledged locks.
+//! A corrupt snapshot stops the member at startup. Continuing without it would forget acknowledged locks.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _};
@@ -29,9 +29,9 @@ use crate::runtime::Tokio;
 
 /// Where a state machine keeps its snapshot. The simulation has one on its model of a disk.
 pub trait SnapshotStore: Send + Sync + 'static {
-    /// Stores `snapshot` durably, unless the stored one is as new.
+    /// Stores `snapshot` durably, unless the stored one is at least as new.
     fn save(&self, snapshot: Snapshot) -> BoxFuture<'static, io::Result<()>>;
-    /// Reads the stored one.
+    /// Reads the stored snapshot, if there is one.
     fn load(&self) -> BoxFuture<'static, io::Result<Option<Snapshot>>>;
 }
 
@@ -47,7 +47,7 @@ struct StoredFile {
     fingerprint: Fingerprint,
 }
 
-/// The length of a snapshot's file, and its first bytes. They end with the checksum of the header.
+/// A snapshot file's length, and its first bytes up to and including the header checksum.
 type Fingerprint = (u64, Vec<u8>);
 
 impl SnapshotDir {
@@ -134,7 +134,7 @@ fn write(dir: &Path, Snapshot { meta, snapshot: state }: &Snapshot) -> io::Resul
         state_crc: crc32fast::hash(state),
     });
     let header = header.map_err(io::Error::other)?;
-    // Until the first snapshot, the directory is empty, and a tool that cleans up may remove it.
+    // Until the first snapshot, the directory is empty, and a cleanup tool may remove it.
     if !dir.try_exists()? {
         durable::create_dir(dir)?;
     }
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_directory_may_be_missing_until_there_is_a_snapshot_and_then_only_that_one_counts() {
+    async fn is_stored_requires_the_newest_snapshot_once_there_is_one() {
         let data = tempfile::tempdir().unwrap();
         let (dir, file) = (data.path().join(FOLDER), data.path().join(FOLDER).join(FILE));
         let store = SnapshotDir::open(&dir).unwrap();

@@ -21,8 +21,8 @@ use crate::raft::types::{Cfg, Membership, Meta, Position, Snapshot};
 use crate::replica::{BatchContent, ClusterClock, Replica};
 use crate::runtime::ServiceRt;
 
-/// After so long, applying entries lets other tasks run. A member that catches up applies thousands of
-/// entries, and has to answer heartbeats meanwhile.
+/// How long `apply` runs before it yields to other tasks. A member that catches up applies thousands of
+/// entries, and has to respond to heartbeats meanwhile.
 const APPLY_TIME_MAX: Duration = Duration::from_millis(10);
 
 /// Connects one member's replica to openraft.
@@ -35,7 +35,7 @@ pub struct StateMachine<R: ServiceRt> {
 }
 
 impl<R: ServiceRt> StateMachine<R> {
-    /// An empty one. openraft installs the snapshot in `snapshots` when it starts.
+    /// Creates an empty state machine. openraft installs the snapshot in `snapshots` when it starts.
     pub fn new(
         replica: Arc<Replica>,
         clock: Arc<ClusterClock<R>>,
@@ -46,8 +46,9 @@ impl<R: ServiceRt> StateMachine<R> {
 }
 
 impl<R: ServiceRt> StateMachine<R> {
-    /// A state that breaks its own rules panics. That would end one task of openraft, and leave a member
-    /// that looks alive and applies nothing. An error stops the member.
+    /// Applies a batch, and converts a panic (a violated invariant) into an error, which stops the member.
+    /// The panic would end only one of openraft's tasks, and leave a member that looks alive but applies
+    /// nothing.
     fn apply_batch(&self, index: u64, term: u64, content: BatchContent) -> io::Result<Vec<Reply>> {
         let apply = AssertUnwindSafe(|| self.replica.apply(index, term, content));
         catch_unwind(apply).map_err(|panic| {
@@ -114,12 +115,12 @@ impl<R: ServiceRt> RaftStateMachine<Cfg<R>> for StateMachine<R> {
     async fn install_snapshot(&mut self, meta: &Meta, state: Bytes) -> io::Result<()> {
         let encoded = state.clone();
         let restored = R::compute(move || restore(&encoded)).await??;
-        // On disk first: openraft removes the log before it right after this.
+        // Persist the snapshot first, because openraft then purges the log that it covers.
         self.snapshots.save(Snapshot { meta: meta.clone(), snapshot: state }).await?;
         let replaced = self.replica.replace(restored, meta.last_log_id.map(|last| last.index));
         self.last = meta.last_log_id;
         self.membership = meta.last_membership.clone();
-        // Freeing a large state takes long, too.
+        // Freeing a large state is slow too.
         R::compute(move || drop(replaced)).await
     }
 

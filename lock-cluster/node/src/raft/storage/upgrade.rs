@@ -1,9 +1,9 @@
 //! Converts a data directory of version 0.1 (`lock-node 2`), with its members, sessions, locks and tokens.
 //!
-//! 1. The log and the snapshot are written in today's format, to the folder `converted`.
+//! 1. The log and the snapshot are written in the current format, to the folder `converted`.
 //! 2. The file `identity` is replaced. This is the commit: until then, the old release can still use the
 //!    directory.
-//! 3. The converted folders take the places of the old ones.
+//! 3. The converted folders replace the old ones.
 //!
 //! After a crash, the next start repeats step 1 or finishes step 3.
 
@@ -20,8 +20,8 @@ const CONVERTED: &str = "converted";
 pub(crate) fn run(dir: &Path, member: u64) -> io::Result<()> {
     let converted = dir.join(CONVERTED);
     if Identity::needs_upgrade(dir, member)? {
-        let identity = Identity::of_directory(dir, member)?;
-        // First, because it locks the directory against a member that still runs.
+        let identity = Identity::load_or_create(dir, member)?;
+        // Open the log first, because that locks the directory against a member that is still running.
         let log = format_2::Log::open(&dir.join("log"))?;
         remove_if_present(&converted)?;
         log.copy_to(&converted.join("log"))?;

@@ -1,6 +1,5 @@
-//! Nothing is committed before it is durable: a lone node (its own disk is the majority), and a new leader
-//! whose vote completes the majority, on a device that holds the flushes of entries back for as long as the
-//! test likes.
+//! Nothing is committed before it is durable. The tests hold back log flushes on a member that the quorum
+//! needs: a sole member, or a new leader.
 
 use std::io;
 use std::time::Duration;
@@ -9,18 +8,18 @@ use lock_api::{Reason, Role};
 use lock_core::Command;
 use testkit::{DEADLINE, eventually};
 
-use super::{Held, a_cluster, identity, listen, lone_node, member};
+use super::{HeldFlushes, a_cluster, identity, listen, lone_node, member};
 use crate::Member;
 use crate::cluster_tests::retry_on;
 
 /// Long enough for a thousand commits, if they did not wait for the disk.
-const MEANWHILE: Duration = Duration::from_millis(300);
+const OBSERVE_FOR: Duration = Duration::from_millis(300);
 
-/// Waits until the device holds a flush back, and asserts that the proposal is not answered then.
-async fn assert_waits_for_flush(proposed: impl Future, held: &Held) {
+/// Waits until the device holds a flush back, and asserts that the proposal stays pending.
+async fn assert_waits_for_flush(proposed: impl Future, held: &HeldFlushes) {
     let waited = async {
         eventually(DEADLINE, "a flush", async || held.lock().unwrap().as_ref()?.first().map(|_| ())).await;
-        tokio::time::sleep(MEANWHILE).await;
+        tokio::time::sleep(OBSERVE_FOR).await;
     };
     tokio::select! {
         biased;
@@ -32,7 +31,7 @@ async fn assert_waits_for_flush(proposed: impl Future, held: &Held) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_answered_before_its_flush() {
     let dir = tempfile::tempdir().unwrap();
-    let held = Held::default();
+    let held = HeldFlushes::default();
     let (consensus, service) = lone_node(dir.path(), held.clone()).await;
     eventually(DEADLINE, "it leads", async || service.propose(Command::Expire).await.ok()).await;
 
@@ -54,7 +53,7 @@ async fn nothing_is_answered_before_its_flush() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_disk_that_fails_stops_the_node_and_says_why() {
     let dir = tempfile::tempdir().unwrap();
-    let held = Held::default();
+    let held = HeldFlushes::default();
     let (consensus, service) = lone_node(dir.path(), held.clone()).await;
     eventually(DEADLINE, "it leads", async || service.propose(Command::Expire).await.ok()).await;
 
@@ -71,12 +70,13 @@ async fn a_disk_that_fails_stops_the_node_and_says_why() {
     assert!(service.propose(Command::Expire).await.is_err());
 }
 
-/// A new leader may have entries that it took over as a follower and that are not on its disk yet. They do
-/// not count as its own voice for them (openraft issue 2118 was a way in which they did).
+/// A new leader may have unflushed entries from its time as a follower. It must not count itself towards
+/// their quorum (as it did in openraft issue 2118).
 ///
-/// Of two members, the one that cannot be reached is elected, because the other one gets no vote.
+/// To choose the leader, the test closes that member's peer port, so the other member cannot request its
+/// vote.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_new_leader_has_not_flushed_it_does_not_count() {
+async fn a_new_leader_does_not_count_its_unflushed_entries_towards_the_quorum() {
     let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let ports = testkit::free_ports(4);
     let members: Vec<Member> = [(1, 0), (2, 2)]
@@ -87,15 +87,16 @@ async fn what_a_new_leader_has_not_flushed_it_does_not_count() {
         })
         .into();
     let identities = [identity(dirs[0].path(), 1), identity(dirs[1].path(), 2)];
-    let (first, first_service) = member(&members, &identities[0], dirs[0].path(), Held::default()).await;
-    let held = Held::default();
+    let (first, first_service) =
+        member(&members, &identities[0], dirs[0].path(), HeldFlushes::default()).await;
+    let held = HeldFlushes::default();
     let (second, second_service) = member(&members, &identities[1], dirs[1].path(), held.clone()).await;
     let second_port = listen(&members[1], &identities[1], &second);
     identities[0].found(a_cluster()).unwrap();
     first.found(a_cluster(), &Default::default()).await.unwrap();
     eventually(DEADLINE, "the first leads", async || first_service.propose(Command::Expire).await.ok()).await;
 
-    // An entry that the second has in its log, and not on its disk. Both are needed for a majority.
+    // Create an entry that the second member has appended but not flushed. A quorum needs both members.
     *held.lock().unwrap() = Some(Vec::new());
     let mut proposed = Box::pin(retry_on(&[Reason::NoLeader], || first_service.propose(Command::Expire)));
     assert_waits_for_flush(&mut proposed, &held).await;
@@ -105,7 +106,7 @@ async fn what_a_new_leader_has_not_flushed_it_does_not_count() {
     })
     .await;
 
-    // The first comes back without it being known what became of the entry, and votes for the second.
+    // The first member restarts while the entry is still uncommitted, and votes for the second.
     first_service.stop();
     drop((proposed, second_port));
     first.shutdown().await;
@@ -114,7 +115,8 @@ async fn what_a_new_leader_has_not_flushed_it_does_not_count() {
         reached.is_err().then_some(())
     })
     .await;
-    let (first, first_service) = member(&members, &identities[0], dirs[0].path(), Held::default()).await;
+    let (first, first_service) =
+        member(&members, &identities[0], dirs[0].path(), HeldFlushes::default()).await;
     let _first_port = listen(&members[0], &identities[0], &first);
     eventually(DEADLINE, "the second leads, and the first has all its entries", async || {
         let (leader, follower) = (second_service.status(), first_service.status());
@@ -124,7 +126,7 @@ async fn what_a_new_leader_has_not_flushed_it_does_not_count() {
             .then_some(())
     })
     .await;
-    tokio::time::sleep(MEANWHILE).await;
+    tokio::time::sleep(OBSERVE_FOR).await;
     assert!(
         second_service.status().committed_index < index,
         "committed with one disk of two: {:?}",

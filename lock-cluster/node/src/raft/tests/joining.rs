@@ -10,7 +10,7 @@ use super::{a_cluster, identity, listen, member};
 use crate::config::Member;
 
 /// Longer than an election.
-const LONG_ENOUGH: Duration = Duration::from_millis(if thorough::enabled!() { 3_000 } else { 1_500 });
+const OBSERVE_FOR: Duration = Duration::from_millis(if thorough::enabled!() { 3_000 } else { 1_500 });
 
 fn two_members() -> Vec<Member> {
     let ports = testkit::free_ports(4);
@@ -33,15 +33,16 @@ async fn a_member_joins_the_cluster_of_its_first_leader_and_refuses_a_leader_wit
     let (second, second_service) = member(&members, &identities[1], dir(1), Default::default()).await;
     let _second_port = listen(&members[1], &identities[1], &second);
 
-    // Its identity names no cluster, so the second refuses its requests for votes.
+    // The first member's identity names no cluster, so the second rejects its vote requests.
     first.found(a_cluster(), &Default::default()).await.unwrap();
-    let leads = found_within(LONG_ENOUGH, async || first_service.propose(Command::Expire).await.ok());
+    let leads = found_within(OBSERVE_FOR, async || first_service.propose(Command::Expire).await.ok());
     assert!(leads.await.is_none(), "the second has voted for it");
-    assert_eq!((second.cluster(), identities[1].cluster()), (None, None));
+    assert_eq!(second.cluster(), None);
+    assert_eq!(identities[1].cluster(), None);
 
     identities[0].found(a_cluster()).unwrap();
     eventually(DEADLINE, "the first leads", async || first_service.propose(Command::Expire).await.ok()).await;
-    assert!(identities[1].is_of(a_cluster()), "written to its disk");
+    assert!(identities[1].has_joined(a_cluster()), "written to its disk");
     for (service, consensus) in [(first_service, first), (second_service, second)] {
         service.stop();
         consensus.shutdown().await;

@@ -23,12 +23,12 @@ use crate::service::LockService;
 use crate::{Member, NodeFaults};
 
 /// `Some` while flushes are held back.
-pub(crate) type Held = Arc<Mutex<Option<Vec<Flushed>>>>;
+pub(crate) type HeldFlushes = Arc<Mutex<Option<Vec<Flushed>>>>;
 
 struct SlowDevice {
     disk: DiskLog,
-    held: Held,
-    /// What was written last was a vote: its flush is never held back.
+    held: HeldFlushes,
+    /// Whether the next flush is for a vote, which is never held back.
     voted: bool,
 }
 
@@ -70,7 +70,7 @@ impl LogDevice for SlowDevice {
     }
 }
 
-pub(crate) async fn lone_node(dir: &Path, held: Held) -> (Consensus<crate::Tokio>, LockService) {
+pub(crate) async fn lone_node(dir: &Path, held: HeldFlushes) -> (Consensus<crate::Tokio>, LockService) {
     let members: Vec<Member> = vec!["1=127.0.0.1:1,127.0.0.1:2".parse().unwrap()];
     let (consensus, service) = member(&members, &identity(dir, 1), dir, held).await;
     if consensus.may_found().await.unwrap() {
@@ -80,7 +80,7 @@ pub(crate) async fn lone_node(dir: &Path, held: Held) -> (Consensus<crate::Tokio
 }
 
 fn identity(dir: &Path, id: u64) -> Arc<Identity> {
-    Arc::new(Identity::of_directory(dir, id).unwrap())
+    Arc::new(Identity::load_or_create(dir, id).unwrap())
 }
 
 fn a_cluster() -> ClusterId {
@@ -91,7 +91,7 @@ async fn member(
     members: &[Member],
     identity: &Arc<Identity>,
     dir: &Path,
-    held: Held,
+    held: HeldFlushes,
 ) -> (Consensus<crate::Tokio>, LockService) {
     let faults = NodeFaults::new(false, &[]);
     let disk = DiskLog::open(&dir.join("log"), faults.clone()).unwrap();
@@ -112,7 +112,7 @@ async fn member(
     (consensus, service)
 }
 
-/// The peer port of a member. Closes when the guard is dropped.
+/// Serves a member's peer port until the guard is dropped.
 fn listen(member: &Member, identity: &Arc<Identity>, consensus: &Consensus<crate::Tokio>) -> DropGuard {
     let port = service_kit::bind(member.peer_addr.parse().unwrap()).unwrap();
     let closing = CancellationToken::new();

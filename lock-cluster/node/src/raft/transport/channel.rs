@@ -1,17 +1,17 @@
 //! Encrypted connections between members: the Noise protocol with the cluster's secret as pre-shared key.
 //!
-//! Pattern `NNpsk0` (<https://noiseprotocol.org/noise.html>, section 9): the opening end sends a fresh public
-//! key, authenticated with the secret; the accepting end answers with its public key. Then both ends have
-//! proved that they know the secret, and they share new keys. A recorded connection stays secret even if the
-//! cluster's secret becomes known later. A caller that does not know the secret gets no answer. But an
-//! attacker who reads the network traffic can record the first message and test guesses with it, so the
-//! secret must be long and random.
+//! Pattern `NNpsk0` (<https://noiseprotocol.org/noise.html>, section 9): the initiator sends a fresh public
+//! key, authenticated with the secret; the acceptor responds with its public key. Then both ends have proved
+//! that they know the secret, and they share new keys. A recorded connection stays secret even if the
+//! cluster's secret becomes known later (forward secrecy). A caller that does not know the secret gets no
+//! response. But an attacker who reads the network traffic can record the first message and test guesses with
+//! it, so the secret must be long and random.
 //!
 //! After that, the connection carries records: a length in two bytes, little-endian, and an encrypted
 //! message. Their contents, joined, are the frames of [`lock_api::frame`]. Whatever is waiting to be written
 //! becomes one record, so a busy connection encrypts few large ones.
 //!
-//! Without a configured secret the key is the hash of an empty text. `NodeConfig::validate` allows that on
+//! Without a configured secret the key is the hash of an empty string. `NodeConfig::validate` allows that on
 //! loopback addresses only.
 
 use std::io;
@@ -35,20 +35,20 @@ use crate::config::Secret;
 use crate::faults::NodeFaults;
 
 pub(super) const PATTERN: &str = "Noise_NNpsk0_25519_ChaChaPoly_SHA256";
-/// Both ends must have the same text. Change it when the messages between members change.
+/// The Noise prologue, which must match at both ends. Change it if the messages change incompatibly.
 pub(super) const PROTOCOL: &[u8] = b"lock-node peers 9";
-/// The largest frame: a request with a mebibyte of entries and one entry more, or a part of a snapshot.
+/// The largest frame: a request with a mebibyte of entries and one entry more, or a snapshot chunk.
 pub(super) const FRAME_BYTES_MAX: usize = 4 << 20;
 /// A public key and an authentication tag.
 const HANDSHAKE_BYTES: usize = 32 + TAG_BYTES;
 const TAG_BYTES: usize = 16;
 const LENGTH_BYTES: usize = 2;
-/// The most that fits into one record.
+/// The largest plaintext in one record.
 const CONTENT_BYTES_MAX: usize = u16::MAX as usize - TAG_BYTES;
-/// The room for one read.
+/// The buffer space reserved for each read.
 const READ_BYTES: usize = 64 << 10;
 
-/// The key that is made of the cluster's secret.
+/// The pre-shared key: the SHA-256 hash of the cluster's secret.
 #[derive(Clone)]
 pub(crate) struct Key([u8; 32]);
 
@@ -88,7 +88,7 @@ impl Channel {
         mut stream: S,
         split: impl FnOnce(S) -> (R, W),
         Key(key): &Key,
-        is_opening: bool,
+        is_initiator: bool,
     ) -> io::Result<Self>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -97,11 +97,11 @@ impl Channel {
     {
         let builder = Builder::new(PATTERN.parse().map_err(io::Error::other)?);
         let builder = builder.psk(0, key).and_then(|builder| builder.prologue(PROTOCOL));
-        let noise = builder.and_then(|builder| match is_opening {
+        let noise = builder.and_then(|builder| match is_initiator {
             true => builder.build_initiator(),
             false => builder.build_responder(),
         });
-        let noise = Arc::new(shake_hands(&mut stream, noise.map_err(io::Error::other)?).await?);
+        let noise = Arc::new(noise_handshake(&mut stream, noise.map_err(io::Error::other)?).await?);
         let (reader, writer) = split(stream);
         Ok(Self {
             sender: Sender {
@@ -124,7 +124,7 @@ impl Channel {
 }
 
 /// Exchanges the two messages of the Noise handshake.
-async fn shake_hands(
+async fn noise_handshake(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     mut noise: HandshakeState,
 ) -> io::Result<StatelessTransportState> {
@@ -151,9 +151,9 @@ async fn shake_hands(
 pub(super) struct Sender {
     io: Box<dyn AsyncWrite + Send + Sync + Unpin>,
     noise: Arc<StatelessTransportState>,
-    /// How many records were sealed. No two may have the same number.
+    /// The number of records encrypted so far. It is the next record's nonce, so it must never repeat.
     records: u64,
-    /// Frames that are not sealed yet.
+    /// Frames that are not encrypted yet.
     plain: BytesMut,
     /// Records that are not written yet.
     sealed: BytesMut,
@@ -175,7 +175,7 @@ impl Sender {
         self.plain.len() + self.sealed.len()
     }
 
-    /// Writes some of what is waiting. Safe to cancel.
+    /// Writes some of the buffered bytes. Cancel-safe.
     pub(super) async fn write_some(&mut self) -> io::Result<()> {
         if self.sealed.is_empty() {
             self.seal()?;
@@ -186,7 +186,7 @@ impl Sender {
         }
     }
 
-    /// Writes everything that is waiting.
+    /// Writes all buffered bytes.
     pub(super) async fn write_all(&mut self) -> io::Result<()> {
         while self.waiting() > 0 {
             self.write_some().await?;
@@ -227,8 +227,8 @@ pub(super) struct Receiver {
     pub(super) partial_reads: PartialReads,
 }
 
-/// Counts the reads that have not completed a frame. On a slow network, they are the only progress
-/// for a long time. Clones share the count.
+/// Counts the reads that did not complete a frame. On a slow network, they are the only progress for a long
+/// time. Clones share the count.
 #[derive(Clone, Default)]
 pub(super) struct PartialReads(Arc<AtomicU64>);
 
@@ -263,8 +263,7 @@ impl Receiver {
         }
     }
 
-    /// Does the same as [`Receiver::next`], but fails if nothing arrives for `silence`. The frame may take
-    /// longer.
+    /// Like [`Receiver::next`], but fails if nothing arrives for `silence`. The frame may take longer.
     pub(super) async fn next_unless_silent(&mut self, silence: Duration) -> io::Result<Option<Bytes>> {
         loop {
             let partial_reads = self.partial_reads.count();
@@ -285,7 +284,7 @@ impl Receiver {
         decode(&self.expect().await?)
     }
 
-    /// Opens one record, if it has arrived as a whole.
+    /// Decrypts the next record. Returns `false` if it has not fully arrived.
     fn open_record(&mut self) -> io::Result<bool> {
         let Some(length) = self.sealed.first_chunk::<LENGTH_BYTES>() else {
             return Ok(false);
@@ -307,7 +306,7 @@ impl Receiver {
     }
 }
 
-/// The error when the other end answers, but one end refuses the other.
+/// Returns the error for a peer that is reachable, but rejects this member or is rejected by it.
 pub(super) fn denied(why: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::PermissionDenied, why.into())
 }
@@ -323,7 +322,7 @@ mod tests {
         Key::new(Secret::new(secret).as_ref())
     }
 
-    async fn meet(opener: &str, acceptor: &str) -> (io::Result<Channel>, io::Result<Channel>) {
+    async fn connect(opener: &str, acceptor: &str) -> (io::Result<Channel>, io::Result<Channel>) {
         let (near, far): (DuplexStream, DuplexStream) = duplex(1024);
         let (opener, acceptor) = (key(opener), key(acceptor));
         let accepting = async {
@@ -335,10 +334,11 @@ mod tests {
 
     #[tokio::test]
     async fn only_ends_with_the_same_secret_are_connected() {
-        let (opened, accepted) = meet("ours", "ours").await;
-        assert!(opened.is_ok() && accepted.is_ok());
+        let (opened, accepted) = connect("ours", "ours").await;
+        assert!(opened.is_ok());
+        assert!(accepted.is_ok());
         for (opener, acceptor) in [("a guess", "ours"), ("", "ours"), ("ours", "")] {
-            let (opened, accepted) = meet(opener, acceptor).await;
+            let (opened, accepted) = connect(opener, acceptor).await;
             for refused in [opened.err().unwrap(), accepted.err().unwrap()] {
                 assert_eq!(refused.kind(), io::ErrorKind::PermissionDenied, "{refused}");
             }

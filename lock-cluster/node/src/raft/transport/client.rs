@@ -114,7 +114,7 @@ impl Peer {
     }
 
     async fn call(&self, call: PeerRequest) -> io::Result<RpcReply<PeerResponse>> {
-        self.pass_faults().await?;
+        self.wait_out_partition().await?;
         let connection = self.connection(Purpose::Rpc).await?;
         let mut first = pin!(self.call_over(connection, &call));
         // Hedge the request. A firewall may have silently dropped the pooled connection. If a new connection
@@ -162,7 +162,7 @@ impl Peer {
     }
 
     /// Blocks while the fault point `raft.peer/<id>` simulates a partition.
-    async fn pass_faults(&self) -> io::Result<()> {
+    async fn wait_out_partition(&self) -> io::Result<()> {
         self.with_deadline(async {
             while !self.network.faults.can_send_to(self.id) || !self.network.faults.can_receive_from(self.id)
             {
@@ -190,7 +190,7 @@ impl Peer {
 
     async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot) -> io::Result<SnapshotResult> {
         let stall = self.network.timing.scale(SNAPSHOT_STALL_DEADLINE);
-        self.pass_faults().await?;
+        self.wait_out_partition().await?;
         let connection = self.open(Purpose::Snapshot).await.inspect_err(|error| self.report(error))?;
         self.network.peers.note_disk(self.id, connection.disk);
         let mut channel = connection.channel;

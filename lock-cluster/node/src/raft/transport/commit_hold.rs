@@ -20,7 +20,7 @@ use crate::runtime::ServiceRt;
 /// How long a commit is held back.
 pub const COMMIT_HELD: Duration = Duration::from_millis(20);
 
-/// Holds back the last commit of one stream. `I` is the kind of time that the stream uses.
+/// Holds back the last commit of one stream. `I` is the stream's instant type.
 pub struct CommitHold<R: ServiceRt, I> {
     held: Option<Held<R, I>>,
 }
@@ -46,7 +46,7 @@ impl<R: ServiceRt, I: Copy + Add<Duration, Output = I>> CommitHold<R, I> {
         let before = self.held.take();
         // A second commit does not extend the delay.
         let until = before.as_ref().map_or(now + COMMIT_HELD, |held| held.until);
-        let first = before.map(|held| held.request).filter(|held| !makes_unnecessary(&request, held));
+        let first = before.map(|held| held.request).filter(|held| !supersedes(&request, held));
         let second = if request.entries.is_empty() {
             self.held = Some(Held { request, until });
             None
@@ -61,14 +61,14 @@ impl<R: ServiceRt, I: Copy + Add<Duration, Output = I>> CommitHold<R, I> {
         self.held.as_ref().map(|held| held.until)
     }
 
-    /// Returns the held request, because its time is over or the stream has ended.
+    /// Takes the held request, once it is due or the stream has ended.
     pub fn release(&mut self) -> Option<AppendEntriesRequest<Cfg<R>>> {
         self.held.take().map(|held| held.request)
     }
 }
 
 /// Whether a follower that receives `later` does not need `earlier`, the request right before it.
-fn makes_unnecessary<R: ServiceRt>(
+fn supersedes<R: ServiceRt>(
     later: &AppendEntriesRequest<Cfg<R>>,
     earlier: &AppendEntriesRequest<Cfg<R>>,
 ) -> bool {
@@ -91,8 +91,8 @@ mod tests {
         Position { leader_id: CommittedLeaderId::new(1), index }
     }
 
-    /// After the entry `last`: all entries up to `committed` are committed.
-    fn bare(last: u64, committed: u64) -> Request {
+    /// A commit-only request that follows the entry `last`.
+    fn commit_only(last: u64, committed: u64) -> Request {
         AppendEntriesRequest {
             vote: Vote::new_committed(1, 1),
             prev_log_id: Some(at(last)),
@@ -101,32 +101,33 @@ mod tests {
         }
     }
 
-    /// The same with the next entry.
+    /// The same request, carrying the next entry.
     fn with_entry(last: u64, committed: u64) -> Request {
         let entry = Entry { log_id: at(last + 1), payload: EntryPayload::Blank };
-        Request { entries: vec![entry], ..bare(last, committed) }
+        Request { entries: vec![entry], ..commit_only(last, committed) }
     }
 
     fn hold() -> CommitHold<Tokio, Duration> {
         CommitHold::default()
     }
 
-    /// Requests cannot be compared, but their text can.
-    fn said(requests: impl IntoIterator<Item = Request>) -> Vec<String> {
+    /// Formats requests for comparison, because they do not implement `PartialEq`.
+    fn formatted(requests: impl IntoIterator<Item = Request>) -> Vec<String> {
         requests.into_iter().map(|request| request.to_string()).collect()
     }
 
     fn passed(hold: &mut CommitHold<Tokio, Duration>, request: Request) -> Vec<String> {
-        said(hold.pass(Duration::ZERO, request))
+        formatted(hold.pass(Duration::ZERO, request))
     }
 
     #[test]
     fn a_commit_is_sent_with_the_entries_that_follow() {
         let mut hold = hold();
-        assert!(passed(&mut hold, bare(7, 6)).is_empty());
-        assert!(passed(&mut hold, bare(7, 7)).is_empty());
-        assert_eq!(passed(&mut hold, with_entry(7, 7)), said([with_entry(7, 7)]));
-        assert!(hold.due().is_none() && hold.release().is_none());
+        assert!(passed(&mut hold, commit_only(7, 6)).is_empty());
+        assert!(passed(&mut hold, commit_only(7, 7)).is_empty());
+        assert_eq!(passed(&mut hold, with_entry(7, 7)), formatted([with_entry(7, 7)]));
+        assert!(hold.due().is_none());
+        assert!(hold.release().is_none());
     }
 
     #[test]
@@ -136,20 +137,22 @@ mod tests {
         let with_an_older_commit = with_entry(7, 6);
         for other in [next_term, behind_another_entry, with_an_older_commit] {
             let mut hold = hold();
-            assert!(passed(&mut hold, bare(7, 7)).is_empty());
-            assert_eq!(passed(&mut hold, other.clone()), said([bare(7, 7), other]));
-            assert!(hold.due().is_none() && hold.release().is_none());
+            assert!(passed(&mut hold, commit_only(7, 7)).is_empty());
+            assert_eq!(passed(&mut hold, other.clone()), formatted([commit_only(7, 7), other]));
+            assert!(hold.due().is_none());
+            assert!(hold.release().is_none());
         }
     }
 
     #[test]
     fn a_commit_is_held_once_however_many_follow() {
         let mut hold = hold();
-        assert!(passed(&mut hold, bare(7, 6)).is_empty());
+        assert!(passed(&mut hold, commit_only(7, 6)).is_empty());
         assert_eq!(hold.due(), Some(COMMIT_HELD));
-        assert_eq!(hold.pass(COMMIT_HELD / 2, bare(7, 7)).count(), 0);
+        assert_eq!(hold.pass(COMMIT_HELD / 2, commit_only(7, 7)).count(), 0);
         assert_eq!(hold.due(), Some(COMMIT_HELD));
-        assert_eq!(said(hold.release()), said([bare(7, 7)]));
-        assert!(hold.due().is_none() && hold.release().is_none());
+        assert_eq!(formatted(hold.release()), formatted([commit_only(7, 7)]));
+        assert!(hold.due().is_none());
+        assert!(hold.release().is_none());
     }
 }

@@ -29,7 +29,7 @@ use crate::raft::storage::identity::Identity;
 use crate::raft::types::PeerNode;
 use crate::timing::Timing;
 
-/// Spares for one member and one purpose. Further ones are closed.
+/// The most spares per peer and purpose. Any further ones are closed.
 const SPARES_MAX: usize = 4;
 
 const NOT_LISTED: &str = "it is missing from --member, and all addresses in that list are new. So this may \
@@ -70,7 +70,7 @@ impl PeerNetwork {
         }
     }
 
-    /// Sets at which addresses the members are called, and how long they may take.
+    /// Sets the address book and the timeouts.
     pub(crate) fn with(self, addresses: Arc<AddressBook>, timing: Timing) -> Self {
         Self { addresses, timing, ..self }
     }
@@ -109,7 +109,7 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    /// Returns a spare or a new connection, whichever is there first.
+    /// Returns a spare or a new connection, whichever is available first.
     pub(super) async fn connection(&self, purpose: Purpose) -> io::Result<Connection> {
         let mut opening = None;
         loop {
@@ -150,7 +150,7 @@ impl Peer {
                 return true;
             }
             *used_at = Instant::now();
-            // A healthy idle connection has room for it at once.
+            // On a healthy idle connection, the write completes immediately.
             channel.sender.put_raw(&[]).is_ok()
                 && matches!(channel.sender.write_all().now_or_never(), Some(Ok(())))
         });
@@ -185,7 +185,7 @@ impl Peer {
         self.network.peers.recorded(self.id).0.or(self.node.disk)
     }
 
-    /// The task ends by itself, within the deadline of [`Peer::open`].
+    /// Opens a connection in a detached task, which ends within the deadline of [`Peer::open`].
     fn open_in_background(&self, purpose: Purpose) -> oneshot::Receiver<io::Result<Connection>> {
         let peer = self.clone();
         let (caller, opened) = oneshot::channel();
@@ -227,11 +227,11 @@ impl Peer {
         }
     }
 
-    /// Returns where the member may be called now. The log may have changed since `self` was made.
+    /// Returns the addresses to dial. The log may have changed since `self` was created.
     fn addresses(&self) -> Vec<String> {
         let log = self.network.peers.logged_members();
         let record = log.get(&self.id).unwrap_or(&self.node);
-        self.network.addresses.to_call(self.id, record, &log)
+        self.network.addresses.to_dial(self.id, record, &log)
     }
 
     async fn open_at_any_address(&self, purpose: Purpose) -> io::Result<Connection> {

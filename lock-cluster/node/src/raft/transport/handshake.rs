@@ -169,18 +169,19 @@ mod tests {
     use super::*;
     use crate::raft::transport::tests::pair;
 
-    type Met = (io::Result<DiskId>, Result<Accepted, Rejection>);
+    type Outcomes = (io::Result<DiskId>, Result<Accepted, Rejection>);
 
     fn peer(member: u64, cluster: Option<ClusterId>) -> PeerId {
         PeerId { member, disk: DiskId::new(), cluster }
     }
 
-    /// Member 1 looks for member `to`, and member 2 accepts. Each has a record of the other's disk.
-    async fn meet(
+    /// Runs a handshake in which member 1 expects member `to`, and member 2 accepts. The last argument has
+    /// each side's record of the other's disk id.
+    async fn run_handshake(
         [opening, accepting]: [Option<ClusterId>; 2],
         to: u64,
         [recorded_of_2, recorded_of_1]: [Option<DiskId>; 2],
-    ) -> Met {
+    ) -> Outcomes {
         let (mut near, mut far) = pair(1024).await;
         let (from, me) = (peer(1, opening), peer(2, accepting));
         let handshake = HandshakeRequest { from, to, purpose: Purpose::Append, membership: None };
@@ -197,14 +198,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_that_looks_for_another_member_is_refused() {
-        let (opened, accepted) = meet([None, None], 3, [None, None]).await;
+        let (opened, accepted) = run_handshake([None, None], 3, [None, None]).await;
         assert!(opened.unwrap_err().to_string().contains("a different member"));
         assert_eq!(accepted, Err(Rejection::OtherMember));
     }
 
     #[tokio::test]
-    async fn a_leader_of_an_earlier_release_gets_no_signs_of_life() {
-        assert!(meet([None, None], 2, [None, None]).await.1.unwrap().accepts_pings);
+    async fn a_leader_of_an_earlier_release_gets_no_pings() {
+        assert!(run_handshake([None, None], 2, [None, None]).await.1.unwrap().accepts_pings);
         let handshake =
             HandshakeRequest { from: peer(1, None), to: 2, purpose: Purpose::Append, membership: None };
         let extension = HandshakeExtension { peer_addr: "p".into(), client_url: "c".into(), seen: None };
@@ -220,12 +221,12 @@ mod tests {
     #[tokio::test]
     async fn a_disk_that_is_not_the_recorded_one_is_refused_by_either_end() {
         let other = Some(DiskId::new());
-        let (opened, accepted) = meet([None, None], 2, [None, other]).await;
+        let (opened, accepted) = run_handshake([None, None], 2, [None, other]).await;
         let error = opened.unwrap_err();
         assert!(has_lost_its_disk(&error), "{error}");
         assert_eq!(accepted, Err(Rejection::LostDisk));
 
-        let (opened, _) = meet([None, None], 2, [other, None]).await;
+        let (opened, _) = run_handshake([None, None], 2, [other, None]).await;
         let error = opened.unwrap_err();
         assert!(error.to_string().contains("add it again"), "{error}");
         assert!(!has_lost_its_disk(&error), "the accepting end has lost its disk");
@@ -234,18 +235,18 @@ mod tests {
     #[tokio::test]
     async fn a_node_that_has_lost_its_disk_cannot_stop_another_one() {
         let (recorded, other) = (Some(DiskId::new()), Some(DiskId::new()));
-        let (opened, accepted) = meet([None, None], 2, [recorded, other]).await;
+        let (opened, accepted) = run_handshake([None, None], 2, [recorded, other]).await;
         let error = opened.unwrap_err();
         assert!(!has_lost_its_disk(&error), "{error}");
         assert_eq!(accepted, Err(Rejection::LostDisk));
     }
 
     #[tokio::test]
-    async fn members_of_different_clusters_refuse_each_other_and_one_of_none_is_welcome() {
+    async fn members_of_different_clusters_are_rejected_and_one_without_a_cluster_is_accepted() {
         let (opening, accepting) = (ClusterId::new(), ClusterId::new());
-        // Their disks differ from the records, too. No node stops because of that.
+        // Their disk ids also differ from the records, which must not halt either member.
         let disks = [Some(DiskId::new()), Some(DiskId::new())];
-        let (opened, accepted) = meet([Some(opening), Some(accepting)], 2, disks).await;
+        let (opened, accepted) = run_handshake([Some(opening), Some(accepting)], 2, disks).await;
         assert_eq!(accepted, Err(Rejection::OtherCluster { opening, accepting }));
         let error = opened.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::PermissionDenied);
@@ -253,7 +254,7 @@ mod tests {
         assert!(!has_lost_its_disk(&error), "{error}");
 
         for clusters in [[Some(opening), Some(opening)], [Some(opening), None], [None, Some(accepting)]] {
-            let (opened, accepted) = meet(clusters, 2, [None, None]).await;
+            let (opened, accepted) = run_handshake(clusters, 2, [None, None]).await;
             opened.unwrap();
             assert_eq!(accepted.unwrap().handshake.from.cluster, clusters[0]);
         }

@@ -14,14 +14,14 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::faults::NodeFaults;
 
-/// Reads that may wait. Beyond that, further bytes stay in the socket.
+/// The most delayed reads to buffer. Further bytes stay in the socket.
 const WAITING_MAX: usize = 1_024;
 
-/// The reading half of a connection.
+/// A reader that delays its bytes while the fault is armed.
 pub(super) struct DelayedReader<R> {
     reader: R,
     faults: NodeFaults,
-    /// What was read, and when to pass it on.
+    /// The delayed reads, each with its delivery timer.
     waiting: VecDeque<(Pin<Box<Sleep>>, Bytes)>,
 }
 
@@ -42,7 +42,7 @@ impl<R: AsyncRead + Unpin> AsyncRead for DelayedReader<R> {
                 return Poll::Ready(Ok(()));
             }
             if read.is_empty() {
-                // The end of the connection is read again after the bytes that wait.
+                // EOF is read again once the delayed bytes have been delivered.
                 break;
             }
             let due = sleep_until(Instant::now() + delay.unwrap_or_default());
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn each_byte_is_late_by_the_same_time_and_none_overtakes_when_the_fault_ends() {
+    async fn all_bytes_get_the_same_delay_and_stay_in_order_when_the_fault_ends() {
         let faults = NodeFaults::new(true, &[]);
         let rule = serde_json::from_str(r#"{"effect": "delay=80ms"}"#).unwrap();
         faults.switches().arm("raft.round-trip", rule).unwrap();

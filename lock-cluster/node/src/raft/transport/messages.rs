@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::raft::integrity::divergence::LogClaim;
 use crate::raft::types::{C, Membership, Position, Vote};
 
-/// Bytes of a snapshot in one frame.
+/// The most snapshot bytes in one frame.
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
 /// The largest state that is accepted from a peer.
 pub(super) const STATE_BYTES_MAX: u64 = 2 << 30;
@@ -98,8 +98,8 @@ pub(super) enum PeerRequest {
     TransferLeader(TransferLeaderRequest<C>),
     /// Asks whether the sender belongs to the cluster. Carries the newest membership that the sender knows.
     Status(Option<Position>),
-    /// Asks whether this claim has come from the member, and not from a copy of it. Releases before 0.9
-    /// close the connection.
+    /// Asks whether this claim came from the member, and not from a copy of it. Releases before 0.9 close the
+    /// connection.
     Confirm(LogClaim),
 }
 

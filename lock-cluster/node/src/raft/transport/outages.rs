@@ -1,6 +1,6 @@
 //! Tracks which peers are unreachable, so that an outage is logged once, and not at each retry.
 //!
-//! Only the log uses this. Raft keeps calling an unreachable peer.
+//! Only logging uses this. Raft keeps calling an unreachable peer.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -34,7 +34,7 @@ type Metrics = WatchReceiverOf<C, RaftMetrics<C>>;
 /// Optional fields that follow a handshake request or response.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HandshakeExtension {
-    /// The sender's own addresses, which may have changed since the log has recorded them.
+    /// The sender's own addresses, which may have changed since the log recorded them.
     pub(super) peer_addr: String,
     pub(super) client_url: String,
     /// The progress that the sender has observed on the receiver's disk.
@@ -144,7 +144,7 @@ impl Peers {
         Ok(())
     }
 
-    /// Notes that another member has reached this one at `addr`.
+    /// Records that a peer reached this member at `addr`.
     pub(super) fn note_call_at(&self, addr: &str) {
         if let Some(local) = &self.local
             && local.member.peer_addr == addr
@@ -160,13 +160,13 @@ impl Peers {
         Ok(self.progress.is_behind(seen, local.identity.peer_id().disk, local.log.state()?))
     }
 
-    /// A leader has sent something.
+    /// Records that a message from a leader has arrived.
     pub(super) fn note_contact(&self) {
         *self.last_contact.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
     }
 
-    /// For how long no leader has sent anything. Without any contact since the start, it is the
-    /// maximum: the leader in the stored vote may be long gone.
+    /// Returns the time since the last message from a leader, or `Duration::MAX` if there was none since
+    /// startup: the leader in the stored vote may be long gone.
     pub(crate) fn silence(&self) -> Duration {
         self.last_contact
             .lock()
@@ -191,7 +191,7 @@ impl Peers {
         self.log.get().map(|log| members_of(&log.borrow_watched())).unwrap_or_default()
     }
 
-    /// The disk that the log records for a member, and the position of the newest membership in the log.
+    /// The disk id that the log records for a member, and the position of the newest membership in the log.
     pub(super) fn recorded(&self, member: u64) -> (Option<DiskId>, Option<Position>) {
         let Some(log) = self.log.get() else {
             return (None, None);
@@ -255,7 +255,7 @@ const REPEAT_EVERY: Duration = Duration::from_secs(60);
 const LOG_EVERY: Duration = Duration::from_secs(1);
 
 impl LogThrottle {
-    /// Whether to log this problem.
+    /// Whether to log this problem now. If so, counts it as logged.
     pub(super) fn should_log(&self, problem: &dyn Display) -> bool {
         let problem = problem.to_string();
         let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -280,9 +280,11 @@ mod tests {
         let log_throttle = LogThrottle::default();
         let should_log = |problem: &str| log_throttle.should_log(&problem);
         assert!(should_log("refused"));
-        assert!(!should_log("refused") && !should_log("late"));
+        assert!(!should_log("refused"));
+        assert!(!should_log("late"));
         advance(LOG_EVERY).await;
-        assert!(!should_log("refused") && should_log("late"));
+        assert!(!should_log("refused"));
+        assert!(should_log("late"));
         advance(REPEAT_EVERY).await;
         assert!(should_log("late"));
     }

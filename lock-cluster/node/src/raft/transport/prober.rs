@@ -18,7 +18,7 @@ use super::errors::silent_for;
 use super::handshake::Purpose;
 use super::limits::{MEASURE_EVERY, SPARES};
 use crate::cluster_log::log_cluster;
-use crate::latency_monitor::{Change, Slowness};
+use crate::latency_monitor::{LatencyChange, LatencyMonitor};
 use crate::raft::consensus::Consensus;
 use crate::raft::types::PeerNode;
 use crate::runtime::Tokio;
@@ -55,7 +55,7 @@ pub(crate) async fn probe_peers(network: PeerNetwork, consensus: Consensus<Tokio
 }
 
 async fn stay_connected(peer: Peer, consensus: Consensus<Tokio>) {
-    let mut slowness = Slowness::new(peer.network.timing.slow_round_trip(), SLOW_IN_A_ROW);
+    let mut latency = LatencyMonitor::new(peer.network.timing.slow_round_trip(), SLOW_IN_A_ROW);
     let mut last_round_trip = Duration::ZERO;
     loop {
         // Allowing for the last round trip keeps a slow peer from being reported at every probe.
@@ -65,7 +65,7 @@ async fn stay_connected(peer: Peer, consensus: Consensus<Tokio>) {
         match round_trip {
             Ok(round_trip) => {
                 last_round_trip = round_trip;
-                report(&peer, round_trip, &mut slowness);
+                report(&peer, round_trip, &mut latency);
                 peer.send_pings();
             }
             Err(error) => {
@@ -99,7 +99,7 @@ async fn open_spares(peer: &Peer) {
     }
 }
 
-fn report(peer: &Peer, round_trip: Duration, slowness: &mut Slowness) {
+fn report(peer: &Peer, round_trip: Duration, latency: &mut LatencyMonitor) {
     let me = peer.network.identity.peer_id().member;
     let id = peer.id;
     if peer.network.peers.outages.note_response(id) {
@@ -107,8 +107,8 @@ fn report(peer: &Peer, round_trip: Duration, slowness: &mut Slowness) {
     }
     let timing = peer.network.timing;
     let ms = round_trip.as_millis();
-    match slowness.note(round_trip) {
-        Some(Change::Slower) => log_cluster!(
+    match latency.observe(round_trip) {
+        Some(LatencyChange::Slower) => log_cluster!(
             WARN,
             me,
             "member {id} responds slowly: a round trip took {ms} ms, and at most {} ms are expected. The \
@@ -116,7 +116,7 @@ fn report(peer: &Peer, round_trip: Duration, slowness: &mut Slowness) {
             timing.max_round_trip().as_millis(),
             advice(round_trip)
         ),
-        Some(Change::InTime) => {
+        Some(LatencyChange::Recovered) => {
             log_cluster!(RECOVERY, me, "member {id} responds in time again: a round trip took {ms} ms")
         }
         None => {}

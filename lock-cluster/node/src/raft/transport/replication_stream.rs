@@ -30,7 +30,7 @@ use crate::timing::Timing;
 
 pub(super) type Reply = Result<AppendResult<C>, RPCError<C>>;
 
-/// Bytes that may wait for the socket before the next request is taken.
+/// No further request is taken while this many bytes are waiting to be written.
 const WRITE_AHEAD_BYTES: usize = 256 << 10;
 
 pub(super) struct ReplicationStream<'s, S> {
@@ -45,7 +45,7 @@ pub(super) struct ReplicationStream<'s, S> {
     outstanding: usize,
     /// Holds back a commit without entries for a moment: see `commit_hold.rs`.
     held: CommitHold<Tokio, Instant>,
-    /// When the follower has last made progress, or the connection was last idle.
+    /// When the follower last made progress, or the connection was last idle.
     last_step: Instant,
     stall_deadline: Duration,
     timer: Pin<Box<Sleep>>,
@@ -94,7 +94,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> ReplicationStream<'s
             let step = self.step(&mut channel).await;
             let is_progress = match step {
                 Ok(Step::Response(_)) => true,
-                // A socket accepts a small write even if the network is cut.
+                // A socket accepts a small write even during a partition.
                 Ok(Step::Wrote) => channel.sender.waiting() > 0,
                 Ok(Step::Request(_)) => !was_waiting,
                 Ok(Step::Timer) | Err(_) => false,
@@ -181,7 +181,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> ReplicationStream<'s
         self.last_step + if self.is_waiting(channel) { self.stall_deadline } else { PING_EVERY }
     }
 
-    /// The timer has fired, perhaps for something that was done meanwhile.
+    /// Handles whichever deadline has passed. There may be none, because the timer is reset lazily.
     fn check_deadlines(&mut self, channel: &mut Channel) -> Result<(), RPCError<C>> {
         let now = Instant::now();
         if self.held.due().is_some_and(|due| due <= now) {
@@ -207,7 +207,7 @@ mod tests {
     use crate::raft::COMMIT_HELD;
     use crate::raft::transport::tests::{pair, request};
 
-    /// How many of endlessly many requests are taken before a peer is given up.
+    /// Returns how many requests the stream takes from an endless input before it times out.
     async fn taken_until_given_up(near: Channel, bytes: usize) -> usize {
         let request = request(bytes);
         let mut taken = 0;
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_peer_that_stops_reading_costs_a_few_hundred_kilobytes_and_is_given_up() {
+    async fn a_peer_that_stops_reading_uses_bounded_memory_and_times_out() {
         const SOCKET_BYTES: usize = 64 << 10;
         const REQUEST_BYTES: usize = 50 << 10;
         let (near, far) = pair(SOCKET_BYTES).await;
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_peer_that_reads_and_never_answers_is_sent_a_window_full_and_given_up() {
+    async fn a_peer_that_never_responds_gets_one_window_of_requests_and_times_out() {
         let (near, mut far) = pair(64 << 10).await;
         let reading =
             tokio::spawn(

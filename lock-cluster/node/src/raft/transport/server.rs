@@ -42,7 +42,7 @@ const CONNECTIONS_MAX: usize = 512;
 /// The most responses in one system call.
 const RESPONSES_PER_WRITE: usize = 64;
 
-/// What the connections of the peer port share.
+/// The peer port's server. Each connection has a clone.
 #[derive(Clone)]
 pub(crate) struct PeerPort {
     pub(crate) network: PeerNetwork,
@@ -126,7 +126,7 @@ impl PeerPort {
     /// snapshot or a vote request.
     async fn join(&self, cluster: Option<ClusterId>) -> io::Result<()> {
         let cluster = cluster.ok_or_else(|| denied("it belongs to no cluster"))?;
-        if self.network.identity.is_of(cluster) {
+        if self.network.identity.has_joined(cluster) {
             return Ok(());
         }
         let identity = self.network.identity.clone();
@@ -192,7 +192,7 @@ impl PeerPort {
                     drop(receiver.lock().await);
                 }
                 if !self.network.faults.can_send_to(handshake.from.member) {
-                    return silence().await;
+                    return blackhole().await;
                 }
                 timeout(self.stall_deadline(), sender.write_all()).await??;
             }
@@ -208,7 +208,7 @@ impl PeerPort {
         futures::stream::unfold((receiver, self), move |(mut receiver, port)| async move {
             let request = next_request(&mut receiver).await?;
             if !port.network.faults.can_receive_from(peer) {
-                let _ = silence().await;
+                let _ = blackhole().await;
                 return None;
             }
             if let Err(error) = port.accept_entries(handshake, &request).await {
@@ -238,7 +238,7 @@ impl PeerPort {
     }
 
     /// Blocks while the fault point `raft.peer/<id>` simulates a partition.
-    async fn until_can_receive_from(&self, member: u64) {
+    async fn wait_out_partition(&self, member: u64) {
         while !self.network.faults.can_receive_from(member) {
             sleep(RECONNECT_PAUSE).await;
         }
@@ -256,12 +256,12 @@ impl PeerPort {
             // As with TCP's retransmissions, a request arrives if the partition heals soon enough.
             tokio::select! {
                 biased;
-                () = self.until_can_receive_from(handshake.from.member) => {}
-                given_up = silence() => return given_up,
+                () = self.wait_out_partition(handshake.from.member) => {}
+                given_up = blackhole() => return given_up,
             }
             let response = (self.call(handshake, call).await?, Progress::durable(&self.consensus));
             if !self.network.faults.can_send_to(handshake.from.member) {
-                return silence().await;
+                return blackhole().await;
             }
             timeout(self.stall_deadline(), sender.send(&response)).await??;
         }
@@ -291,8 +291,8 @@ impl PeerPort {
             },
             PeerRequest::Confirm(claim) => PeerResponse::Confirmed(claim.is_true_of(&self.consensus)?),
             PeerRequest::Status(membership) => {
-                // A member bypasses openraft, which may be waiting for the disk. The prober thus measures
-                // only the network.
+                // A member that knows its cluster bypasses openraft, which may be waiting for the disk. The
+                // prober thus measures only the network.
                 let has_cluster = match self.network.identity.cluster() {
                     Some(_) => Ok(true),
                     None => raft.is_initialized().await,
@@ -320,7 +320,7 @@ impl PeerPort {
         Channel { mut sender, mut receiver }: Channel,
     ) -> io::Result<()> {
         if !self.network.faults.can_receive_from(handshake.from.member) {
-            return silence().await;
+            return blackhole().await;
         }
         let stall_deadline = self.consensus.timing.scale(SNAPSHOT_STALL_DEADLINE);
         let header: SnapshotHeader = timeout(stall_deadline, receiver.receive()).await??;
@@ -351,7 +351,7 @@ async fn reject_diverged(network: &PeerNetwork, sender: u64, proof: LogClaim) ->
     if is_confirmed(network, sender, proof).await {
         network.peers.halt(UnusableData::Diverged { leader: sender });
     }
-    // The sender tries again as soon as its connection ends.
+    // Throttle the sender, which retries as soon as its connection ends.
     sleep(RECONNECT_PAUSE).await;
     denied(format!(
         "a process that leads as member {sender} has other entries than this member has committed. If it is \
@@ -367,7 +367,7 @@ async fn is_confirmed(network: &PeerNetwork, sender: u64, proof: LogClaim) -> bo
     reply.is_ok_and(|reply| reply.response && record.disk == Some(reply.disk))
 }
 
-/// The next request on a connection; `None` when there will be none, for whatever reason.
+/// Returns the next request, or `None` once the connection is closed, broken or idle for too long.
 async fn next_request<T: DeserializeOwned>(receiver: &mut Receiver) -> Option<T> {
     loop {
         let request = match receiver.next_unless_silent(IDLE_DEADLINE).await {
@@ -382,7 +382,7 @@ async fn next_request<T: DeserializeOwned>(receiver: &mut Receiver) -> Option<T>
 }
 
 /// With the fault point `raft.peer/<id>` armed: sends nothing until the other end has given up.
-async fn silence() -> io::Result<()> {
+async fn blackhole() -> io::Result<()> {
     sleep(STALL_DEADLINE * 2).await;
     Ok(())
 }

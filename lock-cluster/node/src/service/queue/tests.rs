@@ -24,8 +24,7 @@ fn release(id: u64) -> Command {
     Command::Release { session_id: SESSION, acquire_id: AcquireId::new(id) }
 }
 
-/// Returns the queue of a node in which the request 1 holds `a` and `b`, and that has then applied these
-/// commands.
+/// Returns a queue for a replica in which acquire 1 took `a` and `b`, followed by the `applied` commands.
 fn queue_after(applied: &[Command]) -> (Queue, Collector) {
     let (ttl, label) = (TtlMs::new(5_000).unwrap(), Label::parse("test").unwrap());
     let mut commands =
@@ -47,7 +46,7 @@ async fn next_entry(collector: &mut Collector) -> (Vec<Command>, Duration) {
 async fn a_release_waits_for_another_command_only_if_its_client_allows_it() {
     for (batching, delay) in [(Batching::AtOnce, Duration::ZERO), (Batching::Delayed, RELEASE_DELAY)] {
         let (queue, mut collector) = queue_after(&[]);
-        queue.ask(release(1), batching).unwrap();
+        queue.push(release(1), batching).unwrap();
         assert_eq!(next_entry(&mut collector).await, (vec![release(1)], delay));
     }
 }
@@ -56,10 +55,10 @@ async fn a_release_waits_for_another_command_only_if_its_client_allows_it() {
 async fn a_delayed_release_goes_with_the_next_acquire_whether_that_wants_its_lock_or_another() {
     for later in [acquire(2, &["b"]), acquire(2, &["c"])] {
         let (queue, mut collector) = queue_after(&[]);
-        queue.ask(release(1), Batching::Delayed).unwrap();
+        queue.push(release(1), Batching::Delayed).unwrap();
         let (entry, ()) = tokio::join!(next_entry(&mut collector), async {
             sleep(5 * MS).await;
-            queue.ask(later.clone(), Batching::Delayed).unwrap();
+            queue.push(later.clone(), Batching::Delayed).unwrap();
         });
         assert_eq!(entry, (vec![release(1), later], 5 * MS));
     }
@@ -71,17 +70,17 @@ async fn a_delayed_release_does_not_delay_a_waiter_wherever_its_acquire_is() {
         let waiter = [acquire(2, &["b", "c"])];
         let (queue, mut collector) = queue_after(if place == "applied" { &waiter } else { &[] });
         if place != "applied" {
-            queue.ask(waiter[0].clone(), Batching::AtOnce).unwrap();
+            queue.push(waiter[0].clone(), Batching::AtOnce).unwrap();
         }
         let mut in_progress = NextEntry::default();
         if place == "in an earlier entry" {
             let began = Instant::now();
             collector.fill::<Tokio>(&mut in_progress).await.unwrap();
             assert_eq!((&in_progress.commands[..], began.elapsed()), (&waiter[..], WAITING_DELAY));
-            queue.tell(Command::Expire);
+            queue.push_without_reply(Command::Expire);
             next_entry(&mut collector).await;
         }
-        queue.ask(release(1), Batching::Delayed).unwrap();
+        queue.push(release(1), Batching::Delayed).unwrap();
         let (commands, delay) = next_entry(&mut collector).await;
         assert_eq!((commands.last(), delay), (Some(&release(1)), Duration::ZERO), "{place}");
     }
@@ -90,7 +89,7 @@ async fn a_delayed_release_does_not_delay_a_waiter_wherever_its_acquire_is() {
 #[tokio::test(start_paused = true)]
 async fn a_waiter_for_another_lock_does_not_end_the_delay() {
     let (queue, mut collector) = queue_after(&[acquire(2, &["c"]), acquire(3, &["c"])]);
-    queue.ask(release(1), Batching::Delayed).unwrap();
+    queue.push(release(1), Batching::Delayed).unwrap();
     assert_eq!(next_entry(&mut collector).await.1, RELEASE_DELAY);
 }
 
@@ -99,7 +98,7 @@ async fn a_waiter_for_another_lock_does_not_end_the_delay() {
 async fn the_release_of_a_request_that_holds_nothing_is_not_delayed() {
     for id in [2, 3] {
         let (queue, mut collector) = queue_after(&[acquire(2, &["b", "c"])]);
-        queue.ask(release(id), Batching::Delayed).unwrap();
+        queue.push(release(id), Batching::Delayed).unwrap();
         assert_eq!(next_entry(&mut collector).await, (vec![release(id)], Duration::ZERO));
     }
 }
@@ -113,7 +112,7 @@ async fn an_acquire_waits_only_if_its_client_allows_it_and_a_lock_has_waiters() 
         (Batching::AtOnce, &waiter, Duration::ZERO),
     ] {
         let (queue, mut collector) = queue_after(applied);
-        queue.ask(acquire(3, &["c"]), batching).unwrap();
+        queue.push(acquire(3, &["c"]), batching).unwrap();
         assert_eq!(next_entry(&mut collector).await.1, delay, "{batching:?} after {applied:?}");
     }
 }
@@ -122,10 +121,10 @@ async fn an_acquire_waits_only_if_its_client_allows_it_and_a_lock_has_waiters() 
 async fn a_delayed_acquire_does_not_delay_the_release_that_a_request_waits_for() {
     for batching in [Batching::AtOnce, Batching::Delayed] {
         let (queue, mut collector) = queue_after(&[acquire(2, &["a"])]);
-        queue.ask(acquire(3, &["c"]), Batching::Delayed).unwrap();
+        queue.push(acquire(3, &["c"]), Batching::Delayed).unwrap();
         let (entry, ()) = tokio::join!(next_entry(&mut collector), async {
             sleep(MS).await;
-            queue.ask(release(1), batching).unwrap();
+            queue.push(release(1), batching).unwrap();
         });
         assert_eq!(entry, (vec![acquire(3, &["c"]), release(1)], MS));
     }
@@ -134,10 +133,10 @@ async fn a_delayed_acquire_does_not_delay_the_release_that_a_request_waits_for()
 #[tokio::test(start_paused = true)]
 async fn further_releases_do_not_extend_the_delay() {
     let (queue, mut collector) = queue_after(&[acquire(2, &["c"])]);
-    queue.ask(release(1), Batching::Delayed).unwrap();
+    queue.push(release(1), Batching::Delayed).unwrap();
     let (entry, ()) = tokio::join!(next_entry(&mut collector), async {
         sleep(RELEASE_DELAY - MS).await;
-        queue.ask(release(2), Batching::Delayed).unwrap();
+        queue.push(release(2), Batching::Delayed).unwrap();
     });
     assert_eq!(entry, (vec![release(1), release(2)], RELEASE_DELAY));
 }

@@ -11,9 +11,9 @@ use crate::cluster::{BEFORE_EXPIRY, TTL, WAIT_MAX};
 impl Cluster {
     /// Waits until a node reports at least this round trip to both others.
     async fn until_measured(&self, at: usize, round_trip_ms: f64) {
-        let questions = self.questions();
+        let cluster_client = self.cluster_client();
         eventually(DEADLINE, "the round trips", async || {
-            let measured = questions.node_status_of(&self.url(at)).await.ok()?.round_trips;
+            let measured = cluster_client.node_status_of(&self.url(at)).await.ok()?.round_trips;
             (measured.iter().filter(|it| it.round_trip_ms >= round_trip_ms).count() == 2).then_some(())
         })
         .await;
@@ -57,7 +57,7 @@ async fn members_300_ms_apart_grant_locks_and_replace_their_leader() {
 
 #[thorough::only]
 #[tokio::test]
-async fn one_setting_makes_a_slower_network_work() {
+async fn raising_max_round_trip_makes_a_slower_network_work() {
     let setting = |_| vec![("LOCK_NODE_MAX_ROUND_TRIP".to_owned(), "1100ms".to_owned())];
     assert_grants_and_fails_over(Cluster::start_with(setting).await, 1_100).await;
 }
@@ -83,7 +83,8 @@ async fn the_log_names_a_slow_member_and_a_stalled_disk_with_the_setting() {
     let slow_member = format!("member {} responds slowly: a round trip took ", leader + 1);
     for words in [slow_member, format!("the disk of member {} has stalled", follower + 1)] {
         let lines = cluster.until_logged(follower, &words).await;
-        assert!(lines.len() == 1 && lines[0].contains("--max-round-trip"), "{lines:#?}");
+        assert_eq!(lines.len(), 1, "{lines:#?}");
+        assert!(lines[0].contains("--max-round-trip"), "{lines:#?}");
     }
 }
 
@@ -96,11 +97,12 @@ async fn the_log_gives_the_time_of_a_slow_write() {
     let _grant = client.acquire(&["gate".to_owned()], WAIT_MAX).await.unwrap();
 
     let lines = cluster.until_logged(follower, &format!("the disk of member {} is slow", follower + 1)).await;
-    assert!(lines[0].contains("a write took ") && lines[0].contains("--max-round-trip"), "{lines:#?}");
+    assert!(lines[0].contains("a write took "), "{lines:#?}");
+    assert!(lines[0].contains("--max-round-trip"), "{lines:#?}");
 }
 
 #[tokio::test]
-async fn a_leader_that_gets_no_answers_is_replaced_although_its_followers_hear_it() {
+async fn a_leader_that_can_send_but_not_receive_is_replaced() {
     let cluster = Cluster::start().await;
     let deaf = cluster.leader().await;
     cluster.until_measured((deaf + 1) % 3, 0.0).await;

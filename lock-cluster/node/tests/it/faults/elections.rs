@@ -1,4 +1,4 @@
-//! Elections, one after the other, faster than sessions live.
+//! Session expiry while elections happen more often than once per TTL.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use super::raw_session::{RawSession, client};
 use crate::cluster::WAIT;
 
 const TTL: Duration = Duration::from_secs(8);
-/// Two in each time to live, for four of them.
+/// Two elections per TTL, for four TTLs.
 const ELECTIONS: u32 = 8;
 const LIVE: usize = 10;
 
@@ -65,7 +65,7 @@ async fn elections_every_half_ttl_end_no_live_session_and_spare_no_dead_one() {
     }
 }
 
-/// Returns when a node has first applied the end of the dead session.
+/// Returns the time at which any node is first seen to have expired the dead session.
 async fn gone(cluster: &Cluster) -> Instant {
     let mut had_more = BTreeSet::new();
     eventually(DEADLINE, "the dead session to be gone", async || {

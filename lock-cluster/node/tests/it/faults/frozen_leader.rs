@@ -1,4 +1,4 @@
-//! A leader that is frozen for twice the time to live, and then continues.
+//! A leader that is frozen for twice the time to live, and then resumes.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::raw_session::{client, until_waiters};
 use crate::cluster::{self, BEFORE_EXPIRY, WAIT, WAIT_MAX};
 
 const TTL: Duration = Duration::from_secs(6);
-/// Sessions that live all the time, each with a lock.
+/// Sessions that each hold a lock throughout the test.
 const BYSTANDERS: usize = 5;
 /// Requests that wait in the sockets of the frozen leader.
 const PENDING: usize = 8;
@@ -56,7 +56,7 @@ async fn a_leader_that_was_frozen_ends_no_session_and_does_not_report_the_old_ho
         Some((StatusCode::OK, lock)) => {
             assert_eq!(lock["holder"]["fencing_token"], new.fencing_token(), "a stale answer: {lock}");
         }
-        // Any other answer is correct, and so is none.
+        // Any other response is acceptable, and so is a timeout.
         _ => refused += 1,
     };
     while let Some(answer) = pending.join_next().await {
@@ -67,7 +67,7 @@ async fn a_leader_that_was_frozen_ends_no_session_and_does_not_report_the_old_ho
     }
     println!("{refused} of {} questions were not answered with a holder", PENDING + LATER);
 
-    // By then everything that it may have proposed is decided.
+    // Wait until anything that the old leader proposed is committed or discarded.
     let settled = Instant::now() + TTL / 3;
     sleep_until(settled).await;
     for (_, grant) in &bystanders {
@@ -104,7 +104,7 @@ async fn a_waiter_at_a_frozen_leader_moves_to_the_new_one_before_its_keep_alive_
     cluster.thaw(leader);
 }
 
-/// Returns the answer of one node, whether it leads or not.
+/// Reads the lock from one node, without following the leader.
 async fn who_holds(url: String, within: Duration) -> Option<(StatusCode, Value)> {
     let http = Client::builder().no_proxy().timeout(within).build().ok()?;
     let answer = http.get(format!("{url}/v1/locks/gate")).send().await.ok()?;

@@ -1,7 +1,7 @@
-//! A follower and a client that stop reading. The memory of the other nodes must not grow.
+//! Memory stays bounded when a follower or a client stops reading.
 //!
-//! They miss much more than a node keeps in memory on purpose: the cache of the log and its open chunk, 4 MiB
-//! each, which are filled first.
+//! The tests first fill the log's cache and its open chunk (4 MiB each), and then write much more than those
+//! hold.
 
 use std::fs;
 use std::sync::Arc;
@@ -25,27 +25,27 @@ use super::raw_session::client;
 use crate::cluster::{BEFORE_EXPIRY, TTL, WAIT};
 
 const MIB: u64 = 1 << 20;
-/// Bytes of names in the log after which these caches are full.
-const KEPT_BYTES: u64 = 36 * MIB;
-/// The same while a follower does not read.
+/// Bytes of lock names to write in order to fill these caches.
+const WARM_UP_BYTES: u64 = 36 * MIB;
+/// Bytes to write while a follower is frozen.
 const MISSED_BY_FOLLOWER: u64 = 100 * MIB;
-/// The same while a client does not read.
+/// Bytes to write while a client does not read.
 const MISSED_BY_CLIENT: u64 = 50 * MIB;
-/// How much a node may grow meanwhile.
+/// The memory growth allowed while a follower is frozen.
 const GROWN_BY_FOLLOWER_MAX: u64 = 25 * MIB;
-/// For one pipe 4,096 calls in progress, with 4 KiB of names each.
+/// The growth allowed for a client. Its pipe may have 4,096 in-flight calls, each with 4 KiB of names.
 const GROWN_BY_CLIENT_MAX: u64 = 40 * MIB;
 const WORKERS: u64 = 32;
-/// The longest names, and as many as one acquire may have.
+/// The size of the names in the largest possible acquire.
 const NAMES_BYTES: u64 = (NAMES_PER_ACQUISITION_MAX * NAME_BYTES_MAX) as u64;
 
-/// The longest list of the longest names there is.
+/// Returns the names for the largest possible acquire.
 fn long_names(mark: &str) -> Vec<String> {
     let long = |number| format!("{:x<NAME_BYTES_MAX$}", format!("{mark}/{number}/"));
     (0..NAMES_PER_ACQUISITION_MAX).map(long).collect()
 }
 
-/// Acquires and releases until names of so many bytes have gone through the log.
+/// Acquires and releases until `bytes` of lock names have gone through the log.
 async fn load(client: &LockClient, bytes: u64) {
     let left = Arc::new(AtomicI64::new(i64::try_from(bytes / NAMES_BYTES).unwrap()));
     let mut workers = JoinSet::new();
@@ -72,15 +72,15 @@ fn resident_bytes(process: u32) -> u64 {
     kib.expect("Linux reports it") * 1024
 }
 
-/// Three nodes that have everything in memory that they keep on purpose, and a client that loads them.
+/// Starts three nodes and a client, and fills the nodes' caches.
 async fn loaded() -> (Cluster, LockClient) {
     let cluster = Cluster::start().await;
     let client = client(&cluster, "load", TTL).await;
-    load(&client, KEPT_BYTES).await;
+    load(&client, WARM_UP_BYTES).await;
     (cluster, client)
 }
 
-/// Loads the nodes, and asserts that none of those in `watched` grows.
+/// Loads the nodes, and asserts that none of those in `watched` grows by more than `grown_max`.
 async fn assert_none_grows(
     cluster: &Cluster,
     client: &LockClient,
@@ -129,7 +129,7 @@ async fn a_frozen_follower_does_not_use_the_memory_of_others_and_catches_up() {
     cluster.until_nothing_is_left().await;
 }
 
-/// Asks for the same long answer as long as the node takes questions, and reads none; how much it could say.
+/// Sends requests with large responses, and reads none, until the node disconnects. Returns the bytes sent.
 async fn ask_and_never_read(url: String) -> u64 {
     let addr = url.strip_prefix("http://").expect("a plain URL");
     let mut node = TcpStream::connect(addr).await.unwrap();
@@ -142,20 +142,20 @@ async fn ask_and_never_read(url: String) -> u64 {
     let session_id = SessionId::new(Uuid::new_v4());
     let (ttl_ms, label) = (TtlMs::new(60_000).unwrap(), Label::parse("never reads").unwrap());
     let open = Call::Open(session_id, OpenSession { ttl_ms, label, token_floor: None });
-    // The same attempt each time: it is granted once, and every call gets the same long answer.
+    // The same acquire id each time: it is granted once, and every call gets the same large response.
     let names = LockNames::parse(&long_names("unread")).unwrap();
     let acquire = Acquire { acquire_id: AcquireId::new(1), names, wait_ms: WaitMs::ZERO, traceparent: None };
     let acquire = Call::Acquire(session_id, acquire);
-    let mut said = 0;
+    let mut sent = 0;
     for (id, call) in (0..).zip(std::iter::once(open).chain(std::iter::repeat(acquire))) {
         let mut frame = BytesMut::new();
         put(&mut frame, &Request { id, call }, REQUEST_BYTES_MAX).unwrap();
         if node.write_all(&frame).await.is_err() {
             break;
         }
-        said += frame.len() as u64;
+        sent += frame.len() as u64;
     }
-    said
+    sent
 }
 
 #[cfg_attr(target_os = "linux", thorough::only)]
@@ -167,6 +167,6 @@ async fn a_client_that_reads_no_answers_does_not_use_the_memory_of_a_node() {
     let asking = tokio::spawn(ask_and_never_read(cluster.url(leader)));
     assert_none_grows(&cluster, &client, MISSED_BY_CLIENT, &[leader], GROWN_BY_CLIENT_MAX).await;
 
-    let said = timeout(BEFORE_EXPIRY, asking).await.expect("the node closes the connection").unwrap();
-    println!("the node accepted {} MiB before it closed the connection", said / MIB);
+    let sent = timeout(BEFORE_EXPIRY, asking).await.expect("the node closes the connection").unwrap();
+    println!("the node accepted {} MiB before it closed the connection", sent / MIB);
 }

@@ -1,9 +1,9 @@
 //! Real node processes that are killed, frozen or stop reading, and clocks that jump.
 //!
 //! The simulation (`lock-sim`) tests the protocol under random faults. These tests cover what it replaces
-//! with models: signals, sockets, memory and the system's clocks. Each protects one promise.
+//! with models: signals, sockets, memory and the system's clocks. Each protects one guarantee.
 //!
-//! No test here limits how long something takes, so they can run beside any other test. The promised times
+//! No test here limits how long something takes, so they can run beside any other test. The timing guarantees
 //! are checked on virtual clocks: in `cluster_tests::expiry`, and in the simulation's scenario `elections`.
 
 #![allow(clippy::unwrap_used)]
@@ -34,8 +34,8 @@ use tokio::process::Child;
 use crate::cluster::founder_flags;
 
 const ADMIN_TOKEN: &str = "let me in";
-/// A node can be frozen during a request. The test must then have time left to ask another one.
-const ANSWER_MAX: Duration = Duration::from_secs(30);
+/// The request timeout. If a node is frozen during a request, the test needs time left to ask another.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Three `lock-node` processes, numbered from 0; node 0 has the id 1.
 pub(crate) struct Cluster {
@@ -53,7 +53,7 @@ impl Cluster {
 
     /// Starts each node with the environment variables that `environment` returns for it.
     async fn start_with(environment: impl Fn(usize) -> Vec<(String, String)>) -> Self {
-        let http = reqwest::Client::builder().no_proxy().timeout(ANSWER_MAX).build().unwrap();
+        let http = reqwest::Client::builder().no_proxy().timeout(REQUEST_TIMEOUT).build().unwrap();
         let dir = tempfile::tempdir().unwrap();
         let mut cluster =
             Self { dir, members: lock_members(3), nodes: Vec::new(), frozen: Default::default(), http };
@@ -87,7 +87,7 @@ impl Cluster {
         config
     }
 
-    fn questions(&self) -> ClusterClient {
+    fn cluster_client(&self) -> ClusterClient {
         ClusterClient::new(self.client_config()).unwrap()
     }
 
@@ -101,7 +101,7 @@ impl Cluster {
         self.signal(at, "STOP");
     }
 
-    /// Continues a frozen node.
+    /// Resumes a frozen node.
     fn thaw(&self, at: usize) {
         self.signal(at, "CONT");
         self.frozen[at].store(false, Ordering::Relaxed);
@@ -111,7 +111,7 @@ impl Cluster {
         testkit::signal(self.nodes[at].id().expect("the node runs"), signal);
     }
 
-    /// Returns the status of a node, or `None` if it is frozen or does not answer.
+    /// Returns the status of a node, or `None` if it is frozen or does not respond.
     async fn status(&self, at: usize) -> Option<ClusterStatus> {
         if self.frozen[at].load(Ordering::Relaxed) {
             return None;
@@ -120,7 +120,7 @@ impl Cluster {
         answer.ok()?.json().await.ok()
     }
 
-    /// Waits until a node leads. If two nodes say so, the one with the higher term does.
+    /// Waits for a leader. If two nodes claim to lead, returns the one with the higher term.
     async fn leader(&self) -> usize {
         eventually(DEADLINE, "a leader", async || {
             let mut leader = None;

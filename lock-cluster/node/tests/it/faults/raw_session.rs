@@ -1,4 +1,4 @@
-//! A client that sends no keep-alives. It only repeats a request that has no final answer.
+//! Test support: a session without keep-alives, and helpers that wait for a lock's state.
 
 use std::time::Duration;
 
@@ -16,12 +16,12 @@ use crate::cluster::BEFORE_EXPIRY;
 #[derive(Clone)]
 pub(crate) struct RawSession {
     session: Session,
-    /// From before it was opened.
+    /// Taken just before the session was opened.
     pub(crate) opened: Instant,
 }
 
 impl RawSession {
-    /// Opens one that follows the leader.
+    /// Opens a session whose requests follow the leader.
     pub(crate) async fn open(cluster: &Cluster, ttl: Duration) -> Self {
         // The leader is asked first, because another node may be frozen.
         let mut urls = cluster.client_config().urls;
@@ -29,7 +29,7 @@ impl RawSession {
         Self::open_with(Api::new(urls), ttl).await
     }
 
-    /// Opens one that calls only this node, which leads.
+    /// Opens a session whose requests go only to `url`, which must be the leader.
     pub(crate) async fn open_at(url: String, ttl: Duration) -> Self {
         Self::open_with(Api::new(vec![url]), ttl).await
     }
@@ -39,7 +39,7 @@ impl RawSession {
         Self { session: api.open_session(ttl).await, opened }
     }
 
-    /// Makes the first attempt of the session, and returns the answer.
+    /// Sends an acquire with id 1, and returns the response.
     pub(crate) async fn acquire(&self, name: &str, wait: Duration) -> (StatusCode, Value) {
         let reply = self.session.acquire(1, &[name], wait.as_millis() as u64).await;
         (reply.status, reply.body)
@@ -54,9 +54,9 @@ pub(crate) async fn client(cluster: &Cluster, label: &str, ttl: Duration) -> Loc
 
 /// Waits until the queue for a lock has this length.
 pub(crate) async fn until_waiters(cluster: &Cluster, name: &str, count: usize) {
-    let questions = cluster.questions();
+    let cluster_client = cluster.cluster_client();
     eventually(BEFORE_EXPIRY, &format!("{count} waiters for {name}"), async || {
-        let lock = questions.lock(name).await.ok().flatten();
+        let lock = cluster_client.lock(name).await.ok().flatten();
         lock.filter(|lock| lock.waiters_total == count).map(drop)
     })
     .await;
@@ -64,9 +64,9 @@ pub(crate) async fn until_waiters(cluster: &Cluster, name: &str, count: usize) {
 
 /// Waits until a lock is free, and returns when that was seen.
 pub(crate) async fn until_free(cluster: &Cluster, name: &str, within: Duration) -> Instant {
-    let questions = cluster.questions();
+    let cluster_client = cluster.cluster_client();
     eventually(within, &format!("{name} to be free"), async || {
-        matches!(questions.lock(name).await, Ok(None)).then(Instant::now)
+        matches!(cluster_client.lock(name).await, Ok(None)).then(Instant::now)
     })
     .await
 }

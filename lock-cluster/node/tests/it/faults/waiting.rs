@@ -46,8 +46,8 @@ async fn forty_nine_dead_waiters_delay_the_live_one_no_longer_than_one() {
     let holder = client(&cluster, "holder", TTL).await;
     let grant = holder.acquire(&gate, WAIT).await.unwrap();
 
-    // Long enough for all to begin to wait on a busy machine. Their connections stay open, as those of frozen
-    // clients.
+    // Long enough for all to start waiting on a busy machine. Their connections stay open, like those of
+    // frozen clients.
     let ttl = Duration::from_secs(10);
     let leader = cluster.url(cluster.leader().await);
     // All at the same time, so that they also expire at the same time.

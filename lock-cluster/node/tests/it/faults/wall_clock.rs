@@ -11,7 +11,7 @@ use super::raw_session::{RawSession, client, until_free};
 use crate::cluster::{EXPIRES_WITHIN, WAIT};
 
 const TTL: Duration = Duration::from_secs(3);
-/// Of the session that is kept alive.
+/// The TTL of the session that is kept alive.
 const TTL_LIVING: Duration = Duration::from_secs(30);
 
 /// The simulation's `no_wall_clock_is_read` checks the same in the source code.

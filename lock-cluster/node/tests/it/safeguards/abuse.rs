@@ -1,5 +1,5 @@
-//! Hostile connections to both ports: wrong bytes, half messages, silence, thousands of connections, slow
-//! senders. Each is refused or times out, their number is limited, and the cluster continues meanwhile.
+//! Hostile connections to both ports: garbage, partial messages, silence, thousands of connections, slow
+//! senders. Each is rejected or times out, their number is limited, and the cluster keeps working meanwhile.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -12,11 +12,11 @@ use tokio::time::timeout;
 use super::Fleet;
 use crate::cluster::BEFORE_EXPIRY;
 
-/// As many bytes as the first message of a member has.
+/// The size of the first Noise handshake message.
 const HANDSHAKE_BYTES: usize = 48;
 /// More connections than a port keeps open.
-const CROWD: usize = if thorough::enabled!() { 10_000 } else { 1_000 };
-/// The open files of a node whose connection slots shall run out: a port has a quarter of them.
+const FLOOD_SIZE: usize = if thorough::enabled!() { 10_000 } else { 1_000 };
+/// An open-file limit low enough to exhaust the connection slots. A port gets a quarter of it.
 const FEW_FILES: u64 = 1_024;
 
 impl Fleet {
@@ -35,24 +35,24 @@ impl Fleet {
 }
 
 /// Whether the other end closes the connection.
-async fn is_hung_up_on(mut stream: TcpStream) -> bool {
+async fn is_disconnected(mut stream: TcpStream) -> bool {
     let mut said = Vec::new();
     timeout(BEFORE_EXPIRY, stream.read_to_end(&mut said)).await.is_ok()
 }
 
-/// Silent connections. All tests share the open files of this process, so there is one crowd at a time.
-struct Crowd {
+/// A flood of idle connections. All tests share this process's open-file limit, so only one exists at a time.
+struct Flood {
     _connections: Vec<TcpStream>,
     _turn: MutexGuard<'static, ()>,
 }
 
-/// Opens [`CROWD`] connections, or fewer if they would take over three quarters of the files that this
+/// Opens [`FLOOD_SIZE`] connections, or fewer if they would take over three quarters of the files that this
 /// process may open.
-async fn crowd(addr: &str) -> Crowd {
+async fn flood(addr: &str) -> Flood {
     static TURN: Mutex<()> = Mutex::const_new(());
     let turn = TURN.lock().await;
     service_kit::limits::raise_nofile();
-    let count = CROWD.min(3 * service_kit::limits::connections_max());
+    let count = FLOOD_SIZE.min(3 * service_kit::limits::connections_max());
     let mut connections = Vec::new();
     for _ in 0..count {
         match timeout(BEFORE_EXPIRY, TcpStream::connect(addr)).await {
@@ -64,7 +64,7 @@ async fn crowd(addr: &str) -> Crowd {
         }
     }
     assert!(connections.len() > 900, "{} are no crowd", connections.len());
-    Crowd { _connections: connections, _turn: turn }
+    Flood { _connections: connections, _turn: turn }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -75,29 +75,29 @@ async fn strangers_are_disconnected_from_the_peer_port() {
     for words in [&b""[..], b"GET / HTTP/1.1\r\n\r\n", &[0xa5; HANDSHAKE_BYTES], &[0xff; 1_000]] {
         let mut stream = TcpStream::connect(fleet.peer_addr(leader)).await.expect("it listens");
         stream.write_all(words).await.expect("it is sent");
-        assert!(is_hung_up_on(stream).await, "{words:?} was waited for");
+        assert!(is_disconnected(stream).await, "{words:?} was waited for");
     }
-    fleet.says(&[leader], "does not know the cluster's secret").await;
-    fleet.grants().await;
+    fleet.until_logged(&[leader], "does not know the cluster's secret").await;
+    fleet.assert_grants().await;
 
-    // A member with another secret, which tries again and again.
+    // A member with the wrong secret, which keeps reconnecting.
     let follower = (leader + 1) % 3;
     fleet.kill(follower).await;
     fleet.set("LOCK_NODE_PEER_SECRET", "a guess of a stranger");
     fleet.start(follower, &[]);
-    fleet.says(&[follower], "it may have another secret").await;
-    fleet.grants().await;
+    fleet.until_logged(&[follower], "it may have another secret").await;
+    fleet.assert_grants().await;
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
-async fn a_crowd_of_silent_connections_keeps_no_member_out() {
+async fn a_connection_flood_on_the_peer_port_keeps_no_member_out() {
     let mut fleet = Fleet::new();
     fleet.start_all().await;
     let leader = fleet.leader().await;
-    let crowd = crowd(&fleet.peer_addr(leader)).await;
-    fleet.grants().await;
+    let flood = flood(&fleet.peer_addr(leader)).await;
+    fleet.assert_grants().await;
     // The member accepts and closes them one after the other.
     let few = async || (fleet.open_files(leader) < 512 + 200).then_some(());
     testkit::eventually(BEFORE_EXPIRY, "the member closes most of the silent connections", few).await;
@@ -107,23 +107,23 @@ async fn a_crowd_of_silent_connections_keeps_no_member_out() {
     fleet.start(follower, &[]);
     fleet.ready(follower).await;
     fleet.kill((leader + 2) % 3).await;
-    fleet.grants().await;
-    drop(crowd);
+    fleet.assert_grants().await;
+    drop(flood);
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
-async fn a_crowd_of_idle_connections_makes_room_for_requests() {
+async fn idle_connections_are_evicted_for_new_requests() {
     let mut fleet = Fleet::new();
     fleet.open_files_max = Some(FEW_FILES);
     fleet.start_all().await;
     let leader = fleet.leader().await;
-    let crowd = crowd(&fleet.client_addr(leader)).await;
+    let flood = flood(&fleet.client_addr(leader)).await;
     for _ in 0..3 {
-        fleet.grants().await;
+        fleet.assert_grants().await;
     }
-    // A replaced connection closes a moment after it has lost its slot. This wait is far shorter than the
+    // An evicted connection closes a moment after it has lost its slot. This wait is far shorter than the
     // idle timeout.
     let closed = timeout(Duration::from_secs(20), async {
         while fleet.open_files(leader) >= 256 + 200 {
@@ -131,11 +131,11 @@ async fn a_crowd_of_idle_connections_makes_room_for_requests() {
         }
     });
     assert!(closed.await.is_ok(), "{}", fleet.open_files(leader));
-    drop(crowd);
+    drop(flood);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn silent_pipes_make_room_for_requests() {
+async fn idle_pipes_are_evicted_for_new_requests() {
     let mut fleet = Fleet::new();
     fleet.open_files_max = Some(FEW_FILES);
     fleet.start_all().await;
@@ -154,7 +154,7 @@ async fn silent_pipes_make_room_for_requests() {
         assert_eq!(&status, b"HTTP/1.1 101", "{}", String::from_utf8_lossy(&status));
         pipes.push(stream);
     }
-    fleet.grants().await;
+    fleet.assert_grants().await;
     // There are 256 slots: the first pipes have lost theirs.
     for mut pipe in pipes.into_iter().take(400 - 256) {
         let rest = timeout(BEFORE_EXPIRY, pipe.read_to_end(&mut Vec::new())).await;
@@ -162,7 +162,7 @@ async fn silent_pipes_make_room_for_requests() {
     }
 }
 
-/// Sends the same byte again and again, until the other end closes the connection.
+/// Sends `start`, and then `byte` every 200 ms, until the server responds or disconnects (slowloris).
 async fn trickle(addr: String, start: String, byte: &'static [u8]) {
     let Ok(mut stream) = TcpStream::connect(addr).await else {
         return;
@@ -181,7 +181,7 @@ async fn trickle(addr: String, start: String, byte: &'static [u8]) {
     }
 }
 
-/// Waits for the ten seconds that a body may take.
+/// Slow, because it waits for the ten-second body timeout.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_that_arrive_too_slowly_are_closed() {
@@ -203,9 +203,9 @@ async fn requests_that_arrive_too_slowly_are_closed() {
         (0..400).map(|_| tokio::spawn(trickle(addr.clone(), head.clone(), b"x"))).collect();
     let bodies: Vec<_> = (0..100).map(|_| tokio::spawn(trickle(addr.clone(), body.clone(), b" "))).collect();
     for _ in 0..3 {
-        fleet.grants().await;
+        fleet.assert_grants().await;
     }
-    // More heads than there are slots: the first of them are closed. A body has ten seconds.
+    // There are more unfinished headers than slots, so the oldest are evicted. The bodies time out.
     let ended = async {
         for body in bodies {
             body.await.expect("no panic");
@@ -224,7 +224,7 @@ async fn requests_that_arrive_too_slowly_are_closed() {
 async fn a_member_that_accepts_connections_and_never_answers_delays_no_other() {
     let mut fleet = Fleet::new();
     fleet.start_all().await;
-    // It listens at the address of the third member.
+    // Replace the third member with a listener that never responds.
     fleet.kill(2).await;
     let addr: SocketAddr = fleet.peer_addr(2).parse().expect("an address");
     let mute = TcpListener::bind((Ipv4Addr::LOCALHOST, addr.port())).await.expect("a port");
@@ -234,11 +234,11 @@ async fn a_member_that_accepts_connections_and_never_answers_delays_no_other() {
             kept.push(stream);
         }
     });
-    fleet.grants().await;
+    fleet.assert_grants().await;
     // An election needs the votes of both others.
     let leader = fleet.leader().await;
     fleet.kill(leader).await;
     fleet.start(leader, &[]);
-    fleet.grants().await;
+    fleet.assert_grants().await;
     listening.abort();
 }

@@ -22,8 +22,8 @@ use crate::cluster::WAIT;
 /// Every grant that was acknowledged: session and acquire id, with its token.
 type Acknowledged = BTreeMap<(usize, u64), u64>;
 
-/// Acquires locks until no node answers, and returns the acknowledged grants.
-async fn acquire_until_the_end(
+/// Acquires locks until all nodes are down, and returns the acknowledged grants.
+async fn acquire_until_nodes_stop(
     urls: Vec<String>,
     session: Session,
     who: usize,
@@ -66,7 +66,7 @@ async fn acquire_until_the_end(
 impl Fleet {
     /// Starts a node whose files cannot grow beyond a few blocks of 512 bytes. Further writes fail, as on a
     /// full disk.
-    fn start_without_room(&mut self, at: usize) {
+    fn start_with_file_size_limit(&mut self, at: usize) {
         const BLOCKS: u32 = if thorough::enabled!() { 128 } else { 48 };
         let roomy = self.command(at, &[]);
         let roomy = roomy.as_std();
@@ -136,7 +136,7 @@ impl Fleet {
         self.spawn(at, namespace);
     }
 
-    fn give_room(&self, at: usize) {
+    fn enlarge_disk(&self, at: usize) {
         std::fs::write(self.dir(at).with_extension("room"), "").expect("there is room outside");
     }
 }
@@ -146,17 +146,17 @@ async fn sessions(api: &Api, count: usize) -> Vec<Session> {
     join_all(open).await
 }
 
-/// All sessions acquire until no node answers. Returns the acknowledged grants.
-async fn until_the_end(fleet: &Fleet, sessions: &[Session]) -> Acknowledged {
+/// All sessions acquire until all nodes are down. Returns the acknowledged grants.
+async fn load_until_nodes_stop(fleet: &Fleet, sessions: &[Session]) -> Acknowledged {
     let working = sessions
         .iter()
         .cloned()
         .enumerate()
-        .map(|(who, session)| acquire_until_the_end(fleet.urls(), session, who, 1, Arc::default()));
+        .map(|(who, session)| acquire_until_nodes_stop(fleet.urls(), session, who, 1, Arc::default()));
     join_all(working).await.into_iter().flatten().collect()
 }
 
-/// The same id gets the same token, for every grant that was ever acknowledged.
+/// Asserts that a retry of each acknowledged acquire returns its original token.
 async fn assert_kept(sessions: &[Session], acknowledged: &Acknowledged) {
     let check = async |((who, acquire_id), token): (&(usize, u64), &u64)| {
         let name = format!("{who}/{acquire_id}");
@@ -167,7 +167,7 @@ async fn assert_kept(sessions: &[Session], acknowledged: &Acknowledged) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_acknowledged_survives_kill_9_of_all_nodes_again_and_again() {
+async fn acknowledged_grants_survive_repeated_kill_9_of_all_nodes() {
     const ROUNDS: u64 = if thorough::enabled!() { 5 } else { 2 };
     let seed = rand::random::<u64>();
     println!("seed {seed}");
@@ -185,9 +185,10 @@ async fn what_was_acknowledged_survives_kill_9_of_all_nodes_again_and_again() {
             .enumerate()
             .map(|(who, session)| {
                 let from = acknowledged.keys().filter(|(by, _)| *by == who).count() as u64;
-                // A gap: an acquire without an answer may have been granted when the nodes died.
+                // Skip some ids, because an acquire without a response may have been granted just before the
+                // kill.
                 let from = from + 1 + round * 10;
-                tokio::spawn(acquire_until_the_end(fleet.urls(), session, who, from, grants.clone()))
+                tokio::spawn(acquire_until_nodes_stop(fleet.urls(), session, who, from, grants.clone()))
             })
             .collect();
         let enough = random.random_range(10..100);
@@ -207,29 +208,31 @@ async fn what_was_acknowledged_survives_kill_9_of_all_nodes_again_and_again() {
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_room_on_its_disk_says_so_and_stops_and_has_lost_nothing() {
+async fn a_node_that_cannot_grow_its_log_stops_with_the_reason_and_loses_nothing() {
     let mut fleet = Fleet::of(1);
-    fleet.start_without_room(0);
+    fleet.start_with_file_size_limit(0);
     fleet.ready(0).await;
     let api = Api::new(fleet.urls());
     let sessions = sessions(&api, 4).await;
-    let acknowledged = until_the_end(&fleet, &sessions).await;
+    let acknowledged = load_until_nodes_stop(&fleet, &sessions).await;
     println!("{} grants were acknowledged before the disk was full", acknowledged.len());
     assert!(acknowledged.len() > 50, "it had room for more than {}", acknowledged.len());
-    assert!(!fleet.end(0).await.success());
+    assert!(!fleet.wait_for_exit(0).await.success());
     let log = fleet.log(0);
-    assert!(log.contains("the member had to stop") && log.contains("File too large"), "{log}");
+    assert!(log.contains("the member had to stop"), "{log}");
+    assert!(log.contains("File too large"), "{log}");
 
-    // There is room again.
+    // Restart without the file size limit.
     fleet.start_all().await;
     assert_kept(&sessions, &acknowledged).await;
     let more = sessions[0].acquire(900, &["more"], 0).await.expect(201);
     let newest = acknowledged.values().max().expect("there are some");
     assert!(more["fencing_token"].as_u64() > Some(*newest), "{}", json!(more));
-    tokio::time::timeout(DEADLINE, fleet.grants()).await.expect("it is well");
+    tokio::time::timeout(DEADLINE, fleet.assert_grants()).await.expect("it is well");
 }
 
-/// A really full disk. A limit on the size of files gives another error, and only at the end of a file.
+/// Uses a file system that is really full. A file size limit gives a different error, and only at the end of
+/// a file.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_on_a_file_system_that_is_full_stops_and_goes_on_when_there_is_room() {
@@ -242,16 +245,16 @@ async fn a_node_on_a_file_system_that_is_full_stops_and_goes_on_when_there_is_ro
     fleet.ready(0).await;
     let api = Api::new(fleet.urls());
     let sessions = sessions(&api, 4).await;
-    let acknowledged = until_the_end(&fleet, &sessions).await;
+    let acknowledged = load_until_nodes_stop(&fleet, &sessions).await;
     println!("{} grants were acknowledged", acknowledged.len());
     assert!(acknowledged.len() > 50, "it had room for more");
-    fleet.says(&[0], "the member had to stop").await;
-    fleet.says(&[0], "No space left on device").await;
+    fleet.until_logged(&[0], "the member had to stop").await;
+    fleet.until_logged(&[0], "No space left on device").await;
 
-    fleet.give_room(0);
+    fleet.enlarge_disk(0);
     fleet.ready(0).await;
     assert_kept(&sessions, &acknowledged).await;
-    tokio::time::timeout(DEADLINE, fleet.grants()).await.expect("it is well");
+    tokio::time::timeout(DEADLINE, fleet.assert_grants()).await.expect("it is well");
     fleet.kill(0).await;
 }
 
@@ -262,7 +265,7 @@ async fn a_cluster_goes_on_when_the_disk_of_one_member_is_full() {
     for at in 0..2 {
         fleet.start(at, &[]);
     }
-    fleet.start_without_room(2);
+    fleet.start_with_file_size_limit(2);
     for at in 0..3 {
         fleet.ready(at).await;
     }
@@ -275,18 +278,18 @@ async fn a_cluster_goes_on_when_the_disk_of_one_member_is_full() {
         assert!(granted < 10_000, "the disk does not become full");
     }
     client.close().await;
-    fleet.says(&[2], "File too large").await;
-    fleet.grants().await;
-    assert!(!fleet.end(2).await.success());
+    fleet.until_logged(&[2], "File too large").await;
+    fleet.assert_grants().await;
+    assert!(!fleet.wait_for_exit(2).await.success());
     fleet.start(2, &[]);
     fleet.ready(2).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_disk_stops_the_start_and_names_the_place() {
+async fn a_corrupt_log_or_snapshot_fails_startup_with_its_path() {
     let mut fleet = Fleet::of(1);
     fleet.start_all().await;
-    fleet.grants().await;
+    fleet.assert_grants().await;
     fleet.kill(0).await;
 
     let log = fleet.dir(0).join("log");
@@ -299,17 +302,17 @@ async fn a_damaged_disk_stops_the_start_and_names_the_place() {
     damaged[whole.len() / 2] ^= 1;
     std::fs::write(&chunk, damaged).expect("it is damaged");
     fleet.start(0, &[]);
-    assert!(!fleet.end(0).await.success());
-    fleet.says(&[0], &format!("the log in {}", log.display())).await;
+    assert!(!fleet.wait_for_exit(0).await.success());
+    fleet.until_logged(&[0], &format!("the log in {}", log.display())).await;
 
     std::fs::write(&chunk, whole).expect("it is mended");
     let snapshot = fleet.dir(0).join("snapshots").join("snapshot");
     std::fs::write(&snapshot, b"not a snapshot").expect("it is damaged, too");
     fleet.start(0, &[]);
-    assert!(!fleet.end(0).await.success());
-    fleet.says(&[0], &format!("the snapshot {} is damaged", snapshot.display())).await;
+    assert!(!fleet.wait_for_exit(0).await.success());
+    fleet.until_logged(&[0], &format!("the snapshot {} is damaged", snapshot.display())).await;
 
     std::fs::remove_file(snapshot).expect("there was none before");
     fleet.start_all().await;
-    fleet.grants().await;
+    fleet.assert_grants().await;
 }

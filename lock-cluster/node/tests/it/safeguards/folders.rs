@@ -8,7 +8,7 @@ use testkit::repeat_until;
 
 use super::*;
 
-const MARK: &str = "older-copy-may-repeat-fencing-tokens";
+const STALE_MARKER: &str = "older-copy-may-repeat-fencing-tokens";
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir(to).unwrap();
@@ -43,7 +43,7 @@ impl Fleet {
 
     /// Grants a lock, and waits until the leader knows that this follower has it.
     async fn grants_with(&self, follower: usize) {
-        self.grants().await;
+        self.assert_grants().await;
         eventually(DEADLINE, "the follower to acknowledge", async || {
             let status = self.status(self.leader().await).await;
             let has_it = |it: &lock_api::Replication| it.id == self.members[follower].id && it.lag == 0;
@@ -79,9 +79,9 @@ impl Fleet {
         if had_election { None } else { Some(newest) }
     }
 
-    /// Asserts that the member ends with an error, and that its last words contain these.
+    /// Asserts that the member exits with status 1, and that its final error contains all of `words`.
     async fn fails_with(&mut self, at: usize, words: &[&str]) {
-        assert_eq!(self.end(at).await.code(), Some(1));
+        assert_eq!(self.wait_for_exit(at).await.code(), Some(1));
         let log = self.log(at);
         let error = log.rsplit_once("Error: ").expect("an error").1;
         assert!(words.iter().all(|words| error.contains(words)), "{error}");
@@ -105,20 +105,22 @@ async fn a_follower_on_an_older_copy_stops_until_it_is_added_again() {
     .await;
     let Member { id, peer_addr, client_addr } = fleet.members[restored].clone();
     fleet.fails_with(restored, &["an older copy", &format!("lockctl members remove {id}")]).await;
-    fleet.grants().await;
+    fleet.assert_grants().await;
 
-    // It stays out, although no member remembers its newer data any more.
+    // It still refuses to start, although no peer remembers its newer data any more.
     fleet.kill_all().await;
     fleet.start(restored, &[]);
-    fleet.fails_with(restored, &["an older copy", "put it back", "lockctl members remove", MARK]).await;
+    fleet
+        .fails_with(restored, &["an older copy", "put it back", "lockctl members remove", STALE_MARKER])
+        .await;
 
-    // The mark remains if the newest data is copied over the directory.
-    fs::copy(fleet.dir(restored).join(MARK), newest.join(MARK)).unwrap();
+    // The marker remains if the newest data is copied over the directory.
+    fs::copy(fleet.dir(restored).join(STALE_MARKER), newest.join(STALE_MARKER)).unwrap();
     fleet.put_back(restored, &newest);
     fleet.start_all().await;
     fleet.grants_with(restored).await;
 
-    // The steps in the error work.
+    // Follow the recovery steps from the error message.
     let cluster = ClusterClient::new(fleet.client_config(Some(ADMIN_TOKEN))).unwrap();
     fleet.kill(restored).await;
     cluster.remove_member(id).await.unwrap();
@@ -141,7 +143,7 @@ async fn an_operator_can_force_an_older_copy_to_start() {
         Some((fleet, restored))
     })
     .await;
-    let mark = fleet.dir(restored).join(MARK);
+    let mark = fleet.dir(restored).join(STALE_MARKER);
     let step = format!("stop all members, and delete the file {}", mark.display());
     fleet.fails_with(restored, &["fencing tokens can repeat", &step]).await;
 
@@ -151,15 +153,16 @@ async fn an_operator_can_force_an_older_copy_to_start() {
     fleet.grants_with(restored).await;
 }
 
-/// The next leader has never received an acknowledgement from it.
+/// The next leader has never replicated to this member, so it knows its progress only from probes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_on_an_older_copy_stops_too() {
     let mut fleet = Fleet::new();
     fleet.start_all().await;
     let restored = fleet.leader().await;
     let older = fleet.copy_of(restored, "older");
-    fleet.grants().await;
-    // A new time shows that a follower has got another report. The first may have been on its way.
+    fleet.assert_grants().await;
+    // A changed round-trip time shows that another probe has completed. Wait for two, because the first may
+    // have been in flight before the grant.
     let (cluster, witness) = (ClusterClient::new(fleet.client_config(None)).unwrap(), (restored + 1) % 3);
     let mut times = Vec::new();
     eventually(DEADLINE, "two more reports", async || {
@@ -170,7 +173,7 @@ async fn a_leader_on_an_older_copy_stops_too() {
     })
     .await;
     fleet.kill(restored).await;
-    fleet.grants().await;
+    fleet.assert_grants().await;
 
     fleet.put_back(restored, &older);
     fleet.start(restored, &[]);
@@ -184,7 +187,7 @@ async fn a_whole_cluster_can_be_restored_while_it_is_stopped() {
     fleet.kill_all().await;
     let copies = [0, 1, 2].map(|at| fleet.copy_of(at, &format!("copy-{at}")));
     fleet.start_all().await;
-    fleet.grants().await;
+    fleet.assert_grants().await;
     fleet.kill_all().await;
     copies.iter().enumerate().for_each(|(at, older)| fleet.put_back(at, older));
     fleet.start_all().await;
@@ -198,7 +201,7 @@ async fn a_member_stops_when_its_directory_is_deleted_emptied_or_replaced() {
     let damages: [fn(&Path); 6] = [
         |dir| fs::remove_dir_all(dir).unwrap(),
         |dir| fs::remove_file(dir.join("identity")).unwrap(),
-        // A backup is put over it, as rsync does that, and as cp does.
+        // Overwrite the log with a backup: by rename as rsync does, and in place as cp does.
         |dir| {
             fs::copy(log_file(&dir.with_file_name("backup")), dir.join("new")).unwrap();
             fs::rename(dir.join("new"), log_file(dir)).unwrap();
@@ -218,8 +221,8 @@ async fn a_member_stops_when_its_directory_is_deleted_emptied_or_replaced() {
         let mut fleet = Fleet::of(1);
         fleet.start_all().await;
         fleet.copy_of(0, "backup");
-        fleet.grants().await;
-        // A restart notes the present length of the log.
+        fleet.assert_grants().await;
+        // Restart, so that the watchdog records the log's current length.
         fleet.kill_all().await;
         fleet.start_all().await;
         damage(&fleet.dir(0));
@@ -246,11 +249,11 @@ async fn a_member_continues_when_files_without_data_come_and_go() {
     ];
     for change in changes {
         change(&dir);
-        // The member checks twice in a second.
+        // The watchdog checks twice a second.
         let stops =
             testkit::found_within(Duration::from_millis(1_200), async || (!fleet.runs(0)).then_some(()));
         assert!(stops.await.is_none(), "{}", fleet.log(0));
-        fleet.grants().await;
+        fleet.assert_grants().await;
     }
     let mut second = Fleet::of(1);
     std::os::unix::fs::symlink(&dir, second.dir(0)).unwrap();
@@ -262,13 +265,13 @@ async fn a_member_continues_when_files_without_data_come_and_go() {
 async fn a_directory_that_an_earlier_release_has_marked_as_an_older_copy_works_again() {
     let mut fleet = Fleet::of(1);
     fleet.start_all().await;
-    fleet.grants().await;
+    fleet.assert_grants().await;
     fleet.kill_all().await;
     let file = fleet.dir(0).join("identity");
     let intact = fs::read_to_string(&file).unwrap();
     fs::write(&file, format!("{intact}older copy\n")).unwrap();
     fleet.start_all().await;
-    fleet.grants().await;
+    fleet.assert_grants().await;
     assert_eq!(fs::read_to_string(&file).unwrap(), intact);
 }
 
@@ -284,7 +287,7 @@ async fn a_member_syncs_the_log_that_it_finds_before_it_answers() {
     let mut fleet = Fleet::of(2);
     fleet.start_all().await;
     let follower = 1 - fleet.leader().await;
-    fleet.grants().await;
+    fleet.assert_grants().await;
     fleet.kill_all().await;
 
     let (node, mut traced) = (fleet.command(follower, &[]), testkit::command("strace"));
@@ -297,7 +300,7 @@ async fn a_member_syncs_the_log_that_it_finds_before_it_answers() {
     traced.envs(node.get_envs().filter_map(|(name, value)| Some((name, value?))));
     fs::remove_file(fleet.log_file(follower)).unwrap();
     fleet.spawn(follower, traced);
-    fleet.says(&[follower], "member of the lock cluster started").await;
+    fleet.until_logged(&[follower], "member of the lock cluster started").await;
     let log = fleet.log(follower);
     assert!(log.split("member of the lock cluster started").next().unwrap().contains(".wal>"), "{log}");
 }

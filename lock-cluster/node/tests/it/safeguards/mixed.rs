@@ -5,16 +5,17 @@ use lock_client::{ClusterClient, LockError};
 
 use super::{ADMIN_TOKEN, Fleet};
 
-/// The leader waits 15 seconds for the stranger. `raft::peer::hello` tests the refusal itself.
+/// Slow, because the leader waits 15 seconds for the foreign member. `raft::transport::handshake` tests the
+/// rejection itself.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_of_another_cluster_is_not_taken_in_and_both_say_why() {
+async fn a_member_of_another_cluster_is_rejected_and_both_sides_log_why() {
     let (mut ours, mut theirs) = (Fleet::of(1), Fleet::of(1));
     theirs.members[0].id = 2;
     for fleet in [&mut ours, &mut theirs] {
         fleet.set("LOCK_NODE_ADMIN_TOKEN", ADMIN_TOKEN);
         fleet.start_all().await;
-        fleet.grants().await;
+        fleet.assert_grants().await;
     }
     let admin = |fleet: &Fleet| ClusterClient::new(fleet.client_config(Some(ADMIN_TOKEN))).expect("a client");
     let (our_admin, their_admin) = (admin(&ours), admin(&theirs));
@@ -36,8 +37,8 @@ async fn a_member_of_another_cluster_is_not_taken_in_and_both_say_why() {
     assert_eq!(slug, "membership-refused");
     assert!(detail.contains("log for the cause"), "{detail}");
     let why = format!("it belongs to cluster {our_id}, not to {their_id}");
-    ours.says(&[0], &why).await;
-    theirs.says(&[0], &why).await;
+    ours.until_logged(&[0], &why).await;
+    theirs.until_logged(&[0], &why).await;
 
     let after = their_admin.status_of(&theirs.url(0)).await.expect("it answers");
     assert_eq!(
@@ -47,6 +48,6 @@ async fn a_member_of_another_cluster_is_not_taken_in_and_both_say_why() {
     );
     our_admin.remove_member(2).await.expect("it goes as it came");
     for fleet in [&ours, &theirs] {
-        fleet.grants().await;
+        fleet.assert_grants().await;
     }
 }

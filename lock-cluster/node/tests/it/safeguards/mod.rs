@@ -27,14 +27,14 @@ const PEER_SECRET: &str = "only-the-members-know";
 const ADMIN_TOKEN: &str = "what-administrators-say";
 const CLIENT_TOKEN: &str = "what-clients-say";
 
-/// Nodes as programs, each with a log that can be read.
+/// A cluster of `lock-node` processes, each with a log file.
 struct Fleet {
     members: Vec<Member>,
     dirs: TempDir,
     nodes: Vec<Option<Child>>,
-    /// In the environment of each node that is started from now on.
+    /// Environment variables for the nodes that are started from now on.
     settings: Vec<(String, String)>,
-    /// The open files of each node that is started from now on.
+    /// The open-file limit for the nodes that are started from now on.
     open_files_max: Option<u64>,
 }
 
@@ -58,7 +58,7 @@ impl Fleet {
         self.settings.push((variable.to_owned(), value.to_owned()));
     }
 
-    /// Starts those that do not run, and waits until they know a leader.
+    /// Starts the stopped nodes, and waits until all know a leader.
     async fn start_all(&mut self) {
         for at in 0..self.nodes.len() {
             if self.nodes[at].is_none() {
@@ -114,8 +114,8 @@ impl Fleet {
         }
     }
 
-    /// Waits for a node to end by itself.
-    async fn end(&mut self, at: usize) -> ExitStatus {
+    /// Waits for a node to exit by itself.
+    async fn wait_for_exit(&mut self, at: usize) -> ExitStatus {
         let mut node = self.nodes[at].take().expect("it runs");
         let ended = tokio::time::timeout(DEADLINE, node.wait()).await;
         ended.expect("it ends").expect("it can be waited for")
@@ -151,13 +151,13 @@ impl Fleet {
         self.dirs.path().join(format!("{}.log", self.members[at].id))
     }
 
-    /// The log of a node.
+    /// Returns a node's log output.
     fn log(&self, at: usize) -> String {
         std::fs::read_to_string(self.log_file(at)).unwrap_or_default()
     }
 
     /// Waits until one of these nodes has logged these words.
-    async fn says(&self, nodes: &[usize], words: &str) {
+    async fn until_logged(&self, nodes: &[usize], words: &str) {
         eventually(DEADLINE, words, async || {
             nodes.iter().any(|at| self.log(*at).contains(words)).then_some(())
         })
@@ -176,14 +176,14 @@ impl Fleet {
         LockClient::connect(config).await.expect("a session")
     }
 
-    /// Which node leads.
+    /// Waits for a leader, and returns its index.
     async fn leader(&self) -> usize {
         let cluster = ClusterClient::new(self.client_config(Some(ADMIN_TOKEN))).expect("a client");
         crate::process::leader(&cluster, DEADLINE).await
     }
 
     /// Asserts that the cluster grants locks.
-    async fn grants(&self) {
+    async fn assert_grants(&self) {
         let client = self.client().await;
         let grant = client.acquire(&["a gate".to_owned()], WAIT).await.expect("granted");
         grant.release().await.expect("released");

@@ -5,7 +5,7 @@ use super::*;
 use crate::proxy::Proxy;
 
 impl Fleet {
-    /// Starts three members, each with a proxy before its peer port. Returns the flags of each, too.
+    /// Starts three members, each with a proxy in front of its peer port. Returns the flags of each, too.
     async fn behind_proxies() -> (Self, Vec<(Proxy, Vec<String>)>) {
         let (mut fleet, mut proxies) = (Self::new(), Vec::new());
         for member in &mut fleet.members {
@@ -34,7 +34,7 @@ async fn a_leader_whose_entries_are_lost_says_why_is_not_ready_and_recovers() {
     client.check(DEADLINE).await.unwrap();
     proxies.iter().for_each(|(proxy, _)| proxy.drop_large(true));
     let acquire = tokio::spawn(async move { client.acquire(&long_names(0), WAIT).await });
-    fleet.says(&[0, 1, 2], "MTU").await;
+    fleet.until_logged(&[0, 1, 2], "MTU").await;
     let leader = (0..3).find(|at| fleet.log(*at).contains("MTU")).unwrap();
     let ready = testkit::http_client().get(fleet.url(leader) + "/readyz").send().await.unwrap();
     assert_eq!(ready.status(), 503);
@@ -42,12 +42,12 @@ async fn a_leader_whose_entries_are_lost_says_why_is_not_ready_and_recovers() {
     proxies.iter().for_each(|(proxy, _)| proxy.drop_large(false));
     acquire.abort();
     fleet.ready(leader).await;
-    fleet.grants().await;
+    fleet.assert_grants().await;
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_catches_up_although_one_request_takes_longer_than_an_answer_may() {
+async fn a_follower_catches_up_although_one_request_outlasts_the_stall_deadline() {
     let (mut fleet, proxies) = Fleet::behind_proxies().await;
     let away = (fleet.leader().await + 1) % 3;
     fleet.kill(away).await;

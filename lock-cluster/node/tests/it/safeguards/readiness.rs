@@ -1,4 +1,4 @@
-//! What a member says about the leader must be true now, and not only in its stored data.
+//! A restarted member's readiness, redirects and warnings must not rely on stale stored data.
 
 use serde_json::Value;
 
@@ -14,7 +14,7 @@ async fn a_follower_that_starts_alone_is_never_ready() {
     let mut fleet = Fleet::new();
     fleet.start_all().await;
     let follower = (fleet.leader().await + 1) % 3;
-    fleet.grants().await;
+    fleet.assert_grants().await;
     fleet.kill_all().await;
     fleet.start(follower, &[]);
     let (status, body) =
@@ -38,7 +38,8 @@ async fn followers_send_clients_to_the_new_address_of_the_leader() {
     fleet.members = new;
     let tool = ClusterClient::new(fleet.client_config(None)).expect("a client");
     for at in 0..3 {
-        // A member believes an address only in the answer to its own call. An election can be faster.
+        // A member trusts an announced address only on a connection that it opened, and an election can
+        // finish before that.
         eventually(DEADLINE, "its calls to both other members", async || {
             let status = tool.node_status_of(&fleet.url(at)).await.ok()?;
             (status.round_trips.len() == 2).then_some(())
@@ -66,7 +67,7 @@ async fn a_member_that_lags_does_not_warn_of_lost_fencing_tokens() {
     let mut fleet = Fleet::new();
     fleet.start_all().await;
     fleet.kill(2).await;
-    fleet.grants().await;
+    fleet.assert_grants().await;
     fleet.kill_all().await;
     fleet.start(2, &[]);
     let url = format!("{}/v1/sessions/{}", fleet.url(2), uuid::Uuid::now_v7());
@@ -74,10 +75,10 @@ async fn a_member_that_lags_does_not_warn_of_lost_fencing_tokens() {
     let open = async || testkit::http_client().put(&url).json(&body).send().await.ok();
     assert_eq!(eventually(DEADLINE, "an answer", open).await.status(), 503);
     fleet.start_all().await;
-    fleet.grants().await;
+    fleet.assert_grants().await;
     assert!(!fleet.log(2).contains(WARNING), "{}", fleet.log(2));
 
     let client = LockClient::connect(ClientConfig { token_floor: 100, ..fleet.client_config(None) }).await;
     client.expect("a client").check(DEADLINE).await.expect("a session");
-    fleet.says(&[0, 1, 2], WARNING).await;
+    fleet.until_logged(&[0, 1, 2], WARNING).await;
 }

@@ -1,4 +1,4 @@
-//! The founder of a cluster that has grown from one member is replaced.
+//! Replacing the member that bootstrapped a cluster alone, after that cluster has grown.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ async fn the_founder_is_warned_and_both_advised_ways_to_replace_it_keep_one_clus
     add(&fleet, &admin, 1).await;
     fleet.start(2, &[]);
     add(&fleet, &admin, 2).await;
-    fleet.says(&[0], ADVICE).await;
+    fleet.until_logged(&[0], ADVICE).await;
 
     for lists_all in [false, true] {
         fleet.kill(0).await;
@@ -53,12 +53,13 @@ async fn the_founder_is_warned_and_both_advised_ways_to_replace_it_keep_one_clus
         } else {
             start_unlisted(&mut fleet, 0, &[])
         }
-        // A lone founder needs half a second.
+        // A sole configured member would bootstrap after half a second.
         let cluster_of_first = async || admin.status_of(&fleet.url(0)).await.ok()?.cluster_id;
         assert_eq!(testkit::found_within(Duration::from_secs(2), cluster_of_first).await, None);
         add(&fleet, &admin, 0).await;
         let second = fleet.client().await.acquire(&gate, Duration::ZERO).await;
-        assert!(second.is_err() && !held.is_lost());
+        assert!(second.is_err());
+        assert!(!held.is_lost());
     }
     assert_eq!([0, 1, 2].map(|at| fleet.log(at).matches(ADVICE).count()), [1, 0, 0]);
 }

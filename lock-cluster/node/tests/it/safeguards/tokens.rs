@@ -38,7 +38,7 @@ async fn a_node_with_a_client_token_answers_nobody_else_and_no_secret_is_ever_sh
         api.get(path).await.expect(200);
     }
 
-    // A wrong token, the right one, the administrators'.
+    // Try a wrong token, the client token and the admin token.
     let wrong = ClusterClient::new(fleet.client_config(Some("guess"))).expect("a client");
     assert!(wrong.locks("", 1).await.is_err());
     for token in [CLIENT_TOKEN, ADMIN_TOKEN] {

@@ -1,14 +1,14 @@
 //! The device that a log is written to: a directory, or the simulation's model of a disk.
 //!
 //! Writes are visible to readers at once, and become durable in order, some time later; `flush` reports when.
-//! A crash may lose the end of what was not flushed.
+//! A crash may lose any suffix of the unflushed writes.
 
 use std::io;
 use std::ops::Range;
 
 use crate::raft::types::{LogEntry, Position, Vote};
 
-/// What a device has besides entries.
+/// A log's metadata: the vote and three positions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DeviceState {
     /// The last vote saved.
@@ -21,21 +21,21 @@ pub struct DeviceState {
     pub purged: Option<Position>,
 }
 
-/// Called when everything that was written before is durable, or with the reason why it will never be.
+/// A flush callback. It is called once all earlier writes are durable, or with the error that prevents it.
 pub type Flushed = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// Stores a log. Calls come one at a time, and must not wait for the disk.
 pub trait LogDevice: Send + 'static {
     /// The state, including writes that are not durable yet.
     fn state(&self) -> DeviceState;
-    /// Entries in `range`, as far as they exist, stopping before the sum of their sizes exceeds `bytes_max`,
-    /// but never before the first.
+    /// Reads the existing entries in `range`, up to a total of `bytes_max`. The first entry is returned even
+    /// if it is larger.
     fn read(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<LogEntry>>;
     /// Queues a vote.
     fn save_vote(&mut self, vote: Vote) -> io::Result<()>;
     /// Queues entries that follow the last one.
     fn append(&mut self, entries: Vec<LogEntry>) -> io::Result<()>;
-    /// Queues the removal of the entry at `index` and of all behind it.
+    /// Queues the removal of the entry at `index` and of all later ones.
     fn truncate(&mut self, index: u64) -> io::Result<()>;
     /// Queues the removal of all entries up to `upto`, which may lie beyond the last.
     fn purge(&mut self, upto: Position) -> io::Result<()>;

@@ -1,4 +1,4 @@
-//! The log of real members: the `raft-log` crate, a write-ahead log in several files with one writer thread.
+//! The on-disk log, built on the `raft-log` crate: a segmented write-ahead log with one writer thread.
 //!
 //! Its settings, and why:
 //!
@@ -8,15 +8,15 @@
 //!   the entries of the open file in memory: with the default of 1 GiB, that much memory would hold purged
 //!   entries.
 //! * The replay buffer is small. The default allocates 64 MiB to open a log of three entries.
-//! * A record that ends with the file is cut off when the log is opened. A crash leaves such a record, and it
-//!   was never acknowledged. A log that has lost its tail looks the same, so it opens too. A corrupt record
-//!   stops the member at its start.
+//! * An incomplete last record (a torn write) is truncated when the log is opened. A crash leaves such a
+//!   record, and it was never acknowledged. A log that has lost its tail looks the same, so it opens too. A
+//!   corrupt record stops the member at startup.
 //!
-//! A damaged *length* would look like a record that ends with the file, and everything behind it would be cut
-//! off. So each value has its length twice, the second time inverted.
+//! A corrupt *length* could look like a torn write, and all later records would be truncated. So each value's
+//! length is stored twice, the second time inverted.
 //!
-//! The directory is locked, so that a second process cannot use it. The crate's own lock is an empty
-//! file, which a tool that cleans up may delete.
+//! The directory is locked, so that a second process cannot use it. The crate's own lock is an empty file,
+//! which a cleanup tool may delete.
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -36,7 +36,7 @@ use serde::de::DeserializeOwned;
 use super::device::{DeviceState, Flushed, LogDevice};
 use super::group_commit::GroupCommit;
 use crate::faults::NodeFaults;
-use crate::latency_monitor::DiskWatch;
+use crate::latency_monitor::DiskMonitor;
 use crate::raft::types::{LogEntry, Payload, Position, Vote, content_bytes};
 
 /// The name of the log's directory, within the data directory.
@@ -49,10 +49,11 @@ const REPLAY_BUFFER_BYTES: usize = 1 << 20;
 /// The largest entry; no larger one could be sent to a peer.
 const ENTRY_BYTES_MAX: u32 = 4 << 20;
 
-/// The record with which a new log begins. Those of its later files are longer.
+/// The size of a new log's first record. Later files begin with a longer one.
 const FIRST_RECORD_BYTES: u64 = 18;
 
-/// Whether this file has a record. The crate deletes one without, and begins a new log if none is left.
+/// Whether this is a log file with at least one record. `raft-log` deletes files without records, and starts
+/// a new log if none is left.
 pub(crate) fn has_records(file: &Path) -> bool {
     let is_long_enough = file.metadata().is_ok_and(|found| found.len() >= FIRST_RECORD_BYTES);
     is_long_enough && file.extension().is_some_and(|extension| extension == "wal")
@@ -62,7 +63,7 @@ pub(crate) fn has_records(file: &Path) -> bool {
 pub struct DiskLog {
     flushes: GroupCommit,
     log: Arc<Mutex<RaftLog<DiskTypes>>>,
-    pub(crate) watch: DiskWatch,
+    pub(crate) watch: DiskMonitor,
     /// Last, so that it is dropped after the log.
     _lock: DirLock,
 }
@@ -80,14 +81,15 @@ impl DirLock {
             );
             return Err(io::Error::new(io::ErrorKind::WouldBlock, why));
         }
-        // After another error, only the crate's lock holds. NFS cannot lock a directory.
+        // Ignore other errors, because NFS cannot lock a directory. Only `raft-log`'s own lock applies then.
         Ok(Self(open))
     }
 }
 
 impl Drop for DirLock {
     fn drop(&mut self) {
-        // A child process that is just starting shares the file, and would keep the lock.
+        // Unlock explicitly: a child process that is just starting shares the descriptor, and would keep the
+        // lock.
         let _ = self.0.unlock();
     }
 }
@@ -97,7 +99,7 @@ impl DiskLog {
     pub fn open(dir: &Path, faults: NodeFaults) -> io::Result<Self> {
         let _lock = DirLock::take(dir)?;
         let log = Arc::new(Mutex::new(open::<DiskTypes>(dir)?));
-        let watch = DiskWatch::default();
+        let watch = DiskMonitor::default();
         let shared = log.clone();
         let watching = watch.clone();
         let flushes = GroupCommit::start(Arc::new(move |done| {
@@ -126,9 +128,9 @@ impl DiskLog {
 pub(crate) struct LogFiles(Weak<Mutex<RaftLog<DiskTypes>>>);
 
 pub(crate) struct LogFile {
-    /// Within the data directory.
+    /// Relative to the data directory.
     pub(crate) path: PathBuf,
-    /// `None` while records are added.
+    /// The file's final size; `None` while the log still appends to it.
     pub(crate) final_bytes: Option<u64>,
 }
 
@@ -149,7 +151,7 @@ impl LogFiles {
 pub(super) fn open<T: Types>(dir: &Path) -> io::Result<RaftLog<T>> {
     std::fs::create_dir_all(dir)?;
     let shown = dir.display();
-    let mut config = Config::new(as_text(dir)?);
+    let mut config = Config::new(utf8_path(dir)?);
     config.wal.flush_batch_wait = Some(Duration::ZERO);
     config.wal.chunk_max_size = Some(CHUNK_BYTES_MAX);
     config.wal.chunk_max_records = Some(CHUNK_RECORDS_MAX);
@@ -160,17 +162,15 @@ pub(super) fn open<T: Types>(dir: &Path) -> io::Result<RaftLog<T>> {
         .map_err(|error| io::Error::new(error.kind(), format!("the log in {shown}: {error}")))
 }
 
-/// Returns a name of `dir` in UTF-8, because the crate accepts no other. Linux has one for each directory
-/// that is open.
-fn as_text(dir: &Path) -> io::Result<String> {
+/// Returns a UTF-8 path to `dir`, which `raft-log` requires. Falls back to Linux's `/proc/self/fd`.
+fn utf8_path(dir: &Path) -> io::Result<String> {
     if let Some(text) = dir.to_str() {
         return Ok(text.to_owned());
     }
     if !Path::new("/proc/self/fd").exists() {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "the data directory's name is not UTF-8"));
     }
-    // Never closed: the crate's thread can outlive the log, and the number must not name another directory
-    // then.
+    // Leak the descriptor: `raft-log`'s thread can outlive the log, and must not find the number reused.
     Ok(format!("/proc/self/fd/{}", std::fs::File::open(dir)?.into_raw_fd()))
 }
 
@@ -237,7 +237,7 @@ impl LogDevice for DiskLog {
     }
 }
 
-/// The types with which the crate is used.
+/// `raft-log`'s type configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct DiskTypes;
 
@@ -263,7 +263,7 @@ pub(super) struct OnFlush {
     /// The fault point `raft.append`: sleeping here delays this flush and all later ones, as a slow disk
     /// does.
     delay: Option<Duration>,
-    watch: DiskWatch,
+    watch: DiskMonitor,
 }
 
 impl Callback for OnFlush {
@@ -276,7 +276,7 @@ impl Callback for OnFlush {
     }
 }
 
-/// A value as it is in the file: its length, the inverted length, and the encoded value. The crate adds a
+/// A value's on-disk encoding: its length, the inverted length, and the encoded value. The crate adds a
 /// checksum to each record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Record<T>(pub(super) T);

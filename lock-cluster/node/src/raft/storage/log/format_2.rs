@@ -1,5 +1,5 @@
-//! Reads a log of version 0.1. It stored positions and votes as numbers of fixed width; its payloads are
-//! today's.
+//! Reads a log of version 0.1, which stored positions and votes as fixed-width integers. Payload records are
+//! unchanged.
 
 use std::fs::File;
 use std::io;
@@ -84,7 +84,7 @@ impl Decode for OldPosition {
     }
 }
 
-// Opening a log can write: after a record that a crash has cut off, the crate begins a new file.
+// `Encode` is needed because opening a log can write: after a torn record, `raft-log` starts a new file.
 impl Encode for OldPosition {
     fn encode<W: io::Write>(&self, mut w: W) -> io::Result<usize> {
         Ok(self.term.encode(&mut w)? + self.index.encode(&mut w)?)

@@ -24,23 +24,23 @@ pub(super) struct GroupCommit {
 struct Shared {
     /// The flushes for the next fsync; `None` while the disk is idle.
     waiting: Mutex<Option<Vec<Flushed>>>,
-    thread: mpsc::Sender<Order>,
+    thread: mpsc::Sender<Message>,
 }
 
-enum Order {
+enum Message {
     BeginNext,
     Stop,
 }
 
 impl GroupCommit {
     pub(super) fn start(fsync: Fsync) -> io::Result<Self> {
-        let (thread, orders) = mpsc::channel();
+        let (thread, messages) = mpsc::channel();
         let shared = Arc::new(Shared { waiting: Mutex::default(), thread });
         let work = {
             let shared = shared.clone();
             let fsync = fsync.clone();
             move || {
-                while let Ok(Order::BeginNext) = orders.recv() {
+                while let Ok(Message::BeginNext) = messages.recv() {
                     shared.begin(&fsync);
                 }
             }
@@ -63,7 +63,7 @@ impl GroupCommit {
 
 impl Drop for GroupCommit {
     fn drop(&mut self) {
-        let _ = self.shared.thread.send(Order::Stop);
+        let _ = self.shared.thread.send(Message::Stop);
         let _ = self.thread.take().map(JoinHandle::join);
         self.shared.begin(&self.fsync);
     }
@@ -83,8 +83,8 @@ impl Shared {
     }
 }
 
-/// The flushes of one fsync. They are answered when this is dropped, so also if the crate's thread
-/// has failed and never reports.
+/// The flushes that share one fsync. Their callbacks run on drop, so they get an error even if `raft-log`'s
+/// thread has failed and never reports.
 struct Group {
     shared: Arc<Shared>,
     flushes: Vec<Flushed>,
@@ -108,7 +108,7 @@ impl Drop for Group {
         }
         let mut waiting = self.shared.waiting();
         if waiting.take_if(|flushes| flushes.is_empty()).is_none() {
-            let _ = self.shared.thread.send(Order::BeginNext);
+            let _ = self.shared.thread.send(Message::BeginNext);
         }
     }
 }

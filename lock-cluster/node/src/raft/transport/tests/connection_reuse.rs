@@ -1,4 +1,4 @@
-//! Connections that are used again: for the next vote, and after a refused request.
+//! Connection pooling: when a connection is reused, replaced or closed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +42,8 @@ fn dirs() -> [TempDir; 2] {
     [1, 2].map(|_| tempfile::tempdir().unwrap())
 }
 
-/// Asks for three votes at a member that accepts so many connections, with so many calls on each.
+/// Requests three votes from a fake member that accepts `connections` connections, and serves `calls_each`
+/// calls on each.
 async fn three_votes(connections: usize, calls_each: usize) {
     let (listener, dirs) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), dirs());
     let node = PeerNode { peer_addr: listener.local_addr().unwrap().to_string(), ..PeerNode::default() };
@@ -60,7 +61,7 @@ async fn three_votes(connections: usize, calls_each: usize) {
                     .await
                     .unwrap();
             }
-            // Closes only at the next call, so the caller cannot know it before.
+            // Close only when the next call arrives, so the caller cannot notice in advance.
             let _ = channel.receiver.next().await;
         }
     };
@@ -149,8 +150,8 @@ async fn a_member_keeps_spares_for_votes_and_entries_and_replaces_them() {
         |id: usize| Node::start(NodeConfig::member(id as u64, &members, dirs[id - 1].path()).unwrap());
     let (first, second) = (start(1).await.unwrap(), start(2).await.unwrap());
     eventually(DEADLINE, "a leader", async || second.service().status().applied_index).await;
-    // Another network for member 2, because the test cannot see the spares of the node's own.
-    let identity = Arc::new(Identity::of_directory(dirs[1].path(), 2).unwrap());
+    // Create a second `PeerNetwork` for member 2, because the node's own pool is not accessible.
+    let identity = Arc::new(Identity::load_or_create(dirs[1].path(), 2).unwrap());
     let (peers, faults) = (Arc::new(Peers::new(None)), second.faults().clone());
     let network = PeerNetwork::new(Key::new(None), identity, peers, faults, nodes(&members));
     let peer = network.peer(1, &nodes(&members)[&1]);

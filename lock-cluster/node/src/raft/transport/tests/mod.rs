@@ -22,7 +22,7 @@ use crate::raft::Identity;
 use crate::raft::types::{Batch, C, CommittedLeaderId, Position, Vote};
 use crate::replica::BatchContent;
 
-/// Both ends of a channel that has room for so many bytes on their way.
+/// Returns both ends of an in-memory channel with a buffer of `bytes`.
 pub(super) async fn pair(bytes: usize) -> (Channel, Channel) {
     let (near, far) = duplex(bytes);
     let key = Key::new(None);
@@ -48,14 +48,14 @@ pub(super) fn request(bytes: usize) -> AppendEntriesRequest<C> {
     }
 }
 
-/// A request of term 1, which says that an entry of this term is committed.
+/// A request of term 1 whose commit position is in `term`.
 pub(super) fn with_commit_of_term(term: u64) -> AppendEntriesRequest<C> {
     let commit = Position { leader_id: CommittedLeaderId::new(term), index: 1 };
     AppendEntriesRequest { leader_commit: Some(commit), ..request(1) }
 }
 
 pub(super) fn identity(dir: &Path, id: u64) -> Arc<Identity> {
-    Arc::new(Identity::of_directory(dir, id).unwrap())
+    Arc::new(Identity::load_or_create(dir, id).unwrap())
 }
 
 pub(super) fn network(dir: &Path) -> PeerNetwork {

@@ -1,4 +1,4 @@
-//! Slow connections: a handshake that takes longer than a heartbeat, and a snapshot that takes long.
+//! Slow connections: a handshake that takes longer than a heartbeat, and a slow snapshot transfer.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::raft::transport::messages::{CHUNK_BYTES, SnapshotResult};
 use crate::raft::transport::snapshot_transfer::{receive_state, send_state, with_pings};
 use crate::raft::types::{C, PeerNode, Vote};
 
-/// How long the slow line delays a handshake. Less than connecting may take.
+/// The handshake delay: longer than a heartbeat interval, but below the connect timeout.
 const DELAY: Duration = HEARTBEAT.saturating_mul(3);
 
 /// openraft may drop a stream at any time.
@@ -27,7 +27,7 @@ async fn a_handshake_continues_when_its_heartbeat_is_dropped() {
     let second = identity(dirs[1].path(), 2);
     let answering = tokio::spawn(async move {
         loop {
-            // An end that has not waited for the handshake has closed its connection.
+            // This fails if the initiator gave up and closed the connection.
             let Ok(mut channel) = accept(&listener, &second, DELAY).await else { continue };
             while let Ok(Some(_)) = channel.receiver.next().await {
                 let response: StreamAppendResult<C> = Ok(None);
@@ -55,7 +55,7 @@ async fn a_handshake_continues_when_its_heartbeat_is_dropped() {
 const STATE: &[u8] = &[7; 3 * CHUNK_BYTES + 1];
 
 #[tokio::test(start_paused = true)]
-async fn a_part_of_a_snapshot_may_take_long_as_long_as_its_bytes_arrive() {
+async fn a_slow_snapshot_chunk_does_not_time_out_while_bytes_arrive() {
     for (pause, arrives) in [(STALL_DEADLINE / 2, true), (STALL_DEADLINE * 3, false)] {
         let (mut near, mut far) = pair(1 << 10).await;
         near.sender.put_raw(&STATE[..CHUNK_BYTES]).unwrap();
@@ -75,11 +75,11 @@ async fn a_part_of_a_snapshot_may_take_long_as_long_as_its_bytes_arrive() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_may_take_long_as_long_as_the_member_says_that_it_works() {
+async fn a_slow_snapshot_does_not_time_out_while_the_receiver_pings() {
     for says_so in [true, false] {
         let (near, Channel { mut sender, mut receiver }) = pair(1 << 10).await;
         let working = async {
-            // First the sender cannot write, and then it waits for the answer.
+            // First the sender cannot write, and then it waits for the response.
             sleep(3 * STALL_DEADLINE).await;
             assert!(receive_state(&mut receiver, STATE.len() as u64, STALL_DEADLINE).await? == STATE);
             sleep(3 * STALL_DEADLINE).await;

@@ -31,7 +31,7 @@ use crate::replica::BatchContent;
 const DISK: DiskId = DiskId(Uuid::from_bytes([0xdd; 16]));
 const CLUSTER: ClusterId = ClusterId(Uuid::from_bytes([0xcc; 16]));
 
-/// The message is written as these bytes, and can be read from them.
+/// Asserts that the message encodes to `hex`, and survives a round trip.
 #[track_caller]
 fn assert_bytes<T: Serialize + DeserializeOwned>(message: T, hex: &str) {
     let expected = hex
@@ -63,8 +63,9 @@ fn members() -> openraft::Membership<u64, PeerNode> {
 }
 
 #[test]
-fn the_greeting_keeps_its_bytes() {
-    assert_eq!((PATTERN, PROTOCOL), ("Noise_NNpsk0_25519_ChaChaPoly_SHA256", &b"lock-node peers 9"[..]));
+fn the_handshake_encoding_is_stable() {
+    assert_eq!(PATTERN, "Noise_NNpsk0_25519_ChaChaPoly_SHA256");
+    assert_eq!(PROTOCOL, &b"lock-node peers 9"[..]);
     let from = PeerId { member: 2, disk: DISK, cluster: Some(CLUSTER) };
     for (purpose, code) in [(Purpose::Append, "00"), (Purpose::Rpc, "01"), (Purpose::Snapshot, "02")] {
         let handshake = HandshakeRequest { from, to: 3, purpose, membership: Some(at(7)) };
@@ -79,7 +80,7 @@ fn the_greeting_keeps_its_bytes() {
 }
 
 #[test]
-fn the_notes_of_a_greeting_keep_their_bytes_and_may_be_missing() {
+fn the_handshake_extension_is_optional_and_its_encoding_is_stable() {
     let seen = Some(ObservedProgress { disk: DISK, progress: Progress { term: 5, last: Some(at(7)) } });
     let extension = || Some(HandshakeExtension { peer_addr: "p".into(), client_url: "c".into(), seen });
     let response = || HandshakeResponse { disk: DISK, rejection: None };
@@ -87,7 +88,8 @@ fn the_notes_of_a_greeting_keep_their_bytes_and_may_be_missing() {
     let read =
         |bytes: &[u8]| decode_with_extension::<HandshakeResponse, HandshakeExtension>(bytes).unwrap().1;
     let extended = postcard::to_stdvec(&(response(), extension())).unwrap();
-    assert_eq!((read(&extended), read(&postcard::to_stdvec(&response()).unwrap())), (extension(), None));
+    assert_eq!(read(&extended), extension());
+    assert_eq!(read(&postcard::to_stdvec(&response()).unwrap()), None);
     assert_eq!(
         lock_api::frame::decode::<HandshakeResponse>(&extended).unwrap().disk,
         DISK,
@@ -96,7 +98,7 @@ fn the_notes_of_a_greeting_keep_their_bytes_and_may_be_missing() {
 }
 
 #[test]
-fn calls_and_their_answers_keep_their_bytes() {
+fn the_rpc_encoding_is_stable() {
     let request = |is_transfer| WireVoteRequest::new(vote_request(is_transfer));
     assert_bytes(PeerRequest::Vote(request(true)), "00 05010200 010407 01");
     assert_bytes(PeerRequest::PreVote(request(false)), "01 05010200 010407 00");
@@ -120,7 +122,7 @@ fn calls_and_their_answers_keep_their_bytes() {
 }
 
 #[test]
-fn entries_and_their_answers_keep_their_bytes() {
+fn the_append_entries_encoding_is_stable() {
     let batch = Batch::encode(&BatchContent { at: lock_core::ClusterTime::from_ms(9), commands: Vec::new() });
     let payloads = [EntryPayload::Blank, EntryPayload::Normal(batch), EntryPayload::Membership(members())];
     let entries = (7..).zip(payloads).map(|(index, payload)| Entry { log_id: at(index), payload }).collect();
@@ -139,7 +141,7 @@ fn entries_and_their_answers_keep_their_bytes() {
 }
 
 #[test]
-fn snapshots_and_their_answers_keep_their_bytes() {
+fn the_snapshot_encoding_is_stable() {
     let membership = Membership::new(Some(at(6)), members());
     let header = SnapshotHeader { vote: leader(), last: Some(at(7)), membership, state_bytes: 300 };
     assert_bytes(header, "05010201 010407 010406 MEMBERS ac02");
@@ -148,7 +150,7 @@ fn snapshots_and_their_answers_keep_their_bytes() {
 }
 
 #[test]
-fn the_hint_of_a_conflict_follows_the_bytes_that_earlier_releases_read_and_may_be_missing() {
+fn the_conflict_hint_is_an_optional_suffix_that_earlier_releases_ignore() {
     let conflict = |hint| Err(AppendError::Conflict { log_id: at(7), hint });
     let hinted = conflict(Some(ConflictHint::new(vec![at(3)])));
     let bytes = postcard::to_stdvec(&AppendResponse::new(hinted.clone())).unwrap();
@@ -160,7 +162,7 @@ fn the_hint_of_a_conflict_follows_the_bytes_that_earlier_releases_read_and_may_b
 }
 
 #[test]
-fn a_hand_over_counts_only_against_the_leader_of_the_term_before() {
+fn a_leadership_transfer_counts_only_for_a_voter_in_the_previous_term() {
     for (is_transfer, own_term, counts) in
         [(true, 4, true), (false, 4, false), (true, 3, false), (true, 5, false)]
     {

@@ -1,4 +1,4 @@
-//! A log that a crash has cut off or that is damaged: it is opened with all complete records, or not at all.
+//! A truncated or corrupt log either opens with all its complete records, or fails to open.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -49,7 +49,7 @@ fn chunks(dir: &Path) -> Vec<PathBuf> {
     files.filter(|path| path.extension().is_some_and(|end| end == "wal")).collect()
 }
 
-/// The file of the log. So few records fit into one.
+/// Returns the log's only file. These tests write too little for a second one.
 fn chunk(dir: &Path) -> PathBuf {
     let chunks = chunks(dir);
     assert_eq!(chunks.len(), 1);
@@ -105,7 +105,7 @@ fn write() -> Written {
 }
 
 #[test]
-fn a_log_that_was_cut_off_anywhere_has_all_complete_records() {
+fn a_log_truncated_at_any_byte_keeps_all_complete_records() {
     let written = write();
     let first = written.steps[0].0;
     for len in first..=written.bytes.len() {
@@ -141,7 +141,8 @@ fn a_damaged_log_is_refused() {
     }
 }
 
-/// The last committed position may be lost, because it is not needed.
+/// Asserts that the log fails to open, or has the same contents. Only the committed position may differ,
+/// because it is not needed.
 fn assert_refused_or_same(
     written: &Written,
     damaged: &[u8],

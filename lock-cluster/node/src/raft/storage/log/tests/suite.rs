@@ -1,4 +1,4 @@
-//! openraft's own test suite for storage, on the real device; and what it does not ask.
+//! Runs openraft's storage test suite on the on-disk log, and tests what that suite does not cover.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -38,9 +38,10 @@ impl StoreBuilder<C, LogStore<Tokio>, StateMachine<Tokio>, TempDir> for InTempDi
     }
 }
 
-/// The suite sleeps for a second after each purge, which this store does not need.
+/// The clock is paused, because the suite sleeps for a second after each purge, which this store does not
+/// need.
 #[tokio::test(start_paused = true)]
-async fn the_store_passes_the_librarys_own_suite() {
+async fn the_store_passes_the_openraft_storage_suite() {
     Suite::test_all(InTempDir).await.unwrap();
 }
 
@@ -76,7 +77,7 @@ async fn everything_flushed_is_there_after_a_restart() {
 }
 
 #[tokio::test]
-async fn what_a_snapshot_has_made_superfluous_leaves_the_disk() {
+async fn purging_frees_disk_space() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path());
     let on_disk = || -> u64 {
@@ -144,7 +145,7 @@ async fn one_request_to_a_follower_is_bounded_by_size_and_never_empty() {
 }
 
 #[tokio::test]
-async fn a_closed_log_fails_instead_of_pretending() {
+async fn writes_to_a_closed_log_fail() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path());
     log.close();
@@ -152,7 +153,8 @@ async fn a_closed_log_fails_instead_of_pretending() {
     assert!(log.append([entry(1, 1, 1)], IOFlushed::noop()).await.is_err());
 }
 
-/// The fault point delays the report of each flush, so only a call that waits for that report takes so long.
+/// The fault point delays the report of each flush, so only a call that waits for that report takes that
+/// long.
 #[tokio::test]
 async fn a_vote_and_a_truncation_wait_for_their_flush() {
     const DELAY: Duration = Duration::from_millis(100);
@@ -166,14 +168,16 @@ async fn a_vote_and_a_truncation_wait_for_their_flush() {
     let began = Instant::now();
     let syncs = log.syncs();
     log.save_vote(&Vote::new(2, 1)).await.unwrap();
-    assert!(began.elapsed() >= DELAY && log.syncs() == syncs + 1, "the vote is not on the disk");
+    assert!(began.elapsed() >= DELAY, "the vote is not on the disk");
+    assert_eq!(log.syncs(), syncs + 1, "the vote is not on the disk");
     let began = Instant::now();
     log.truncate_after(Some(at(1, 1))).await.unwrap();
-    assert!(began.elapsed() >= DELAY && log.syncs() == syncs + 2, "the truncation is not on the disk");
+    assert!(began.elapsed() >= DELAY, "the truncation is not on the disk");
+    assert_eq!(log.syncs(), syncs + 2, "the truncation is not on the disk");
 }
 
 #[tokio::test]
-async fn what_made_the_log_durable_is_counted_and_reading_is_not() {
+async fn the_sync_counter_counts_appends_but_not_reads() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path());
     let before = log.syncs();
