@@ -5,19 +5,19 @@
 //! make that work:
 //!
 //! 1. **The saga is a pure state machine** ([`domain::saga`]). A purchase is saved before its first step,
-//!    when it is sold or must be undone, and at its end. After a crash its steps are repeated, with the same
-//!    ids.
+//!    when it is sold or must be compensated, and at its end. After a crash, its steps are repeated with the
+//!    same ids.
 //! 2. **Requests and the recovery worker use the same driver** ([`domain::driver`]). If a request cannot
 //!    finish its purchase, the worker continues it.
-//! 3. **One purchase per buyer and idempotency key** ([`domain::begin`]), with a lock of the lock cluster.
+//! 3. **One purchase per buyer and idempotency key** ([`domain::begin`]), enforced with a distributed lock.
 //!
-//! | folder | what happens there |
+//! | folder | responsibility |
 //! |---|---|
-//! | `http/` | parses requests and answers them |
-//! | `domain/` | decides |
+//! | `http/` | request handlers |
+//! | `domain/` | business logic |
 //! | `store/` | SQL |
 //! | `upstream.rs` | calls inventory and billing |
-//! | `workers/` | run without requests |
+//! | `workers/` | background capture and recovery |
 //!
 //! A purchase has the same id as its hold and its payment.
 
@@ -52,20 +52,20 @@ use crate::workers::captures;
 use crate::workers::recovery::Recovery;
 
 /// How long a call may take beyond its wait for a lock.
-const WORK: Duration = Duration::from_secs(5);
+const CALL_WORK_MAX: Duration = Duration::from_secs(5);
 /// Shorter than the time after which the pool closes an idle connection.
 const OPEN_WRITERS_EVERY: Duration = Duration::from_secs(20);
 
-/// Connects to the database and puts the parts together. Nothing listens yet, and no worker runs.
+/// Connects to the database and builds a [`Checkout`], without starting the HTTP server or the workers.
 pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::Result<Checkout> {
     let service = &config.service;
     let budget = config.lock_wait + config.budget;
     let driving = Driving {
-        // A process that starts again under the same name is another driver.
+        // The UUID keeps a restarted process from renewing its predecessor's leases.
         claimed_by: format!("{}/{}", service.instance, uuid::Uuid::now_v7()),
         claim_ttl: config.recovery_stale,
-        // A drive takes its budget, and then at most the time of its remaining steps: one waits for a lock.
-        silence_max: budget + config.lock_wait + WORK * 4,
+        // A driver runs for at most its budget plus its remaining steps, one of which waits for a lock.
+        silence_max: budget + config.lock_wait + CALL_WORK_MAX * 4,
     };
     let http = http_client();
     let guards = config.locks.guards(&service.instance);
@@ -90,7 +90,7 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
             default_strategy: config.strategy,
             budget,
             hold_ttl: config.hold_ttl,
-            lock_call_timeout: config.lock_wait + WORK,
+            lock_call_timeout: config.lock_wait + CALL_WORK_MAX,
         },
         answer_of: domain::response::answer_of,
         shutdown: shutdown.clone(),
@@ -132,15 +132,15 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         .calls(checkout.billing.clone())
         .router(http::routes().with_state(checkout.clone()).split_for_parts());
 
-    // A purchase can wait longer for a lock than a claim is valid. One statement renews all claims of this
-    // process, because a burst has a thousand purchases that wait.
+    // Renew the leases, because a lock wait can outlast one. One statement renews all of this process's
+    // leases, since a burst can have a thousand waiting purchases.
     let store = checkout.store.clone();
     let renewal = repeat(config.recovery_stale / 3, shutdown.clone(), move || {
         let store = store.clone();
-        async move { store.renew().await.and(store.shorten_claims().await) }
+        async move { store.renew().await.and(store.shorten_leases().await) }
     });
-    // While connections are being opened, the buyers of a burst would pass one by one, and hardly race
-    // (decision 0029).
+    // Keep the write connections open. Opening them on demand would serialize a burst's buyers, and hide the
+    // race (decision 0029).
     let db = checkout.store.db.clone();
     let connections = repeat(OPEN_WRITERS_EVERY, shutdown.clone(), move || {
         let db = db.clone();
@@ -149,7 +149,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     checkout.tasks.spawn(fence::delete_all_unused(checkout.store.db.clone()));
     let recovery =
         Recovery::new(checkout.clone(), config.recovery_every, config.recovery_parallel.into()).run();
-    // Purchases without a client get as much time as requests in progress. Recovery finishes what remains.
+    // At shutdown, background purchases get the same grace period as requests. Recovery finishes the rest.
     let tasks = checkout.tasks.clone();
     let stopping = shutdown.clone();
     let drives = async move {
@@ -169,8 +169,8 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         }))
 }
 
-/// Fails if inventory lacks the server of this strategy, which only inventory's flags show. An inventory that
-/// does not answer reports that by its own readiness.
+/// A readiness check that fails if inventory has no lock server configured for this strategy. It passes if
+/// inventory does not respond, because inventory's own readiness check covers that.
 async fn is_offered(inventory: Peer, strategy: Strategy) -> Result<(), String> {
     match inventory.get("/v1/strategies").timeout(Duration::from_secs(1)).send::<StrategyList>().await {
         Ok(offered) if !offered.body.strategies.contains(&strategy) => Err(format!(

@@ -1,7 +1,7 @@
 //! The HTTP requests that checkout sends to inventory and billing.
 //!
-//! Each function sends one request. The hold and the payment of a purchase have its id, so the service
-//! recognizes a request that is sent again. `domain/steps.rs` decides what an answer means for the purchase.
+//! Each function sends one request. A purchase's hold and payment share its id, so the services can
+//! deduplicate retries. `domain/steps.rs` decides what a response means for the purchase.
 
 use std::time::Duration;
 
@@ -16,21 +16,21 @@ use ticketing_types::{CallContext, ChargeStrategy, PaymentId, ProblemKind, Purch
 
 type CallResult<T> = Result<T, CallError>;
 
-/// Why a service has refused a request, as far as a purchase must tell the reasons apart.
+/// The kinds of rejection that the saga must distinguish.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Refusal {
+pub(crate) enum RejectionKind {
     LockLost,
     HoldEnded,
     HoldConfirmed,
     PaymentVoided,
-    /// The answer is not about the request, but about its address. Another program may be there.
+    /// The URL does not lead to the expected route. Another program may be listening there.
     Misrouted,
-    /// Billing could not do it, because the card gateway has refused. Billing itself will try again.
+    /// The payment gateway rejected billing's call. Billing will retry it.
     ByGateway,
     Other,
 }
 
-impl Refusal {
+impl RejectionKind {
     pub(crate) fn of(error: &CallError) -> Option<Self> {
         match error {
             CallError::Refused { problem, .. } => Some(Self::of_problem(problem)),
@@ -105,15 +105,15 @@ impl Upstream<'_> {
         self.send(self.billing.post(format!("/v1/payments/{id}/capture"))).await
     }
 
-    /// Returns those of the payments that are captured now.
+    /// Captures a batch of payments, and returns the ids of those that succeeded.
     pub(crate) async fn capture_all(&self, payment_ids: Vec<PaymentId>) -> CallResult<PaymentIds> {
         self.send(self.billing.post("/v1/captures").json(&PaymentIds { payment_ids })).await
     }
 
     /// Releases the money that is reserved on the card.
     ///
-    /// This must also work while the lock cluster is down. So it asks for the charge strategy `unique`,
-    /// which takes no lock, in place of `raft`. The two are correct together (decision 0024).
+    /// This must work while the lock cluster is down, so it replaces the charge strategy `raft` with
+    /// `unique`, which takes no lock. The two are safe to mix (decision 0024).
     pub(crate) async fn void(&self, id: &PurchaseId) -> CallResult<PaymentView> {
         let mut context = self.context.clone();
         if context.charge_strategy == Some(ChargeStrategy::Raft) {
@@ -140,16 +140,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_of_the_card_gateway_is_known_by_its_field_and_not_by_its_words() {
-        let refusal_of = |problem: Problem| {
-            Refusal::of(&CallError::Unknown {
+    fn a_gateway_rejection_is_detected_by_its_field_not_its_message() {
+        let rejection_of = |problem: Problem| {
+            RejectionKind::of(&CallError::Unknown {
                 peer: "billing",
                 reason: problem.to_string(),
                 answer: Some(problem),
             })
         };
         let unknown = ProblemKind::PaymentUnknown.problem();
-        assert_eq!(refusal_of(unknown.clone().with("gateway_refused", true)), Some(Refusal::ByGateway));
-        assert_eq!(refusal_of(unknown.detail(GATEWAY_HAS_REFUSED)), None);
+        assert_eq!(
+            rejection_of(unknown.clone().with("gateway_refused", true)),
+            Some(RejectionKind::ByGateway)
+        );
+        assert_eq!(rejection_of(unknown.detail(GATEWAY_HAS_REFUSED)), None);
     }
 }

@@ -5,7 +5,8 @@
 //! every charge strategy. Only the lock around it and the write's check differ: `libs/guard/src/fence.rs` has
 //! the SQL.
 //!
-//! You can skip the calls of `observer`. They measure, and let a demonstration stop or disturb the request.
+//! You can skip the `observer` calls. They take measurements, and let a demonstration pause the request or
+//! inject a fault.
 
 use guard::{ClientConnection, ObservedSection, Observer, fence};
 use ticketing_types::CallContext;
@@ -24,13 +25,13 @@ const SECTION: ObservedSection = ObservedSection {
     write_statement: fence::write_statement,
 };
 
-/// How the critical section has ended.
-pub(super) enum Begun {
+/// The outcome of the critical section.
+pub(super) enum BeginOutcome {
     Saved,
-    /// The read has found an earlier purchase with this key.
+    /// The read found an earlier purchase with this key.
     KeyInUse,
-    /// Nothing was written: this request has lost its lock, or another request was first.
-    WriteRefused,
+    /// Nothing was written: this request lost its lock, or another request wrote first.
+    WriteRejected,
 }
 
 impl Checkout {
@@ -40,7 +41,7 @@ impl Checkout {
         purchase: &Purchase,
         context: &CallContext,
         client: &ClientConnection,
-    ) -> Result<Begun, CheckoutError> {
+    ) -> Result<BeginOutcome, CheckoutError> {
         let order = &purchase.order;
         let strategy = purchase.terms.charge_strategy;
         let mut observer = Observer::new(SECTION, &self.faults, context, order.buyer.as_str());
@@ -56,7 +57,7 @@ impl Checkout {
 
         // 3. Decide.
         if earlier.is_some() {
-            return Ok(Begun::KeyInUse);
+            return Ok(BeginOutcome::KeyInUse);
         }
         observer.after_decision(&mut entry).await.map_err(CheckoutError::Injected)?;
 
@@ -68,8 +69,8 @@ impl Checkout {
         observer.after_write(&mut entry, &write).await;
 
         match write {
-            fence::Write::Saved => Ok(Begun::Saved),
-            fence::Write::Refused => Ok(Begun::WriteRefused),
+            fence::Write::Saved => Ok(BeginOutcome::Saved),
+            fence::Write::Refused => Ok(BeginOutcome::WriteRejected),
         }
     }
 }

@@ -17,7 +17,7 @@ use ticketing_types::{Buyer, CallContext, ProblemKind, PurchaseId};
 use tokio::time::timeout_at;
 
 use super::admission::{Admitted, NotAdmitted, Permits};
-use super::begin::Begun;
+use super::begin::BeginOutcome;
 pub use super::begin::CRITICAL_SECTION;
 use super::driver::{Driver, Stop};
 pub use super::error::CheckoutError;
@@ -85,7 +85,7 @@ impl Checkout {
             return Arrival::StepByStep;
         }
         // Sold-out requests skip the queue, so that they never wait for a lock or a card.
-        if let Some(why) = self.sold_out.refusal_of(purchase) {
+        if let Some(why) = self.sold_out.rejection_of(purchase) {
             return match self.store.is_key_in_use(&purchase.order, Batching::Immediate).await {
                 Some(false) => Arrival::Rejected(CheckoutError::SoldOut(why)),
                 // A failed lookup must not turn a ticket holder's retry into "sold out".
@@ -130,7 +130,7 @@ impl Checkout {
     ) -> Result<Bought, CheckoutError> {
         let id = purchase.id.clone();
         let mut this = self.clone();
-        let _patience = context.is_step_by_step().then(|| stepping::be_patient(&mut this, &id));
+        let _keep_alive = context.is_step_by_step().then(|| stepping::extend_timeouts(&mut this, &id));
         // The budget excludes the time in the queue. Otherwise the request could end before inventory's lock
         // wait does. The buyer would get 202 with the purchase's id, after which the purchase must never be
         // deleted. A lock wait timeout could then no longer delete it to free the key.
@@ -205,14 +205,14 @@ impl Checkout {
         client: &ClientConnection,
     ) -> sqlx::Result<BeginAttempt> {
         // Under overload, most buyers end here, because the event sold out while they were queued.
-        if let Some(why) = self.sold_out.refusal_of(purchase) {
+        if let Some(why) = self.sold_out.rejection_of(purchase) {
             return Ok(BeginAttempt::Rejected(CheckoutError::SoldOut(why)));
         }
         let error = match self.begin(purchase, context, client).await {
-            Ok(Begun::Saved) => return Ok(BeginAttempt::Saved),
-            Ok(Begun::KeyInUse) => return Ok(BeginAttempt::NotSaved),
-            Ok(Begun::WriteRefused) => {
-                self.log_refused_write(purchase, context);
+            Ok(BeginOutcome::Saved) => return Ok(BeginAttempt::Saved),
+            Ok(BeginOutcome::KeyInUse) => return Ok(BeginAttempt::NotSaved),
+            Ok(BeginOutcome::WriteRejected) => {
+                self.log_rejected_write(purchase, context);
                 return Ok(BeginAttempt::NotSaved);
             }
             Err(error) => error,
@@ -300,7 +300,7 @@ impl Checkout {
 }
 
 fn key_is_busy() -> CheckoutError {
-    CheckoutError::Busy(Rejection::for_now(
+    CheckoutError::Busy(Rejection::transient(
         ProblemKind::Busy,
         "too many requests use this key; nothing was done",
     ))

@@ -1,8 +1,8 @@
 //! Executes a request to cancel a purchase.
 //!
-//! The cancellation is written to the row, and this request takes the purchase over from its
-//! driver. A purchase without tickets is undone, a completed one is refunded. Whether its seats are
-//! sold again is a setting of each event (decision 0010).
+//! The request records the cancellation in the row, and takes over the purchase's lease. A purchase without
+//! tickets is compensated, and a completed one is refunded. Each event has a setting for whether cancelled
+//! seats are resold (decision 0010).
 
 use std::time::Instant;
 
@@ -16,9 +16,9 @@ use super::error::CheckoutError;
 use super::{Checkout, deferred_capture};
 
 impl Checkout {
-    /// Cancels a purchase. The status `pending` means that it is still being undone or refunded.
+    /// Cancels a purchase. The status `pending` means that it is still being compensated or refunded.
     pub async fn cancel(&self, id: PurchaseId, context: CallContext) -> Result<PurchaseView, CheckoutError> {
-        // In its own task, so that it continues after the deadline, and if the client disconnects.
+        // Spawn a task, so that the cancellation outlives the deadline and a client disconnect.
         let this = self.clone();
         let purchase_id = id.clone();
         let deadline = Instant::now() + self.settings.budget;
@@ -31,8 +31,8 @@ impl Checkout {
             }
             Ok::<_, sqlx::Error>(())
         });
-        // No answer is true before the cancellation is saved. So only the limits of the database
-        // end the wait for that.
+        // Any response would be wrong until the cancellation is saved. So wait for that even past the
+        // deadline, bounded only by the database's timeouts.
         let saved_and_late = async {
             sleep_until(deadline.into()).await;
             saved.await

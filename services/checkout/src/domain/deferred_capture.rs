@@ -1,4 +1,4 @@
-//! Hands a sold purchase over to the worker that captures money (`workers/captures.rs`).
+//! Runs a purchase's saga, and defers the capture to a background worker (`workers/captures.rs`).
 //!
 //! When the tickets exist, the money is only reserved on the card. Taking it is called the *capture*.
 //! The worker does that for many purchases with one call, and the buyer does not wait for it.

@@ -2,8 +2,8 @@
 //!
 //! The order is saved before a driver starts. A typical purchase then holds the seats, authorizes the payment
 //! and confirms the hold, with no write in between. The second write saves the tickets and the response. The
-//! third follows the payment's capture, which `deferred_capture.rs` usually delegates to a worker. A rejected or
-//! cancelled purchase is saved before its compensation, and again at its end.
+//! third follows the payment's capture, which `deferred_capture.rs` usually delegates to a worker. A rejected
+//! or cancelled purchase is saved before its compensation, and again at its end.
 //!
 //! The first driver runs for the buyer's request. It holds a *claim*: a lease on the purchase, stored in its
 //! row, which the process renews. After a crash, the lease expires within 5 seconds by default, and any
@@ -148,7 +148,7 @@ impl<'a> Driver<'a> {
     /// finished without a stored response.
     pub async fn write(&mut self) -> sqlx::Result<PurchaseWrite> {
         let at = now();
-        self.purchase.set_answer(self.checkout.answer_of, at);
+        self.purchase.set_response(self.checkout.answer_of, at);
         let store = &self.checkout.store;
         let purchase = &self.purchase;
         let write = || async move {
@@ -168,7 +168,7 @@ impl<'a> Driver<'a> {
     /// Saves the purchase and releases the lease, so that the recovery worker continues it. Changes nothing
     /// if another driver has taken over.
     pub(crate) async fn give_up(&mut self) -> Stop {
-        self.purchase.set_answer(self.checkout.answer_of, now());
+        self.purchase.set_response(self.checkout.answer_of, now());
         self.checkout.store.give_up(&self.purchase).await;
         Stop::Unfinished
     }

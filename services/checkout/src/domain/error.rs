@@ -1,4 +1,4 @@
-//! Why a request failed, named for what its client can do next. `http/response.rs` turns each into a response.
+//! Checkout's errors, named for what the client can do next. `http/response.rs` turns each into a response.
 
 use guard::GuardError;
 use service_kit::Problem;
@@ -6,7 +6,7 @@ use ticketing_types::PurchaseId;
 
 use super::saga::Rejection;
 
-/// Why a request was refused.
+/// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckoutError {
     #[error(
@@ -20,28 +20,28 @@ pub enum CheckoutError {
     /// Nothing was done, and the key can be used again.
     #[error("{}", .0.detail)]
     Busy(Rejection),
-    /// Nothing was done or saved: the same request will be refused again.
+    /// Nothing was done or saved, and a retry would be rejected too.
     #[error("{}", .0.detail)]
     SoldOut(Rejection),
     #[error("this purchase does not exist")]
     NotFound,
     #[error("{0}")]
     Injected(Problem),
-    /// It is known that nothing was done: the request only reads, or its key is still free.
+    /// A database error with no side effects: the request is read-only, or its key is still unused.
     #[error(transparent)]
     Database(sqlx::Error),
-    /// Either [`Self::database_after_effect`] or [`Self::purchase_missing`].
+    /// The outcome is unknown: see [`Self::database_after_effect`] and [`Self::purchase_missing`].
     #[error("the request may have been executed; send the same request again")]
     Unknown(Option<sqlx::Error>),
 }
 
 impl CheckoutError {
-    /// The database has failed when this request, or an earlier one with its key, may have had an effect.
+    /// A database error after this request, or an earlier one with its key, may have had an effect.
     pub fn database_after_effect(error: sqlx::Error) -> Self {
         Self::Unknown(Some(error))
     }
 
-    /// The request must answer, but its purchase has no row. That may still be inserted, or was just deleted.
+    /// A response is due, but the purchase has no row. The row may still be inserted, or was just deleted.
     pub fn purchase_missing() -> Self {
         Self::Unknown(None)
     }
@@ -55,14 +55,14 @@ impl CheckoutError {
     }
 }
 
-/// `?` uses this, so "nothing was done" is never said by accident.
+/// `?` reports an unknown outcome, so "nothing was done" is never reported by accident.
 impl From<sqlx::Error> for CheckoutError {
     fn from(error: sqlx::Error) -> Self {
         Self::database_after_effect(error)
     }
 }
 
-/// Without its lock, a request has done nothing.
+/// A request that fails to acquire its lock has had no effect.
 impl From<GuardError> for CheckoutError {
     fn from(error: GuardError) -> Self {
         Self::Busy(Problem::from(error).into())

@@ -52,8 +52,8 @@ impl Checkout {
         log_purchase!(INFO, self.guards.instance(), trace_id, buyer, reason, "purchase rejected");
     }
 
-    pub(super) fn log_refused_write(&self, purchase: &Purchase, context: &CallContext) {
-        // Without a fencing token, a refused write only means that a duplicate request was first.
+    pub(super) fn log_rejected_write(&self, purchase: &Purchase, context: &CallContext) {
+        // Without a fencing token, a rejected write only means that a duplicate request wrote first.
         if purchase.terms.charge_strategy == ChargeStrategy::Raft {
             let buyer = purchase.order.buyer.as_str();
             log_purchase!(WARN, self.guards.instance(), context.trace_id(), buyer, "stale write rejected");

@@ -1,8 +1,8 @@
-//! What checkout decides, without routes and without SQL.
+//! Checkout's business logic, without routes or SQL.
 //!
 //! | module | what it contains |
 //! |---|---|
-//! | [`purchase`] | what is known of a purchase |
+//! | [`purchase`] | a purchase's order, strategies and progress |
 //! | [`saga`] | the steps of a purchase, as a pure state machine |
 //! | [`buy`] | the request to buy, and its retries |
 //! | `cancel` | the request to cancel |
@@ -10,13 +10,13 @@
 //! | [`begin`] | the critical section: one purchase per buyer and key |
 //! | [`driver`] | runs the steps of a purchase and saves it |
 //! | [`steps`] | each step as a call to inventory or billing |
-//! | `rejection` | why a step was not done |
-//! | `response` | the answer that is stored with a purchase |
-//! | `deferred_capture` | leaves the capture of the money to a worker |
+//! | `rejection` | why a step was rejected |
+//! | `response` | the HTTP response that is stored with a purchase |
+//! | `deferred_capture` | leaves the payment's capture to a worker |
 //! | `log` | the log lines about purchases |
 //! | `compat` | earlier names |
 //! | `stepping` | a purchase that the presenter runs step by step |
-//! | [`sold_out`] | remembers events that are sold out |
+//! | [`sold_out`] | a cache of sold-out events |
 //! | [`error`] | why a request failed |
 
 pub mod admission;
@@ -64,14 +64,14 @@ pub const FAULT_POINTS: [&str; 6] = [
     steps::PAYMENT_REQUEST,
 ];
 
-/// An instance of checkout. Clones share its parts.
+/// The shared state of a checkout instance.
 #[derive(Debug, Clone)]
 pub struct Checkout {
     pub store: Store,
     pub inventory: Peer,
     pub billing: Peer,
     pub sold_out: sold_out::SoldOut,
-    /// Purchases whose money the worker captures. Closed while no worker runs.
+    /// The capture worker's queue. It is closed while no worker runs.
     pub sold: mpsc::Sender<Purchase>,
     pub faults: Faults,
     /// The purchases that this instance runs for its clients.
@@ -83,12 +83,13 @@ pub struct Checkout {
     #[deprecated(since = "0.9.0", note = "use `admission`")]
     pub beginning: Arc<Semaphore>,
     pub guards: Guards,
-    /// How long a request waits for the lock of its key.
+    /// The wait timeout for an idempotency key's lock.
     pub lock_wait: Duration,
     /// The mutexes of `guards`, for the charge strategy `process`.
     pub mutexes: Arc<Mutexes>,
     pub settings: Settings,
-    /// Returns the HTTP status and the body for a purchase that has ended; `None` if no answer is stored.
+    /// Builds the HTTP status and body to store with a purchase, or returns `None` if there is nothing to
+    /// store.
     pub answer_of: fn(&Purchase) -> Option<(u16, String)>,
     pub shutdown: CancellationToken,
 }
@@ -100,7 +101,7 @@ pub struct Settings {
     /// How long a request waits for admission, and then again for its purchase.
     pub budget: Duration,
     pub hold_ttl: HoldTtlMs,
-    /// The timeout of a call that waits for a lock: the wait and the work. With a shorter one, each
-    /// retry would begin at the end of the queue.
+    /// The timeout of a call that waits for a lock. It covers the wait and the work: with a shorter timeout,
+    /// each retry would start again at the back of the lock's queue.
     pub lock_call_timeout: Duration,
 }

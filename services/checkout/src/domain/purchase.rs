@@ -1,4 +1,4 @@
-//! What is known of a purchase: the order, the terms of its request, and how far it has come.
+//! A purchase's data: the order, the strategies that apply to it, and its progress.
 
 use chrono::{DateTime, SubsecRound as _, Utc};
 use sha2::{Digest as _, Sha256};
@@ -24,13 +24,13 @@ pub struct Purchase {
     pub saga: Saga,
     #[sqlx(json)]
     pub timings: PurchaseTimings,
-    /// The buyer has cancelled the purchase, and it is not undone or refunded yet.
+    /// The buyer has cancelled the purchase, and it is not compensated or refunded yet.
     pub cancel_requested: bool,
-    /// The HTTP status and the body that the buyer got at the end of the purchase. A retry gets the same.
+    /// The HTTP status of the stored response, which is replayed to retries together with `answer_body`.
     pub answer_status: Option<i64>,
     pub answer_body: Option<String>,
-    /// Each driver that takes over the purchase gets a higher number. Only the driver with the
-    /// highest one can write.
+    /// The lease's fencing token. Each takeover increments it, and only the driver with the current value can
+    /// save the purchase.
     pub claim_no: i64,
     pub created_at: DateTime<Utc>,
 }
@@ -47,13 +47,14 @@ pub struct Order {
     pub card: Card,
 }
 
-/// How the purchase is executed, also by the recovery worker.
+/// The strategies and trace of the original request. They are stored so that the recovery worker uses them
+/// too.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
 pub struct Terms {
     pub strategy: Strategy,
     pub charge_strategy: ChargeStrategy,
     pub payment_key: PaymentKey,
-    /// The trace of the request.
+    /// The request's W3C trace context.
     pub traceparent: Option<String>,
 }
 
@@ -68,8 +69,8 @@ impl Order {
         }
     }
 
-    /// Whether the fingerprint is that of the buyer, the cart and the card.
-    pub(crate) fn fits_fingerprint(&self) -> bool {
+    /// Whether the fingerprint matches the buyer, cart and card.
+    pub(crate) fn matches_fingerprint(&self) -> bool {
         let request = BuyTickets { buyer: self.buyer.clone(), items: self.items.clone(), card: self.card };
         self.fingerprint == fingerprint(&request)
     }
@@ -96,7 +97,7 @@ impl Terms {
         }
     }
 
-    /// Writes these terms into the context of calls, so that no service uses its own default.
+    /// Copies these terms into the context for outgoing calls, so that no service uses its own default.
     pub fn apply(&self, mut context: CallContext) -> CallContext {
         context.strategy = Some(self.strategy);
         context.charge_strategy = Some(self.charge_strategy);
@@ -107,12 +108,11 @@ impl Terms {
 }
 
 impl Purchase {
-    /// Returns a purchase whose first step comes next.
+    /// Creates a purchase with a new id, before its first step.
     pub fn new(order: Order, terms: Terms) -> Self {
         let created_at = now();
-        // It begins with the time, so that the rows of purchases that are made together are on the
-        // same pages of the database. The rest is random, because this id is all that is needed to
-        // cancel the purchase.
+        // The id is a UUIDv7. Its timestamp keeps concurrent purchases on the same database pages. The rest
+        // is fully random, because anyone who knows the id can cancel the purchase.
         let time = created_at.timestamp_millis().cast_unsigned();
         let id = uuid::Builder::from_unix_timestamp_millis(time, &rand::random()).into_uuid();
         Self {
@@ -137,7 +137,7 @@ impl Purchase {
     /// Prepares a purchase that was read from the database for its next driver.
     pub(crate) fn resume(mut self) -> Self {
         self.saga = self.saga.resume();
-        // The saga has gone back to get its price, which the answer lacks, too.
+        // A saga that went back for its missing price also has a stored response without the price.
         if self.saga.goes_forward() {
             self.answer_status = None;
             self.answer_body = None;
@@ -145,8 +145,9 @@ impl Purchase {
         self
     }
 
-    /// Sets the answer, once the purchase is no longer pending. The first answer stays, also after a refund.
-    pub(crate) fn set_answer(&mut self, answer_of: fn(&Self) -> Option<(u16, String)>, at: DateTime<Utc>) {
+    /// Sets the stored response once the purchase is no longer pending. It is never replaced, even after a
+    /// refund.
+    pub(crate) fn set_response(&mut self, answer_of: fn(&Self) -> Option<(u16, String)>, at: DateTime<Utc>) {
         if self.answer_status.is_none() && self.saga.status() != PurchaseStatus::Pending {
             self.timings.total_ms = (at - self.created_at).num_milliseconds().max(0) as f64;
             (self.answer_status, self.answer_body) =
@@ -155,8 +156,8 @@ impl Purchase {
     }
 
     pub fn view(&self) -> PurchaseView {
-        // A purchase that is cancelled during its confirmation gets its first answer before its
-        // refund begins.
+        // A purchase that is cancelled during its confirmation stores its response before the refund starts,
+        // so the saga's state alone is not enough.
         let invalid = self.cancel_requested || self.saga.has_invalid_tickets();
         let ticket = |ticket: &Ticket| Ticket { invalid, ..ticket.clone() };
         PurchaseView {
@@ -180,7 +181,7 @@ impl Purchase {
 }
 
 fn fingerprint(request: &BuyTickets) -> String {
-    // Our own JSON, because white space and the order of members in the request have no meaning.
+    // Hash the re-serialized request, so that whitespace and field order do not matter.
     hash(&serde_json::to_vec(request).expect("a request is plain data with string keys"))
 }
 
@@ -190,7 +191,7 @@ fn hash(bytes: &[u8]) -> String {
     digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
 }
 
-/// The time, in the resolution that both databases store.
+/// Returns the current time, truncated to milliseconds so that both databases store it exactly.
 pub fn now() -> DateTime<Utc> {
     Utc::now().trunc_subsecs(3)
 }

@@ -1,4 +1,4 @@
-//! [`Rejection`]: why a step was not done. Carries the answer of inventory, billing or a lock to the buyer.
+//! [`Rejection`]: carries an error from inventory, billing or a lock through the saga to the buyer.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use service_kit::{Failure, Problem};
 use ticketing_types::ProblemKind;
 
-/// Why a service has refused a step: the slug, the detail and the other members of its problem.
+/// Why a step was rejected: the slug, detail and extension members of the service's [`Problem`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Rejection {
     #[serde(rename = "reason")]
@@ -15,13 +15,13 @@ pub struct Rejection {
     pub detail: String,
     #[serde(flatten)]
     pub members: Map<String, Value>,
-    /// Whether a retry can help, and when. It is not stored, because a saga stores only final refusals.
+    /// Whether and when a retry can help. It is not serialized, because a saga stores only final rejections.
     #[serde(skip, default = "refused")]
     pub failure: Failure,
 }
 
 impl Rejection {
-    /// A final refusal.
+    /// Creates a final rejection.
     pub fn new(slug: &str, detail: &str) -> Self {
         Self { slug: slug.to_owned(), detail: detail.to_owned(), members: Map::new(), failure: refused() }
     }
@@ -30,8 +30,8 @@ impl Rejection {
         Self::new(kind.slug(), detail)
     }
 
-    /// Nothing was done, and the same request may succeed in a moment.
-    pub(crate) fn for_now(kind: ProblemKind, detail: &str) -> Self {
+    /// Creates a transient rejection: nothing was done, and a retry may succeed shortly.
+    pub(crate) fn transient(kind: ProblemKind, detail: &str) -> Self {
         Self { failure: Failure::Later(Duration::from_secs(1)), ..Self::of_kind(kind, detail) }
     }
 

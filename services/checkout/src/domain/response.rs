@@ -1,8 +1,8 @@
-//! Makes the answer that is stored with a purchase when it is sold or rejected.
+//! Builds the HTTP response that is stored with a purchase when it is sold or rejected.
 //!
-//! A retry must get the same answer as the first request, byte for byte. So the status code and the
-//! body are part of the purchase's row. They are made here, and not in a handler, because the recovery
-//! worker also ends purchases, without any request.
+//! A retry must get the same response as the first request, byte for byte, so the purchase's row stores the
+//! status code and body. They are built here, not in a handler, because the recovery worker also finishes
+//! purchases, without any request.
 
 use axum::http::StatusCode;
 use service_kit::Problem;
@@ -12,7 +12,7 @@ use ticketing_types::{ProblemKind, PurchaseId};
 use super::purchase::Purchase;
 use super::saga::Rejection;
 
-/// The refusals that reach the buyer under their own name. Any other one becomes `purchase-refused`.
+/// The rejections that keep their problem type in the buyer's response. All others become `purchase-refused`.
 const SHOWN_TO_BUYERS: [ProblemKind; 8] = [
     ProblemKind::PaymentDeclined,
     ProblemKind::SoldOut,
@@ -35,14 +35,14 @@ pub(crate) fn answer_of(purchase: &Purchase) -> Option<(u16, String)> {
             return Some((StatusCode::CREATED.as_u16(), body));
         }
         PurchaseStatus::Rejected => problem_of(purchase.saga.rejection()?),
-        // It usually keeps the answer of its sale. But versions before 0.6 could lose that.
+        // A cancelled purchase usually keeps its sale's response, but versions before 0.6 could lose it.
         PurchaseStatus::Cancelled => problem_of(&Rejection::of_kind(
             ProblemKind::PurchaseCancelled,
             "the purchase was cancelled; no money is kept",
         )),
     };
-    // The first request and each retry get the same bytes, so the note must be true for both. It begins with
-    // the cause, or a reader of the first answer would blame the key.
+    // The first request and each retry get the same bytes, so the note must be true for both. It starts with
+    // the cause, or a reader of the first response would blame the key.
     let advice = match ProblemKind::of(&problem) {
         Some(ProblemKind::SoldOut) => "If seats become free, or to buy fewer, use a new Idempotency-Key",
         Some(ProblemKind::PaymentDeclined) => "Use another card and a new Idempotency-Key",
@@ -62,7 +62,7 @@ pub(crate) fn answer_of(purchase: &Purchase) -> Option<(u16, String)> {
     Some((problem.status.as_u16(), problem.to_body()))
 }
 
-/// Returns the buyer's error for a refusal of inventory or billing.
+/// Converts a rejection from inventory or billing into the buyer's error.
 pub(crate) fn problem_of(why: &Rejection) -> Problem {
     let kind = match why.kind() {
         Some(kind) if SHOWN_TO_BUYERS.contains(&kind) => kind,
@@ -71,7 +71,7 @@ pub(crate) fn problem_of(why: &Rejection) -> Problem {
     why.explain(kind.problem())
 }
 
-/// Returns the address at which the buyer finds a purchase.
+/// Returns a purchase's URL path.
 pub(crate) fn path(id: &PurchaseId) -> String {
     format!("/v1/purchases/{id}")
 }

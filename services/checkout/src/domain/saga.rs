@@ -41,8 +41,8 @@
 //!    those since its last save. Only the pivot, the decision to compensate or revoke, and the final state
 //!    must be saved ([`Saga::must_be_saved`]). A driver that gives up also saves its progress.
 //!
-//! The tests run the state machine in a simulated world. They inject a failure, a duplicate and a crash at
-//! every step, and let an old driver continue beside the new one.
+//! The tests run the state machine against a model of the services. They inject a failure, a duplicate and a
+//! crash at every step, and let an old driver continue beside the new one.
 
 #[cfg(test)]
 mod model;
@@ -173,7 +173,7 @@ impl Saga {
                 self.state = self.state_after_success();
             }
             Outcome::Rejected(why) => self.record_rejection(why),
-            Outcome::Busy(why) if self.has_done_nothing() => self.change_course(State::Busy, why),
+            Outcome::Busy(why) if self.has_done_nothing() => self.abort_to(State::Busy, why),
             // In both cases the state is unchanged, so the step is retried.
             Outcome::Busy(_) => {}
             Outcome::Unknown => self.may_have_unseen_effects = true,
@@ -205,12 +205,12 @@ impl Saga {
 
     fn record_rejection(&mut self, why: Rejection) {
         match self.state {
-            State::PlacingHold if self.has_done_nothing() => self.change_course(State::Rejected, why),
+            State::PlacingHold if self.has_done_nothing() => self.abort_to(State::Rejected, why),
             // Compensate every step that was or may have been executed (rule 3).
             State::PlacingHold | State::Authorizing | State::ConfirmingHold => {
                 let is_authorized = self.state == State::ConfirmingHold;
                 self.must_void = is_authorized || self.may_have_unseen_effects;
-                self.change_course(State::ReleasingHold, why);
+                self.abort_to(State::ReleasingHold, why);
             }
             // The hold is confirmed, so the sale stands (rule 2). For example, the buyer has cancelled
             // while an earlier driver was confirming. Confirming again returns the tickets and their price.
@@ -218,7 +218,7 @@ impl Saga {
                 self.state = State::ConfirmingHold;
                 self.why = None;
             }
-            State::Capturing => self.change_course(State::RevokingTickets, why),
+            State::Capturing => self.abort_to(State::RevokingTickets, why),
             // Voiding, refunding and revoking must eventually succeed, so the step is retried.
             _ => {}
         }
@@ -240,7 +240,7 @@ impl Saga {
                     ProblemKind::PurchaseCancelled,
                     "the purchase was cancelled; nothing was charged",
                 );
-                self.change_course(State::ReleasingHold, why);
+                self.abort_to(State::ReleasingHold, why);
                 true
             }
             State::Completed => {
@@ -251,7 +251,7 @@ impl Saga {
         }
     }
 
-    fn change_course(&mut self, state: State, why: Rejection) {
+    fn abort_to(&mut self, state: State, why: Rejection) {
         self.state = state;
         self.why = Some(why);
     }

@@ -1,9 +1,7 @@
-//! Remembers which events are sold out, so that their buyers are refused without a call to
-//! inventory and without a write.
+//! Caches sold-out events, so that their buyers are rejected without a call to inventory or a write.
 //!
-//! An event is sold out if no seat is free and none can return, from a hold or from a cancelled
-//! purchase (decision 0010). That never changes. It is forgotten after a second all the same, in
-//! case inventory's database was replaced.
+//! An event is sold out if no seat is free, and no hold or cancellation can return one (decision 0010). That
+//! is permanent, but entries still expire after a second, in case inventory's database was replaced.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,10 +16,10 @@ use ticketing_types::{Cart, EventId, ProblemKind};
 use super::purchase::Purchase;
 use super::saga::Rejection;
 
-const REMEMBERED: Duration = Duration::from_secs(1);
+const TTL: Duration = Duration::from_secs(1);
 const EVENTS_MAX: usize = 1_000;
 
-/// The events, and until when they are remembered. Clones share them.
+/// A cache of sold-out events, with each entry's expiry. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub struct SoldOut(Arc<Mutex<BTreeMap<EventId, Instant>>>);
 
@@ -30,30 +28,31 @@ impl std::panic::UnwindSafe for SoldOut {}
 impl std::panic::RefUnwindSafe for SoldOut {}
 
 impl SoldOut {
-    /// Learns from inventory's refusal of a cart.
-    pub(super) fn learn(&self, refusal: &CallError) {
-        let lines: Option<Vec<ShortLine>> = refusal.problem().and_then(|problem| problem.member("lines"));
-        self.remember(&lines.unwrap_or_default());
+    /// Caches the permanently sold-out events that inventory's rejection lists.
+    pub(super) fn learn(&self, rejection: &CallError) {
+        let lines: Option<Vec<ShortLine>> = rejection.problem().and_then(|problem| problem.member("lines"));
+        self.insert(&lines.unwrap_or_default());
     }
 
-    fn remember(&self, lines: &[ShortLine]) {
+    fn insert(&self, lines: &[ShortLine]) {
         let now = Instant::now();
         let mut events = self.0.lock();
         for line in lines.iter().filter(|line| line.available == 0 && !line.may_return) {
             if events.len() >= EVENTS_MAX {
                 events.clear();
             }
-            events.insert(line.event_id.clone(), now + REMEMBERED);
+            events.insert(line.event_id.clone(), now + TTL);
         }
     }
 
-    /// Not under a strategy that can oversell: its writes overwrite each other, so seats can come back.
-    pub(super) fn refusal_of(&self, purchase: &Purchase) -> Option<Rejection> {
-        if purchase.terms.strategy.never_oversells() { self.refuse(&purchase.order.items) } else { None }
+    /// Returns the cached rejection for a purchase. Strategies that can oversell bypass the cache, because a
+    /// lost update can make seats available again.
+    pub(super) fn rejection_of(&self, purchase: &Purchase) -> Option<Rejection> {
+        if purchase.terms.strategy.never_oversells() { self.lookup(&purchase.order.items) } else { None }
     }
 
-    /// Returns why inventory would refuse this cart; `None` unless all of its events are sold out.
-    fn refuse(&self, cart: &Cart) -> Option<Rejection> {
+    /// Returns the rejection that inventory would send, if all of the cart's events are cached as sold out.
+    fn lookup(&self, cart: &Cart) -> Option<Rejection> {
         let now = Instant::now();
         let events = self.0.lock();
         let lines = cart.by_event().into_iter().map(|(event_id, requested)| {
@@ -76,18 +75,18 @@ mod tests {
     }
 
     #[test]
-    fn only_a_cart_without_any_chance_is_refused() {
+    fn a_cart_is_rejected_only_if_all_its_events_are_permanently_sold_out() {
         let sold_out = SoldOut::default();
         let gone = short("gone", 0, false);
-        sold_out.remember(&[gone.clone(), short("held", 0, true), short("one-left", 1, false)]);
-        let refuse = |events: &[&str]| {
+        sold_out.insert(&[gone.clone(), short("held", 0, true), short("one-left", 1, false)]);
+        let lookup = |events: &[&str]| {
             let lines = events.iter().map(|event| json!({ "event_id": event, "quantity": 2 }));
             let cart = serde_json::from_value(lines.collect()).expect("a cart");
-            sold_out.refuse(&cart).map(|why| why.members["lines"].clone())
+            sold_out.lookup(&cart).map(|why| why.members["lines"].clone())
         };
-        assert_eq!(refuse(&["gone"]), Some(json!([gone])));
+        assert_eq!(lookup(&["gone"]), Some(json!([gone])));
         for cart in [&["held"][..], &["one-left"], &["unknown"], &["gone", "held"]] {
-            assert_eq!(refuse(cart), None, "{cart:?}");
+            assert_eq!(lookup(cart), None, "{cart:?}");
         }
     }
 }

@@ -13,11 +13,12 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::{Checkout, Settings};
 
-/// Shorter than any `Driving::silence_max`.
+/// Must be shorter than any `Driving::silence_max`, or the lease would stop being renewed.
 const TOUCH_EVERY: Duration = Duration::from_secs(5);
 
-/// Raises the time limits of this clone, and keeps the purchase claimed until the result is dropped.
-pub(super) fn be_patient(checkout: &mut Checkout, id: &PurchaseId) -> AbortOnDropHandle<()> {
+/// Raises the timeouts of this `Checkout` clone, and keeps the purchase's lease alive until the handle is
+/// dropped.
+pub(super) fn extend_timeouts(checkout: &mut Checkout, id: &PurchaseId) -> AbortOnDropHandle<()> {
     let hold_ttl = HoldTtlMs::try_from(u64::from(HoldTtlMs::MAX)).expect("the largest value is valid");
     checkout.settings =
         Settings { budget: TIME_MAX, lock_call_timeout: TIME_MAX, hold_ttl, ..checkout.settings };

@@ -16,7 +16,7 @@ use super::Checkout;
 use super::purchase::Purchase;
 use super::saga::{Outcome, Rejection, State};
 use super::stepping::breakpoint_before_charge;
-use crate::upstream::{Refusal, Upstream};
+use crate::upstream::{RejectionKind, Upstream};
 
 /// The fault points after a step has succeeded, but before its result is saved.
 pub const AFTER_HOLD: &str = "checkout.after-hold";
@@ -105,7 +105,8 @@ async fn place_hold(checkout: &Checkout, upstream: &Upstream<'_>, purchase: &mut
         match upstream.place_hold(&purchase.id, &request, settings.lock_call_timeout).await {
             // A retry acquires the lock again.
             Err(error)
-                if Refusal::of(&error) == Some(Refusal::LockLost) && retries < LOST_LOCK_RETRIES_MAX =>
+                if RejectionKind::of(&error) == Some(RejectionKind::LockLost)
+                    && retries < LOST_LOCK_RETRIES_MAX =>
             {
                 retries += 1
             }
@@ -162,31 +163,31 @@ pub(crate) fn done(amount: Option<Money>) -> Outcome {
 /// Classifies a failed call as an outcome of the current step.
 fn failed(purchase: &mut Purchase, error: CallError) -> Outcome {
     tracing::debug!(%error, "a step failed");
-    match (purchase.saga.state(), Refusal::of(&error)) {
+    match (purchase.saga.state(), RejectionKind::of(&error)) {
         (_, None) if matches!(error, CallError::Unknown { .. }) => Outcome::Unknown,
         // The call was not executed.
         (_, None) => Outcome::Busy(rejection(error)),
         // Nothing was done, and the same request can succeed. So the buyer gets "busy", not a rejection.
-        (_, Some(Refusal::LockLost)) => Outcome::Busy(Rejection::for_now(
+        (_, Some(RejectionKind::LockLost)) => Outcome::Busy(Rejection::transient(
             ProblemKind::LockUnavailable,
             "the lock was lost during every attempt; no seats were held",
         )),
         // Nothing was done, and the buyer is not at fault. The next attempt can go to another instance.
-        (State::PlacingHold | State::Authorizing, Some(Refusal::Misrouted)) => {
+        (State::PlacingHold | State::Authorizing, Some(RejectionKind::Misrouted)) => {
             tracing::warn!(%error, "a URL does not lead to its service");
             let kind = match purchase.saga.state() {
                 State::PlacingHold => ProblemKind::InventoryUnavailable,
                 _ => ProblemKind::BillingUnavailable,
             };
-            Outcome::Busy(Rejection::for_now(kind, &error.to_string()))
+            Outcome::Busy(Rejection::transient(kind, &error.to_string()))
         }
         // These rejections are the service's decision about this step, which the saga must follow.
-        (State::PlacingHold | State::Authorizing, Some(refusal)) if refusal != Refusal::ByGateway => {
+        (State::PlacingHold | State::Authorizing, Some(kind)) if kind != RejectionKind::ByGateway => {
             Outcome::Rejected(rejection(error))
         }
-        (State::ConfirmingHold, Some(Refusal::HoldEnded))
-        | (State::ReleasingHold, Some(Refusal::HoldConfirmed))
-        | (State::Capturing, Some(Refusal::PaymentVoided)) => Outcome::Rejected(rejection(error)),
+        (State::ConfirmingHold, Some(RejectionKind::HoldEnded))
+        | (State::ReleasingHold, Some(RejectionKind::HoldConfirmed))
+        | (State::Capturing, Some(RejectionKind::PaymentVoided)) => Outcome::Rejected(rejection(error)),
         // Any other rejection, such as a 404 from a wrong URL, does not reveal whether an earlier attempt
         // succeeded. Compensating could then be wrong, so the step is retried.
         (step, Some(_)) => {

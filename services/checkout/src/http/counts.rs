@@ -1,4 +1,4 @@
-//! What the front door reads for its metrics.
+//! Handlers that supply the front door's metrics.
 
 use axum::Json;
 use axum::extract::State;
@@ -9,7 +9,7 @@ use ticketing_types::counts::{ChargeTerms, PendingCounts};
 
 use crate::domain::Checkout;
 
-/// Ids in one lookup.
+/// The most payment ids in one lookup.
 const IDS_MAX: usize = 1000;
 
 /// Count pending purchases.

@@ -1,4 +1,4 @@
-//! Compares the errors in `/openapi.json` with those that `response.rs` makes.
+//! Tests that `/openapi.json` documents exactly the errors that checkout's clients can get.
 
 use guard::GuardError;
 use service_kit::Problem;
@@ -9,7 +9,7 @@ use crate::domain::buy::CheckoutError;
 use crate::domain::response::problem_of;
 use crate::domain::saga::Rejection;
 
-fn answered() -> Vec<Problem> {
+fn problems() -> Vec<Problem> {
     let rejected = [
         "sold-out",
         "limit-reached",
@@ -21,8 +21,8 @@ fn answered() -> Vec<Problem> {
         "purchase-cancelled",
         "something else",
     ];
-    let mut answered: Vec<_> = rejected.iter().map(|slug| problem_of(&Rejection::new(slug, ""))).collect();
-    answered.extend([
+    let mut problems: Vec<_> = rejected.iter().map(|slug| problem_of(&Rejection::new(slug, ""))).collect();
+    problems.extend([
         CheckoutError::KeyReused.into(),
         CheckoutError::InProgress(PurchaseId::parse("p-1").expect("an id")).into(),
         CheckoutError::Busy(Rejection::new("busy", "")).into(),
@@ -31,7 +31,7 @@ fn answered() -> Vec<Problem> {
         CheckoutError::Busy(Rejection::new("overloaded", "")).into(),
         CheckoutError::NotFound.into(),
     ]);
-    answered
+    problems
 }
 
 #[test]
@@ -43,5 +43,5 @@ fn every_error_is_documented_and_nothing_else_is() {
         GuardError::SLUGS.into_iter().chain(of_inventory).chain(of_front_door).map(|slug| (503, slug));
     let header_errors =
         [(400, "unknown-strategy"), (400, "idempotency-key-missing"), (400, "idempotency-key-invalid")];
-    check_documented(&openapi, answered(), unavailable.chain(header_errors));
+    check_documented(&openapi, problems(), unavailable.chain(header_errors));
 }

@@ -1,4 +1,4 @@
-//! Checkout's routes: parses requests and answers them.
+//! Checkout's HTTP routes.
 
 mod counts;
 #[cfg(test)]
@@ -27,7 +27,7 @@ use crate::domain::Checkout;
 )]
 struct ApiDoc;
 
-/// The routes and their description.
+/// Returns the routes with their OpenAPI description.
 pub(crate) fn routes() -> OpenApiRouter<Checkout> {
     OpenApiRouter::with_openapi(ApiDoc::openapi())
         .routes(routes!(purchases::buy, purchases::list))

@@ -1,4 +1,4 @@
-//! Reads the body of a purchase as people write it.
+//! Parses, validates and normalizes the body of a purchase request.
 
 use std::collections::BTreeMap;
 
@@ -11,15 +11,14 @@ use crate::domain::Checkout;
 use crate::domain::error::CheckoutError;
 use crate::domain::purchase::Order;
 
-/// Returns the order, with the buyer's name in its normal form.
+/// Parses the order, and normalizes the buyer's name.
 pub(super) async fn read(checkout: &Checkout, body: &[u8], key: &IdempotencyKey) -> Result<Order, Problem> {
     let request: BuyTickets = parse(body)?;
     let as_sent = Order::new(request.clone(), key);
-    let buyer = refuse_headers_in(body)
+    let buyer = reject_header_fields(body)
         .and_then(|()| request.items.check_size().map_err(|why| Problem::invalid("/items", why.0)))
         .and_then(|()| request.buyer.normalized().map_err(|why| Problem::invalid("/buyer", why.0)));
-    // Version 0.1 stored each request as it was sent. Its retry must not become an error, or a second
-    // purchase.
+    // Version 0.1 stored requests as they were sent. A retry of one must not fail, or buy a second time.
     if buyer.as_ref() == Ok(&request.buyer)
         || checkout.store.find(&as_sent).await.map_err(CheckoutError::from)?.is_some()
     {
@@ -28,9 +27,9 @@ pub(super) async fn read(checkout: &Checkout, body: &[u8], key: &IdempotencyKey)
     Ok(Order::new(BuyTickets { buyer: buyer?, ..request }, key))
 }
 
-/// Unknown fields are ignored. But with one of these, the client would believe that it has chosen an
-/// experiment.
-fn refuse_headers_in(body: &[u8]) -> Result<(), Problem> {
+/// Rejects body fields that must be sent as headers. Other unknown fields are ignored, but ignoring these
+/// would let the client believe that its strategy or fault had been applied.
+fn reject_header_fields(body: &[u8]) -> Result<(), Problem> {
     for field in parse::<BTreeMap<String, IgnoredAny>>(body)?.keys() {
         let header = match field.to_ascii_lowercase().replace(['-', '_'], "").as_str() {
             "strategy" | "lockstrategy" => "Lock-Strategy",

@@ -1,6 +1,6 @@
-//! The routes of purchases: buy, list, show and cancel, and the records for the audit.
+//! The purchase handlers: buy, list, get and cancel, and the audit's records.
 //!
-//! `order.rs` reads the body of a new purchase, and `response.rs` writes its answer.
+//! `order.rs` parses a new purchase's body, and `response.rs` builds its response.
 
 use axum::Json;
 use axum::extract::State;
@@ -41,7 +41,7 @@ pub(super) async fn buy(
     let buyer = order.buyer.clone();
     let trace_id = context.trace_id().map(str::to_owned);
     let bought = checkout.buy(order, context).await;
-    let answer = match bought.inspect_err(|error| checkout.log_error(error, &buyer, trace_id.as_deref()))? {
+    let response = match bought.inspect_err(|error| checkout.log_error(error, &buyer, trace_id.as_deref()))? {
         Bought::Ended { purchase, replayed } => {
             if replayed {
                 checkout.log_replay(&purchase, trace_id.as_deref());
@@ -54,11 +54,11 @@ pub(super) async fn buy(
             in_progress(*view)
         }
     };
-    Ok((ignored, answer).into_response())
+    Ok((ignored, response).into_response())
 }
 
-/// A shop with `--no-faults` ignores the header `Fault`. Returns the header that says so, or the client would
-/// believe that its purchase has survived the fault.
+/// Returns a response header that reports an ignored `Fault` header (`--no-faults`). Without it, the client
+/// would believe that its purchase had survived the fault.
 fn ignored_fault(headers: &HeaderMap, context: &CallContext) -> Option<[(&'static str, &'static str); 1]> {
     let wants_fault = headers.get(FAULT).is_some_and(|value| !value.is_empty());
     (wants_fault && context.fault.spec.is_none()).then_some([(IGNORED_INPUT, FAULT)])
@@ -142,16 +142,16 @@ pub(super) async fn cancel(
     let ignored = ignored_fault(&headers, &context);
     Span::current().record("purchase.id", id.as_str());
     let view = checkout.cancel(id, context).await?;
-    let answer = match view.status {
+    let response = match view.status {
         PurchaseStatus::Pending => in_progress(view),
         PurchaseStatus::Completed | PurchaseStatus::Rejected | PurchaseStatus::Cancelled => {
             Json(view).into_response()
         }
     };
-    Ok((ignored, answer).into_response())
+    Ok((ignored, response).into_response())
 }
 
-/// Answers 202, with the address of the purchase.
+/// Returns 202, with the purchase's `Location`.
 fn in_progress(view: PurchaseView) -> Response {
     let seconds = HeaderValue::from(RETRY_AFTER.as_secs());
     let headers = [(header::LOCATION, response::location(&view.id)), (header::RETRY_AFTER, seconds)];

@@ -1,8 +1,7 @@
-//! Writes what a buyer gets: the answer at the end of a purchase, and errors.
+//! Builds the buyer's HTTP responses: a purchase's stored response, and errors.
 //!
-//! The answer of a purchase is made once (`domain/response.rs`) and saved with it. The first request and each
-//! retry then send the saved bytes ([`stored`]). A rejection is such an answer, too. A `CheckoutError` is not
-//! saved.
+//! A purchase's response, whether a sale or a rejection, is built once (`domain/response.rs`) and saved with
+//! it. The first request and every retry get the saved bytes ([`stored`]). A `CheckoutError` is not saved.
 
 use std::time::Duration;
 
@@ -21,7 +20,7 @@ use crate::domain::saga::Rejection;
 
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// Sends the stored answer, byte for byte, and marks it if it is sent again.
+/// Returns the stored response byte for byte, with a header that marks a replay.
 pub(super) fn stored(purchase: Purchase, replayed: bool) -> Response {
     let status =
         purchase.answer_status.and_then(|status| StatusCode::from_u16(u16::try_from(status).ok()?).ok());
@@ -64,7 +63,7 @@ impl From<CheckoutError> for Problem {
     }
 }
 
-/// Returns a 503 that says the same about a retry as the part of the shop that was busy.
+/// Returns a 503 with the `Retry-After` of the component that was busy.
 fn busy(why: &Rejection) -> Problem {
     let retry_after = match why.failure {
         Failure::Later(wait) | Failure::Permanent(wait) => wait,

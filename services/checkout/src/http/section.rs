@@ -1,4 +1,4 @@
-//! What the page shows of the critical section: the row that it writes.
+//! Exposes the row that the critical section writes, for the web page.
 
 use axum::Json;
 use axum::extract::State;

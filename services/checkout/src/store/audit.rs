@@ -1,8 +1,7 @@
-//! What the audit reads about the purchases of an event, and the comparison of each row with itself.
+//! Reads an event's purchases for the audit, and checks each row's internal consistency.
 //!
-//! A row says three times how its purchase has ended: in the saga, in the columns for queries, and in the
-//! stored answer. The buyer sees the first and the last, and the audit judges by the columns. So all three
-//! must agree.
+//! A row stores its purchase's outcome three times: in the saga, in the query columns, and in the stored
+//! response. The buyer sees the first and the last, and the audit uses the columns, so all three must agree.
 
 use std::collections::VecDeque;
 
@@ -23,7 +22,8 @@ use super::Store;
 use crate::domain::purchase::Purchase;
 use crate::domain::saga::State;
 
-/// Selects a [`Row`] of the purchase `p`. `$2` is the line break between a buyer and a key.
+/// Selects a [`Row`] for the purchase `p`. `$2` is the newline that separates buyer and key in a `fence`
+/// name.
 macro_rules! select_row {
     ($first_columns:literal, $($from:literal),+) => {
         concat!(
@@ -42,8 +42,8 @@ const LISTED: &str = select_row!(
     "from purchase_of_event e left join purchase p on p.purchase_id = e.purchase_id where e.event_id = $1"
 );
 
-/// The other direction: the purchases whose cart has the event, and that are not listed. This reads all carts
-/// of the shop. Not `not exists`: with old statistics, PostgreSQL could read the whole list for each
+/// Selects purchases whose cart has the event, but which `purchase_of_event` does not list. This scans all
+/// carts. It avoids `not exists`, because with stale statistics PostgreSQL could scan the whole list for each
 /// purchase.
 macro_rules! select_unlisted {
     ($cart_has_event:literal) => {
@@ -62,9 +62,9 @@ const UNLISTED_ON_POSTGRES: &str =
 const UNLISTED_ON_SQLITE: &str =
     select_unlisted!(r#"instr(replace(p.items, ' ', ''), ':"' || $1 || '"') > 0"#);
 
-/// A purchase gets its price when inventory holds its seats. Any other purchase may name an event that never
-/// existed. No audit of an event reads such a row, so it also counts if only its answer or its saga speaks of
-/// a sale.
+/// A purchase gets its price when inventory holds its seats. One without a price may name an event that never
+/// existed, so no event's audit would read it. It is therefore also selected if its stored response or its
+/// saga shows a sale.
 const PURCHASES_WITH_SEATS: &str = r#"
     select purchase_id from purchase
     where amount_minor is not null or answer_status = 201 or replace(cast(saga as text), ' ', '') like '%"tickets":[{%'"#;
@@ -72,19 +72,19 @@ const EVENTS_WITH_SEATS: &str = "
     select distinct e.event_id from purchase_of_event e
     where (select p.amount_minor from purchase p where p.purchase_id = e.purchase_id) is not null";
 
-/// Few, because the audit on SQLite took more processor time with a thousand. Not one, because taking a row
-/// can wake the database's thread.
-const ROWS_AT_ONCE: usize = 64;
+/// The chunk size. On SQLite, a thousand rows cost more CPU time, and fetching single rows can wake the
+/// database thread each time.
+const CHUNK_ROWS: usize = 64;
 /// Chunks that are decoded while the next one is fetched.
-const CHUNKS_AT_ONCE: usize = 2;
+const CHUNKS_IN_FLIGHT: usize = 2;
 
-/// The status of the answer to a sale.
+/// The HTTP status of a sale's stored response.
 const SOLD: i64 = 201;
 
 /// A purchase, with the columns that only the audit reads.
 #[derive(sqlx::FromRow)]
 struct Row {
-    // A `Purchase` does not check these two texts, and the front door cannot read a record with a wrong one.
+    // `Purchase` does not validate these two columns, and the front door cannot parse invalid values.
     #[sqlx(try_from = "String")]
     purchase_id: PurchaseId,
     #[sqlx(try_from = "String")]
@@ -100,7 +100,7 @@ struct Row {
     is_listed: bool,
 }
 
-/// The stored answer of a rejected purchase.
+/// The stored response of a rejected purchase.
 #[derive(Deserialize)]
 struct StoredRejection {
     r#type: String,
@@ -132,12 +132,12 @@ impl Store {
         with_snapshot!(self.db, c => {
             for sql in [LISTED, unlisted] {
                 let mut chunks =
-                    sqlx::query(sql).bind(event_id).bind("\n").fetch(&mut *c).try_chunks(ROWS_AT_ONCE);
+                    sqlx::query(sql).bind(event_id).bind("\n").fetch(&mut *c).try_chunks(CHUNK_ROWS);
                 while let Some(rows) = chunks.try_next().await.map_err(|error| error.1)? {
-                    // On other threads, so that purchases do not wait for the audit.
+                    // Decode on the blocking pool, so that the audit does not delay purchases.
                     let event_id = event_id.clone();
                     decoding.push_back(spawn_blocking(move || decode(&rows, &event_id)));
-                    collect(&mut decoding, CHUNKS_AT_ONCE, &mut records).await?;
+                    collect(&mut decoding, CHUNKS_IN_FLIGHT, &mut records).await?;
                 }
             }
             Ok(())
@@ -196,7 +196,7 @@ impl Row {
             Some("has this event in its cart, but the table purchase_of_event does not list it")
         } else if !is_in_cart(event_id) {
             Some("is listed for this event, but its cart does not have it")
-        } else if !order.fits_fingerprint() {
+        } else if !order.matches_fingerprint() {
             Some("has a fingerprint that does not match its buyer, cart and card")
         } else if self.status != status || saga.state() == State::Busy {
             Some("has one status in its row, and another in its saga")
@@ -213,20 +213,20 @@ impl Row {
             Some("has one price in its row, and another in its saga")
         } else if self.purchase.cancel_requested && status != PurchaseStatus::Completed {
             Some("has ended, but its row still asks to cancel it")
-        } else if !self.fits_answer() {
+        } else if !self.matches_stored_response() {
             Some("has an outcome that contradicts its stored response")
         } else {
             None
         }
     }
 
-    fn fits_answer(&self) -> bool {
+    fn matches_stored_response(&self) -> bool {
         let Purchase { id, order, terms, saga, answer_status, answer_body, .. } = &self.purchase;
         let body = answer_body.as_deref().unwrap_or_default();
         let is_rejection = self.status != PurchaseStatus::Completed && *answer_status != Some(SOLD);
         if self.status == PurchaseStatus::Rejected || is_rejection {
             return serde_json::from_str(body).is_ok_and(|rejection: StoredRejection| {
-                // A reason that buyers do not know is answered as `purchase-refused`.
+                // A reason that is not shown to buyers appears as `purchase-refused`.
                 let slug = rejection.r#type.strip_prefix("/problems/");
                 let reason = self.reason.as_deref().filter(|_| self.status == PurchaseStatus::Rejected);
                 (slug == reason.or(Some(ProblemKind::PurchaseCancelled.slug()))
@@ -234,7 +234,7 @@ impl Row {
                     && (Some(rejection.status), &rejection.purchase_id) == (*answer_status, id)
             });
         }
-        // The first answer stays, also after a cancellation. The answers of version 0.1 lack the charge
+        // A cancelled purchase keeps its original response. Responses from version 0.1 have no charge
         // strategy.
         let is_cancelled = self.status == PurchaseStatus::Cancelled || self.purchase.cancel_requested;
         *answer_status == Some(SOLD)

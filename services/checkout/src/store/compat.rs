@@ -7,7 +7,8 @@ use crate::domain::purchase::Purchase;
 use crate::domain::saga::State;
 
 impl Store {
-    /// Deletes a purchase that has ended as busy, and updates any other. `false` if that is refused.
+    /// Deletes a purchase that ended as busy, and updates any other. Returns `false` if the write is
+    /// rejected.
     #[deprecated(since = "0.7.0", note = "use `Store::update` or `Store::delete`")]
     pub async fn save(&self, purchase: &Purchase, at: DateTime<Utc>) -> sqlx::Result<bool> {
         let written = match purchase.saga.state() {

@@ -1,4 +1,4 @@
-//! Finds the pending purchases, and those that a double click has made, for the metrics.
+//! Queries for the metrics: pending purchases, and duplicates with the same buyer and idempotency key.
 
 use chrono::{DateTime, Utc};
 use service_db::{with_reader, with_snapshot};
@@ -9,7 +9,7 @@ use ticketing_types::counts::{ChargeTerms, PendingCounts};
 
 use super::Store;
 
-/// The first condition is that of the index `purchase_unfinished`, so finished purchases are not read.
+/// The first condition matches the partial index `purchase_unfinished`, so finished purchases are not read.
 const PENDING: &str = "
     select count(*), min(coalesce(changed_at, created_at)), count(*) filter (where reason = $1) from purchase
     where (status = 'pending' or cancel_requested) and status = 'pending'";
@@ -38,10 +38,10 @@ impl Store {
         Ok(ids_by_key.iter().flat_map(|ids| ids.split(' ')).map(str::to_owned).collect())
     }
 
-    /// Returns the terms of these payments, without those that have no purchase.
+    /// Returns these payments' terms. Omits payments that have no purchase.
     pub(crate) async fn charge_terms(&self, ids: &[PaymentId]) -> sqlx::Result<Vec<ChargeTerms>> {
         with_reader!(self.db, c => {
-            // Never an empty list, which is not SQL.
+            // The list starts with '', because an empty list is not valid SQL.
             let mut sql = QueryBuilder::new(TERMS);
             sql.push(" where purchase_id in (''");
             for id in ids {

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 use super::Store;
 use crate::domain::purchase::Order;
 
-/// Keys of one statement. Further requests wait for room in the queue.
+/// The most keys per statement, and the queue's capacity.
 const BATCH_MAX: usize = 1024;
 /// How long a request waits for others that can share its statement.
 const BATCHING_DELAY: Duration = Duration::from_millis(50);
@@ -31,7 +31,7 @@ const ON_POSTGRES: &str = "select found.* from json_array_elements($1::json) as 
 /// A buyer and an idempotency key.
 type Key = (String, String);
 
-struct Question {
+struct KeyLookup {
     key: Key,
     batching: Batching,
     reply: oneshot::Sender<bool>,
@@ -46,38 +46,38 @@ pub(crate) enum Batching {
     Delayed,
 }
 
-/// The queue of a task that ends when the last clone is dropped.
+/// A handle to the lookup task, which stops when the last clone is dropped.
 #[derive(Debug, Clone)]
-pub(super) struct KeyReader(mpsc::Sender<Question>);
+pub(super) struct KeyReader(mpsc::Sender<KeyLookup>);
 
 impl Store {
     /// Whether a purchase has the buyer and the key of this order. `None` if the database has failed.
     pub(crate) async fn is_key_in_use(&self, order: &Order, batching: Batching) -> Option<bool> {
         let key = (order.buyer.to_string(), order.idempotency_key.clone());
-        let (reply, answer) = oneshot::channel();
-        self.keys.0.send(Question { key, batching, reply }).await.ok()?;
-        answer.await.ok()
+        let (reply, result) = oneshot::channel();
+        self.keys.0.send(KeyLookup { key, batching, reply }).await.ok()?;
+        result.await.ok()
     }
 }
 
 impl KeyReader {
     pub(super) fn start(db: Db) -> Self {
-        let (queue, questions) = mpsc::channel(BATCH_MAX);
-        tokio::spawn(answer_all(db, questions));
+        let (queue, receiver) = mpsc::channel(BATCH_MAX);
+        tokio::spawn(serve_lookups(db, receiver));
         Self(queue)
     }
 }
 
-async fn answer_all(db: Db, mut questions: mpsc::Receiver<Question>) {
-    while let Some(mut batch) = next_batch(&mut questions).await {
+async fn serve_lookups(db: Db, mut receiver: mpsc::Receiver<KeyLookup>) {
+    while let Some(mut batch) = next_batch(&mut receiver).await {
         // A request that was admitted meanwhile reads its key itself.
-        batch.retain(|question| !question.reply.is_closed());
+        batch.retain(|lookup| !lookup.reply.is_closed());
         if batch.is_empty() {
             continue;
         }
         match keys_in_use(&db, &batch).await {
             Ok(in_use) => {
-                for Question { key, reply, .. } in batch {
+                for KeyLookup { key, reply, .. } in batch {
                     _ = reply.send(in_use.contains(&key));
                 }
             }
@@ -87,25 +87,25 @@ async fn answer_all(db: Db, mut questions: mpsc::Receiver<Question>) {
 }
 
 /// Collects lookups until an immediate one arrives, the batch is full, or the batching delay ends.
-async fn next_batch(questions: &mut mpsc::Receiver<Question>) -> Option<Vec<Question>> {
-    let mut batch = vec![questions.recv().await?];
+async fn next_batch(receiver: &mut mpsc::Receiver<KeyLookup>) -> Option<Vec<KeyLookup>> {
+    let mut batch = vec![receiver.recv().await?];
     let deadline = Instant::now() + BATCHING_DELAY;
     while batch.len() < BATCH_MAX
         && batch.last().is_some_and(|last| last.batching == Batching::Delayed)
-        && let Ok(Some(question)) = timeout_at(deadline, questions.recv()).await
+        && let Ok(Some(lookup)) = timeout_at(deadline, receiver.recv()).await
     {
-        batch.push(question);
+        batch.push(lookup);
     }
     while batch.len() < BATCH_MAX
-        && let Ok(question) = questions.try_recv()
+        && let Ok(lookup) = receiver.try_recv()
     {
-        batch.push(question);
+        batch.push(lookup);
     }
     Some(batch)
 }
 
-async fn keys_in_use(db: &Db, batch: &[Question]) -> sqlx::Result<HashSet<Key>> {
-    let keys: Vec<_> = batch.iter().map(|question| &question.key).collect();
+async fn keys_in_use(db: &Db, batch: &[KeyLookup]) -> sqlx::Result<HashSet<Key>> {
+    let keys: Vec<_> = batch.iter().map(|lookup| &lookup.key).collect();
     let keys = serde_json::to_string(&keys).expect("a list of texts");
     let sql = match db.engine() {
         Engine::Sqlite => ON_SQLITE,
@@ -126,18 +126,18 @@ mod tests {
 
     /// Sends the lookups `gap` apart. Returns the first batch's size, and its delay on the paused clock.
     async fn first_batch(lookups: Vec<Batching>, gap: Duration) -> (usize, Duration) {
-        let (queue, mut questions) = mpsc::channel(lookups.len());
+        let (queue, mut receiver) = mpsc::channel(lookups.len());
         let started = Instant::now();
         let send = async {
             for batching in lookups {
-                let question = Question { key: Key::default(), batching, reply: oneshot::channel().0 };
-                queue.try_send(question).unwrap();
+                let lookup = KeyLookup { key: Key::default(), batching, reply: oneshot::channel().0 };
+                queue.try_send(lookup).unwrap();
                 if !gap.is_zero() {
                     sleep(gap).await;
                 }
             }
         };
-        let receive = async { (next_batch(&mut questions).await.unwrap().len(), started.elapsed()) };
+        let receive = async { (next_batch(&mut receiver).await.unwrap().len(), started.elapsed()) };
         tokio::join!(send, receive).1
     }
 

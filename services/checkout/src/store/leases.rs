@@ -1,10 +1,11 @@
-//! The statements that continue, cancel and list purchases.
+//! The statements that acquire and renew purchase leases (*claims*), and those that cancel, announce and list
+//! purchases.
 
 use service_db::{Engine, with_reader, with_writer};
 use sqlx::AssertSqlSafe;
 use ticketing_types::{Buyer, PurchaseId};
 
-use super::{PAUSE_MAX, Store};
+use super::{BACKOFF_MAX, Store};
 use crate::domain::purchase::{Purchase, now};
 
 macro_rules! claim {
@@ -21,15 +22,16 @@ macro_rules! claim {
 }
 
 impl Store {
-    /// Claims an unfinished purchase whose claim has run out; `None` if there is nothing to claim.
+    /// Takes over an unfinished purchase whose lease has expired. Returns `None` if there is no such
+    /// purchase.
     pub async fn claim(&self, id: &PurchaseId) -> sqlx::Result<Option<Purchase>> {
         const CLAIM: &str = claim!("", "(status = 'pending' or cancel_requested) and claimed_until <= $4");
         self.claim_with(CLAIM, id).await
     }
 
-    /// Marks a purchase as cancelled and claims it; `None` if it has ended, or was cancelled before and has a
-    /// driver. The first cancellation takes the purchase over from its driver, a later one only if there is
-    /// no driver.
+    /// Records a request to cancel, and takes over the lease. The first cancellation preempts the current
+    /// driver, but a repeated one does not. Returns `None` in that case, or if the purchase is missing,
+    /// rejected or already cancelled.
     pub async fn cancel(&self, id: &PurchaseId) -> sqlx::Result<Option<Purchase>> {
         const CANCEL: &str = claim!(
             ", cancel_requested = true",
@@ -52,7 +54,7 @@ impl Store {
         Ok(claimed.map(Purchase::resume))
     }
 
-    /// Returns unfinished purchases whose claim has run out, the oldest claim first.
+    /// Returns unfinished purchases whose lease has expired, earliest expiry first.
     pub async fn stale(&self, limit: u32) -> sqlx::Result<Vec<PurchaseId>> {
         const SQL: &str = "select purchase_id from purchase where (status = 'pending' or cancel_requested) \
             and claimed_until <= $1 order by claimed_until limit $2";
@@ -61,12 +63,13 @@ impl Store {
         })
     }
 
-    /// Renews every claim of this process. Returns how many there are.
+    /// Renews this process's leases, except those past [`super::Driving::silence_max`]. Returns how many it
+    /// renewed.
     pub async fn renew(&self) -> sqlx::Result<u64> {
         const SQL: &str = "update purchase set claimed_until = $1 where purchase_id in (select purchase_id \
             from purchase where claimed_by = $2 and (status = 'pending' or cancel_requested) \
             and updated_at > $3";
-        let end = self.end_without_waiting();
+        let end = self.skip_locked_suffix();
         let at = now();
         with_writer!(self.db, c => sqlx::query(AssertSqlSafe(format!("{SQL}{end}")))
             .bind(at + self.driving.claim_ttl)
@@ -78,36 +81,35 @@ impl Store {
         )
     }
 
-    /// Shortens the claims and pauses that end later than a claim or pause of this moment could: the clock
-    /// was set back since. A driver that is alive renews its claim, and keeps it. Returns how many there are.
-    pub(crate) async fn shorten_claims(&self) -> sqlx::Result<u64> {
+    /// Shortens leases and backoffs that end impossibly far ahead because the clock was set back. A live
+    /// driver renews its lease, and so keeps it. Returns how many were shortened.
+    pub(crate) async fn shorten_leases(&self) -> sqlx::Result<u64> {
         const SQL: &str = "update purchase set claimed_until = $1 where purchase_id in (select purchase_id \
             from purchase where (status = 'pending' or cancel_requested) and claimed_until > $2 \
             and (claimed_by is not null or claimed_until > $3)";
-        let end = self.end_without_waiting();
+        let end = self.skip_locked_suffix();
         let ttl = self.driving.claim_ttl;
         let until = now() + ttl;
         with_writer!(self.db, c => sqlx::query(AssertSqlSafe(format!("{SQL}{end}")))
             .bind(until)
             .bind(until + ttl)
-            .bind(until + PAUSE_MAX)
+            .bind(until + BACKOFF_MAX)
             .execute(c)
             .await
             .map(|done| done.rows_affected())
         )
     }
 
-    /// Returns the end of a subquery that skips locked rows. Such a row is just being saved, which renews its
-    /// claim. Waiting for it could end in a deadlock with a batch.
-    fn end_without_waiting(&self) -> &'static str {
+    /// Returns the SQL that closes a subquery and skips locked rows. A locked row is being saved, which
+    /// renews its lease anyway, and waiting for it could deadlock with a batch.
+    fn skip_locked_suffix(&self) -> &'static str {
         match self.db.engine() {
             Engine::Sqlite => ")",
             Engine::Postgres => " for update skip locked)",
         }
     }
 
-    /// Notes that this process still drives the purchase, so that [`Store::renew`] continues to renew its
-    /// claim.
+    /// Records that the purchase's driver is alive, so that [`Store::renew`] keeps renewing its lease.
     pub(crate) async fn touch(&self, id: &PurchaseId) -> sqlx::Result<()> {
         const SQL: &str = "update purchase set updated_at = $3 where purchase_id = $1 and claimed_by = $2";
         with_writer!(self.db, c => {
@@ -115,7 +117,8 @@ impl Store {
         })
     }
 
-    /// Notes that a buyer gets the id of this purchase, so it must not be deleted. `false` if it is gone.
+    /// Protects a purchase from deletion, because a buyer is about to learn its id. Returns `false` if it is
+    /// already deleted.
     pub(crate) async fn announce(&self, id: &PurchaseId) -> sqlx::Result<bool> {
         const SQL: &str = "update purchase set is_announced = true where purchase_id = $1";
         with_writer!(self.db, c => {
@@ -125,7 +128,7 @@ impl Store {
 
     /// Returns the newest purchases, of one buyer or of all.
     pub async fn list(&self, buyer: Option<&Buyer>, limit: u32) -> sqlx::Result<Vec<Purchase>> {
-        // An id begins with the time, so the primary key has the right order.
+        // An id starts with a timestamp, so the primary key is in chronological order.
         const OF_ALL: &str = "select * from purchase order by purchase_id desc limit $1";
         const OF_BUYER: &str = "select * from purchase where buyer in ($2, $3) \
             order by created_at desc, purchase_id desc limit $1";

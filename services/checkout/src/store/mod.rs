@@ -1,9 +1,9 @@
-//! Checkout's database. Every write is one statement, and every write of a driver has the number of its claim
-//! as a condition.
+//! Checkout's database. Every write is one statement, and a driver's writes are fenced by its lease's
+//! `claim_no`.
 //!
-//! This file finds and inserts purchases. `progress.rs` has the writes of a driver, `leases.rs` the
-//! statements that continue, cancel and list purchases, and `audit.rs` what the audit reads. `keys.rs`
-//! finds the retries among the requests that wait.
+//! This file finds and inserts purchases. `progress.rs` has the driver's writes, `leases.rs` claims, cancels
+//! and lists purchases, and `audit.rs` reads the audit's records. `keys.rs` finds the retries among queued
+//! requests.
 
 mod audit;
 mod compat;
@@ -31,17 +31,17 @@ pub const MIGRATIONS: Migrations = ticketing_migrations::CHECKOUT;
 const ONE_PURCHASE_PER_ID: UniqueIndex =
     UniqueIndex { name: "purchase_pkey", columns: "purchase.purchase_id" };
 
-/// The longest time for which an unfinished purchase is left alone.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// The longest backoff before an unfinished purchase is retried.
+const BACKOFF_MAX: Duration = Duration::from_secs(60);
 
-/// How this process claims the purchases that it drives.
+/// The lease settings for the purchases that this process drives.
 #[derive(Debug, Clone)]
 pub struct Driving {
-    /// New for each start of a process.
+    /// The lease owner's id, which is unique to each process start.
     pub claimed_by: String,
-    /// How long a claim is valid without being renewed.
+    /// How long a lease lasts without renewal.
     pub claim_ttl: Duration,
-    /// Longer than any drive takes: the claim of a driver that has not written for longer is not renewed.
+    /// A lease is no longer renewed after this long without a write. Must exceed the longest driver run.
     pub silence_max: Duration,
 }
 
@@ -61,8 +61,8 @@ impl Store {
         Ok(Self { db, driving, updates, keys })
     }
 
-    /// Finds the purchase with the buyer and the key of this order. After a race there can be several: then
-    /// the first one counts.
+    /// Finds the purchase with this order's buyer and idempotency key. If a race has left several, returns
+    /// the oldest.
     pub async fn find(&self, order: &Order) -> sqlx::Result<Option<Purchase>> {
         const SQL: &str = "select * from purchase where buyer = $1 and idempotency_key = $2 \
             order by created_at, purchase_id limit 1";
@@ -76,8 +76,8 @@ impl Store {
         with_reader!(self.db, c => sqlx::query_as(SQL).bind(id).fetch_optional(c).await)
     }
 
-    /// Inserts a new purchase without a lock. `false` if its charge strategy allows one purchase per key, and
-    /// there is one.
+    /// Inserts a new purchase without a lock. Returns `false` if its key is in use and its charge strategy
+    /// prevents duplicates.
     pub async fn insert(&self, purchase: &Purchase) -> sqlx::Result<bool> {
         let rule = if purchase.terms.charge_strategy.never_charges_twice() {
             WriteRule::Conditional
@@ -87,19 +87,20 @@ impl Store {
         self.insert_under(rule, purchase).await
     }
 
-    /// Inserts a new purchase. `false` if the fence of its key refuses it under `rule`.
+    /// Inserts a new purchase. Returns `false` if the `rule` check on its key's `fence` row rejects the
+    /// write.
     pub async fn insert_under(&self, rule: WriteRule, purchase: &Purchase) -> sqlx::Result<bool> {
         Ok(self.write_purchase(rule, purchase).await? == fence::Write::Saved)
     }
 
-    /// The write of the critical section: inserts a new purchase, claimed by this process.
+    /// The critical section's write: inserts a new purchase, leased to this process.
     pub(crate) async fn write_purchase(
         &self,
         rule: WriteRule,
         purchase: &Purchase,
     ) -> sqlx::Result<fence::Write> {
         match self.try_insert(rule, purchase).await {
-            // After any further error it is still unknown whether there is a purchase.
+            // Retry once. If that fails too, keep the first error, because the outcome is still unknown.
             Err(unknown) if is_outcome_unknown(&unknown) => {
                 self.try_insert(rule, purchase).await.or(Err(unknown))
             }
@@ -129,7 +130,7 @@ impl Store {
             .set("claim_no", purchase.claim_no)
             .set("created_at", purchase.created_at)
             .set("updated_at", at);
-        // If an earlier try has inserted this purchase, either the fence or the primary key refuses it.
+        // If an earlier attempt inserted this purchase, either the fence or the primary key rejects this one.
         match fence::write(&self.db, &order.fence_name(), rule, id.as_str(), row).await {
             Ok(fence::Write::Refused) if self.get(id).await?.is_some() => Ok(fence::Write::Saved),
             Err(error) if ONE_PURCHASE_PER_ID.violated_by(&error) => Ok(fence::Write::Saved),

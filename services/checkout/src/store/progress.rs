@@ -1,8 +1,7 @@
-//! The writes of a driver: it updates its purchase, deletes it, or gives it up.
+//! A driver's writes: updating its purchase, deleting it, or releasing its lease.
 //!
-//! Each has the number of the driver's claim as a condition, so a driver that was taken over changes
-//! nothing. [`Update::of`] decides what the row of a purchase gets. The updates that arrive at the
-//! same moment share one statement, [`UPDATE`].
+//! Each write is conditional on the lease's `claim_no`, so a replaced driver changes nothing. [`Update::of`]
+//! computes the new column values. Concurrent updates are batched into one statement, [`UPDATE`].
 
 use std::time::Duration;
 
@@ -15,12 +14,12 @@ use sqlx::types::Json;
 use ticketing_types::checkout::{PurchaseStatus, PurchaseTimings};
 use ticketing_types::{Money, PurchaseId};
 
-use super::{Driving, PAUSE_MAX, Store};
+use super::{BACKOFF_MAX, Driving, Store};
 use crate::domain::purchase::{Purchase, now};
 use crate::domain::response::answer_of;
 use crate::domain::saga::{Saga, State};
 
-/// What a write of a driver has done.
+/// The result of a driver's write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use = "a driver must stop if its write is refused"]
 pub enum PurchaseWrite {
@@ -30,14 +29,14 @@ pub enum PurchaseWrite {
 }
 
 impl Store {
-    /// Saves how far a purchase has come, with its answer if it has one. Refused if another driver
-    /// has claimed the purchase.
+    /// Saves a purchase's progress, and its response if it has one. The write is rejected if another driver
+    /// has taken over.
     pub async fn update(&self, purchase: &Purchase, at: DateTime<Utc>) -> sqlx::Result<PurchaseWrite> {
-        self.updates.write(Update::of(purchase, Claim::Keep(&self.driving), at)).await
+        self.updates.write(Update::of(purchase, Lease::Keep(&self.driving), at)).await
     }
 
-    /// Deletes a purchase that had no effect, so that its key can be used again. Refused if another
-    /// driver has claimed the purchase, or if a buyer has its id.
+    /// Deletes a purchase that had no effect, so that its key can be reused. The write is rejected if another
+    /// driver has taken over, or if a buyer knows the purchase's id.
     pub async fn delete(&self, purchase: &Purchase) -> sqlx::Result<PurchaseWrite> {
         const DELETE: &str =
             "delete from purchase where purchase_id = $1 and claim_no = $2 and not is_announced";
@@ -49,8 +48,9 @@ impl Store {
         Ok(if deleted == 1 { PurchaseWrite::Done } else { PurchaseWrite::Refused })
     }
 
-    /// Saves a purchase, and ends its claim. Each time, the pause before the next claim doubles, so that
-    /// purchases which cannot progress do not delay others. Retries while the database is down.
+    /// Saves a purchase, and releases its lease. The next takeover is delayed with exponential backoff, so
+    /// that stuck purchases do not starve others. Retries for up to [`Driving::silence_max`] while the
+    /// database is down.
     pub async fn give_up(&self, purchase: &Purchase) {
         let mut purchase = purchase.clone();
         if purchase.saga.state() == State::Busy {
@@ -59,11 +59,11 @@ impl Store {
             purchase.answer_status = None;
             purchase.answer_body = None;
         }
-        purchase.set_answer(answer_of, now());
+        purchase.set_response(answer_of, now());
         let claims = u32::try_from(purchase.claim_no).unwrap_or(u32::MAX);
-        let claim = Claim::GiveUp { pause: pause_after(claims, self.driving.claim_ttl / 5, PAUSE_MAX) };
+        let lease = Lease::Release { backoff: pause_after(claims, self.driving.claim_ttl / 5, BACKOFF_MAX) };
         let mut attempts = Attempts::within(self.driving.silence_max);
-        while let Err(error) = self.updates.write(Update::of(&purchase, claim, now())).await {
+        while let Err(error) = self.updates.write(Update::of(&purchase, lease, now())).await {
             if !attempts.again().await {
                 return tracing::warn!(purchase.id = %purchase.id, %error, "a claim could not be ended");
             }
@@ -71,13 +71,13 @@ impl Store {
     }
 }
 
-/// What a driver does with its claim when it saves.
+/// What a driver does with its lease when it saves.
 #[derive(Clone, Copy)]
-enum Claim<'a> {
+enum Lease<'a> {
     Keep(&'a Driving),
-    /// No driver may claim the purchase during the pause.
-    GiveUp {
-        pause: Duration,
+    /// No driver may claim the purchase during the backoff.
+    Release {
+        backoff: Duration,
     },
 }
 
@@ -103,7 +103,7 @@ pub(super) struct Update {
 }
 
 impl Update {
-    fn of(purchase: &Purchase, claim: Claim<'_>, at: DateTime<Utc>) -> Self {
+    fn of(purchase: &Purchase, lease: Lease<'_>, at: DateTime<Utc>) -> Self {
         let saga = &purchase.saga;
 
         // 1. A sold purchase stays pending until its money is captured, so that the recovery worker
@@ -114,16 +114,16 @@ impl Update {
         let cancel_requested = purchase.cancel_requested
             && matches!(status, PurchaseStatus::Pending | PurchaseStatus::Completed);
 
-        // 3. The claim ends if nothing is left to do, or if the driver gives up.
-        let (claimed_by, claimed_until) = match claim {
+        // 3. Release the lease if nothing is left to do, or if the driver gives up.
+        let (claimed_by, claimed_until) = match lease {
             _ if saga.is_over() && !cancel_requested => (None, at),
-            Claim::GiveUp { pause } => (None, at + pause),
-            Claim::Keep(driving) => (Some(driving.claimed_by.clone()), at + driving.claim_ttl),
+            Lease::Release { backoff } => (None, at + backoff),
+            Lease::Keep(driving) => (Some(driving.claimed_by.clone()), at + driving.claim_ttl),
         };
 
         // 4. Giving up does not count as progress. Otherwise a purchase that fails again and again
         //    would never look old to the audit and the metrics.
-        let has_progressed = matches!(claim, Claim::Keep(_)) || saga.is_over();
+        let has_progressed = matches!(lease, Lease::Keep(_)) || saga.is_over();
 
         Self {
             id: purchase.id.clone(),
@@ -145,7 +145,7 @@ impl Update {
     }
 }
 
-/// Copies each row of `saved` to its purchase, unless that has a newer claim.
+/// Copies each row of `saved` to its purchase, unless another driver has taken over.
 const UPDATE: &str = "
     update purchase
     set status = saved.status, reason = saved.reason,
@@ -160,8 +160,8 @@ const UPDATE: &str = "
 
 /// Begins a statement with `with saved (id, claim, …) as (values ($1, $2, …), …)`.
 ///
-/// One list gives the names of the columns and their values, so the two cannot differ in their
-/// order. A list that lacks a field of [`Update`] does not compile.
+/// One list supplies both the column names and the values, so their order always matches. A list that omits a
+/// field of [`Update`] does not compile.
 macro_rules! with_saved {
     ($updates:expr, [$($field:ident),+ $(,)?]) => {{
         let mut sql = QueryBuilder::new(concat!("with saved (", stringify!($($field),+), ") as ("));
@@ -180,8 +180,8 @@ pub(super) async fn update_all(db: &Db, updates: &[Update]) -> sqlx::Result<Vec<
             id, claim, status, reason, amount_minor, currency, saga, timings, answer_status, answer_body,
             cancel_requested, claimed_by, claimed_until, saved_at, progressed_at,
         ]);
-        // The ids again. With the join alone, a plan that PostgreSQL has made for a small table reads
-        // the whole table.
+        // Filter by id as well. With only the join, a plan that PostgreSQL cached for a small table would
+        // scan the whole table.
         let mut ids = sql.push(UPDATE).push(" and purchase_id in (").separated(", ");
         for update in updates {
             ids.push_bind(&update.id);

@@ -1,4 +1,4 @@
-//! What checkout does without a request.
+//! Checkout's background workers.
 
 pub mod captures;
 pub mod recovery;

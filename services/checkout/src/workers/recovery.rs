@@ -1,10 +1,10 @@
-//! Continues purchases whose driver has crashed or run out of time.
+//! The recovery worker: resumes purchases whose driver has crashed or run out of time.
 //!
-//! The worker looks for unfinished purchases whose claim has run out, claims them one by one, and drives each
-//! as its request would have. The workers of all instances may find the same purchases; the claim decides.
-//! The steps since the last save are repeated, with the same ids.
+//! It scans for unfinished purchases with an expired lease, claims them one by one, and runs a driver for
+//! each. Several instances may find the same purchase, but only one gets its lease. The steps since the last
+//! save are repeated with the same ids.
 //!
-//! A step without an answer ends the drive. The purchase is then left alone, each time twice as long.
+//! If a step has no result, the driver stops, and the purchase is retried later with exponential backoff.
 
 use std::time::{Duration, Instant};
 use ticketing_types::CallContext;
@@ -18,63 +18,63 @@ use tracing::Instrument as _;
 use crate::domain::driver::Driver;
 use crate::domain::{Checkout, deferred_capture};
 
-/// Purchases that one look reads.
-const LOOK_LIMIT: u32 = 256;
+/// The most purchases that one scan reads.
+const SCAN_LIMIT: u32 = 256;
 
 #[derive(Debug)]
 pub struct Recovery {
     checkout: Checkout,
     every: Duration,
-    /// How many purchases it drives at once.
+    /// The most concurrent drivers.
     parallel: usize,
-    drives: JoinSet<()>,
+    drivers: JoinSet<()>,
 }
 
 impl Recovery {
     pub fn new(checkout: Checkout, every: Duration, parallel: usize) -> Self {
-        Self { checkout, every, parallel, drives: JoinSet::new() }
+        Self { checkout, every, parallel, drivers: JoinSet::new() }
     }
 
-    /// Works until the shutdown, and then waits for the drives in progress.
+    /// Runs until shutdown, then gives the running drivers a grace period to finish.
     pub async fn run(mut self) {
         let shutdown = self.checkout.shutdown.clone();
         let mut ticks = interval(self.every);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let looks = async {
+        let scans = async {
             loop {
                 ticks.tick().await;
-                if let Err(error) = self.look().await {
+                if let Err(error) = self.scan().await {
                     tracing::warn!(%error, "cannot look for unfinished purchases; the next look tries again");
                 }
             }
         };
-        shutdown.run_until_cancelled(looks).await;
-        _ = tokio::time::timeout(service_kit::server::DRAIN, self.drives.join_all()).await;
+        shutdown.run_until_cancelled(scans).await;
+        _ = tokio::time::timeout(service_kit::server::DRAIN, self.drivers.join_all()).await;
     }
 
-    /// Looks until nothing is left to continue, and waits for the drives. Returns how many there were. For
-    /// tests.
+    /// For tests: scans and awaits the drivers until a scan claims nothing. Returns the number of drivers
+    /// that ran.
     pub async fn run_once(&mut self) -> sqlx::Result<usize> {
         let mut continued = 0;
         loop {
-            let now = self.look().await?;
-            while self.drives.join_next().await.is_some() {}
-            continued += now;
-            if now == 0 {
+            let claimed = self.scan().await?;
+            while self.drivers.join_next().await.is_some() {}
+            continued += claimed;
+            if claimed == 0 {
                 return Ok(continued);
             }
         }
     }
 
-    async fn look(&mut self) -> sqlx::Result<usize> {
-        while self.drives.try_join_next().is_some() {}
-        let mut ids = self.checkout.store.stale(LOOK_LIMIT).await?;
-        // The other instances look at the same list, and should begin with other purchases.
+    async fn scan(&mut self) -> sqlx::Result<usize> {
+        while self.drivers.try_join_next().is_some() {}
+        let mut ids = self.checkout.store.stale(SCAN_LIMIT).await?;
+        // Other instances read the same list, so shuffle it to reduce contention.
         ids.shuffle(&mut rand::rng());
         let mut continued = 0;
         for id in ids {
-            if self.drives.len() >= self.parallel {
-                self.drives.join_next().await;
+            if self.drivers.len() >= self.parallel {
+                self.drivers.join_next().await;
             }
             let Some(purchase) = self.checkout.store.claim(&id).await? else { continue };
             tracing::info!(
@@ -90,7 +90,7 @@ impl Recovery {
                 let mut driver = Driver::new(&checkout, purchase, CallContext::default(), Instant::now());
                 deferred_capture::drive(&mut driver).await;
             };
-            self.drives.spawn(drive.instrument(span));
+            self.drivers.spawn(drive.instrument(span));
             continued += 1;
         }
         Ok(continued)

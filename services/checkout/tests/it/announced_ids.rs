@@ -1,16 +1,16 @@
-//! A purchase is deleted if inventory was busy, but not if a buyer has got its id.
+//! A purchase is deleted if inventory was busy, unless a buyer already knows its id.
 //!
-//! Each test gets the id from one kind of answer, while the purchase waits for its seats. Then
-//! inventory answers "busy". The third such answer is the list of purchases, which `buying.rs` tests.
+//! Each test gets the id from one kind of response while the purchase waits for its seats. Then inventory
+//! responds "busy". The purchase list also reveals ids, which `buying.rs` tests.
 
 use std::time::Duration;
 
 use testkit::{DEADLINE, TestDb, eventually, for_each_engine};
 
-use crate::mock::{Call, Trouble};
+use crate::mock::{Call, Fault};
 use crate::shop::{LONG_LIMIT, Shop, order};
 
-/// Opens a shop whose requests wait so long for their purchase.
+/// Opens a shop whose requests wait up to `budget` for their purchase.
 async fn open(db: TestDb, budget: Duration) -> Shop {
     Shop::open_with(db, 100, 1, |config| {
         (config.budget, config.lock_wait) = (budget, Duration::ZERO);
@@ -21,7 +21,7 @@ async fn open(db: TestDb, budget: Duration) -> Shop {
 }
 
 async fn assert_that_it_survives_a_busy_inventory(shop: &Shop, id: &str) {
-    shop.world.go_on();
+    shop.mock.unblock();
     eventually(DEADLINE, "the purchase to be completed", async || {
         let shown = shop.get(&format!("/v1/purchases/{id}")).await;
         assert_ne!(shown.status, 404, "a buyer has the id of a purchase that was deleted");
@@ -33,12 +33,12 @@ async fn assert_that_it_survives_a_busy_inventory(shop: &Shop, id: &str) {
 for_each_engine! {
     on_postgres: #[thorough::only];
 
-    async fn an_id_that_a_retry_has_got_stays_valid(db: TestDb) {
+    async fn an_id_returned_to_a_retry_stays_valid(db: TestDb) {
         let shop = open(db, LONG_LIMIT).await;
-        // The second entry is for the recovery worker, if the claim runs out on a busy machine.
-        shop.world.next(Call::PlaceHold, Trouble::StuckThenBusy).next(Call::PlaceHold, Trouble::Stuck);
-        tokio::spawn(shop.buying("k-1", &order("ann", 1)).send());
-        let is_waiting = async || (shop.world.calls(Call::PlaceHold) > 0).then_some(());
+        // The second fault is for the recovery worker, in case the lease expires on a busy machine.
+        shop.mock.inject(Call::PlaceHold, Fault::StuckThenBusy).inject(Call::PlaceHold, Fault::Stuck);
+        tokio::spawn(shop.buy_request("k-1", &order("ann", 1)).send());
+        let is_waiting = async || (shop.mock.calls(Call::PlaceHold) > 0).then_some(());
         eventually(DEADLINE, "a hold that waits", is_waiting).await;
         let retry = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!(retry.outcome(), (409, "purchase-in-progress"));
@@ -47,13 +47,13 @@ for_each_engine! {
 
     async fn an_id_that_came_with_202_stays_valid(db: TestDb) {
         let shop = open(db, Duration::from_millis(100)).await;
-        // On a busy machine, the time may end before the purchase is saved. That answer has no id.
+        // On a busy machine, the budget may run out before the purchase is saved. That response has no id.
         let mut key = 0;
         let pending = eventually(DEADLINE, "the answer 202", async || {
             key += 1;
-            shop.world.next(Call::PlaceHold, Trouble::StuckThenBusy);
+            shop.mock.inject(Call::PlaceHold, Fault::StuckThenBusy);
             Some(shop.buy_retrying(&key.to_string(), &order("ann", 1)).await)
-                .filter(|answer| answer.status == 202)
+                .filter(|reply| reply.status == 202)
         })
         .await;
         assert_that_it_survives_a_busy_inventory(&shop, &pending.id()).await;

@@ -1,4 +1,4 @@
-//! Bad input: each with its status and slug, and nothing held, sold or charged.
+//! Invalid requests get a specific status and slug, and nothing is held, sold or charged.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use crate::shop::{Shop, order};
 
 const GOOD: &str = r#"{"buyer":"ann","card":"card_ok","items":[{"event_id":"gala","quantity":1}]}"#;
 
-/// Bodies that cannot be read, and where they are wrong.
+/// Invalid bodies, each with the JSON pointer that its error must have.
 fn bodies() -> Vec<(String, &'static str)> {
     let quantities = ["0", "-1", "11", "1.5", "\"1\"", "null", "2147483648", "9223372036854775808", "1e30"];
     let huge = format!("1{}", "0".repeat(30));
@@ -58,12 +58,12 @@ const KEY: (&str, &[u8]) = ("idempotency-key", b"k-1");
 for_each_engine! {
     on_postgres: #[thorough::only];
 
-    async fn bad_input_is_refused_by_name_and_leaves_nothing_behind(db: TestDb) {
+    async fn bad_input_gets_a_specific_error_and_has_no_effect(db: TestDb) {
         let shop = Shop::open(db, 100).await;
         for (body, pointer) in bodies() {
-            let answer = post(&shop, body.as_str(), &[JSON, KEY]).await;
-            assert_eq!(answer.outcome(), (400, "invalid-request"), "{body}");
-            assert_eq!(answer.body["errors"][0]["pointer"], pointer, "{body}");
+            let reply = post(&shop, body.as_str(), &[JSON, KEY]).await;
+            assert_eq!(reply.outcome(), (400, "invalid-request"), "{body}");
+            assert_eq!(reply.body["errors"][0]["pointer"], pointer, "{body}");
         }
 
         let long = "x".repeat(256);
@@ -72,8 +72,8 @@ for_each_engine! {
         let bad_keys: [&[u8]; 6] =
             [b"", b"\"\"", long.as_bytes(), b"a,b", "schl\u{fc}ssel".as_bytes(), b"two words"];
         for key in bad_keys {
-            let answer = post(&shop, GOOD, &[JSON, ("idempotency-key", key)]).await;
-            assert_eq!(answer.outcome(), (400, "idempotency-key-invalid"), "{key:?}");
+            let reply = post(&shop, GOOD, &[JSON, ("idempotency-key", key)]).await;
+            assert_eq!(reply.outcome(), (400, "idempotency-key-invalid"), "{key:?}");
         }
         let doubled = post(&shop, GOOD, &[JSON, KEY, ("idempotency-key", b"k-2")]).await;
         assert_eq!(doubled.outcome(), (400, "idempotency-key-invalid"));
@@ -98,12 +98,12 @@ for_each_engine! {
             (Method::POST, "/v1/purchases/..%2F/cancel", 400, "invalid-request"),
             (Method::GET, "/v1/audit-records/UPPER", 400, "invalid-request"),
         ] {
-            let answer = send(shop.request(method, path)).await;
-            assert_eq!(answer.outcome(), (status, slug), "{path}: {}", answer.text);
-            assert_eq!(answer.header("content-type"), Some("application/problem+json"));
+            let reply = send(shop.request(method, path)).await;
+            assert_eq!(reply.outcome(), (status, slug), "{path}: {}", reply.text);
+            assert_eq!(reply.header("content-type"), Some("application/problem+json"));
         }
 
-        assert_eq!(shop.world.seen(), [], "no service was called");
+        assert_eq!(shop.mock.seen(), [], "no service was called");
         let list = shop.get("/v1/purchases").await.body;
         assert_eq!(list["purchases"], json!([]));
         // None of that used the key up.
@@ -112,9 +112,9 @@ for_each_engine! {
 
     async fn an_unknown_event_is_422(db: TestDb) {
         let shop = Shop::open(db, 100).await;
-        let mut wish = order("ann", 1);
-        wish["items"][0]["event_id"] = "nowhere".into();
-        let answer = shop.buy_retrying("k-1", &wish).await;
-        assert_eq!(answer.outcome(), (422, "unknown-event"));
+        let mut body = order("ann", 1);
+        body["items"][0]["event_id"] = "nowhere".into();
+        let reply = shop.buy_retrying("k-1", &body).await;
+        assert_eq!(reply.outcome(), (422, "unknown-event"));
     }
 }

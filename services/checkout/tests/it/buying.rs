@@ -1,4 +1,4 @@
-//! One purchase from the request to the answer, in fair weather and in foul.
+//! A single purchase from request to response, with and without faults.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use serde_json::json;
 use service_db::interception::{Decide, WriteFault, intercept_writes};
 use testkit::{DEADLINE, TestDb, for_each_engine, send};
 
-use crate::mock::{Call, HoldState, PRICE_MINOR, PaymentState, Trouble};
+use crate::mock::{Call, Fault, HoldState, PRICE_MINOR, PaymentState};
 use crate::shop::{LONG_LIMIT, Shop, order};
 
 for_each_engine! {
@@ -32,11 +32,12 @@ for_each_engine! {
         assert_eq!(shown, body, "the stored response has no time, and is otherwise the same");
         let records = shop.get("/v1/audit-records/gala").await.body;
         assert_eq!(created_at, records["purchases"][0]["created_at"]);
-        shop.rest().await;
-        assert_eq!((shop.world.sold(), shop.world.captures()), (2, 1));
+        shop.wait_until_idle().await;
+        assert_eq!(shop.mock.sold(), 2);
+        assert_eq!(shop.mock.captures(), 1);
         let list = shop.get("/v1/purchases?buyer=ann&limit=5").await.body;
         assert_eq!(list["purchases"], json!([body]));
-        shop.world.assert_at_rest();
+        shop.mock.assert_consistent();
         shop.close().await;
     }
 
@@ -45,31 +46,31 @@ for_each_engine! {
         for key in 0..30 {
             assert_eq!(shop.buy_retrying(&key.to_string(), &order("ann", 1)).await.status, 201);
         }
-        shop.rest().await;
-        assert_eq!(shop.world.captures(), 30);
-        let (calls, took) = (shop.world.capture_calls(), began.elapsed());
+        shop.wait_until_idle().await;
+        assert_eq!(shop.mock.captures(), 30);
+        let (calls, took) = (shop.mock.capture_calls(), began.elapsed());
         assert!((1..=took.as_millis() / 100 + 1).contains(&calls), "{calls} calls in {took:?}");
     }
 
     async fn a_payment_that_its_batch_has_not_captured_does_not_count_as_captured(db: TestDb) {
         let shop = Shop::open_with(db, 10, 1, |config| config.call_timeout = LONG_LIMIT).await;
         // While the first batch is stuck, the next two purchases wait for the same one.
-        shop.world.next(Call::Capture, Trouble::Stuck);
+        shop.mock.inject(Call::Capture, Fault::Stuck);
         shop.buy_retrying("first", &order("ann", 1)).await.is(201);
-        let is_stuck = async || (shop.world.calls(Call::Capture) == 1).then_some(());
+        let is_stuck = async || (shop.mock.calls(Call::Capture) == 1).then_some(());
         testkit::eventually(DEADLINE, "a capture that is stuck", is_stuck).await;
         let paid = shop.buy_retrying("paid", &order("ann", 1)).await.is(201).id();
         let unpaid = shop.buy_retrying("unpaid", &order("ann", 1)).await.is(201).id();
-        shop.world.expire_payment(&unpaid);
-        shop.world.go_on();
+        shop.mock.expire_payment(&unpaid);
+        shop.mock.unblock();
 
-        shop.rest().await;
+        shop.wait_until_idle().await;
         assert_eq!(shop.status(&paid).await, "completed");
         assert_eq!(shop.status(&unpaid).await, "cancelled");
     }
 
     async fn an_insert_without_a_response_is_reported_as_unknown_and_its_retry_buys_once(db: TestDb) {
-        // The first insert commits without a response, and its repetition fails.
+        // The first insert commits without a response, and its retry fails.
         let faults = Mutex::new(vec![WriteFault::Before, WriteFault::After]);
         let is_insert = |writer: &str| writer.contains("ConditionalWrite");
         let decide: Arc<Decide> = Arc::new(move |writer| is_insert(writer).then(|| faults.lock().pop())?);
@@ -77,21 +78,22 @@ for_each_engine! {
         let shop = Shop::open(db, 10).await;
         assert_eq!(shop.buy_retrying("k-1", &order("ann", 1)).await.outcome(), (503, "outcome-unknown"));
 
-        shop.rest().await;
+        shop.wait_until_idle().await;
         assert!(shop.buy_retrying("k-1", &order("ann", 1)).await.is(201).replayed());
-        assert_eq!((shop.world.sold(), shop.world.captures()), (1, 1));
+        assert_eq!(shop.mock.sold(), 1);
+        assert_eq!(shop.mock.captures(), 1);
     }
 
     async fn a_declined_card_gives_the_seats_back(db: TestDb) {
         let shop = Shop::open(db, 10).await;
-        let mut wish = order("ann", 2);
-        wish["card"] = "card_declined".into();
-        let declined = shop.buy_retrying("k-1", &wish).await;
+        let mut body = order("ann", 2);
+        body["card"] = "card_declined".into();
+        let declined = shop.buy_retrying("k-1", &body).await;
         assert_eq!(declined.outcome(), (402, "payment-declined"));
         assert_eq!(declined.header("content-type"), Some("application/problem+json"));
-        assert_eq!(shop.world.hold(&declined.id()), Some(HoldState::Released));
+        assert_eq!(shop.mock.hold(&declined.id()), Some(HoldState::Released));
         assert_eq!(shop.status(&declined.id()).await, "rejected");
-        shop.world.assert_at_rest();
+        shop.mock.assert_consistent();
     }
 
     async fn sold_out_says_which_lines_were_short(db: TestDb) {
@@ -100,30 +102,31 @@ for_each_engine! {
         assert_eq!(refused.outcome(), (409, "sold-out"));
         let lines = refused.body["lines"].clone();
         assert_eq!((&lines[0]["requested"], &lines[0]["available"]), (&json!(2), &json!(1)));
-        assert_eq!(shop.world.calls(Call::Authorize), 0);
+        assert_eq!(shop.mock.calls(Call::Authorize), 0);
     }
 
     async fn an_event_that_is_sold_out_for_good_needs_no_more_calls_and_no_writes(db: TestDb) {
         let shop = Shop::open(db, 1).await;
         let bought = shop.buy_retrying("first", &order("ann", 1)).await;
         assert_eq!(bought.status, 201);
-        shop.rest().await;
-        // It is remembered for a second: after a stall, it may be forgotten too early.
+        shop.wait_until_idle().await;
+        // The sold-out cache entry lasts a second, so it may expire during a machine stall.
         let mut turn = 0;
         let (told, remembered, again) =
             testkit::repeat_until("refusals without a call", async || {
                 turn += 1;
                 let told = shop.buy_retrying(&format!("told-{turn}"), &order("ann", 1)).await;
-                let (key, calls) = (format!("remembered-{turn}"), shop.world.seen().len());
+                let (key, calls) = (format!("remembered-{turn}"), shop.mock.seen().len());
                 let remembered = shop.buy_retrying(&key, &order("ann", 1)).await;
-                // Those who have a ticket get their answer again.
+                // A ticket holder's retry still gets the stored response.
                 let again = shop.buy_retrying("first", &order("ann", 1)).await;
-                (shop.world.seen().len() == calls).then_some((told, remembered, again))
+                (shop.mock.seen().len() == calls).then_some((told, remembered, again))
             })
             .await;
         assert_eq!(remembered.outcome(), told.outcome());
         assert_eq!(remembered.body["lines"], told.body["lines"]);
-        assert_eq!((again.replayed(), again.text), (true, bought.text));
+        assert!(again.replayed());
+        assert_eq!(again.text, bought.text);
         let records = shop.get("/v1/audit-records/gala").await.body;
         assert!(
             records["purchases"].as_array().unwrap().len() <= 1 + turn,
@@ -131,30 +134,32 @@ for_each_engine! {
         );
     }
 
-    async fn lost_replies_are_asked_for_again_and_nothing_is_done_twice(db: TestDb) {
+    async fn calls_with_lost_replies_are_retried_and_take_effect_once(db: TestDb) {
         let shop = Shop::open(db, 10).await;
         for call in [Call::PlaceHold, Call::Authorize, Call::ConfirmHold, Call::Capture] {
-            shop.world.next(call, Trouble::LostReply).next(call, Trouble::Busy);
+            shop.mock.inject(call, Fault::LostReply).inject(call, Fault::Busy);
         }
         let bought = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!(bought.status, 201, "{}", bought.text);
-        shop.rest().await;
-        assert_eq!(shop.world.calls(Call::Capture), 3);
-        assert_eq!((shop.world.sold(), shop.world.captures()), (1, 1));
-        shop.world.assert_at_rest();
+        shop.wait_until_idle().await;
+        assert_eq!(shop.mock.calls(Call::Capture), 3);
+        assert_eq!(shop.mock.sold(), 1);
+        assert_eq!(shop.mock.captures(), 1);
+        shop.mock.assert_consistent();
     }
 
     async fn a_busy_inventory_is_503_and_the_same_key_may_start_again(db: TestDb) {
         let shop = Shop::open_with(db, 10, 2, |_| {}).await;
-        shop.world.next(Call::PlaceHold, Trouble::Busy);
+        shop.mock.inject(Call::PlaceHold, Fault::Busy);
         let busy = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!(busy.outcome(), (503, "lock-wait-timeout"), "as inventory says");
         assert!(busy.header("retry-after").is_some());
 
         let bought = shop.buy_retrying("k-1", &order("ann", 1)).await;
-        assert_eq!((bought.status, bought.replayed()), (201, false));
+        assert_eq!(bought.status, 201);
+        assert!(!bought.replayed());
         assert!(shop.buy_retrying("k-1", &order("ann", 1)).await.replayed());
-        shop.rest().await;
+        shop.wait_until_idle().await;
         let records = shop.get("/v1/audit-records/gala").await.body;
         assert_eq!(records["purchases"].as_array().unwrap().len(), 1);
         assert_eq!(records["purchases"][0]["status"], "completed");
@@ -162,10 +167,10 @@ for_each_engine! {
 
     async fn a_lock_lost_in_inventory_is_taken_again(db: TestDb) {
         let shop = Shop::open(db, 10).await;
-        shop.world.next(Call::PlaceHold, Trouble::Stale).next(Call::PlaceHold, Trouble::Stale);
+        shop.mock.inject(Call::PlaceHold, Fault::StaleToken).inject(Call::PlaceHold, Fault::StaleToken);
         assert_eq!(shop.buy_retrying("k-1", &order("ann", 1)).await.status, 201);
         for _ in 0..3 {
-            shop.world.next(Call::PlaceHold, Trouble::Stale);
+            shop.mock.inject(Call::PlaceHold, Fault::StaleToken);
         }
         let refused = shop.buy_retrying("k-2", &order("ann", 1)).await;
         assert_eq!(refused.outcome(), (503, "lock-unavailable"));
@@ -173,21 +178,21 @@ for_each_engine! {
 
     async fn a_hold_that_ran_out_before_the_pivot_voids_the_payment(db: TestDb) {
         let shop = Shop::open(db, 10).await;
-        shop.world.next(Call::ConfirmHold, Trouble::HoldExpires);
+        shop.mock.inject(Call::ConfirmHold, Fault::HoldExpires);
         let late = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!(late.outcome(), (409, "hold-expired"));
-        assert_eq!(shop.world.payment(&late.id()), Some(PaymentState::Voided));
-        shop.world.assert_at_rest();
+        assert_eq!(shop.mock.payment(&late.id()), Some(PaymentState::Voided));
+        shop.mock.assert_consistent();
     }
 
     async fn the_id_of_a_purchase_that_was_listed_while_it_waited_stays_valid(db: TestDb) {
         let shop = Shop::open_with(db, 10, 1, |config| config.call_timeout = LONG_LIMIT).await;
-        shop.world.next(Call::PlaceHold, Trouble::StuckThenBusy);
-        let buyer = tokio::spawn(send(shop.buying("k-1", &order("ann", 1))));
-        let is_waiting = async || (shop.world.calls(Call::PlaceHold) == 1).then_some(());
+        shop.mock.inject(Call::PlaceHold, Fault::StuckThenBusy);
+        let buyer = tokio::spawn(send(shop.buy_request("k-1", &order("ann", 1))));
+        let is_waiting = async || (shop.mock.calls(Call::PlaceHold) == 1).then_some(());
         testkit::eventually(DEADLINE, "a hold that waits", is_waiting).await;
         let listed = shop.get("/v1/purchases").await.body["purchases"][0]["id"].take();
-        shop.world.go_on();
+        shop.mock.unblock();
         assert_ne!(buyer.await.unwrap().status, 503, "that would say that there is no purchase");
         shop.wait_for_status(listed.as_str().unwrap(), "completed").await;
     }
@@ -201,56 +206,58 @@ for_each_engine! {
             config.recovery_stale = LONG_LIMIT;
         })
         .await;
-        shop.world.next(Call::PlaceHold, Trouble::StuckThenBusy);
-        let buyer = tokio::spawn(send(shop.buying("k-1", &order("ann", 1))));
-        let is_waiting = async || (shop.world.calls(Call::PlaceHold) == 1).then_some(());
+        shop.mock.inject(Call::PlaceHold, Fault::StuckThenBusy);
+        let buyer = tokio::spawn(send(shop.buy_request("k-1", &order("ann", 1))));
+        let is_waiting = async || (shop.mock.calls(Call::PlaceHold) == 1).then_some(());
         testkit::eventually(DEADLINE, "a hold that waits", is_waiting).await;
         assert_eq!(shop.get("/v1/purchases").await.outcome(), (503, "database-busy"));
         drop(cannot_write);
         assert_eq!(shop.get("/v1/purchases").await.body["purchases"][0]["status"], "pending");
-        shop.world.go_on();
+        shop.mock.unblock();
         buyer.await.unwrap();
     }
 
-    async fn another_program_at_a_url_rejects_no_purchase(db: TestDb) {
+    async fn a_misrouted_call_does_not_reject_the_purchase(db: TestDb) {
         let shop = Shop::open(db, 10).await;
-        shop.world.next(Call::PlaceHold, Trouble::Misrouted).next(Call::Authorize, Trouble::Misrouted);
+        shop.mock.inject(Call::PlaceHold, Fault::Misrouted).inject(Call::Authorize, Fault::Misrouted);
         let refused = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!(refused.outcome(), (503, "inventory-unavailable"));
         assert_eq!(shop.buy_retrying("k-1", &order("ann", 1)).await.status, 201);
-        assert_eq!(shop.world.calls(Call::Authorize), 2);
+        assert_eq!(shop.mock.calls(Call::Authorize), 2);
     }
 
-    async fn a_refusal_of_the_pivot_that_is_no_verdict_on_the_hold_voids_nothing(db: TestDb) {
+    async fn an_unrelated_error_at_the_pivot_does_not_void_the_payment(db: TestDb) {
         let shop = Shop::open(db, 10).await;
-        for (key, trouble) in [("k-1", Trouble::Misrouted), ("k-2", Trouble::Misread)] {
-            // Confirmed, only we were not told. What comes next says nothing about that.
-            shop.world.next(Call::ConfirmHold, Trouble::LostReply).next(Call::ConfirmHold, trouble);
+        for (key, fault) in [("k-1", Fault::Misrouted), ("k-2", Fault::InvalidRequest)] {
+            // The hold is confirmed, but the response is lost. The retry's error does not reveal that.
+            shop.mock.inject(Call::ConfirmHold, Fault::LostReply).inject(Call::ConfirmHold, fault);
             let bought = shop.buy_retrying(key, &order("ann", 1)).await;
-            assert_eq!(bought.status, 201, "{trouble:?}: {}", bought.text);
+            assert_eq!(bought.status, 201, "{fault:?}: {}", bought.text);
         }
-        shop.rest().await;
-        assert_eq!((shop.world.calls(Call::Void), shop.world.sold(), shop.world.captures()), (0, 2, 2));
-        shop.world.assert_at_rest();
+        shop.wait_until_idle().await;
+        assert_eq!(shop.mock.calls(Call::Void), 0);
+        assert_eq!(shop.mock.sold(), 2);
+        assert_eq!(shop.mock.captures(), 2);
+        shop.mock.assert_consistent();
         shop.close().await;
     }
 
     async fn a_hold_that_was_closed_before_the_pivot_voids_the_payment(db: TestDb) {
         let shop = Shop::open(db, 10).await;
-        shop.world.next(Call::ConfirmHold, Trouble::HoldCloses);
+        shop.mock.inject(Call::ConfirmHold, Fault::HoldCloses);
         let refused = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!(refused.outcome(), (422, "purchase-refused"));
-        assert_eq!(shop.world.payment(&refused.id()), Some(PaymentState::Voided));
-        shop.world.assert_at_rest();
+        assert_eq!(shop.mock.payment(&refused.id()), Some(PaymentState::Voided));
+        shop.mock.assert_consistent();
     }
 
-    async fn what_is_not_known_in_time_is_202_and_goes_on_by_itself(db: TestDb) {
+    async fn a_purchase_over_its_budget_gets_202_and_continues_in_the_background(db: TestDb) {
         let shop = Shop::open_with(db, 10, 2, |config| {
             config.lock_wait = Duration::ZERO;
             (config.budget, config.call_timeout) = (Duration::from_secs(3), LONG_LIMIT);
         })
         .await;
-        shop.world.next(Call::Authorize, Trouble::Stuck);
+        shop.mock.inject(Call::Authorize, Fault::Stuck);
         let pending = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!((pending.status, pending.state()), (202, "pending"));
         let (id, location) = (pending.id(), pending.header("location").unwrap().to_owned());
@@ -260,23 +267,25 @@ for_each_engine! {
         assert_eq!(again.outcome(), (409, "purchase-in-progress"));
         assert!(again.header("retry-after").is_some());
 
-        shop.world.go_on();
+        shop.mock.unblock();
         shop.wait_for_status(&id, "completed").await;
         let replay = shop.buy_retrying("k-1", &order("ann", 1)).await;
-        assert_eq!((replay.status, replay.replayed(), replay.id()), (201, true, id));
-        shop.rest().await;
-        assert_eq!(shop.world.captures(), 1);
+        assert_eq!(replay.status, 201);
+        assert!(replay.replayed());
+        assert_eq!(replay.id(), id);
+        shop.wait_until_idle().await;
+        assert_eq!(shop.mock.captures(), 1);
     }
 
     async fn every_call_carries_the_terms_of_the_request(db: TestDb) {
         let shop = Shop::open(db, 10).await;
         let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
-        let request = shop.buying("k-1", &order("ann", 1)).header("traceparent", trace);
+        let request = shop.buy_request("k-1", &order("ann", 1)).header("traceparent", trace);
         let request = request.header("lock-strategy", "optimistic").header("payment-key", "fresh");
         assert_eq!(send(request).await.status, 201);
         assert_eq!(shop.buy_retrying("k-2", &order("ann", 1)).await.status, 201);
-        // The captures come later, those of many purchases in one call.
-        let seen: Vec<_> = shop.world.seen().into_iter().filter(|seen| seen.call != Call::Capture).collect();
+        // Exclude the captures, which are sent later in batches.
+        let seen: Vec<_> = shop.mock.seen().into_iter().filter(|seen| seen.call != Call::Capture).collect();
         let (first, second) = seen.split_at(3);
         for seen in first {
             let terms = (seen.strategy.as_str(), seen.payment_key.as_str(), seen.traceparent.as_str());
@@ -313,18 +322,19 @@ for_each_engine! {
 
 for_each_engine! {
     #[thorough::only]
-    async fn a_drive_that_takes_long_is_not_taken_away(db: TestDb) {
+    async fn a_slow_driver_keeps_its_lease(db: TestDb) {
         let shop = Shop::open_with(db, 10, 2, |config| {
-            // A shorter claim would rightly run out if the machine stalled for two seconds.
+            // A shorter lease would expire if the machine stalled for two seconds.
             config.recovery_stale = Duration::from_millis(4500);
             config.recovery_every = Duration::from_millis(20);
         })
         .await;
         let request =
-            shop.buying("k-1", &order("ann", 1)).header("fault", "checkout.after-hold=delay=5500ms");
+            shop.buy_request("k-1", &order("ann", 1)).header("fault", "checkout.after-hold=delay=5500ms");
         let bought = send(request).await;
         assert_eq!(bought.status, 201, "{}", bought.text);
-        assert_eq!((shop.world.calls(Call::PlaceHold), shop.world.calls(Call::Authorize)), (1, 1));
+        assert_eq!(shop.mock.calls(Call::PlaceHold), 1);
+        assert_eq!(shop.mock.calls(Call::Authorize), 1);
     }
 }
 

@@ -1,8 +1,7 @@
-//! Checkout as a whole, on a fresh database of each engine and a free port.
+//! Checkout's integration tests, on both database engines.
 //!
-//! Inventory and billing are played by one small server inside the test ([`mock`]), because these tests are
-//! about what happens when they are slow, unsure, busy or gone at a chosen moment, and about counting what
-//! they did. [`real_services`] runs against the real ones.
+//! An in-process server ([`mock`]) stands in for inventory and billing, so that a test can inject a fault
+//! into a chosen call and count the calls. [`real_services`] uses the real ones.
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
 
 mod admission;

@@ -1,4 +1,5 @@
-//! Checkout with the real inventory, billing and gateway, two instances each, and a lock node.
+//! Checkout with the real inventory and billing (two instances each), the gateway, and a one-member lock
+//! cluster.
 
 use std::collections::BTreeMap;
 
@@ -16,8 +17,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::shop::order;
 
-/// Strategies that promise something and need nothing but the shop.
-const PROMISING: [&str; 3] = ["raft", "atomic", "optimistic"];
+/// Strategies that never oversell, and need no external server.
+const SAFE_STRATEGIES: [&str; 3] = ["raft", "atomic", "optimistic"];
 
 struct Shop {
     checkout: Vec<Running>,
@@ -90,9 +91,9 @@ impl Shop {
         assert_eq!(created.status, 201, "{}", created.text);
     }
 
-    async fn buy(&self, turn: usize, key: &str, strategy: &str, wish: &Value) -> Reply {
+    async fn buy(&self, turn: usize, key: &str, strategy: &str, body: &Value) -> Reply {
         let url = format!("{}/v1/purchases", urls(&self.checkout)[turn % 2]);
-        let request = http_client().request(Method::POST, url).json(wish);
+        let request = http_client().request(Method::POST, url).json(body);
         send(request.header("idempotency-key", key).header("lock-strategy", strategy)).await
     }
 
@@ -101,8 +102,8 @@ impl Shop {
         send(http_client().get(url)).await.body["sold"].as_i64().unwrap()
     }
 
-    /// What the gateway's ledger says of a purchase once its money is captured: captures, captured −
-    /// refunded.
+    /// Waits for any pending capture. Returns the ledger's number of captures, and the amount charged net of
+    /// refunds.
     async fn charged(&self, id: &str) -> (i64, i64) {
         eventually(DEADLINE, "the end of the payment", async || {
             let payment = send(http_client().get(format!("{}/v1/payments/{id}", self.billing))).await;
@@ -126,16 +127,16 @@ impl Shop {
 }
 
 fn cart(buyer: &str, event: &str, card: &str) -> Value {
-    let mut wish = order(buyer, 1);
-    wish["items"][0]["event_id"] = event.into();
-    wish["card"] = card.into();
-    wish
+    let mut body = order(buyer, 1);
+    body["items"][0]["event_id"] = event.into();
+    body["card"] = card.into();
+    body
 }
 
-fn outcomes(answers: &[Reply]) -> BTreeMap<String, usize> {
+fn outcomes(replies: &[Reply]) -> BTreeMap<String, usize> {
     let mut outcomes = BTreeMap::new();
-    for answer in answers {
-        *outcomes.entry(format!("{} {}", answer.status, answer.slug())).or_insert(0) += 1;
+    for reply in replies {
+        *outcomes.entry(format!("{} {}", reply.status, reply.slug())).or_insert(0) += 1;
     }
     outcomes
 }
@@ -146,22 +147,22 @@ for_each_engine! {
     async fn every_card_is_charged_once_or_not_at_all(db: TestDb) {
         let shop = Shop::start(db).await;
         shop.event("gala", 100, json!({})).await;
-        join_all(PROMISING.map(async |strategy| {
+        join_all(SAFE_STRATEGIES.map(async |strategy| {
             let cards = ["card_ok", "card_slow", "card_lost_reply", "card_flaky", "card_declined"];
             let buying = cards.into_iter().enumerate().map(|(turn, card)| {
                 let key = format!("{strategy}-{card}");
                 let shop = &shop;
                 async move { (card, shop.buy(turn, &key, strategy, &cart("ann", "gala", card)).await) }
             });
-            for (card, answer) in join_all(buying).await {
-                let id = answer.id();
+            for (card, reply) in join_all(buying).await {
+                let id = reply.id();
                 match card {
                     "card_declined" => {
-                        assert_eq!(answer.slug(), "payment-declined", "{strategy} {card}: {}", answer.text);
+                        assert_eq!(reply.slug(), "payment-declined", "{strategy} {card}: {}", reply.text);
                         assert_eq!(shop.charged(&id).await, (0, 0), "{strategy} {card}");
                     }
                     _ => {
-                        assert_eq!(answer.status, 201, "{strategy} {card}: {}", answer.text);
+                        assert_eq!(reply.status, 201, "{strategy} {card}: {}", reply.text);
                         assert_eq!(shop.charged(&id).await, (1, 1000), "{strategy} {card}");
                     }
                 }
@@ -174,55 +175,55 @@ for_each_engine! {
 
     async fn the_last_ticket_is_sold_once(db: TestDb) {
         let shop = Shop::start(db).await;
-        for strategy in PROMISING {
+        for strategy in SAFE_STRATEGIES {
             shop.event(strategy, 1, json!({})).await;
             let burst = (0..20).map(|n| {
                 let shop = &shop;
                 async move {
-                    let wish = cart(&format!("buyer-{n}"), strategy, "card_ok");
-                    shop.buy(n, strategy, strategy, &wish).await
+                    let body = cart(&format!("buyer-{n}"), strategy, "card_ok");
+                    shop.buy(n, strategy, strategy, &body).await
                 }
             });
-            let answers = join_all(burst).await;
-            let outcomes = outcomes(&answers);
+            let replies = join_all(burst).await;
+            let outcomes = outcomes(&replies);
             assert_eq!(outcomes.get("201 "), Some(&1), "{strategy}: {outcomes:?}");
-            assert!(answers.iter().all(|answer| matches!(answer.status, 201 | 409 | 503)), "{outcomes:?}");
+            assert!(replies.iter().all(|reply| matches!(reply.status, 201 | 409 | 503)), "{outcomes:?}");
             assert_eq!(shop.sold(strategy).await, 1);
         }
         shop.stop().await;
     }
 
-    async fn thirty_at_once_with_one_key_are_charged_once(db: TestDb) {
+    async fn concurrent_requests_with_one_key_are_charged_once(db: TestDb) {
         let shop = Shop::start(db).await;
         shop.event("gala", 100, json!({})).await;
-        for strategy in PROMISING {
-            let wish = cart(strategy, "gala", "card_lost_reply");
-            let storm = (0..30).map(|turn| shop.buy(turn, "k-1", strategy, &wish));
-            let answers = join_all(storm).await;
-            for answer in &answers {
-                let expected = answer.status == 201 || answer.slug() == "purchase-in-progress";
-                assert!(expected, "{strategy}: {} {}", answer.status, answer.text);
+        for strategy in SAFE_STRATEGIES {
+            let body = cart(strategy, "gala", "card_lost_reply");
+            let storm = (0..30).map(|turn| shop.buy(turn, "k-1", strategy, &body));
+            let replies = join_all(storm).await;
+            for reply in &replies {
+                let expected = reply.status == 201 || reply.slug() == "purchase-in-progress";
+                assert!(expected, "{strategy}: {} {}", reply.status, reply.text);
             }
-            let bought = answers.iter().find(|answer| answer.status == 201).expect("one of them drove it");
+            let bought = replies.iter().find(|reply| reply.status == 201).expect("one of them drove it");
             assert_eq!(shop.charged(&bought.id()).await, (1, 1000), "{strategy}");
-            assert!(shop.buy(0, "k-1", strategy, &wish).await.replayed());
+            assert!(shop.buy(0, "k-1", strategy, &body).await.replayed());
         }
         assert_eq!(shop.sold("gala").await, 3);
         shop.stop().await;
     }
 
-    async fn what_inventory_refuses_is_answered_by_name(db: TestDb) {
+    async fn inventory_rejections_keep_their_problem_type(db: TestDb) {
         let shop = Shop::start(db).await;
         shop.event("limited", 100, json!({ "max_per_buyer": 2 })).await;
         shop.event("yen", 100, json!({ "price": { "amount_minor": 100, "currency": "JPY" } })).await;
         let dear = json!({ "price": { "amount_minor": i64::MAX, "currency": "EUR" } });
         shop.event("dear", 100, dear).await;
         let cart = |lines: &[(&str, i64)]| {
-            let mut wish = order("ann", 1);
+            let mut body = order("ann", 1);
             let lines =
                 lines.iter().map(|(event, quantity)| json!({ "event_id": event, "quantity": quantity }));
-            wish["items"] = lines.collect();
-            wish
+            body["items"] = lines.collect();
+            body
         };
         for (key, lines, status, slug) in [
             // The same event on two lines counts as one.
@@ -231,10 +232,10 @@ for_each_engine! {
             ("nowhere", &[("limited", 1), ("nowhere", 1)], 422, "unknown-event"),
             ("dear", &[("dear", 2)], 400, "invalid-request"),
         ] {
-            let answer = shop.buy(0, key, "raft", &cart(lines)).await;
-            assert_eq!(answer.outcome(), (status, slug), "{}", answer.text);
+            let reply = shop.buy(0, key, "raft", &cart(lines)).await;
+            assert_eq!(reply.outcome(), (status, slug), "{}", reply.text);
             let again = shop.buy(1, key, "raft", &cart(lines)).await;
-            assert_eq!((again.text, again.status), (answer.text, status));
+            assert_eq!((again.text, again.status), (reply.text, status));
         }
         let limit = shop.buy(0, "limit", "raft", &cart(&[("limited", 2), ("limited", 1)])).await.body;
         assert_eq!((&limit["event_id"], &limit["limit"]), (&json!("limited"), &json!(2)));
@@ -249,7 +250,7 @@ for_each_engine! {
         let free = json!({ "price": { "amount_minor": 0, "currency": "EUR" }, "max_per_buyer": 1 });
         shop.event("free", 2, free).await;
         shop.event("gala", 2, json!({ "max_per_buyer": 1 })).await;
-        // The price, and what was refunded before.
+        // `refunded` is a partial refund that precedes the cancellation.
         for (event, price, refunded) in [("free", 0, 0), ("gala", 1000, 400)] {
             let id = shop.buy(0, event, "raft", &cart("ann", event, "card_ok")).await.id();
             assert_eq!(shop.charged(&id).await, (1, price));

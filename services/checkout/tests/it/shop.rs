@@ -1,4 +1,4 @@
-//! Checkout instances over one database, and a buyer in front of them.
+//! The test fixture: checkout instances on one database, and request helpers.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -12,17 +12,17 @@ use testkit::{Breakpoint, DEADLINE, Reply, TestDb, http_client, send};
 use ticketing_types::Strategy;
 use tokio_util::sync::CancellationToken;
 
-use crate::mock::{Call, World};
+use crate::mock::{Call, MockServices};
 
-/// A limit in the settings of checkout that no test reaches. It is the longest timeout that a call may have.
+/// A timeout that no test reaches. It is the maximum for `--call-timeout-ms`.
 pub(crate) const LONG_LIMIT: Duration = Duration::from_secs(60);
 
-/// How long checkout waits for a new connection.
+/// Checkout's connect timeout.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
 
-/// Instances of checkout, and whom they ask.
+/// Running checkout instances, and the mock services that they call.
 pub(crate) struct Shop {
-    pub(crate) world: World,
+    pub(crate) mock: MockServices,
     _db: TestDb,
     instances: Vec<Running>,
     http: reqwest::Client,
@@ -30,12 +30,12 @@ pub(crate) struct Shop {
     shutdown: CancellationToken,
 }
 
-/// As the tests want it: no lock cluster, and no patience.
-pub(crate) fn config(db: &TestDb, world: &World) -> Config {
+/// Returns the test settings: no lock cluster, a short lock wait timeout, and frequent recovery scans.
+pub(crate) fn config(db: &TestDb, mock: &MockServices) -> Config {
     let mut config = Config {
         service: ServiceArgs { enable_faults: true, ..ServiceArgs::new("checkout-1", db.url()) },
-        inventory_urls: vec![world.url.clone()],
-        billing_urls: vec![world.url.clone()],
+        inventory_urls: vec![mock.url.clone()],
+        billing_urls: vec![mock.url.clone()],
         ..defaults()
     };
     config.strategy = Strategy::Atomic;
@@ -50,31 +50,31 @@ pub(crate) fn order(buyer: &str, quantity: i64) -> Value {
 }
 
 impl Shop {
-    /// One instance and this many seats.
+    /// Starts one instance, with `stock` seats.
     pub(crate) async fn open(db: TestDb, stock: i64) -> Self {
         Self::open_with(db, stock, 1, |_| {}).await
     }
 
-    /// Several instances, configured as the test needs it.
+    /// Starts several instances, with settings changed by `adjust`.
     pub(crate) async fn open_with(
         db: TestDb,
         stock: i64,
         instances: usize,
         adjust: impl Fn(&mut Config),
     ) -> Self {
-        let world = World::with_stock(stock).await;
+        let mock = MockServices::with_stock(stock).await;
         let shutdown = CancellationToken::new();
         let mut running = Vec::new();
         for n in 1..=instances {
-            let mut config = config(&db, &world);
+            let mut config = config(&db, &mock);
             config.service.instance = format!("checkout-{n}");
             adjust(&mut config);
             running.push(start(config, shutdown.clone()).await.expect("checkout starts"));
         }
-        Self { world, _db: db, instances: running, http: http_client(), next: AtomicUsize::new(0), shutdown }
+        Self { mock, _db: db, instances: running, http: http_client(), next: AtomicUsize::new(0), shutdown }
     }
 
-    /// A request to one of the instances, in turn.
+    /// Builds a request to the next instance, round-robin.
     pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
         let turn = self.next.fetch_add(1, Relaxed) % self.instances.len();
         self.http.request(method, format!("http://{}{path}", self.instances[turn].addr))
@@ -87,24 +87,24 @@ impl Shop {
         Breakpoint::at(&urls, "checkout.critical-section").await
     }
 
-    /// `POST /v1/purchases`, to be adorned and sent.
-    pub(crate) fn buying(&self, key: &str, order: &Value) -> RequestBuilder {
+    /// Builds a `POST /v1/purchases` request without sending it.
+    pub(crate) fn buy_request(&self, key: &str, order: &Value) -> RequestBuilder {
         let request = self.request(Method::POST, "/v1/purchases").json(order);
         request.header("idempotency-key", key)
     }
 
     pub(crate) async fn buy_retrying(&self, key: &str, order: &Value) -> Reply {
-        let calls = self.world.calls(Call::PlaceHold);
+        let calls = self.mock.calls(Call::PlaceHold);
         let watch = testkit::StallWatch::start();
         let sent = Instant::now();
-        let reply = send(self.buying(key, order)).await;
+        let reply = send(self.buy_request(key, order)).await;
         // If the machine stalls while checkout connects to inventory, nothing is done, and a buyer retries.
         if reply.outcome() == (503, "inventory-unavailable")
             && sent.elapsed() >= CONNECT_MAX
-            && self.world.calls(Call::PlaceHold) == calls
+            && self.mock.calls(Call::PlaceHold) == calls
             && watch.excuses("checkout could not connect to inventory")
         {
-            return send(self.buying(key, order)).await;
+            return send(self.buy_request(key, order)).await;
         }
         reply
     }
@@ -118,17 +118,16 @@ impl Shop {
     }
 
     pub(crate) async fn status(&self, id: &str) -> String {
-        let answer = self.get(&format!("/v1/purchases/{id}")).await;
-        answer.state().to_owned()
+        let reply = self.get(&format!("/v1/purchases/{id}")).await;
+        reply.state().to_owned()
     }
 
-    /// Waits until the purchase stands like this.
     pub(crate) async fn wait_for_status(&self, id: &str, status: &str) {
         testkit::eventually(DEADLINE, status, async || (self.status(id).await == status).then_some(())).await;
     }
 
-    /// Waits until no purchase of the gala is in progress: their money is captured after the answer.
-    pub(crate) async fn rest(&self) {
+    /// Waits until no purchase of the gala is pending. A payment is captured only after the buyer's response.
+    pub(crate) async fn wait_until_idle(&self) {
         testkit::eventually(DEADLINE, "the end of all purchases", async || {
             let records = self.get("/v1/audit-records/gala").await.body;
             let ended = |purchase: &Value| purchase["status"] != "pending";

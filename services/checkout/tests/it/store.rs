@@ -1,4 +1,4 @@
-//! The statements of the store, one by one.
+//! Tests of the store's individual statements.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use crate::shop;
 
-/// A store whose claims run out at once.
+/// Opens a store whose leases expire immediately.
 pub(crate) async fn open(db: &TestDb) -> Store {
     let driving = Driving {
         claimed_by: "test".to_owned(),
@@ -68,7 +68,7 @@ for_each_engine! {
         }
     }
 
-    async fn an_insert_whose_commit_went_unanswered_is_recognised_as_our_own(db: TestDb) {
+    async fn inserting_the_same_purchase_again_succeeds(db: TestDb) {
         let store = open(&db).await;
         for strategy in [Strategy::None, Strategy::Raft, Strategy::Atomic] {
             let ours = purchase("ann", strategy.name(), strategy);
@@ -89,7 +89,7 @@ for_each_engine! {
         assert_eq!(store.records(event_id).await.unwrap().purchases.len(), 1);
     }
 
-    async fn a_driver_that_was_overtaken_writes_nothing(db: TestDb) {
+    async fn a_replaced_driver_cannot_write(db: TestDb) {
         let store = open(&db).await;
         let mut slow = purchase("ann", "k", Strategy::Atomic);
         assert!(store.insert(&slow).await.unwrap());
@@ -115,12 +115,13 @@ for_each_engine! {
         assert!(other.insert(&held).await.unwrap());
         assert_eq!(other.stale(10).await.unwrap(), vec![held.id.clone()]);
         alive.claim(&held.id).await.unwrap().unwrap();
-        assert_eq!((other.stale(10).await.unwrap(), alive.renew().await.unwrap()), (vec![], 1));
+        assert_eq!(other.stale(10).await.unwrap(), vec![]);
+        assert_eq!(alive.renew().await.unwrap(), 1);
         assert!(other.claim(&held.id).await.unwrap().is_none());
         other.give_up(&held).await; // it has lost its claim
         assert!(other.claim(&held.id).await.unwrap().is_none());
 
-        // A driver that has not written for too long is not believed to be alive.
+        // A lease is not renewed if its driver has not written for `silence_max`.
         driving.silence_max = Duration::ZERO;
         let impatient = Store::open(db.url(), driving).await.unwrap();
         testkit::eventually(DEADLINE, "silence", async || {
@@ -160,7 +161,7 @@ async fn a_driver_that_gives_up_retries_until_the_database_answers() {
 }
 
 #[tokio::test]
-async fn a_plan_that_was_made_for_few_purchases_does_not_read_all_to_save_a_batch() {
+async fn a_batch_update_uses_the_index_even_if_planned_for_a_small_table() {
     let Some(db) = testkit::postgres().await else { return };
     let store = open(&db).await;
     let purchases: Vec<_> = (0..20).map(|key| purchase("ann", &key.to_string(), Strategy::Raft)).collect();

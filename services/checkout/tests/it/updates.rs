@@ -27,7 +27,7 @@ struct Columns {
     changed_at: Option<DateTime<Utc>>,
 }
 
-/// Returns a store with one purchase, and that purchase after so many successful steps.
+/// Returns a store with one purchase, and that purchase after `steps` successful steps.
 async fn after_steps(db: &TestDb, steps: usize) -> (Store, Purchase) {
     let driving = Driving { claimed_by: "me".to_owned(), claim_ttl: CLAIM_TTL, silence_max: CLAIM_TTL };
     let store = Store::open(db.url(), driving).await.unwrap();
@@ -96,10 +96,11 @@ for_each_engine! {
         purchase.saga.record(done());
         store.give_up(&purchase).await;
         let ended = columns(&store).await;
-        assert_eq!((ended.status.as_str(), ended.changed_at), ("rejected", Some(ended.updated_at)));
+        assert_eq!(ended.status.as_str(), "rejected");
+        assert_eq!(ended.changed_at, Some(ended.updated_at));
     }
 
-    async fn the_earlier_function_save_still_updates_and_deletes(db: TestDb) {
+    async fn the_deprecated_save_still_updates_and_deletes(db: TestDb) {
         let (store, mut purchase) = after_steps(&db, 0).await;
         let overtaken = Purchase { claim_no: 0, ..purchase.clone() };
         #[allow(deprecated)]

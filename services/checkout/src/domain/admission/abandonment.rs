@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::queue::QueueName;
 
-/// After a shorter wait, the queue is not to blame for a disconnect.
+/// A disconnect counts as abandonment only after a longer wait than this.
 pub(super) const LONG_WAIT: Duration = Duration::from_secs(1);
 /// A queue is shortened when this many of its last 128 purchases were abandoned. That is more than 2 % of a
 /// full queue, and fewer than the purchases that run at once.
@@ -23,7 +23,7 @@ pub(super) const ABANDONED_MIN: u32 = 24;
 pub(super) const SHORTENED_QUEUE_MAX: usize = 32;
 /// Only abandoned purchases extend this time. If rejections did, it would never end under patient load.
 pub(super) const SHORTENED_FOR: Duration = Duration::from_secs(60);
-/// Further queues keep their full length.
+/// The most queues that are tracked. Further ones keep their full length.
 pub(super) const HISTORIES_MAX: usize = 1024;
 
 /// The queues with recently abandoned purchases. This is not part of a queue, which is removed whenever it

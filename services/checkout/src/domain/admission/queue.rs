@@ -18,7 +18,7 @@ pub(super) const QUEUE_MAX: usize = 512;
 /// A queue accepts this many more waiters once, so that a burst of 1,000 is served however slowly it arrives.
 /// The allowance is renewed when the queue is half empty.
 pub(super) const BURST_ALLOWANCE: usize = 512;
-/// The waiters of all queues together.
+/// The limit on waiters across all queues.
 pub(super) const WAITING_MAX: i64 = 1280;
 /// Long queues stop growing at this total, or two stuck events would keep out the buyers of all others.
 const WAITING_MAX_FOR_LONG_QUEUES: i64 = 1024;

@@ -66,7 +66,7 @@ async fn take_event_permits(control: &AdmissionControl, event: &str) -> Vec<Admi
     inside
 }
 
-/// Begins purchases of one event that wait for their cards, up to the limit of the instance.
+/// Fills the instance's concurrency limit with purchases that are past their hold.
 async fn take_instance_permits(control: &AdmissionControl) -> Vec<Admitted> {
     let mut paying = Vec::new();
     for _ in 0..RUNNING_MAX {
@@ -106,7 +106,7 @@ async fn each_strategy_has_the_same_number_of_permits() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_queue_keeps_out_no_buyer_of_another_event_or_strategy() {
+async fn a_full_queue_does_not_block_other_events_or_strategies() {
     let control = control();
     let _inside = take_event_permits(&control, "gala").await;
     let _queue = queue_up(&control, "gala", QUEUE_MAX + BURST_ALLOWANCE);
@@ -142,7 +142,7 @@ async fn a_sustained_overload_gets_the_short_queue_and_the_next_burst_the_long_o
 }
 
 #[tokio::test(start_paused = true)]
-async fn purchases_after_their_hold_fill_the_instance_and_no_wait_lifts_that_limit() {
+async fn purchases_past_their_hold_still_count_against_the_instance_limit() {
     let control = control();
     let mut paying = take_instance_permits(&control).await;
     assert_eq!(buyer(&control, "opera").await.unwrap_err(), NotAdmitted::WaitedTooLong);
@@ -165,7 +165,7 @@ async fn all_queues_together_have_a_limit_and_leave_nothing_behind() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_buyer_is_told_to_wait_as_long_as_the_overload_has_lasted() {
+async fn retry_after_grows_with_the_duration_of_the_overload() {
     let control = control();
     for second in 0..70 {
         assert_eq!(control.reject(NotAdmitted::QueueFull).as_secs(), second.clamp(1, 60));

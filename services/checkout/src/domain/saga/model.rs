@@ -1,5 +1,5 @@
-//! The world of the saga's tests: an inventory and a billing that know ids, as the real ones do, and that
-//! count, as the audit does.
+//! A model of inventory and billing for the saga's tests. It deduplicates requests as the real services do,
+//! and checks the audit's invariants.
 
 use ticketing_types::checkout::PurchaseStatus;
 use ticketing_types::inventory::Ticket;
@@ -21,34 +21,34 @@ pub(super) fn rejected(slug: &str) -> Outcome {
     Outcome::Rejected(Rejection::new(slug, ""))
 }
 
-/// What happens to one call.
+/// A fault that is injected into one call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Weather {
-    Fair,
+pub(super) enum CallFault {
+    None,
     /// The call never arrives.
     LostRequest,
     /// The call arrives after the purchase has ended.
     Late,
-    /// The call does its work, the answer is lost.
+    /// The call is executed, but its response is lost.
     LostReply,
     /// The call arrives, and arrives again later.
-    Twice,
+    Duplicate,
     /// The service says that it did nothing.
     Busy,
-    /// The service refuses, if it still can.
+    /// The service rejects the step, if it still can.
     Refused,
-    /// The hold runs out just before the call arrives.
+    /// The hold expires just before the call arrives.
     HoldExpires,
 }
 
-pub(super) const STORMS: [Weather; 7] = [
-    Weather::LostRequest,
-    Weather::Late,
-    Weather::LostReply,
-    Weather::Twice,
-    Weather::Busy,
-    Weather::Refused,
-    Weather::HoldExpires,
+pub(super) const FAULTS: [CallFault; 7] = [
+    CallFault::LostRequest,
+    CallFault::Late,
+    CallFault::LostReply,
+    CallFault::Duplicate,
+    CallFault::Busy,
+    CallFault::Refused,
+    CallFault::HoldExpires,
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,24 +68,24 @@ pub(super) enum Payment {
     Captured,
     Voided,
     Refunded,
-    /// The card gateway has ended the authorization.
+    /// The authorization expired at the payment gateway.
     Expired,
 }
 
-/// Inventory, billing and the gateway, as far as one purchase can see them.
+/// One purchase's state in inventory, billing and the gateway.
 #[derive(Debug)]
-pub(super) struct World {
+pub(super) struct Model {
     pub(super) hold: Hold,
     pub(super) payment: Payment,
     tickets: usize,
     captured: i64,
     refunded: i64,
     pub(super) captures: usize,
-    /// Requests that the network delivers again, at the very end.
+    /// Delayed and duplicated requests, which arrive after the purchase has ended.
     delayed: Vec<State>,
 }
 
-impl World {
+impl Model {
     pub(super) fn new() -> Self {
         Self {
             hold: Hold::Never,
@@ -98,25 +98,25 @@ impl World {
         }
     }
 
-    pub(super) fn take(&mut self, step: State, weather: Weather) -> Outcome {
-        match weather {
-            Weather::Fair => self.serve(step, false),
-            Weather::LostRequest => Outcome::Unknown,
-            Weather::Late => {
+    pub(super) fn call(&mut self, step: State, fault: CallFault) -> Outcome {
+        match fault {
+            CallFault::None => self.serve(step, false),
+            CallFault::LostRequest => Outcome::Unknown,
+            CallFault::Late => {
                 self.delayed.push(step);
                 Outcome::Unknown
             }
-            Weather::LostReply => {
+            CallFault::LostReply => {
                 self.serve(step, false);
                 Outcome::Unknown
             }
-            Weather::Twice => {
+            CallFault::Duplicate => {
                 self.delayed.push(step);
                 self.serve(step, false)
             }
-            Weather::Busy => Outcome::Busy(Rejection::new("busy", "")),
-            Weather::Refused => self.serve(step, true),
-            Weather::HoldExpires => {
+            CallFault::Busy => Outcome::Busy(Rejection::new("busy", "")),
+            CallFault::Refused => self.serve(step, true),
+            CallFault::HoldExpires => {
                 if self.hold == Hold::Placed {
                     self.hold = Hold::Expired;
                 }
@@ -125,18 +125,19 @@ impl World {
         }
     }
 
-    /// The rules of the services: a retry gets the same answer, and an undone id is closed.
-    fn serve(&mut self, step: State, refuse: bool) -> Outcome {
+    /// Executes a step by the services' rules: steps are idempotent, and a compensated id cannot be used
+    /// again.
+    fn serve(&mut self, step: State, reject: bool) -> Outcome {
         let hold_expired = rejected("hold-expired");
         match step {
             State::PlacingHold => match self.hold {
-                Hold::Never if refuse => return rejected("sold-out"),
+                Hold::Never if reject => return rejected("sold-out"),
                 Hold::Never => self.hold = Hold::Placed,
                 Hold::Placed | Hold::Confirmed => {}
                 Hold::Released | Hold::Expired => return hold_expired,
             },
             State::Authorizing => match self.payment {
-                Payment::Never if refuse => {
+                Payment::Never if reject => {
                     self.payment = Payment::Declined;
                     return rejected("payment-declined");
                 }
@@ -157,7 +158,7 @@ impl World {
             State::RevokingTickets => assert_eq!(self.payment, Payment::Expired, "paid tickets are revoked"),
             State::Capturing => match self.payment {
                 Payment::Expired => return rejected("payment-voided"),
-                Payment::Authorized if refuse => {
+                Payment::Authorized if reject => {
                     self.payment = Payment::Expired;
                     return rejected("payment-voided");
                 }
@@ -203,14 +204,13 @@ impl World {
         }
     }
 
-    /// What the network kept back arrives after everything is over.
-    pub(super) fn deliver_the_delayed(&mut self) {
+    pub(super) fn deliver_delayed(&mut self) {
         for step in std::mem::take(&mut self.delayed) {
             self.serve(step, false);
         }
     }
 
-    /// The promises for one purchase that has ended.
+    /// Asserts the invariants of a finished purchase.
     pub(super) fn check(&self, saga: &Saga) {
         let kept = self.captured - self.refunded;
         assert!(self.captures <= 1, "charged twice: {self:?}");

@@ -1,15 +1,15 @@
-//! The saga's tests (fail at every step, repeat every step, crash at every step, two drivers at once), and a
-//! property over all of them together, in a simulated world.
+//! Tests the saga against a model of the services: a failure, a duplicate or a crash at every step, and
+//! concurrent drivers. A property test combines them.
 
 use proptest::prelude::*;
 use ticketing_types::Money;
 use ticketing_types::checkout::PurchaseStatus;
 use ticketing_types::inventory::Ticket;
 
-use super::model::{STORMS, Weather, World, done, price, rejected, tickets};
+use super::model::{CallFault, FAULTS, Model, done, price, rejected, tickets};
 use super::{Outcome, Rejection, Saga, State};
 
-/// What a crash leaves: the database.
+/// Serializes the saga as the database does. Only this survives a crash.
 fn write(saga: &Saga) -> String {
     serde_json::to_string(saga).expect("a saga is plain data")
 }
@@ -19,44 +19,44 @@ fn read(saved: &str) -> Saga {
 }
 
 impl Saga {
-    /// What the buyer sees of it.
+    /// The fields that the buyer sees.
     fn view(&self) -> (PurchaseStatus, Option<Money>, &[Ticket]) {
         (self.status(), self.amount(), self.tickets())
     }
 }
 
-/// What happens to the driver. Another one continues from the database.
+/// How the driver fails. A new driver then resumes from the saved state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Crash {
     Never,
-    /// It dies before its n-th step.
+    /// It crashes before its n-th step.
     Before(usize),
-    /// It dies after its n-th step was executed, before it has the answer.
+    /// It crashes after its n-th step was executed, but before the response arrives.
     During(usize),
-    /// Another driver replaces it before its n-th step, and it continues until it wants to save.
+    /// Another driver takes over before its n-th step, but it keeps running until its next save.
     Replaced(usize),
 }
 
 /// Takes one step as the real driver does. Returns whether the saga must be saved now; `None` at the end.
-fn take_step(saga: &mut Saga, world: &mut World, weather: Weather) -> Option<bool> {
+fn take_step(saga: &mut Saga, model: &mut Model, fault: CallFault) -> Option<bool> {
     if saga.is_over() {
         return None;
     }
     let before = saga.state();
-    saga.record(world.take(saga.state(), weather));
+    saga.record(model.call(saga.state(), fault));
     Some(saga.must_be_saved(before))
 }
 
-/// Drives a purchase to its end. `weather(n)` is that of the n-th step. `cancel_before` cancels before the
-/// n-th step: that replaces the driver. A replaced driver takes `old_steps(n)` steps before the n-th one of
-/// its successor.
-fn drive_beside(
-    weather: impl Fn(usize) -> Weather,
+/// Drives a purchase to its end, and checks the invariants. `fault_at(n)` is injected into the n-th step.
+/// `cancel_before` cancels before that step, which replaces the driver. A replaced driver takes
+/// `old_steps(n)` steps before its successor's n-th step.
+fn drive_concurrently(
+    fault_at: impl Fn(usize) -> CallFault,
     crash: Crash,
     cancel_before: Option<usize>,
     old_steps: impl Fn(usize) -> usize,
-) -> (Saga, World, usize) {
-    let mut world = World::new();
+) -> (Saga, Model, usize) {
+    let mut model = Model::new();
     let mut saga = Saga::default();
     let mut saved = write(&saga);
     let mut replaced: Vec<Saga> = Vec::new();
@@ -73,14 +73,14 @@ fn drive_beside(
             saga = read(&saved).resume();
         }
         for _ in 0..old_steps(steps) {
-            replaced.retain_mut(|old| take_step(old, &mut world, weather(steps)) == Some(false));
+            replaced.retain_mut(|old| take_step(old, &mut model, fault_at(steps)) == Some(false));
         }
-        // At its beginning and at its end a driver looks whether the purchase is cancelled.
+        // A driver checks for a cancellation when it starts and when it finishes.
         if cancelled && (begins || saga.is_over()) && saga.cancel() {
             saved = write(&saga);
         }
         begins = crash == Crash::During(steps);
-        match take_step(&mut saga, &mut world, weather(steps)) {
+        match take_step(&mut saga, &mut model, fault_at(steps)) {
             _ if begins => {}
             Some(true) => {
                 assert!(saga.tickets().is_empty() || saga.amount().is_some(), "a sale without its price");
@@ -90,11 +90,11 @@ fn drive_beside(
             None => {
                 assert_eq!(read(&saved), saga);
                 while !replaced.is_empty() {
-                    replaced.retain_mut(|old| take_step(old, &mut world, Weather::Fair) == Some(false));
+                    replaced.retain_mut(|old| take_step(old, &mut model, CallFault::None) == Some(false));
                 }
-                world.deliver_the_delayed();
-                world.check(&saga);
-                return (saga, world, steps);
+                model.deliver_delayed();
+                model.check(&saga);
+                return (saga, model, steps);
             }
         }
     }
@@ -102,28 +102,30 @@ fn drive_beside(
 }
 
 fn drive(
-    weather: impl Fn(usize) -> Weather,
+    fault_at: impl Fn(usize) -> CallFault,
     crash: Crash,
     cancel_before: Option<usize>,
-) -> (Saga, World, usize) {
-    drive_beside(weather, crash, cancel_before, |_| 0)
+) -> (Saga, Model, usize) {
+    drive_concurrently(fault_at, crash, cancel_before, |_| 0)
 }
 
 #[test]
-fn in_fair_weather_a_purchase_takes_four_steps() {
-    let (saga, world, steps) = drive(|_| Weather::Fair, Crash::Never, None);
-    assert_eq!((saga.status(), steps, world.captures), (PurchaseStatus::Completed, 4, 1));
+fn without_faults_a_purchase_takes_four_steps() {
+    let (saga, model, steps) = drive(|_| CallFault::None, Crash::Never, None);
+    assert_eq!(saga.status(), PurchaseStatus::Completed);
+    assert_eq!(steps, 4);
+    assert_eq!(model.captures, 1);
 }
 
 #[test]
 fn failing_at_any_step_leaves_either_a_sale_or_nothing() {
     for failing in 0..6 {
-        for storm in STORMS {
+        for fault in FAULTS {
             for also in 0..6 {
-                // A second failure right on the way that the first one opened.
+                // The second fault can hit a retry or a compensation that the first one caused.
                 drive(
                     |n| {
-                        if n == failing || n == also { storm } else { Weather::Fair }
+                        if n == failing || n == also { fault } else { CallFault::None }
                     },
                     Crash::Never,
                     None,
@@ -135,25 +137,27 @@ fn failing_at_any_step_leaves_either_a_sale_or_nothing() {
 
 #[test]
 fn repeating_any_step_changes_nothing() {
-    let (fair, ..) = drive(|_| Weather::Fair, Crash::Never, None);
+    let (expected, ..) = drive(|_| CallFault::None, Crash::Never, None);
     for repeated in 0..4 {
-        for storm in [Weather::LostReply, Weather::Twice, Weather::Late, Weather::LostRequest] {
-            let weather = |n| if n == repeated { storm } else { Weather::Fair };
-            let (saga, world, _) = drive(weather, Crash::Never, None);
-            assert_eq!((saga.view(), world.captures), (fair.view(), 1), "{storm:?} at {repeated}");
+        for fault in [CallFault::LostReply, CallFault::Duplicate, CallFault::Late, CallFault::LostRequest] {
+            let fault_at = |n| if n == repeated { fault } else { CallFault::None };
+            let (saga, model, _) = drive(fault_at, Crash::Never, None);
+            assert_eq!(saga.view(), expected.view(), "{fault:?} at {repeated}");
+            assert_eq!(model.captures, 1, "{fault:?} at {repeated}");
         }
     }
 }
 
 #[test]
-fn a_crash_at_any_step_is_made_good_from_the_database() {
+fn a_crash_at_any_step_is_recovered_from_the_saved_state() {
     for at in 0..6 {
         for crash in [Crash::Before(at), Crash::During(at), Crash::Replaced(at)] {
-            let (saga, world, _) = drive_beside(|_| Weather::Fair, crash, None, |_| 1);
-            assert_eq!((saga.status(), world.captures), (PurchaseStatus::Completed, 1), "{crash:?}");
+            let (saga, model, _) = drive_concurrently(|_| CallFault::None, crash, None, |_| 1);
+            assert_eq!(saga.status(), PurchaseStatus::Completed, "{crash:?}");
+            assert_eq!(model.captures, 1, "{crash:?}");
             for failing in 0..6 {
-                for storm in STORMS {
-                    drive(|n| if n == failing { storm } else { Weather::Fair }, crash, None);
+                for fault in FAULTS {
+                    drive(|n| if n == failing { fault } else { CallFault::None }, crash, None);
                 }
             }
         }
@@ -161,8 +165,8 @@ fn a_crash_at_any_step_is_made_good_from_the_database() {
 }
 
 #[test]
-fn calling_off_before_the_pivot_rejects_and_after_it_refunds() {
-    let status = |at| drive(|_| Weather::Fair, Crash::Never, Some(at)).0.status();
+fn cancelling_before_the_pivot_rejects_and_after_it_refunds() {
+    let status = |at| drive(|_| CallFault::None, Crash::Never, Some(at)).0.status();
     assert_eq!(status(0), PurchaseStatus::Rejected);
     assert_eq!(status(1), PurchaseStatus::Rejected);
     assert_eq!(status(2), PurchaseStatus::Rejected);
@@ -181,7 +185,7 @@ fn a_decline_releases_the_seats_and_does_not_call_billing_again() {
 }
 
 #[test]
-fn a_refusal_after_an_unknown_hold_still_closes_its_id() {
+fn a_rejection_after_an_unknown_hold_still_releases_it() {
     let mut saga = Saga::default();
     saga.record(Outcome::Unknown);
     saga.record(rejected("sold-out"));
@@ -219,13 +223,14 @@ fn a_purchase_found_after_a_crash_is_undone_only_if_its_hold_is_not_confirmed() 
 
 #[test]
 fn tickets_are_saved_as_invalid_before_they_are_revoked() {
-    let (mut saga, mut world) = (Saga::default(), World::new());
+    let (mut saga, mut model) = (Saga::default(), Model::new());
     while saga.state() != State::Capturing {
-        take_step(&mut saga, &mut world, Weather::Fair);
+        take_step(&mut saga, &mut model, CallFault::None);
     }
     assert!(!saga.has_invalid_tickets());
-    assert_eq!(take_step(&mut saga, &mut world, Weather::Refused), Some(true));
-    assert_eq!((saga.state(), saga.has_invalid_tickets()), (State::RevokingTickets, true));
+    assert_eq!(take_step(&mut saga, &mut model, CallFault::Refused), Some(true));
+    assert_eq!(saga.state(), State::RevokingTickets);
+    assert!(saga.has_invalid_tickets());
 }
 
 #[test]
@@ -244,9 +249,9 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 4_000, ..ProptestConfig::default() })]
 
     #[test]
-    fn no_weather_breaks_a_promise(
-        weather in prop::collection::vec(
-            prop_oneof![Just(Weather::Fair), prop::sample::select(STORMS.to_vec())],
+    fn no_combination_of_faults_breaks_an_invariant(
+        faults in prop::collection::vec(
+            prop_oneof![Just(CallFault::None), prop::sample::select(FAULTS.to_vec())],
             0..20
         ),
         crash in prop::sample::select(vec![Crash::Before, Crash::During, Crash::Replaced]),
@@ -255,7 +260,7 @@ proptest! {
         old_steps in prop::collection::vec(0_usize..4, 12),
     ) {
         let old_steps = |n| old_steps.get(n).copied().unwrap_or(0);
-        let weather = |n| weather.get(n).copied().unwrap_or(Weather::Fair);
-        drive_beside(weather, crash(crash_at), cancel_before, old_steps);
+        let fault_at = |n| faults.get(n).copied().unwrap_or(CallFault::None);
+        drive_concurrently(fault_at, crash(crash_at), cancel_before, old_steps);
     }
 }

@@ -1,5 +1,5 @@
-//! The world around checkout: an inventory and a billing in one server, with the rules of the real ones,
-//! a book of every call, and a script of what goes wrong.
+//! A mock of inventory and billing in one HTTP server. It follows the real services' rules, records the
+//! calls, and injects scripted faults.
 
 mod services;
 
@@ -31,32 +31,32 @@ pub(crate) enum Call {
     Refund,
 }
 
-/// What goes wrong with one call.
+/// A fault that is injected into one call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Trouble {
-    /// The work is done, the answer is not one.
+pub(crate) enum Fault {
+    /// The call is executed, but the response is a bare 502.
     LostReply,
     /// Nothing is done: 503 with `Retry-After`.
     Busy,
     /// Nothing is done: 409 `stale-fencing-token`.
-    Stale,
+    StaleToken,
     /// Nothing is done: 404 `not-found`, as from a server without this route.
     Misrouted,
     /// Nothing is done: 400 `invalid-request`.
-    Misread,
-    /// The hold runs out before the call arrives.
+    InvalidRequest,
+    /// The hold expires before the call arrives.
     HoldExpires,
     /// The hold is released before the call arrives.
     HoldCloses,
-    /// The call waits until [`World::go_on`].
+    /// The call waits until [`MockServices::unblock`].
     Stuck,
-    /// The same, and then nothing is done: a wait for a lock has timed out.
+    /// Like `Stuck`, and then the call fails with a lock wait timeout.
     StuckThenBusy,
 }
 
-/// One call as it arrived.
+/// A call that the mock received.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Seen {
+pub(crate) struct RecordedCall {
     pub(crate) call: Call,
     pub(crate) id: String,
     pub(crate) strategy: String,
@@ -95,31 +95,31 @@ struct Payment {
 }
 
 #[derive(Debug, Default)]
-struct Book {
+struct Records {
     stock: i64,
     holds: BTreeMap<String, Hold>,
     payments: BTreeMap<String, Payment>,
-    /// Calls that capture many payments.
+    /// The number of batch capture calls.
     capture_calls: u128,
-    seen: Vec<Seen>,
-    script: Vec<(Call, Trouble)>,
+    seen: Vec<RecordedCall>,
+    script: Vec<(Call, Fault)>,
 }
 
 /// The server and its records.
 #[derive(Clone)]
-pub(crate) struct World {
-    book: Arc<Mutex<Book>>,
-    going: Arc<watch::Sender<bool>>,
+pub(crate) struct MockServices {
+    records: Arc<Mutex<Records>>,
+    unblocked: Arc<watch::Sender<bool>>,
     pub(crate) url: String,
 }
 
-impl World {
-    /// A world with this many seats.
+impl MockServices {
+    /// Starts the server with this many seats.
     pub(crate) async fn with_stock(stock: i64) -> Self {
         let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
-        let world = Self {
-            book: Arc::new(Mutex::new(Book { stock, ..Book::default() })),
-            going: Arc::new(watch::Sender::new(false)),
+        let mock = Self {
+            records: Arc::new(Mutex::new(Records { stock, ..Records::default() })),
+            unblocked: Arc::new(watch::Sender::new(false)),
             url: format!("http://{}", listener.local_addr().unwrap()),
         };
         let router = Router::new()
@@ -131,49 +131,49 @@ impl World {
             .route("/v1/captures", post(services::capture_many))
             .route("/v1/payments/{id}/void", post(services::void))
             .route("/v1/payments/{id}/refunds", post(services::refund))
-            .layer(middleware::from_fn_with_state(world.clone(), trouble))
-            .with_state(world.clone());
+            .layer(middleware::from_fn_with_state(mock.clone(), intercept))
+            .with_state(mock.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
-        world
+        mock
     }
 
-    /// The next call of this kind meets this trouble.
-    pub(crate) fn next(&self, call: Call, trouble: Trouble) -> &Self {
-        self.book().script.push((call, trouble));
+    /// Queues a fault for the next call of this kind.
+    pub(crate) fn inject(&self, call: Call, fault: Fault) -> &Self {
+        self.records().script.push((call, fault));
         self
     }
 
-    /// Lets stuck calls continue, also later ones.
-    pub(crate) fn go_on(&self) {
-        self.going.send_replace(true);
+    /// Unblocks all current and future stuck calls.
+    pub(crate) fn unblock(&self) {
+        self.unblocked.send_replace(true);
     }
 
     /// Calls of this kind so far.
     pub(crate) fn calls(&self, call: Call) -> usize {
-        self.book().seen.iter().filter(|seen| seen.call == call).count()
+        self.records().seen.iter().filter(|seen| seen.call == call).count()
     }
 
     /// All calls so far.
-    pub(crate) fn seen(&self) -> Vec<Seen> {
-        self.book().seen.clone()
+    pub(crate) fn seen(&self) -> Vec<RecordedCall> {
+        self.records().seen.clone()
     }
 
     pub(crate) fn hold(&self, id: &str) -> Option<HoldState> {
-        self.book().holds.get(id).map(|hold| hold.state)
+        self.records().holds.get(id).map(|hold| hold.state)
     }
 
     pub(crate) fn payment(&self, id: &str) -> Option<PaymentState> {
-        self.book().payments.get(id).map(|payment| payment.state)
+        self.records().payments.get(id).map(|payment| payment.state)
     }
 
     /// Ends an authorization, as the payment gateway does when it expires.
     pub(crate) fn expire_payment(&self, id: &str) {
-        self.book().payments.get_mut(id).expect("a payment").state = PaymentState::Voided;
+        self.records().payments.get_mut(id).expect("a payment").state = PaymentState::Voided;
     }
 
     /// What the buyer of this purchase has paid.
     pub(crate) fn paid_minor(&self, id: &str) -> i64 {
-        self.book()
+        self.records()
             .payments
             .get(id)
             .map_or(0, |payment| payment.captures * payment.amount_minor - payment.refunded_minor)
@@ -181,41 +181,44 @@ impl World {
 
     /// Seats that became tickets.
     pub(crate) fn sold(&self) -> i64 {
-        let book = self.book();
-        let confirmed = book.holds.values().filter(|hold| hold.state == HoldState::Confirmed);
+        let records = self.records();
+        let confirmed = records.holds.values().filter(|hold| hold.state == HoldState::Confirmed);
         confirmed.map(|hold| hold.quantity).sum()
     }
 
-    /// Captures, all payments together.
+    /// The number of captures across all payments.
     pub(crate) fn captures(&self) -> i64 {
-        self.book().payments.values().map(|payment| payment.captures).sum()
+        self.records().payments.values().map(|payment| payment.captures).sum()
     }
 
     pub(crate) fn capture_calls(&self) -> u128 {
-        self.book().capture_calls
+        self.records().capture_calls
     }
 
-    /// Nothing is half done: no hold stands, no money is reserved.
-    pub(crate) fn assert_at_rest(&self) {
-        let book = self.book();
-        assert!(book.holds.values().all(|hold| hold.state != HoldState::Placed), "{book:?}");
-        assert!(book.payments.values().all(|payment| payment.state != PaymentState::Authorized), "{book:?}");
-        assert!(book.payments.values().all(|payment| payment.captures <= 1), "{book:?}");
+    /// Asserts that no hold or authorization is open, and that no payment was captured twice.
+    pub(crate) fn assert_consistent(&self) {
+        let records = self.records();
+        assert!(records.holds.values().all(|hold| hold.state != HoldState::Placed), "{records:?}");
+        assert!(
+            records.payments.values().all(|payment| payment.state != PaymentState::Authorized),
+            "{records:?}"
+        );
+        assert!(records.payments.values().all(|payment| payment.captures <= 1), "{records:?}");
     }
 
     fn end_hold(&self, id: &str, state: HoldState) {
-        if let Some(hold) = self.book().holds.get_mut(id) {
+        if let Some(hold) = self.records().holds.get_mut(id) {
             hold.state = state;
         }
     }
 
-    fn book(&self) -> MutexGuard<'_, Book> {
-        self.book.lock()
+    fn records(&self) -> MutexGuard<'_, Records> {
+        self.records.lock()
     }
 }
 
-/// Notes the call, and does to it what the script says.
-async fn trouble(State(world): State<World>, request: Request, next: middleware::Next) -> Response {
+/// Middleware that records the call, and applies its scripted fault.
+async fn intercept(State(mock): State<MockServices>, request: Request, next: middleware::Next) -> Response {
     let path = request.uri().path().to_owned();
     let call = match (request.method().as_str(), path.rsplit('/').next().unwrap()) {
         ("POST", "confirm") => Call::ConfirmHold,
@@ -231,40 +234,40 @@ async fn trouble(State(world): State<World>, request: Request, next: middleware:
     };
     // A call for many payments has no id.
     let id = path.split('/').nth(3).unwrap_or_default().to_owned();
-    let trouble = {
-        let mut book = world.book();
-        book.seen.push(Seen {
+    let fault = {
+        let mut records = mock.records();
+        records.seen.push(RecordedCall {
             call,
             id: id.clone(),
             strategy: header(request.headers(), "lock-strategy"),
             payment_key: header(request.headers(), "payment-key"),
             traceparent: header(request.headers(), "traceparent"),
         });
-        let at = book.script.iter().position(|(scripted, _)| *scripted == call);
-        at.map(|at| book.script.remove(at).1)
+        let at = records.script.iter().position(|(scripted, _)| *scripted == call);
+        at.map(|at| records.script.remove(at).1)
     };
-    match trouble {
+    match fault {
         None => next.run(request).await,
-        Some(Trouble::LostReply) => {
+        Some(Fault::LostReply) => {
             next.run(request).await;
             StatusCode::BAD_GATEWAY.into_response()
         }
-        Some(Trouble::Busy) => busy(),
-        Some(Trouble::Stale) => problem(409, "stale-fencing-token", json!({})),
-        Some(Trouble::Misrouted) => problem(404, "not-found", json!({})),
-        Some(Trouble::Misread) => problem(400, "invalid-request", json!({})),
-        Some(Trouble::HoldExpires) => {
-            world.end_hold(&id, HoldState::Expired);
+        Some(Fault::Busy) => busy(),
+        Some(Fault::StaleToken) => problem(409, "stale-fencing-token", json!({})),
+        Some(Fault::Misrouted) => problem(404, "not-found", json!({})),
+        Some(Fault::InvalidRequest) => problem(400, "invalid-request", json!({})),
+        Some(Fault::HoldExpires) => {
+            mock.end_hold(&id, HoldState::Expired);
             next.run(request).await
         }
-        Some(Trouble::HoldCloses) => {
-            world.end_hold(&id, HoldState::Released);
+        Some(Fault::HoldCloses) => {
+            mock.end_hold(&id, HoldState::Released);
             next.run(request).await
         }
-        Some(trouble @ (Trouble::Stuck | Trouble::StuckThenBusy)) => {
-            let mut going = world.going.subscribe();
-            let _ = going.wait_for(|going| *going).await;
-            if trouble == Trouble::Stuck { next.run(request).await } else { busy() }
+        Some(fault @ (Fault::Stuck | Fault::StuckThenBusy)) => {
+            let mut unblocked = mock.unblocked.subscribe();
+            let _ = unblocked.wait_for(|unblocked| *unblocked).await;
+            if fault == Fault::Stuck { next.run(request).await } else { busy() }
         }
     }
 }

@@ -1,5 +1,5 @@
-//! The rules of inventory and billing that checkout can see: a retry gets the same answer, and an undone id
-//! is closed.
+//! The mock's handlers. As in the real services, requests are idempotent, and a released or voided id cannot
+//! be used again.
 
 use axum::Json;
 use axum::extract::{Path, State};
@@ -7,35 +7,35 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 
-use super::{Hold, HoldState, PRICE_MINOR, Payment, PaymentState, World, problem};
+use super::{Hold, HoldState, MockServices, PRICE_MINOR, Payment, PaymentState, problem};
 
 pub(super) async fn place_hold(
-    State(world): State<World>,
+    State(mock): State<MockServices>,
     Path(id): Path<String>,
-    Json(wish): Json<Value>,
+    Json(body): Json<Value>,
 ) -> Response {
-    let lines = wish["items"].as_array().unwrap();
+    let lines = body["items"].as_array().unwrap();
     if lines.iter().any(|line| line["event_id"] == "nowhere") {
         return problem(422, "unknown-event", json!({ "detail": "there is no event nowhere" }));
     }
     let quantity: i64 = lines.iter().map(|line| line["quantity"].as_i64().unwrap()).sum();
-    let mut book = world.book();
-    match book.holds.get(&id).map(|hold| hold.state) {
+    let mut records = mock.records();
+    match records.holds.get(&id).map(|hold| hold.state) {
         Some(HoldState::Placed | HoldState::Confirmed) => {}
         Some(HoldState::Released) => return problem(409, "hold-closed", json!({})),
         Some(HoldState::Expired) => return problem(409, "hold-expired", json!({})),
-        None if book.stock < quantity => {
-            let may_return = book.holds.values().any(|hold| hold.state == HoldState::Placed);
+        None if records.stock < quantity => {
+            let may_return = records.holds.values().any(|hold| hold.state == HoldState::Placed);
             let line = json!({
-                "event_id": lines[0]["event_id"], "requested": quantity, "available": book.stock,
+                "event_id": lines[0]["event_id"], "requested": quantity, "available": records.stock,
                 "may_return": may_return,
             });
             return problem(409, "sold-out", json!({ "lines": [line] }));
         }
         None => {
-            book.stock -= quantity;
+            records.stock -= quantity;
             let state = HoldState::Placed;
-            book.holds.insert(id.clone(), Hold { state, quantity });
+            records.holds.insert(id.clone(), Hold { state, quantity });
         }
     }
     let amount = json!({ "amount_minor": quantity * PRICE_MINOR, "currency": "EUR" });
@@ -46,9 +46,9 @@ pub(super) async fn place_hold(
     .into_response()
 }
 
-pub(super) async fn confirm_hold(State(world): State<World>, Path(id): Path<String>) -> Response {
-    let mut book = world.book();
-    match book.holds.get_mut(&id) {
+pub(super) async fn confirm_hold(State(mock): State<MockServices>, Path(id): Path<String>) -> Response {
+    let mut records = mock.records();
+    match records.holds.get_mut(&id) {
         Some(hold) if matches!(hold.state, HoldState::Placed | HoldState::Confirmed) => {
             hold.state = HoldState::Confirmed;
             let tickets: Vec<_> = (0..hold.quantity)
@@ -62,23 +62,23 @@ pub(super) async fn confirm_hold(State(world): State<World>, Path(id): Path<Stri
     }
 }
 
-pub(super) async fn cancel_tickets(State(world): State<World>, Path(id): Path<String>) -> Response {
-    match world.book().holds.get(&id) {
+pub(super) async fn cancel_tickets(State(mock): State<MockServices>, Path(id): Path<String>) -> Response {
+    match mock.records().holds.get(&id) {
         Some(hold) if hold.state == HoldState::Confirmed => StatusCode::NO_CONTENT.into_response(),
         _ => problem(404, "hold-not-found", json!({})),
     }
 }
 
-pub(super) async fn release_hold(State(world): State<World>, Path(id): Path<String>) -> Response {
-    let mut book = world.book();
+pub(super) async fn release_hold(State(mock): State<MockServices>, Path(id): Path<String>) -> Response {
+    let mut records = mock.records();
     let released = Hold { state: HoldState::Released, quantity: 0 };
-    let hold = book.holds.entry(id).or_insert(released);
+    let hold = records.holds.entry(id).or_insert(released);
     match hold.state {
         HoldState::Confirmed => return problem(409, "hold-confirmed", json!({})),
         HoldState::Placed => {
             hold.state = HoldState::Released;
             let returned = hold.quantity;
-            book.stock += returned;
+            records.stock += returned;
         }
         HoldState::Released | HoldState::Expired => {}
     }
@@ -86,15 +86,15 @@ pub(super) async fn release_hold(State(world): State<World>, Path(id): Path<Stri
 }
 
 pub(super) async fn authorize(
-    State(world): State<World>,
+    State(mock): State<MockServices>,
     Path(id): Path<String>,
-    Json(wish): Json<Value>,
+    Json(body): Json<Value>,
 ) -> Response {
-    let mut book = world.book();
-    let declined = wish["card"] == "card_declined";
-    let payment = book.payments.entry(id.clone()).or_insert(Payment {
+    let mut records = mock.records();
+    let declined = body["card"] == "card_declined";
+    let payment = records.payments.entry(id.clone()).or_insert(Payment {
         state: if declined { PaymentState::Declined } else { PaymentState::Authorized },
-        amount_minor: wish["amount"]["amount_minor"].as_i64().unwrap(),
+        amount_minor: body["amount"]["amount_minor"].as_i64().unwrap(),
         captures: 0,
         refunded_minor: 0,
     });
@@ -106,13 +106,13 @@ pub(super) async fn authorize(
     }
 }
 
-pub(super) async fn payment(State(world): State<World>, Path(id): Path<String>) -> Response {
-    view(&id, "authorized", &world.book().payments[&id])
+pub(super) async fn payment(State(mock): State<MockServices>, Path(id): Path<String>) -> Response {
+    view(&id, "authorized", &mock.records().payments[&id])
 }
 
-pub(super) async fn capture(State(world): State<World>, Path(id): Path<String>) -> Response {
-    let mut book = world.book();
-    match book.payments.get_mut(&id) {
+pub(super) async fn capture(State(mock): State<MockServices>, Path(id): Path<String>) -> Response {
+    let mut records = mock.records();
+    match records.payments.get_mut(&id) {
         Some(payment) if payment.state == PaymentState::Authorized => {
             payment.state = PaymentState::Captured;
             payment.captures += 1;
@@ -124,21 +124,21 @@ pub(super) async fn capture(State(world): State<World>, Path(id): Path<String>) 
     }
 }
 
-pub(super) async fn capture_many(State(world): State<World>, Json(wish): Json<Value>) -> Response {
-    world.book().capture_calls += 1;
+pub(super) async fn capture_many(State(mock): State<MockServices>, Json(body): Json<Value>) -> Response {
+    mock.records().capture_calls += 1;
     let mut captured = Vec::new();
-    for id in wish["payment_ids"].as_array().unwrap() {
+    for id in body["payment_ids"].as_array().unwrap() {
         let path = Path(id.as_str().unwrap().to_owned());
-        if capture(State(world.clone()), path).await.status().is_success() {
+        if capture(State(mock.clone()), path).await.status().is_success() {
             captured.push(id);
         }
     }
     Json(json!({ "payment_ids": captured })).into_response()
 }
 
-pub(super) async fn void(State(world): State<World>, Path(id): Path<String>) -> Response {
-    let mut book = world.book();
-    let payment = book.payments.entry(id.clone()).or_insert(Payment {
+pub(super) async fn void(State(mock): State<MockServices>, Path(id): Path<String>) -> Response {
+    let mut records = mock.records();
+    let payment = records.payments.entry(id.clone()).or_insert(Payment {
         state: PaymentState::Voided,
         amount_minor: 0,
         captures: 0,
@@ -152,17 +152,17 @@ pub(super) async fn void(State(world): State<World>, Path(id): Path<String>) -> 
 }
 
 pub(super) async fn refund(
-    State(world): State<World>,
+    State(mock): State<MockServices>,
     Path(id): Path<String>,
-    Json(wish): Json<Value>,
+    Json(body): Json<Value>,
 ) -> Response {
-    let mut book = world.book();
-    let payment = book.payments.get_mut(&id).unwrap();
+    let mut records = mock.records();
+    let payment = records.payments.get_mut(&id).unwrap();
     assert_eq!(payment.state, PaymentState::Captured);
-    assert!(wish.get("amount").is_none(), "all that is left");
+    assert!(body.get("amount").is_none(), "all that is left");
     payment.refunded_minor = payment.amount_minor;
     let amount = json!({ "amount_minor": payment.amount_minor, "currency": "EUR" });
-    Json(json!({ "id": wish["id"], "payment_id": id, "amount": amount, "refundable_minor": 0 }))
+    Json(json!({ "id": body["id"], "payment_id": id, "amount": amount, "refundable_minor": 0 }))
         .into_response()
 }
 
