@@ -1,4 +1,4 @@
-//! The settings of an instance, which are also its flags.
+//! Billing's settings and command-line flags.
 
 use std::time::Duration;
 
@@ -54,8 +54,8 @@ pub struct Config {
     )]
     pub gateway_urls: Vec<String>,
 
-    /// Replaces the timeout of the first call to the gateway, for tests. At most 5 seconds, so that it ends
-    /// before the claim.
+    /// Overrides the timeout of the first gateway attempt, for tests. At most 5 seconds, so that the attempt
+    /// ends before the payment's lease expires.
     #[arg(skip)]
     pub gateway_timeout: Option<Duration>,
 

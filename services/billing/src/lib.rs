@@ -10,15 +10,15 @@
 //!    have the same idempotency key (`domain/calls.rs`). `Payment-Key: fresh` shows what happens otherwise.
 //!
 //! If the gateway does not respond, the outcome is unknown. Billing retries a few times, then returns 503
-//! `payment-unknown`. A retry with the same id, or the settling worker, repeats the call. An unknown outcome
-//! is never treated as a decline.
+//! `payment-unknown`. A retry with the same id, or the reconciler, repeats the call. An unknown outcome is
+//! never treated as a decline.
 //!
 //! | folder | responsibility |
 //! |---|---|
 //! | `http/` | request handlers |
 //! | `domain/` | business logic |
 //! | `store/` | SQL |
-//! | `workers/` | settles payments with an unknown outcome |
+//! | `workers/` | the reconciler, which resolves payments with an unknown outcome |
 
 mod config;
 mod domain;
@@ -36,15 +36,15 @@ use tokio_util::sync::CancellationToken;
 pub use config::Config;
 pub use store::MIGRATIONS;
 
-use domain::gateway::SHORT_TRY;
+use domain::gateway::SHORT_TIMEOUT;
 use domain::{FAULT_POINTS, Payments};
-use workers::reconciler::Settler;
+use workers::reconciler::Reconciler;
 
 /// The grace period for payments in flight, after everything else has stopped.
-const LAST_PAYMENTS: Duration = Duration::from_millis(500);
+const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 
-/// Starts an instance: migrates the database, listens, settles unfinished payments. It stops when `shutdown`
-/// is cancelled.
+/// Starts an instance: migrates the database, serves HTTP, and reconciles unfinished payments. It stops when
+/// `shutdown` is cancelled.
 ///
 /// # Errors
 /// The address is taken, the database cannot be reached, or an instance with another lock cluster uses it.
@@ -66,7 +66,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let listener = service_kit::bind(service.listen)?;
     let db = Db::connect(&service.database_url, store::MIGRATIONS).await?;
     let gateway =
-        Peer::new(&service_kit::http_client(), "gateway", &gateway_urls, SHORT_TRY)?.only_to("gateway");
+        Peer::new(&service_kit::http_client(), "gateway", &gateway_urls, SHORT_TIMEOUT)?.only_to("gateway");
     gateway.instances().log_as(&service.instance);
     let guards = locks.guards(&service.instance);
     guards.require_one_cluster(&db, None).await?;
@@ -75,7 +75,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         gateway,
         guards: guards.clone(),
         lock_wait,
-        gateway_timeout: gateway_timeout.unwrap_or(SHORT_TRY),
+        gateway_timeout: gateway_timeout.unwrap_or(SHORT_TIMEOUT),
         faults: Faults::new(service.enable_faults, &FAULT_POINTS),
         tasks: Tasks::default(),
     };
@@ -92,10 +92,10 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
 
     let tasks = payments.tasks.clone();
     tasks.spawn(fence::delete_all_unused(db.clone()));
-    let settler = Settler { payments, stale_after: settle_after, every: settle_every };
-    let settler = tokio::spawn(settler.run(shutdown.clone()));
-    Ok(service_kit::serve(listener, router, service.hosts, shutdown).also(settler).finally(async move {
-        tasks.drain(LAST_PAYMENTS).await;
+    let reconciler = Reconciler { payments, stale_after: settle_after, every: settle_every };
+    let reconciler = tokio::spawn(reconciler.run(shutdown.clone()));
+    Ok(service_kit::serve(listener, router, service.hosts, shutdown).also(reconciler).finally(async move {
+        tasks.drain(SHUTDOWN_GRACE).await;
         guards.close().await;
         db.close().await;
     }))

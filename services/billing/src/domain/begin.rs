@@ -4,7 +4,8 @@
 //! exist", both save it, and both charge the card. The section is the same under every charge strategy. Only
 //! the lock around it and the write's check differ: `libs/guard/src/fence.rs` has the SQL.
 //!
-//! You can skip the calls of `observer`. They measure, and let a demonstration stop or disturb the request.
+//! You can skip the `observer` calls. They take measurements, and let a demonstration pause the request or
+//! inject a fault.
 
 use guard::{ClientConnection, ObservedSection, Observer, fence};
 use ticketing_types::stepping::Step;
@@ -19,14 +20,14 @@ const SECTION: ObservedSection = ObservedSection {
     write_statement: fence::write_statement,
 };
 
-/// How the critical section has ended.
-pub(super) enum Begun {
-    /// This request has saved the payment, and must now send it to the payment gateway.
+/// The outcome of the critical section.
+pub(super) enum BeginOutcome {
+    /// This request saved the payment, and must now send it to the payment gateway.
     Saved(Payment),
-    /// The read has found an earlier payment with this id.
+    /// The read found an earlier payment with this id.
     IdInUse,
-    /// Nothing was written: this request has lost its lock, or another request was first.
-    WriteRefused,
+    /// Nothing was written: this request lost its lock, or another request wrote first.
+    WriteRejected,
 }
 
 impl Payments {
@@ -36,7 +37,7 @@ impl Payments {
         payment: Payment,
         terms: &Terms,
         client: &ClientConnection,
-    ) -> Result<Begun, PaymentError> {
+    ) -> Result<BeginOutcome, PaymentError> {
         let id = payment.payment_id.clone();
         let strategy = terms.charge_strategy;
         let mut observer = Observer::new(SECTION, &self.faults, &terms.context, id.as_str());
@@ -52,7 +53,7 @@ impl Payments {
 
         // 3. Decide.
         if earlier.is_some() {
-            return Ok(Begun::IdInUse);
+            return Ok(BeginOutcome::IdInUse);
         }
         observer.after_decision(&mut entry).await?;
 
@@ -65,8 +66,8 @@ impl Payments {
         observer.after_write(&mut entry, &write).await;
 
         match write {
-            fence::Write::Saved => Ok(Begun::Saved(payment)),
-            fence::Write::Refused => Ok(Begun::WriteRefused),
+            fence::Write::Saved => Ok(BeginOutcome::Saved(payment)),
+            fence::Write::Refused => Ok(BeginOutcome::WriteRejected),
         }
     }
 }

@@ -18,7 +18,7 @@ use ticketing_types::{PaymentId, PaymentKey};
 use uuid::Uuid;
 
 use super::error::PaymentError;
-use super::gateway::Failure;
+use super::gateway::GatewayError;
 use super::payment::{Payment, Status};
 use super::payments::{Executed, Request};
 use super::{AFTER_AUTHORIZE, AFTER_CAPTURE};
@@ -43,27 +43,27 @@ impl Request {
             attempts.fetch_add(1, Ordering::Relaxed);
             Authorize { key: self.key("authorize"), reference: self.id.clone(), card, amount }
         };
-        let answer = self.post("/v1/authorizations", body).await;
+        let response = self.post("/v1/authorizations", body).await;
         let injected = self.fault_point(AFTER_AUTHORIZE).await;
-        let recorded = match answer {
+        let recorded = match response {
             Ok(entry) => {
                 self.log_decision(&request, attempts.into_inner(), "payment authorized");
                 let authorization_id = Some(entry.id);
                 self.record(Payment { authorization_id, ..row }, Status::Authorized).await
             }
-            Err(Failure::Declined) => {
+            Err(GatewayError::Declined) => {
                 self.log_decision(&request, attempts.into_inner(), "payment declined");
                 self.record_failure(row, Status::Declined, PaymentError::Declined).await
             }
             // A race condition has left two rows for this payment. The other was authorized with a different
             // request body, so the gateway will never authorize this one.
-            Err(Failure::KeyReused) => {
+            Err(GatewayError::KeyReused) => {
                 self.record_failure(row, Status::Declined, PaymentError::Mismatch).await
             }
-            Err(Failure::ReferenceClosed) => {
+            Err(GatewayError::ReferenceClosed) => {
                 self.record_failure(row, Status::Voided, PaymentError::Voided).await
             }
-            Err(other) => self.record_failure(row, Status::Authorizing, other.undecided(&self.id)).await,
+            Err(other) => self.record_failure(row, Status::Authorizing, other.into_retryable(&self.id)).await,
         };
         // An injected error replaces only the response. The recorded result stays.
         injected?;
@@ -72,19 +72,19 @@ impl Request {
 
     async fn send_capture(&self, row: Payment) -> Result<Payment, PaymentError> {
         // A row with the status `capturing` has an authorization, so the body is never `None` here.
-        let answer = self.post("/v1/captures", || capture_body(&row, self.terms.payment_key)).await;
+        let response = self.post("/v1/captures", || capture_body(&row, self.terms.payment_key)).await;
         let injected = self.fault_point(AFTER_CAPTURE).await;
-        let recorded = match answer {
+        let recorded = match response {
             Ok(entry) => {
                 let captured_minor = entry.amount.amount_minor();
                 self.record(Payment { captured_minor, ..row }, Status::Captured).await
             }
-            Err(Failure::AuthorizationVoided) => {
+            Err(GatewayError::AuthorizationVoided) => {
                 self.record_failure(row, Status::Voided, PaymentError::Voided).await
             }
             // Retry even if the gateway does not find the authorization. Its database may only be lagging,
             // and giving up would revoke sold tickets.
-            Err(other) => self.record_failure(row, Status::Capturing, other.undecided(&self.id)).await,
+            Err(other) => self.record_failure(row, Status::Capturing, other.into_retryable(&self.id)).await,
         };
         injected?;
         recorded
@@ -92,10 +92,10 @@ impl Request {
 
     async fn send_void(&self, row: Payment) -> Result<Payment, PaymentError> {
         let body = || Void { key: self.key("void"), reference: self.id.clone(), authorization_id: None };
-        let answer = self.post("/v1/voids", body).await;
-        match answer {
+        let response = self.post("/v1/voids", body).await;
+        match response {
             Ok(_) => self.record(row, Status::Voided).await,
-            Err(Failure::AlreadyCaptured) => {
+            Err(GatewayError::AlreadyCaptured) => {
                 // A race condition has left several rows, and another request has captured the money. That
                 // request may have crashed before it could record the capture. The status `Capturing` makes
                 // `workers/reconciler.rs` repeat and record it. A row without an authorization has nothing to
@@ -105,7 +105,7 @@ impl Request {
                 self.payments.store.update(Payment { status, claimed_until: None, ..row }).await?;
                 Err(PaymentError::Captured)
             }
-            Err(other) => self.record_failure(row, Status::Voiding, other.undecided(&self.id)).await,
+            Err(other) => self.record_failure(row, Status::Voiding, other.into_retryable(&self.id)).await,
         }
     }
 
@@ -126,7 +126,11 @@ impl Request {
     }
 
     /// Posts with retries. `body` runs once per attempt, so that each attempt can have a fresh key.
-    async fn post<B: Serialize>(&self, path: &str, body: impl Fn() -> B) -> Result<LedgerEntry, Failure> {
+    async fn post<B: Serialize>(
+        &self,
+        path: &str,
+        body: impl Fn() -> B,
+    ) -> Result<LedgerEntry, GatewayError> {
         self.payments.post(path, &self.terms.context, slice::from_ref(&self.id), body).await
     }
 

@@ -1,8 +1,8 @@
-//! Captures many payments with one call to the card gateway. Checkout's worker sends the usual
+//! Batched capture: captures many payments with one gateway call. Checkout's capture worker sends ordinary
 //! purchases this way.
 //!
-//! Only captures that succeed are handled here. The answer leaves out the other payments, and a
-//! request for each of them (`payments.rs`) finds out why.
+//! Only successful captures are handled here. The response omits the other payments, and the client learns
+//! why by capturing each one individually (`payments.rs`).
 
 use chrono::Utc;
 use ticketing_types::gateway::{Captures, LedgerEntry};
@@ -14,8 +14,8 @@ use super::lease;
 use super::{AFTER_CAPTURE, CRITICAL_SECTION, Payments};
 
 impl Payments {
-    /// Captures those of the payments that are authorized, and returns their ids. It continues if
-    /// the client disconnects, so that the gateway's answer is recorded.
+    /// Captures the authorized payments among `ids`, and returns their ids. Continues if the client
+    /// disconnects, so that the gateway's response is recorded.
     pub(crate) async fn capture_many(
         &self,
         context: CallContext,
@@ -36,28 +36,26 @@ impl Payments {
 
         // 1. Claim the payments that are authorized.
         self.faults.hit_all(CRITICAL_SECTION, context, scopes()).await?;
-        let rows = self.store.claim_captures(ids, lease::new_end()).await?;
+        let rows = self.store.claim_captures(ids, lease::new_expiry()).await?;
         if rows.is_empty() {
             return Ok(Vec::new());
         }
         let claimed: Vec<_> = rows.iter().map(|row| row.payment_id.clone()).collect();
 
-        // 2. Call the gateway. If that fails, the claims run out by themselves, and the captures are
-        //    repeated.
+        // 2. Call the gateway. If that fails, the leases expire, and the captures are retried later.
         let body =
             || Captures { captures: rows.iter().filter_map(|row| capture_body(row, payment_key)).collect() };
-        let answer = self.post("/v1/captures/many", context, &claimed, body).await;
+        let response = self.post("/v1/captures/many", context, &claimed, body).await;
         let injected = self.faults.hit_all(AFTER_CAPTURE, context, scopes()).await;
-        let entries: Vec<LedgerEntry> = answer.map_err(|_| PaymentError::Unknown)?;
+        let entries: Vec<LedgerEntry> = response.map_err(|_| PaymentError::Unknown)?;
 
-        // 3. Record the captures. End the claims of the others, so that a request for one of them
-        //    need not wait.
+        // 3. Record the captures. Release the other leases, so that individual captures need not wait.
         let captured: Vec<_> = entries.into_iter().map(|entry| entry.reference).collect();
         let left_out: Vec<_> = claimed.into_iter().filter(|id| !captured.contains(id)).collect();
-        self.store.end_captures(&captured).await?;
-        self.store.move_claims(&left_out, Utc::now()).await?;
+        self.store.mark_captured(&captured).await?;
+        self.store.set_lease_expiry(&left_out, Utc::now()).await?;
 
-        // An injected error replaces only the answer: the record stays.
+        // An injected error replaces only the response. The recorded result stays.
         injected?;
         Ok(captured)
     }

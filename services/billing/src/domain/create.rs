@@ -1,4 +1,4 @@
-//! Makes the first row of a payment, and saves it in the critical section (`begin.rs`).
+//! Builds a payment's first row, and saves it in the critical section (`begin.rs`).
 //!
 //! This file also handles the errors of that section, so that the section shows only the race.
 
@@ -8,25 +8,25 @@ use service_db::is_outcome_unknown;
 use ticketing_types::Money;
 use uuid::Uuid;
 
-use super::begin::Begun;
+use super::begin::BeginOutcome;
 use super::error::PaymentError;
 use super::payment::{Operation, Payment, Status};
 use super::payments::Request;
 
 impl Request {
     /// Writes the first row of the payment, unless another request was first.
-    pub(super) async fn create_row(&self) -> Result<Begun, PaymentError> {
+    pub(super) async fn create_row(&self) -> Result<BeginOutcome, PaymentError> {
         let error = match self.payments.begin(self.first_row(), &self.terms, &self.client).await {
-            Ok(Begun::WriteRefused) => {
-                self.log_refused_write();
-                return Ok(Begun::WriteRefused);
+            Ok(BeginOutcome::WriteRejected) => {
+                self.log_rejected_write();
+                return Ok(BeginOutcome::WriteRejected);
             }
             Ok(begun) => return Ok(begun),
             Err(error) => error,
         };
         if !matches!(error, PaymentError::Guard(_)) {
-            // The section's read may have added a row to the table `fence`, which no payment will use.
-            // Delete it in the background: the database may be down, and the answer should not wait.
+            // The section's read may have added a `fence` row that no payment will use. Delete it in the
+            // background, because the database may be down and the response should not wait.
             let db = self.payments.store.db.clone();
             let id = self.id.clone();
             self.payments.tasks.spawn(async move { fence::delete_unused(&db, id.as_str()).await });
@@ -38,11 +38,11 @@ impl Request {
         };
         // This request has written nothing. But if the payment exists, it is a retry, and needs no lock.
         let rows = self.payments.store.find(&self.id).await?;
-        if rows.is_empty() { Err(if_missing) } else { Ok(Begun::IdInUse) }
+        if rows.is_empty() { Err(if_missing) } else { Ok(BeginOutcome::IdInUse) }
     }
 
-    /// Returns the row of a new payment. A void can arrive before the authorization that it cancels.
-    /// It then creates the row, without an amount, so that the late authorization is refused.
+    /// Builds a new payment's row. A void can overtake the authorization that it cancels. It then creates the
+    /// row without an amount, so that the late authorization is rejected.
     fn first_row(&self) -> Payment {
         let (status, request) = match &self.operation {
             Operation::Authorize(request) => (Status::Authorizing, Some(request)),

@@ -32,11 +32,11 @@ pub(crate) enum PaymentError {
     GatewayRefused(String),
     #[error(transparent)]
     Guard(#[from] GuardError),
-    /// The card gateway may have been called, by this request or by an earlier try. `?` converts a database
-    /// error into this variant, so "nothing was done" is never said by accident.
+    /// A database error after which the gateway may have been called, by this request or an earlier attempt.
+    /// `?` converts to this variant, so [`Self::NothingDone`] is never reported by accident.
     #[error(transparent)]
     Database(#[from] sqlx::Error),
-    /// The database has failed, and the request only reads, or its payment is known not to exist.
+    /// A database error with no side effects: the request is read-only, or its payment is known not to exist.
     #[error(transparent)]
     NothingDone(sqlx::Error),
     #[error("{0}")]

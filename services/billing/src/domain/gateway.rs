@@ -1,10 +1,11 @@
-//! Sends one call to the card gateway, and repeats it a few times if it fails.
+//! The payment gateway client: sends a call with timeouts and a few retries.
 //!
-//! The first try waits one second, because a reply that takes longer is usually lost. But the gateway
-//! may also be slow, and then every short try would fail. So after a timeout, each try waits 15 seconds.
+//! The first attempt times out after one second, because a later response is usually lost. But the gateway
+//! may just be slow, and then every short attempt would fail. So after a timeout, each attempt gets 15
+//! seconds.
 //!
-//! Meanwhile, the caller's claim keeps other requests away from the payment. A claim lasts 6 seconds
-//! (`lease.rs`), which is enough for the short tries. Before a long try, it is extended.
+//! Meanwhile, the caller's lease keeps other requests from repeating the call. It lasts 6 seconds
+//! (`lease.rs`), which covers the short attempts, and is extended before a long one.
 
 use std::time::{Duration, Instant};
 
@@ -18,18 +19,18 @@ use ticketing_types::{CallContext, PaymentId, ProblemKind};
 use super::error::PaymentError;
 use super::{Payments, lease};
 
-/// The timeout of a short try. Tests can set another one, in `Payments::gateway_timeout`.
-pub(crate) const SHORT_TRY: Duration = Duration::from_secs(1);
-/// The timeout of a long try. A gateway that is always slower than this sells nothing.
-const LONG_TRY: Duration = lease::LONGEST_TRY;
-/// How long an extended claim outlasts its try, so that the answer can be recorded.
+/// The initial timeout. Tests can override it with `Payments::gateway_timeout`.
+pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The timeout after an attempt has timed out. If the gateway is always slower than this, nothing is sold.
+const LONG_TIMEOUT: Duration = lease::ATTEMPT_TIMEOUT_MAX;
+/// How long an extended lease outlasts its attempt, so that the response can be recorded.
 const TIME_TO_RECORD: Duration = Duration::from_secs(1);
-/// The most tries. [`Attempts::few`] also has a time limit, so no try follows a long one that timed out.
-const TRIES_MAX: u32 = 4;
+/// [`Attempts::few`] also has a time limit, so a long attempt that times out is the last one.
+const ATTEMPTS_MAX: u32 = 4;
 
-/// Why a call to the gateway has not succeeded.
+/// Why a gateway call failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Failure {
+pub(super) enum GatewayError {
     #[error("the card was declined")]
     Declined,
     #[error("its key was used for another request")]
@@ -42,15 +43,15 @@ pub(super) enum Failure {
     AlreadyCaptured,
     #[error("less money is left")]
     OverRefund,
-    /// A refusal for which billing has no rule, with the gateway's own words.
+    /// A rejection that billing has no rule for, with the gateway's message.
     #[error("{0}")]
     Refused(String),
-    /// No answer. The gateway may have executed the call.
+    /// No definite response. The gateway may have executed the call.
     #[error("no answer")]
     Unknown,
 }
 
-impl From<CallError> for Failure {
+impl From<CallError> for GatewayError {
     fn from(error: CallError) -> Self {
         let CallError::Refused { problem, .. } = error else { return Self::Unknown };
         match ProblemKind::of(&problem) {
@@ -65,11 +66,10 @@ impl From<CallError> for Failure {
     }
 }
 
-impl Failure {
-    /// Returns the error for a failure that decides nothing, so that the call is repeated later. The caller
-    /// learns of a refusal, because it may last until a person acts: for example, the gateway has lost its
-    /// authorization.
-    pub(super) fn undecided(self, id: &PaymentId) -> PaymentError {
+impl GatewayError {
+    /// Converts a failure that is not final, so the call will be retried later. A rejection is reported to
+    /// the client because it may need an operator, for example if the gateway has lost the authorization.
+    pub(super) fn into_retryable(self, id: &PaymentId) -> PaymentError {
         match self {
             Self::Unknown => PaymentError::Unknown,
             refusal => {
@@ -86,53 +86,53 @@ impl Failure {
 
 impl Payments {
     /// Returns the gateway's ledger entries of a payment.
-    pub(super) async fn ledger_of(&self, id: &PaymentId) -> Result<Vec<LedgerEntry>, Failure> {
-        Ok(self.gateway.get(format!("/v1/ledger/{id}")).timeout(LONG_TRY).send().await?.body)
+    pub(super) async fn ledger_of(&self, id: &PaymentId) -> Result<Vec<LedgerEntry>, GatewayError> {
+        Ok(self.gateway.get(format!("/v1/ledger/{id}")).timeout(LONG_TIMEOUT).send().await?.body)
     }
 
-    /// Posts a request for the `claimed` payments. `request` runs for each try: this is where a
-    /// fresh key is made.
+    /// Posts with retries, and extends the leases of the `claimed` payments as needed. `request` runs once
+    /// per attempt, so that each attempt can have a fresh idempotency key.
     pub(super) async fn post<B: Serialize, A: DeserializeOwned>(
         &self,
         path: &str,
         context: &CallContext,
         claimed: &[PaymentId],
         request: impl Fn() -> B,
-    ) -> Result<A, Failure> {
-        let mut attempts = Attempts::few(TRIES_MAX);
+    ) -> Result<A, GatewayError> {
+        let mut attempts = Attempts::few(ATTEMPTS_MAX);
         let mut timeout = self.gateway_timeout;
         loop {
-            // 1. Try. A refusal, such as a declined card, is an answer and is not repeated.
+            // 1. Send. A rejection, such as a declined card, is not retried here.
             let sent = Instant::now();
             let call = self.gateway.post(path).context(context).json(&request()).timeout(timeout);
             let error = match call.send().await {
-                Ok(answer) => return Ok(answer.body),
+                Ok(response) => return Ok(response.body),
                 Err(error @ CallError::Refused { .. }) => return Err(error.into()),
                 Err(error) => error,
             };
             let has_timed_out = sent.elapsed() >= timeout;
 
-            // 2. Pause, or give up.
+            // 2. Back off, or give up.
             if !attempts.again().await {
                 tracing::warn!(path, %error, "the payment gateway is not responding");
-                return Err(Failure::Unknown);
+                return Err(GatewayError::Unknown);
             }
 
-            // 3. Prepare the next try. It must not run without a claim.
+            // 3. Prepare the next attempt, which must not outlast the lease.
             if has_timed_out {
-                timeout = LONG_TRY;
+                timeout = LONG_TIMEOUT;
             }
-            if self.extend_claims_for(timeout, claimed).await.is_err() {
-                return Err(Failure::Unknown);
+            if self.extend_leases_for(timeout, claimed).await.is_err() {
+                return Err(GatewayError::Unknown);
             }
             tracing::debug!(path, %error, "retrying the payment gateway call");
         }
     }
 
-    /// Makes the claims last through a try with this timeout. For a short try, they already do.
-    async fn extend_claims_for(&self, timeout: Duration, claimed: &[PaymentId]) -> sqlx::Result<()> {
-        if timeout > SHORT_TRY {
-            self.store.extend_claims(claimed, Utc::now() + timeout + TIME_TO_RECORD).await?;
+    /// Extends the leases to cover an attempt with this timeout. They already cover a short one.
+    async fn extend_leases_for(&self, timeout: Duration, claimed: &[PaymentId]) -> sqlx::Result<()> {
+        if timeout > SHORT_TIMEOUT {
+            self.store.extend_leases(claimed, Utc::now() + timeout + TIME_TO_RECORD).await?;
         }
         Ok(())
     }

@@ -1,24 +1,24 @@
-//! How long a claim lasts.
+//! The duration and validity of a payment's lease.
 //!
-//! A *claim* is a note in a payment's row that a task is calling the card gateway for it, and until
-//! when. It ends by itself, so another task can continue the payment after a crash.
+//! A task *claims* a payment before it calls the gateway: it stores a lease in the column `claimed_until`.
+//! The lease expires, so another task can continue the payment after a crash.
 
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-/// The length of a new claim: longer than all short tries of a call together.
-const USUAL: Duration = Duration::from_secs(6);
-/// The longest try of a call. The claim is extended for it.
-pub(super) const LONGEST_TRY: Duration = Duration::from_secs(15);
+/// The duration of a new lease. It exceeds all short attempts of a gateway call together.
+const TTL: Duration = Duration::from_secs(6);
+/// The longest timeout of a gateway attempt. The lease is extended to cover it.
+pub(super) const ATTEMPT_TIMEOUT_MAX: Duration = Duration::from_secs(15);
 
-/// Returns the end of a claim that begins now.
-pub(super) fn new_end() -> DateTime<Utc> {
-    Utc::now() + USUAL
+/// Returns the expiry of a lease that starts now.
+pub(super) fn new_expiry() -> DateTime<Utc> {
+    Utc::now() + TTL
 }
 
-/// Whether a claim with this end still counts. If the clock was set back, the end can be hours away.
-/// No real claim is that long, so such a claim does not count.
-pub(super) fn is_valid(end: DateTime<Utc>, now: DateTime<Utc>) -> bool {
-    now < end && end <= now + USUAL + LONGEST_TRY
+/// Whether a lease is still held. If the clock was set back, `expiry` can be hours away.
+/// No real lease is that long, so it counts as expired.
+pub(super) fn is_valid(expiry: DateTime<Utc>, now: DateTime<Utc>) -> bool {
+    now < expiry && expiry <= now + TTL + ATTEMPT_TIMEOUT_MAX
 }

@@ -19,8 +19,8 @@ impl Request {
         log_purchase!(INFO, instance, trace_id, buyer, %amount, attempts, payment_key, "{message}");
     }
 
-    pub(super) fn log_refused_write(&self) {
-        // Without a fencing token, a refused write only means that a duplicate request was first.
+    pub(super) fn log_rejected_write(&self) {
+        // Without a fencing token, a rejected write only means that a duplicate request wrote first.
         if self.terms.charge_strategy != ChargeStrategy::Raft {
             return;
         }

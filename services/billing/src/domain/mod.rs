@@ -1,16 +1,16 @@
-//! What billing decides.
+//! Billing's business logic.
 //!
 //! | module | what it contains |
 //! |---|---|
 //! | [`payment`] | the statuses of a payment, and what each request does to them |
 //! | [`begin`] | the critical section: one payment per id |
-//! | [`payments`] | executes a request for one payment: writes its row before the card gateway is called |
-//! | [`create`] | makes the first row of a payment |
+//! | [`payments`] | executes a request for one payment: writes its row, then calls the gateway |
+//! | [`create`] | builds a payment's first row |
 //! | [`resume`] | continues a payment from its saved status: retries and voids |
-//! | [`lease`] | how long a payment is left to the task that works on it |
-//! | [`calls`] | the three calls to the card gateway, their keys, and what each answer means |
+//! | [`lease`] | how long a task owns the payment that it works on |
+//! | [`calls`] | the three gateway calls, their idempotency keys, and what each response means |
 //! | [`captures`] | captures many payments with one call |
-//! | [`gateway`] | repeats a call until the card gateway answers |
+//! | [`gateway`] | the payment gateway client, with timeouts and retries |
 //! | [`refund`] | refunds |
 //! | [`log`] | the log lines about purchases |
 //! | [`error`] | why a request failed |
@@ -39,25 +39,25 @@ use crate::store::Store;
 pub(crate) const FAULT_POINTS: [&str; 3] = [CRITICAL_SECTION, AFTER_AUTHORIZE, AFTER_CAPTURE];
 /// Between the read and the write of a request.
 const CRITICAL_SECTION: &str = "billing.critical-section";
-/// The gateway has answered, and nothing is recorded yet. An injected error is returned after the record.
+/// After the gateway call, before its result is recorded. An injected error is returned only after recording.
 const AFTER_AUTHORIZE: &str = "billing.after-authorize";
 const AFTER_CAPTURE: &str = "billing.after-capture";
 
-/// An instance of billing. Clones share its parts.
+/// The shared state of a billing instance.
 #[derive(Debug, Clone)]
 pub(crate) struct Payments {
     pub(crate) store: Store,
     pub(crate) gateway: Peer,
-    /// The timeout of the first try of a call to the gateway.
+    /// The timeout of a gateway call's first attempt.
     pub(crate) gateway_timeout: Duration,
     pub(crate) guards: Guards,
-    /// How long a request waits for the lock of its payment.
+    /// The lock wait timeout.
     pub(crate) lock_wait: Duration,
     pub(crate) faults: Faults,
     pub(crate) tasks: Tasks,
 }
 
-/// How a request is executed.
+/// A request's context, and the strategies that apply to it.
 #[derive(Debug, Clone)]
 pub(crate) struct Terms {
     pub(crate) context: CallContext,

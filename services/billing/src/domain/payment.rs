@@ -9,13 +9,12 @@
 //!                 └─► voided
 //! ```
 //!
-//! The diagram shows the usual paths. The gateway's answer can force three more (`calls.rs`). If it has
-//! already closed the payment, `authorizing` or `capturing` becomes `voided`. If it has already taken
-//! the money, `voiding` becomes `capturing`.
+//! The diagram shows the usual paths. The gateway's response can force three more (`calls.rs`). If it has
+//! already closed the payment, `authorizing` or `capturing` becomes `voided`. If it has already taken the
+//! money, `voiding` becomes `capturing`.
 //!
-//! `authorizing`, `capturing` and `voiding` are written before the card gateway is called. They
-//! mean that the outcome is unknown. A retry of the client, or the settling worker, then repeats
-//! the call.
+//! `authorizing`, `capturing` and `voiding` are written before the gateway is called, and mean that the
+//! outcome is unknown. A client's retry or the reconciler then repeats the call.
 
 use chrono::{DateTime, Utc};
 use ticketing_types::billing::{AuthorizePayment, Card, PaymentStatus, PaymentView};
@@ -46,9 +45,9 @@ ticketing_types::text_column!(Status {
 });
 
 impl Status {
-    /// The status for other services, which see a step when its outcome is known. So a capture in
-    /// progress is still an authorization. The exception is a void in progress: it already counts
-    /// as a void, because billing refuses a request to capture it.
+    /// The status that other services see. A step shows only once its outcome is known, so a capture in
+    /// progress is still `Authorized`. The exception is a void in progress: it is already `Voided`, because
+    /// billing rejects any request to capture it.
     pub(crate) fn public(self) -> PaymentStatus {
         match self {
             Self::Authorizing => PaymentStatus::Authorizing,
@@ -75,13 +74,13 @@ pub(crate) struct Payment {
     pub(crate) captured_minor: i64,
     pub(crate) refunded_minor: i64,
     pub(crate) version: i64,
-    /// Until then another request is calling the card gateway for this row.
+    /// The lease expiry. Until then, a task may be calling the gateway for this row.
     pub(crate) claimed_until: Option<DateTime<Utc>>,
     pub(crate) created_at: DateTime<Utc>,
 }
 
 impl Payment {
-    /// The request that began the payment; `None` if it was voided before.
+    /// The original authorization request, or `None` if a void arrived first.
     pub(crate) fn request(&self) -> Option<AuthorizePayment> {
         let amount = Money::new(self.amount_minor?, self.currency?).ok()?;
         Some(AuthorizePayment { buyer: self.buyer.clone()?, amount, card: self.card? })
@@ -103,9 +102,9 @@ impl Payment {
     }
 }
 
-/// Selects the row that counts for the payment if a race has left several: first where money was
-/// captured, then where the payment was closed, then where money is reserved.
-pub(crate) fn leading(rows: &[Payment]) -> Option<&Payment> {
+/// Selects the row that represents the payment if a race has left several. A capture takes precedence over a
+/// void, and a void over an authorization.
+pub(crate) fn primary_row(rows: &[Payment]) -> Option<&Payment> {
     rows.iter().min_by_key(|row| match row.status {
         Status::Captured => 0,
         Status::Capturing => 1,
@@ -122,8 +121,8 @@ pub(crate) enum Operation {
     Authorize(AuthorizePayment),
     Capture,
     Void,
-    /// Repeats the call to the card gateway for a row whose outcome is unknown.
-    Settle {
+    /// Repeats the gateway call for a row whose outcome is unknown.
+    Reconcile {
         attempt_id: String,
     },
 }
@@ -131,29 +130,29 @@ pub(crate) enum Operation {
 /// What a request does next.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Next {
-    /// Nothing: this is the answer.
-    Answer(Payment),
-    /// Writes the first row of the payment, and calls the card gateway.
+    /// The work is already done: respond with this row.
+    Respond(Payment),
+    /// Insert the payment's first row, then call the gateway.
     Create,
-    /// Writes this status to the row, and calls the card gateway.
+    /// Write this status to the row, then call the gateway.
     Write(Payment, Status),
 }
 
 impl Operation {
     /// Decides what to do with a payment that has these rows.
     pub(crate) fn next(&self, rows: &[Payment], now: DateTime<Utc>) -> Result<Next, PaymentError> {
-        use Operation::{Authorize, Capture, Settle, Void};
+        use Operation::{Authorize, Capture, Reconcile, Void};
         use Status::{Authorized, Authorizing, Captured, Capturing, Declined, Voided, Voiding};
 
         // 1. Find the row. Only an authorization or a void can create one.
         let row = match self {
-            Settle { attempt_id } => rows.iter().find(|row| row.attempt_id == *attempt_id),
-            _ => leading(rows),
+            Reconcile { attempt_id } => rows.iter().find(|row| row.attempt_id == *attempt_id),
+            _ => primary_row(rows),
         };
         let Some(row) = row else {
             return match self {
                 Authorize(_) | Void => Ok(Next::Create),
-                Capture | Settle { .. } => Err(PaymentError::NotFound),
+                Capture | Reconcile { .. } => Err(PaymentError::NotFound),
             };
         };
 
@@ -171,25 +170,25 @@ impl Operation {
             (Authorize(_), Authorized | Capturing | Captured)
             | (Capture, Captured)
             | (Void, Voided | Declined)
-            | (Settle { .. }, Authorized | Captured | Voided | Declined) => {
-                return Ok(Next::Answer(row.clone()));
+            | (Reconcile { .. }, Authorized | Captured | Voided | Declined) => {
+                return Ok(Next::Respond(row.clone()));
             }
             (Authorize(_), Authorizing) => Authorizing,
-            // A void that meets an open capture is too late: the money may be taken already. It repeats
-            // the capture to find out. If the money is taken, the void is then refused as `Captured`.
+            // A void during a capture is too late, because the money may already be taken. It repeats the
+            // capture to find out, and is rejected with `Captured` if that succeeds.
             (Capture, Authorized | Capturing) | (Void, Capturing) => Capturing,
             // A void may overtake an authorization that another request has claimed: the gateway
             // closes the payment's id, so their order does not matter.
             (Void, Authorizing | Authorized) => return Ok(Next::Write(row.clone(), Voiding)),
             // Repeat the call whose outcome is unknown.
-            (Void, Voiding) | (Settle { .. }, Authorizing | Capturing | Voiding) => row.status,
+            (Void, Voiding) | (Reconcile { .. }, Authorizing | Capturing | Voiding) => row.status,
             (Void, Captured) => return Err(PaymentError::Captured),
             (Capture, Authorizing) => return Err(PaymentError::NotAuthorized),
             (Authorize(_) | Capture, Declined) => return Err(PaymentError::Declined),
             (Authorize(_) | Capture, Voiding | Voided) => return Err(PaymentError::Voided),
         };
 
-        // 4. Do not call while another request does.
+        // 4. Do not call the gateway while another request holds the lease.
         if row.claimed_until.is_some_and(|end| lease::is_valid(end, now)) {
             return Err(PaymentError::InProgress);
         }
@@ -237,10 +236,10 @@ pub(crate) mod tests {
         }
     }
 
-    /// The decision in a word, so that the table below reads like the diagram above.
-    fn word(operation: &Operation, rows: &[Payment], now: DateTime<Utc>) -> &'static str {
+    /// Returns a short label for the decision, to keep the table below readable.
+    fn label(operation: &Operation, rows: &[Payment], now: DateTime<Utc>) -> &'static str {
         match operation.next(rows, now) {
-            Ok(Next::Answer(_)) => "answer",
+            Ok(Next::Respond(_)) => "answer",
             Ok(Next::Create) => "begin",
             Ok(Next::Write(_, Status::Authorizing)) => "authorize",
             Ok(Next::Write(_, Status::Capturing)) => "capture",
@@ -257,7 +256,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn every_status_means_something_to_every_request() {
+    fn each_operation_has_a_defined_result_in_each_status() {
         let operations = [authorize(Card::CardOk), Operation::Capture, Operation::Void];
         for (status, expected) in [
             (Status::Authorizing, ["authorize", "not authorized", "void"]),
@@ -270,43 +269,43 @@ pub(crate) mod tests {
         ] {
             let rows = [row(status)];
             assert_eq!(
-                operations.each_ref().map(|operation| word(operation, &rows, NOW)),
+                operations.each_ref().map(|operation| label(operation, &rows, NOW)),
                 expected,
                 "{status:?}"
             );
         }
-        assert_eq!(operations.map(|operation| word(&operation, &[], NOW)), ["begin", "not found", "begin"]);
+        assert_eq!(operations.map(|operation| label(&operation, &[], NOW)), ["begin", "not found", "begin"]);
     }
 
     #[test]
-    fn a_claimed_row_is_left_alone_until_its_claim_ends() {
+    fn a_gateway_call_is_not_repeated_until_its_lease_expires() {
         let claimed = |status| {
             let until = NOW + Duration::from_secs(1);
             [Payment { claimed_until: Some(until), ..row(status) }]
         };
         let authorize = authorize(Card::CardOk);
         let authorizing = claimed(Status::Authorizing);
-        assert_eq!(word(&authorize, &authorizing, NOW), "in progress");
-        assert_eq!(word(&authorize, &authorizing, NOW + Duration::from_secs(1)), "authorize");
-        assert_eq!(word(&Operation::Void, &authorizing, NOW), "void", "a void may overtake");
-        assert_eq!(word(&Operation::Capture, &claimed(Status::Capturing), NOW), "in progress");
-        assert_eq!(word(&Operation::Void, &claimed(Status::Capturing), NOW), "in progress");
+        assert_eq!(label(&authorize, &authorizing, NOW), "in progress");
+        assert_eq!(label(&authorize, &authorizing, NOW + Duration::from_secs(1)), "authorize");
+        assert_eq!(label(&Operation::Void, &authorizing, NOW), "void", "a void may overtake");
+        assert_eq!(label(&Operation::Capture, &claimed(Status::Capturing), NOW), "in progress");
+        assert_eq!(label(&Operation::Void, &claimed(Status::Capturing), NOW), "in progress");
     }
 
     #[test]
     fn another_body_is_a_mismatch_in_every_status() {
         let other = authorize(Card::CardSlow);
         for status in ALL {
-            assert_eq!(word(&other, &[row(status)], NOW), "mismatch", "{status:?}");
+            assert_eq!(label(&other, &[row(status)], NOW), "mismatch", "{status:?}");
         }
         let closed = Payment { buyer: None, ..row(Status::Voided) };
-        assert_eq!(word(&other, &[closed], NOW), "voided");
+        assert_eq!(label(&other, &[closed], NOW), "voided");
     }
 
     #[test]
-    fn of_several_rows_the_one_with_captured_money_counts() {
+    fn a_captured_row_takes_precedence_over_duplicate_rows() {
         let rows = [row(Status::Authorizing), row(Status::Authorized), row(Status::Captured)];
-        assert_eq!(leading(&rows).map(|row| row.status), Some(Status::Captured));
-        assert_eq!(leading(&rows[..2]).map(|row| row.status), Some(Status::Authorized));
+        assert_eq!(primary_row(&rows).map(|row| row.status), Some(Status::Captured));
+        assert_eq!(primary_row(&rows[..2]).map(|row| row.status), Some(Status::Authorized));
     }
 }

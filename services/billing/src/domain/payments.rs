@@ -4,11 +4,11 @@
 //! to release it. Each of them has the same three steps:
 //!
 //! 1. Write in the payment's row which call comes next, for example with the status `capturing`.
-//! 2. Call the card gateway (`calls.rs`). No lock or transaction is held meanwhile.
-//! 3. Record the answer. If a crash prevents that, a worker *settles* the payment: it repeats the call.
+//! 2. Call the payment gateway (`calls.rs`). No lock or transaction is held meanwhile.
+//! 3. Record the response. If a crash prevents that, the reconciler repeats the call.
 //!
-//! Step 1 also writes a *claim*: a note that a task works on this row, and until when. Other requests
-//! then wait for its result. This file has the usual cases, and `resume.rs` has all others.
+//! Step 1 also *claims* the row by storing a lease in it, so other requests wait for the result. This file
+//! has the common cases, and `resume.rs` has the rest.
 
 use std::slice;
 use std::time::Duration;
@@ -17,28 +17,26 @@ use guard::ClientConnection;
 use service_kit::Attempts;
 use ticketing_types::PaymentId;
 
-use super::begin::Begun;
+use super::begin::BeginOutcome;
 use super::error::PaymentError;
 use super::lease;
 use super::payment::{Operation, Payment};
 use super::{CRITICAL_SECTION, Payments, Terms};
 
-/// How long a request waits for another request that works on its payment, before the answer is 503.
-const CLAIM_WAIT: Duration = Duration::from_secs(4);
+/// How long a request waits for another request's lease on its payment before it fails with 503.
+const LEASE_WAIT: Duration = Duration::from_secs(4);
 
-/// The payment after an operation that has succeeded.
+/// The payment after a successful operation.
 pub(crate) enum Executed {
-    /// This request has changed it.
+    /// This request changed it.
     Now(Payment),
-    /// An earlier request has done the work.
+    /// An earlier request did the work.
     Before(Payment),
 }
 
 /// A request for one payment.
 pub(super) struct Request {
-    /// This instance of billing.
     pub(super) payments: Payments,
-    /// The headers and the strategy of the request.
     pub(super) terms: Terms,
     pub(super) id: PaymentId,
     pub(super) client: ClientConnection,
@@ -46,7 +44,8 @@ pub(super) struct Request {
 }
 
 impl Payments {
-    /// Executes an operation in its own task, so that the gateway's answer is always recorded.
+    /// Executes an operation in its own task, so that a client disconnect cannot keep the gateway's response
+    /// from being recorded.
     pub(crate) async fn run(
         &self,
         terms: Terms,
@@ -66,7 +65,7 @@ impl Request {
     /// Executes the operation, and tries again while another request works on the same payment.
     async fn execute_when_free(&self) -> Result<Executed, PaymentError> {
         let mut result = self.execute().await;
-        let mut attempts = Attempts::within(CLAIM_WAIT);
+        let mut attempts = Attempts::within(LEASE_WAIT);
         while matches!(result, Err(PaymentError::InProgress)) && attempts.again().await {
             result = self.execute().await;
         }
@@ -77,16 +76,16 @@ impl Request {
         match self.operation {
             Operation::Authorize(_) => self.authorize().await,
             Operation::Capture => self.capture().await,
-            Operation::Void | Operation::Settle { .. } => self.resume().await,
+            Operation::Void | Operation::Reconcile { .. } => self.resume().await,
         }
     }
 
     /// Saves a new payment (`create.rs`), and reserves its money.
     async fn authorize(&self) -> Result<Executed, PaymentError> {
         match self.create_row().await? {
-            Begun::Saved(row) => self.call_gateway(row).await,
+            BeginOutcome::Saved(row) => self.call_gateway(row).await,
             // Usually this request is a retry.
-            Begun::IdInUse | Begun::WriteRefused => self.resume().await,
+            BeginOutcome::IdInUse | BeginOutcome::WriteRejected => self.resume().await,
         }
     }
 
@@ -94,7 +93,7 @@ impl Request {
     async fn capture(&self) -> Result<Executed, PaymentError> {
         self.fault_point(CRITICAL_SECTION).await?;
         let mut claimed =
-            self.payments.store.claim_captures(slice::from_ref(&self.id), lease::new_end()).await?;
+            self.payments.store.claim_captures(slice::from_ref(&self.id), lease::new_expiry()).await?;
         match claimed.pop() {
             Some(row) => self.call_gateway(row).await,
             // The payment is not simply `authorized`. For example, it is already captured.
@@ -115,8 +114,8 @@ impl Request {
 }
 
 impl Payment {
-    /// Returns the row with a new claim, for the write before a call to the gateway.
+    /// Returns the row with a new lease, to be written before a gateway call.
     pub(super) fn claimed(self) -> Self {
-        Self { claimed_until: Some(lease::new_end()), ..self }
+        Self { claimed_until: Some(lease::new_expiry()), ..self }
     }
 }

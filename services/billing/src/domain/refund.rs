@@ -1,11 +1,11 @@
-//! Refunds.
+//! Full and partial refunds.
 //!
-//! A refund is written first, which reserves its amount; then the card gateway is called; then the
-//! refund is done. The client chooses the id, so a retry gets the same answer, and repeats the call
-//! if its outcome is unknown.
+//! Billing saves a refund as pending, which reserves its amount, then calls the gateway, and then marks it as
+//! done. The client chooses the id, so a retry gets the same response, or repeats the call if its outcome is
+//! unknown.
 //!
-//! Support staff can also refund at the card gateway itself. Billing notices that when the gateway
-//! refuses an amount, and then copies those refunds from the ledger.
+//! Support staff can also refund directly at the gateway. Billing notices that when the gateway rejects an
+//! amount, and then copies those refunds from the ledger.
 
 use ticketing_types::billing::{RefundPayment, RefundView};
 use ticketing_types::gateway::{self, EntryKind, LedgerEntry};
@@ -13,15 +13,15 @@ use ticketing_types::{CallContext, PaymentId};
 
 use super::Payments;
 use super::error::PaymentError;
-use super::gateway::Failure;
-use super::payment::leading;
+use super::gateway::GatewayError;
+use super::payment::primary_row;
 use crate::store::{NotReserved, Refund, RefundStatus};
 
-/// How often a refund of all that is left is tried, if the gateway has less left each time.
-const TRIES_MAX: u32 = 3;
+/// The most attempts to refund the remainder, if the gateway keeps reporting less than billing expects.
+const ATTEMPTS_MAX: u32 = 3;
 
-/// The refund, and whether this request has made it (`false`: an earlier one did, or nothing was
-/// left to refund).
+/// The refund, and whether this request executed it (`false` if an earlier one did, or nothing was left to
+/// refund).
 type Refunded = Result<(RefundView, bool), PaymentError>;
 
 impl Payments {
@@ -34,11 +34,13 @@ impl Payments {
     ) -> Refunded {
         let this = self.clone();
         let refunding = async move {
-            let mut tries = 1;
+            let mut attempts = 1;
             loop {
                 match this.reserve_and_refund(&context, &id, &request).await {
-                    Err(PaymentError::OverRefund { .. }) if request.amount.is_none() && tries < TRIES_MAX => {
-                        tries += 1
+                    Err(PaymentError::OverRefund { .. })
+                        if request.amount.is_none() && attempts < ATTEMPTS_MAX =>
+                    {
+                        attempts += 1
                     }
                     Err(PaymentError::OverRefund { refundable_minor: 1.. }) if request.amount.is_none() => {
                         let why = "its ledger has less money for this payment than was captured";
@@ -58,7 +60,7 @@ impl Payments {
         request: &RefundPayment,
     ) -> Refunded {
         let rows = self.store.find(id).await?;
-        let payment = leading(&rows).ok_or(PaymentError::NotFound)?;
+        let payment = primary_row(&rows).ok_or(PaymentError::NotFound)?;
         let over_refund = |refundable_minor| PaymentError::OverRefund { refundable_minor };
         let currency = payment.currency.ok_or(over_refund(0))?;
         if request.amount.is_some_and(|amount| amount.currency() != currency) {
@@ -80,34 +82,35 @@ impl Payments {
         match refund.status {
             RefundStatus::Done => Ok((view(refund), false)),
             RefundStatus::Refused => Err(over_refund(payment.refundable_minor())),
-            RefundStatus::Pending => self.settle_refund(context, refund).await,
+            RefundStatus::Pending => self.send_refund(context, refund).await,
         }
     }
 
-    /// Calls the gateway for a refund that is reserved. The key is always stable: `Payment-Key` is
-    /// about charges only.
-    pub(crate) async fn settle_refund(&self, context: &CallContext, refund: Refund) -> Refunded {
-        let own_keys = format!("{}:refund:", refund.payment_id);
+    /// Sends a pending refund to the gateway. Its idempotency key is always stable, because `Payment-Key`
+    /// does not apply to refunds.
+    pub(crate) async fn send_refund(&self, context: &CallContext, refund: Refund) -> Refunded {
+        let key_prefix = format!("{}:refund:", refund.payment_id);
         let call = || gateway::Refund {
-            key: format!("{own_keys}{}", refund.refund_id),
+            key: format!("{key_prefix}{}", refund.refund_id),
             reference: refund.payment_id.clone(),
             amount: refund.amount,
         };
         match self.post::<_, LedgerEntry>("/v1/refunds", context, &[], call).await {
             Ok(entry) => {
-                self.store.end_refund(&refund, Some(&entry.id)).await?;
+                self.store.finish_refund(&refund, Some(&entry.id)).await?;
                 Ok((view(refund), true))
             }
-            Err(Failure::OverRefund) => {
+            Err(GatewayError::OverRefund) => {
                 let mut outside =
                     self.ledger_of(&refund.payment_id).await.map_err(|_| PaymentError::Unknown)?;
-                outside.retain(|entry| entry.kind == EntryKind::Refund && !entry.key.starts_with(&own_keys));
-                self.store.end_refund(&refund, None).await?;
+                outside
+                    .retain(|entry| entry.kind == EntryKind::Refund && !entry.key.starts_with(&key_prefix));
+                self.store.finish_refund(&refund, None).await?;
                 let refundable_minor = self.store.copy_refunds(&refund.attempt_id, &outside).await?;
                 Err(PaymentError::OverRefund { refundable_minor })
             }
-            Err(Failure::KeyReused) => Err(PaymentError::RefundMismatch),
-            Err(other) => Err(other.undecided(&refund.payment_id)),
+            Err(GatewayError::KeyReused) => Err(PaymentError::RefundMismatch),
+            Err(other) => Err(other.into_retryable(&refund.payment_id)),
         }
     }
 }

@@ -1,12 +1,12 @@
-//! Continues a payment from its saved status. A purchase that succeeds at once does not come here.
+//! Continues a payment from its saved status. A purchase that succeeds on its first attempt never needs this.
 //!
-//! This is the path of a retry, of a void, and of the worker that repeats unanswered calls. They cannot
-//! know how far the payment has come. So they read it, and [`Operation::next`] decides what to do.
+//! Retries, voids and the reconciler do not know the payment's status. So they read it, and
+//! [`Operation::next`] decides what to do.
 
 use chrono::Utc;
 
 use super::CRITICAL_SECTION;
-use super::begin::Begun;
+use super::begin::BeginOutcome;
 use super::error::PaymentError;
 use super::payment::{Next, Operation, Payment, Status};
 use super::payments::{Executed, Request};
@@ -20,10 +20,10 @@ impl Request {
 
         // 2. Decide, and write the decision.
         let row = match self.operation.next(&rows, Utc::now())? {
-            Next::Answer(row) => return Ok(Executed::Before(row)),
+            Next::Respond(row) => return Ok(Executed::Before(row)),
             Next::Create => match self.create_row().await? {
-                Begun::Saved(row) => row,
-                Begun::IdInUse | Begun::WriteRefused => return Err(PaymentError::InProgress),
+                BeginOutcome::Saved(row) => row,
+                BeginOutcome::IdInUse | BeginOutcome::WriteRejected => return Err(PaymentError::InProgress),
             },
             Next::Write(row, status) => {
                 self.fault_point(CRITICAL_SECTION).await?;
@@ -31,17 +31,17 @@ impl Request {
             }
         };
 
-        // 3. Call the card gateway.
+        // 3. Call the gateway.
         match (&self.operation, row.status) {
             (Operation::Void, Status::Capturing) => self.void_during_capture(row).await,
             _ => self.call_gateway(row).await,
         }
     }
 
-    /// Handles a void for a payment whose capture was sent, but got no answer.
+    /// Handles a void for a payment whose capture has an unknown outcome.
     ///
-    /// Money that is captured cannot be voided, so billing must learn what has happened. It sends the
-    /// capture again, and the answer decides the result of the void.
+    /// Captured money cannot be voided, so billing first repeats the capture. Its response decides the void's
+    /// result.
     async fn void_during_capture(&self, row: Payment) -> Result<Executed, PaymentError> {
         match self.call_gateway(row.clone()).await {
             // The money is taken, so the void comes too late.

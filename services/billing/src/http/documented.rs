@@ -1,4 +1,4 @@
-//! Compares the errors in `/openapi.json` with those that `error.rs` makes.
+//! Tests that `/openapi.json` documents exactly the errors that billing returns.
 
 use guard::GuardError;
 use service_kit::Problem;
@@ -6,8 +6,8 @@ use testkit::check_documented;
 
 use crate::domain::error::PaymentError;
 
-fn answered() -> Vec<Problem> {
-    let answered: Vec<PaymentError> = vec![
+fn problems() -> Vec<Problem> {
+    let problems: Vec<PaymentError> = vec![
         PaymentError::NotFound,
         PaymentError::Mismatch,
         PaymentError::Declined,
@@ -25,12 +25,12 @@ fn answered() -> Vec<Problem> {
         PaymentError::Database(sqlx::Error::PoolTimedOut),
         PaymentError::NothingDone(sqlx::Error::PoolTimedOut),
     ];
-    answered.into_iter().map(Problem::from).collect()
+    problems.into_iter().map(Problem::from).collect()
 }
 
 #[test]
 fn every_error_is_documented_and_nothing_else_is() {
     let openapi = serde_json::to_value(super::routes().get_openapi()).expect("JSON");
     let header_errors = [(400, "unknown-strategy")];
-    check_documented(&openapi, answered(), header_errors);
+    check_documented(&openapi, problems(), header_errors);
 }

@@ -1,4 +1,4 @@
-//! Billing's routes: parses requests and answers them.
+//! Billing's HTTP routes and handlers.
 //!
 //! Authorize, capture and void differ only in their [`Operation`], and share [`AppState::run`]. `error.rs`
 //! turns errors into responses.
@@ -23,11 +23,11 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::domain::error::PaymentError;
-use crate::domain::payment::{Operation, leading};
+use crate::domain::payment::{Operation, primary_row};
 use crate::domain::payments::Executed;
 use crate::domain::{Payments, Terms};
 
-/// Payments in one request.
+/// The most payment ids in a batch request.
 const PAYMENTS_MAX: usize = 1000;
 
 /// What the handlers share.
@@ -39,7 +39,7 @@ pub(crate) struct AppState {
 }
 
 impl AppState {
-    /// Executes an operation under the strategies that the request names, and writes the answer.
+    /// Executes an operation with the request's strategies, and builds the response.
     async fn run(
         self,
         context: CallContext,
@@ -70,7 +70,7 @@ impl AppState {
 ))]
 struct ApiDoc;
 
-/// The routes and their description.
+/// Returns the routes with their OpenAPI description.
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::with_openapi(ApiDoc::openapi())
         .routes(routes!(authorize, get_payment))
@@ -130,7 +130,7 @@ async fn get_payment(
     ApiPath(id): ApiPath<PaymentId>,
 ) -> Result<Json<PaymentView>, Problem> {
     let rows = state.payments.store.find(&id).await.map_err(PaymentError::NothingDone)?;
-    let payment = leading(&rows).ok_or(PaymentError::NotFound)?;
+    let payment = primary_row(&rows).ok_or(PaymentError::NotFound)?;
     Ok(Json(payment.view()))
 }
 

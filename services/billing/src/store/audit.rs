@@ -1,6 +1,6 @@
-//! What the audit reads about payments, and the comparison of billing's own tables with each other.
+//! Reads payment records for the audit, and checks that billing's tables are consistent with each other.
 //!
-//! Both queries see one moment, so a payment and its refunds fit together also while a refund is made.
+//! Payments and refunds are read from one snapshot, so they agree even while a refund is in progress.
 
 use std::collections::HashMap;
 
@@ -16,13 +16,13 @@ use super::payments::push_ids;
 use super::{Refund, RefundStatus, Store};
 use crate::domain::payment::Payment;
 
-/// Not a join: PostgreSQL would read the table `fence` from its start for each lookup.
+/// Uses a subquery, because with a join PostgreSQL would scan `fence` from its start for each lookup.
 const PAYMENTS: &str = "
     select payment_id, attempt_id, buyer, card, amount_minor, currency, status, authorization_id, captured_minor,
         refunded_minor, version, claimed_until, created_at, (select f.owner from fence f where f.name = p.payment_id) as owner
     from payment p where true";
-/// Leaves out a payment that was voided before it was requested. It has no money, and its cart may name an
-/// unknown event.
+/// Omits payments that were voided before any authorization arrived. They moved no money, and their carts may
+/// name unknown events.
 const PAYMENT_IDS: &str = "
     select payment_id from payment where buyer is not null or captured_minor > 0
     union select payment_id from refund
@@ -32,7 +32,7 @@ const PAYMENT_IDS: &str = "
 struct PaymentRow {
     #[sqlx(flatten)]
     payment: Payment,
-    /// The attempt that the table `fence` names. After a race, it is any one of the payment's rows.
+    /// The `attempt_id` stored in `fence`. After a race, it can belong to any of the payment's rows.
     owner: Option<String>,
 }
 
@@ -104,7 +104,8 @@ impl PaymentRow {
         let accepted = refunds.clone().filter(|refund| refund.status != RefundStatus::Refused);
         let sum =
             accepted.clone().fold(0_i64, |sum, refund| sum.saturating_add(refund.amount.amount_minor()));
-        // A refund that was refused later may have lowered what an earlier answer called refundable.
+        // While a refund is pending, it lowers the `refundable_minor` stored with later refunds. So that
+        // column is checked only if no refund was rejected.
         let least_left = accepted.clone().map(|refund| refund.refundable_minor).min();
         let none_refused = accepted.count() == refunds.len();
         if payment.buyer.is_some() && request(payment).is_none() {
@@ -144,8 +145,8 @@ fn record(payment: Payment, refunds: Vec<RefundRow>) -> PaymentRecord {
     }
 }
 
-/// Returns the request of a payment, unless its buyer is not valid: the front door could not read that
-/// record.
+/// Returns a payment's authorization request, unless its buyer is invalid. The front door could not parse
+/// such a record.
 fn request(payment: &Payment) -> Option<AuthorizePayment> {
     payment.request().filter(|request| Buyer::parse(request.buyer.as_str()).is_ok())
 }

@@ -19,7 +19,7 @@ pub const MIGRATIONS: Migrations = ticketing_migrations::BILLING;
 pub(crate) struct Store {
     pub(crate) db: Db,
     updates: Arc<Batch<Payment, Option<Payment>>>,
-    extensions: Arc<Batch<payments::Extension, ()>>,
+    extensions: Arc<Batch<payments::LeaseExtension, ()>>,
 }
 
 impl Store {

@@ -20,7 +20,7 @@ impl Store {
         with_reader!(self.db, c => sqlx::query_as(SQL).bind(payment_id).fetch_all(c).await)
     }
 
-    /// Writes the first row of a payment, unless the fence of the payment refuses it under `rule`.
+    /// Inserts a payment's first row, unless the `rule` check on its `fence` row rejects the write.
     pub(crate) async fn insert(&self, rule: WriteRule, payment: &Payment) -> sqlx::Result<fence::Write> {
         let id = payment.payment_id.as_str();
         let attempt_id = payment.attempt_id.as_str();
@@ -38,7 +38,8 @@ impl Store {
         fence::write(&self.db, id, rule, attempt_id, row).await
     }
 
-    /// Claims the captures of those payments that are authorized. Leaves out payments that have several rows.
+    /// Moves the authorized payments among these to `capturing`, with a lease. Skips payments with several
+    /// rows.
     pub(crate) async fn claim_captures(
         &self,
         payment_ids: &[PaymentId],
@@ -56,27 +57,27 @@ impl Store {
         })
     }
 
-    /// Sets the end of the claims that a request has on these payments.
-    pub(crate) async fn move_claims(
+    /// Sets the expiry of the existing leases on these payments.
+    pub(crate) async fn set_lease_expiry(
         &self,
         payment_ids: &[PaymentId],
         until: DateTime<Utc>,
     ) -> sqlx::Result<()> {
-        move_claims(&self.db, payment_ids, until).await
+        set_lease_expiry(&self.db, payment_ids, until).await
     }
 
-    /// Makes these claims last at least until this time. A slow gateway makes all requests do this at once,
-    /// so they share one statement: many single ones would delay the records of its answers.
-    pub(crate) async fn extend_claims(
+    /// Extends these payments' leases to at least `until`. A slow gateway makes all requests do this at once,
+    /// so the writes are batched. Individual statements would delay recording the gateway's responses.
+    pub(crate) async fn extend_leases(
         &self,
         payment_ids: &[PaymentId],
         until: DateTime<Utc>,
     ) -> sqlx::Result<()> {
-        self.extensions.write(Extension { payment_ids: payment_ids.to_vec(), until }).await
+        self.extensions.write(LeaseExtension { payment_ids: payment_ids.to_vec(), until }).await
     }
 
-    /// Ends captures that the gateway has executed.
-    pub(crate) async fn end_captures(&self, payment_ids: &[PaymentId]) -> sqlx::Result<()> {
+    /// Marks these payments as captured, and releases their leases.
+    pub(crate) async fn mark_captured(&self, payment_ids: &[PaymentId]) -> sqlx::Result<()> {
         with_writer!(self.db, c => {
             let mut sql = QueryBuilder::new(
                 "update payment set status = 'captured', captured_minor = amount_minor, \
@@ -88,14 +89,14 @@ impl Store {
         })
     }
 
-    /// Writes the status of a row and what the gateway has answered. `None` if the row has changed since it
-    /// was read.
+    /// Writes a row's status, lease and gateway result. Returns `None` if the row has changed since it was
+    /// read.
     pub(crate) async fn update(&self, row: Payment) -> sqlx::Result<Option<Payment>> {
         self.updates.write(row).await
     }
 
-    /// Returns rows whose outcome is unknown, and that were not written in the `recent` time: their request
-    /// has stopped.
+    /// Returns rows with an unknown outcome whose last write is outside `recent`, so their request has
+    /// presumably stopped.
     pub(crate) async fn unfinished_payments(
         &self,
         recent: &Range<DateTime<Utc>>,
@@ -110,7 +111,8 @@ impl Store {
     }
 }
 
-/// Writes the new statuses of rows. `None` for a row that has changed since it was read.
+/// Updates a batch of rows with a version check. Returns `None` for each row that has changed since it was
+/// read.
 pub(super) async fn update(db: &Db, rows: &[Payment]) -> sqlx::Result<Vec<Option<Payment>>> {
     const CHANGES: &str = "with change (id, new_status, new_authorization_id, new_captured_minor, new_claim, \
         changed_at, version_read) as (";
@@ -137,8 +139,8 @@ pub(super) async fn update(db: &Db, rows: &[Payment]) -> sqlx::Result<Vec<Option
                 .push_bind(now)
                 .push_bind(row.version);
         });
-        // The ids again. With the join alone, a plan that PostgreSQL has made for a small table reads the
-        // whole table.
+        // Filter by id as well. With only the join, a plan that PostgreSQL cached for a small table would
+        // scan the whole table.
         let mut ids = sql.push(")").push(UPDATE).push(" and attempt_id in (").separated(", ");
         for row in once {
             ids.push_bind(&row.attempt_id);
@@ -157,7 +159,7 @@ pub(super) fn push_ids<'a, D: Database>(sql: &mut QueryBuilder<D>, payment_ids: 
 where
     &'a PaymentId: Encode<'a, D> + Type<D>,
 {
-    // Never an empty list, which is not SQL.
+    // The list starts with '', because an empty list is not valid SQL.
     sql.push(" and payment_id in (''");
     for payment_id in payment_ids {
         sql.push(", ").push_bind(payment_id);
@@ -165,22 +167,22 @@ where
     sql.push(")");
 }
 
-/// The claims of one request, and their new end.
+/// One request's leases, and their new expiry.
 #[derive(Debug)]
-pub(super) struct Extension {
+pub(super) struct LeaseExtension {
     payment_ids: Vec<PaymentId>,
     until: DateTime<Utc>,
 }
 
-/// Gives all claims the latest of the ends, which are only moments apart.
-pub(super) async fn extend(db: &Db, extensions: &[Extension]) -> sqlx::Result<Vec<()>> {
+/// Extends every lease in the batch to the latest requested expiry. The expiries are nearly identical.
+pub(super) async fn extend(db: &Db, extensions: &[LeaseExtension]) -> sqlx::Result<Vec<()>> {
     let payment_ids: Vec<_> = extensions.iter().flat_map(|it| &it.payment_ids).cloned().collect();
     let until = extensions.iter().map(|it| it.until).max().expect("a batch is never empty");
-    move_claims(db, &payment_ids, until).await?;
+    set_lease_expiry(db, &payment_ids, until).await?;
     Ok(vec![(); extensions.len()])
 }
 
-async fn move_claims(db: &Db, payment_ids: &[PaymentId], until: DateTime<Utc>) -> sqlx::Result<()> {
+async fn set_lease_expiry(db: &Db, payment_ids: &[PaymentId], until: DateTime<Utc>) -> sqlx::Result<()> {
     if payment_ids.is_empty() {
         return Ok(());
     }
@@ -214,13 +216,13 @@ mod tests {
             assert_eq!(versions, [None, Some(2)]);
         }
 
-        async fn one_statement_extends_each_claim_far_enough_and_renews_no_ended_one(db: testkit::TestDb) {
+        async fn a_batch_extends_held_leases_but_not_released_ones(db: testkit::TestDb) {
             let db = Db::connect(db.url(), MIGRATIONS).await.unwrap();
             let at = |second| DateTime::from_timestamp(second, 0).unwrap();
             let mut extensions = Vec::new();
             for (id, claimed_until, until) in [("a", Some(at(1)), 5), ("b", Some(at(1)), 7), ("c", None, 6)] {
                 let payment_id = PaymentId::parse(id).unwrap();
-                extensions.push(Extension { payment_ids: vec![payment_id.clone()], until: at(until) });
+                extensions.push(LeaseExtension { payment_ids: vec![payment_id.clone()], until: at(until) });
                 let payment =
                     Payment { attempt_id: id.into(), payment_id, claimed_until, ..row(Status::Authorizing) };
                 Store::new(db.clone()).insert(WriteRule::Conditional, &payment).await.unwrap();
@@ -235,7 +237,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_plan_that_was_made_for_few_payments_does_not_read_all_to_update_a_batch() {
+    async fn a_batch_update_uses_the_index_even_if_planned_for_a_small_table() {
         const FILL: &str = "insert into payment (attempt_id, payment_id, status, created_at, updated_at)
             select n, n, 'voiding', now(), now() from generate_series(1, 20) as n returning *";
         let Some(database) = testkit::postgres().await else { return };

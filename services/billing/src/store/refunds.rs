@@ -1,8 +1,7 @@
 //! The statements for the table `refund`.
 //!
-//! The sum of all refunds must not exceed the captured amount. The transaction that writes a refund first
-//! updates the payment's row, which locks it. So a second transaction waits, and compares with what the first
-//! one has left.
+//! The sum of all refunds must not exceed the captured amount. A refund's transaction first updates the
+//! payment's row, which locks it. So a concurrent refund waits, and then sees the reduced remainder.
 
 use std::ops::Range;
 
@@ -17,7 +16,7 @@ use crate::domain::payment::{Payment, Status};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RefundStatus {
-    /// Its amount is reserved. The gateway's answer is not known yet.
+    /// The amount is reserved, and the gateway's response is not known yet.
     Pending,
     Done,
     Refused,
@@ -32,26 +31,25 @@ pub(crate) struct Refund {
     pub(crate) attempt_id: String,
     #[sqlx(flatten)]
     pub(crate) amount: Money,
-    /// What can be refunded after this refund. Stored, because it is part of the answer, which is the same
-    /// for a retry.
+    /// The amount that remains refundable after this refund. It is stored so that a retry gets the same
+    /// response.
     pub(crate) refundable_minor: i64,
     pub(crate) status: RefundStatus,
-    /// How often the settling worker has called the gateway without an answer.
+    /// The number of failed attempts by the reconciler.
     pub(crate) tries: i32,
 }
 
 /// Why no refund was written.
 pub(crate) enum NotReserved {
-    /// Only so much can be refunded.
+    /// Only this amount can be refunded.
     TooMuch(i64),
-    /// "All that is left" is not known yet, because the gateway may still refuse another refund.
+    /// The remainder is not known yet, because the gateway may still reject a pending refund.
     OthersPending,
 }
 
 impl Store {
-    /// Writes a refund and reserves its amount; without an amount, all that can be refunded. Returns an
-    /// earlier refund with this id as it is, unless the gateway has refused it and this request has no
-    /// amount.
+    /// Saves a pending refund, which reserves its amount (by default, the whole remainder). Returns an
+    /// existing refund with this id unchanged, unless the gateway rejected it and this request has no amount.
     pub(crate) async fn reserve_refund(
         &self,
         payment: &Payment,
@@ -67,7 +65,8 @@ impl Store {
                 sqlx::query_as(FIND).bind(&payment.payment_id).bind(&request.id).fetch_optional(c).await
             })?;
             match existing {
-                // The gateway has no entry with its key, so the id can serve for what is left now.
+                // The gateway stored no entry for the rejected key, so the id can be reused for the
+                // remainder.
                 Some(refund) if refund.status == RefundStatus::Refused && request.amount.is_none() => {
                     with_tx!(tx, c => {
                         sqlx::query(DELETE)
@@ -113,8 +112,8 @@ impl Store {
         self.db.write(reserve).await
     }
 
-    /// Records refunds that were made at the gateway itself, unless they are known. Returns what can
-    /// still be refunded.
+    /// Copies refunds that were made directly at the gateway, skipping known ones. Returns the refundable
+    /// remainder.
     pub(crate) async fn copy_refunds(&self, attempt_id: &str, entries: &[LedgerEntry]) -> sqlx::Result<i64> {
         const KNOWN: &str =
             "select gateway_entry_id from refund where payment_id = $1 and gateway_entry_id is not null";
@@ -125,8 +124,8 @@ impl Store {
             let mut left = payment.refundable_minor();
             for entry in entries.iter().filter(|entry| !known.contains(&entry.id)) {
                 let Ok(refund_id) = RefundId::parse(format!("gateway-{}", entry.id)) else { continue };
-                // It may not fit while other refunds are pending. The gateway will refuse one of
-                // those, which copies it.
+                // The entry may exceed the remainder while other refunds are pending. The gateway will reject
+                // one of those, which runs this again.
                 if (1..=left).contains(&entry.amount.amount_minor()) {
                     left -= entry.amount.amount_minor();
                     let refund = Refund {
@@ -146,14 +145,14 @@ impl Store {
         self.db.write(copy).await
     }
 
-    /// Ends a pending refund: done, with the gateway's entry; or refused, and its amount can be refunded
-    /// again.
-    pub(crate) async fn end_refund(
+    /// Finishes a pending refund. With a gateway entry, it is done. Without one, it was rejected, and its
+    /// amount becomes refundable again.
+    pub(crate) async fn finish_refund(
         &self,
         refund: &Refund,
         gateway_entry_id: Option<&str>,
     ) -> sqlx::Result<()> {
-        // The id may have a lower amount by now, see `reserve_refund`.
+        // Match the amount too, because `reserve_refund` may have reused the id for a lower one.
         const END: &str = "update refund set status = $3, gateway_entry_id = $4, updated_at = $5 \
             where payment_id = $1 and refund_id = $2 and status = 'pending' and amount_minor = $6";
         const RETURN: &str = "update payment \
@@ -172,7 +171,7 @@ impl Store {
                 .await
                 .map(|done| done.rows_affected())
             )?;
-            // Only the request that ends the refund returns its amount, or it would be returned twice.
+            // Only the request that changed the status frees the amount, or it would be freed twice.
             if ended > 0 && status == RefundStatus::Refused {
                 with_tx!(tx, c => sqlx::query(RETURN)
                     .bind(&refund.attempt_id)
@@ -188,7 +187,8 @@ impl Store {
         self.db.write(end).await
     }
 
-    /// Returns refunds that are pending, were not written in the `recent` time, and are not `postponed`.
+    /// Returns pending refunds whose last write is outside `recent`, and whose next attempt is outside
+    /// `postponed`.
     pub(crate) async fn pending_refunds(
         &self,
         recent: &Range<DateTime<Utc>>,
@@ -204,7 +204,8 @@ impl Store {
         })
     }
 
-    /// Counts a try without an answer. If two workers do so at once, the second one changes nothing.
+    /// Counts a failed attempt, and schedules the next. If two workers do this at once, the second changes
+    /// nothing.
     pub(crate) async fn postpone_refund(
         &self,
         refund: &Refund,

@@ -1,3 +1,3 @@
-//! What billing does without a request.
+//! Billing's background workers.
 
 pub(crate) mod reconciler;

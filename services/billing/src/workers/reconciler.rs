@@ -1,11 +1,11 @@
-//! Settles payments and refunds whose outcome has been unknown for too long: repeats the call to the card
-//! gateway.
+//! The reconciler: repeats the gateway call for payments and refunds whose outcome has been unknown for too
+//! long.
 //!
-//! The worker always uses the stable payment key. After fresh keys this is one more new key to the gateway,
-//! so a payment can be charged once more: the bug of fresh keys does not end with the request.
+//! It always uses the stable idempotency key. If the request used fresh keys, the gateway has not seen that
+//! key, so the reconciler can charge the card once more.
 //!
-//! A call without an answer must not delay the others. A payment moves to the end of the queue, because its
-//! row is written again. A refund gets a time for its next try, each time twice as far away.
+//! A failing call must not starve the others. A payment moves to the back of the queue, because each attempt
+//! updates its row. A refund is rescheduled with exponential backoff.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -20,45 +20,45 @@ use crate::domain::error::PaymentError;
 use crate::domain::payment::Operation;
 use crate::domain::{Payments, Terms};
 
-/// Payments, and refunds, that one round reads.
+/// The most payments, and the most refunds, that one scan reads.
 const BATCH_MAX: i64 = 64;
-/// The longest pause between two tries of a refund.
-const PAUSE_MAX: Duration = Duration::from_secs(300);
+/// The longest backoff between two attempts of a refund.
+const BACKOFF_MAX: Duration = Duration::from_secs(300);
 
 #[derive(Debug, Clone)]
-pub(crate) struct Settler {
+pub(crate) struct Reconciler {
     pub(crate) payments: Payments,
-    /// The age at which an unknown outcome is settled here.
+    /// How long a row must be unchanged before the reconciler takes it over.
     pub(crate) stale_after: Duration,
     pub(crate) every: Duration,
 }
 
-impl Settler {
+impl Reconciler {
     /// Runs until `shutdown` is cancelled.
     pub(crate) async fn run(self, shutdown: CancellationToken) {
-        let settler = &self;
-        repeat(self.every, shutdown, move || settler.settle()).await;
+        let reconciler = &self;
+        repeat(self.every, shutdown, move || reconciler.reconcile()).await;
     }
 
-    async fn settle(&self) -> Result<(), PaymentError> {
-        // A row with a later time was written before the clock was set back, and its age is unknown.
+    async fn reconcile(&self) -> Result<(), PaymentError> {
+        // A row from further in the future was written before the clock was set back, so treat it as stale.
         let recent = Utc::now() - self.stale_after..Utc::now() + self.stale_after;
-        let payments = self.settle_payments(&recent).await;
-        // A payment without an answer must not keep the refunds waiting.
-        self.settle_refunds(&recent).await.and(payments)
+        let payments = self.reconcile_payments(&recent).await;
+        // Reconcile the refunds even if a payment has failed.
+        self.reconcile_refunds(&recent).await.and(payments)
     }
 
-    /// Ends early if the gateway does not answer: the next payment would wait just as long.
-    async fn settle_payments(&self, recent: &Range<DateTime<Utc>>) -> Result<(), PaymentError> {
+    /// Stops early if the gateway does not respond, because the next payment would wait just as long.
+    async fn reconcile_payments(&self, recent: &Range<DateTime<Utc>>) -> Result<(), PaymentError> {
         for row in self.payments.store.unfinished_payments(recent, BATCH_MAX).await? {
-            // The row exists, so settling it needs no lock.
+            // The row exists, so no lock is needed.
             let terms = Terms {
                 context: CallContext::default(),
                 charge_strategy: ChargeStrategy::Unique,
                 payment_key: PaymentKey::Stable,
             };
-            let operation = Operation::Settle { attempt_id: row.attempt_id };
-            // Otherwise it is settled, or another request works on it.
+            let operation = Operation::Reconcile { attempt_id: row.attempt_id };
+            // Any other result concerns only this payment, so the scan continues.
             if let Err(error @ (PaymentError::Unknown | PaymentError::Database(_))) =
                 self.payments.run(terms, row.payment_id, operation).await
             {
@@ -68,14 +68,14 @@ impl Settler {
         Ok(())
     }
 
-    async fn settle_refunds(&self, recent: &Range<DateTime<Utc>>) -> Result<(), PaymentError> {
-        let postponed = Utc::now()..recent.end + PAUSE_MAX;
+    async fn reconcile_refunds(&self, recent: &Range<DateTime<Utc>>) -> Result<(), PaymentError> {
+        let postponed = Utc::now()..recent.end + BACKOFF_MAX;
         for refund in self.payments.store.pending_refunds(recent, &postponed, BATCH_MAX).await? {
-            match self.payments.settle_refund(&CallContext::default(), refund.clone()).await {
+            match self.payments.send_refund(&CallContext::default(), refund.clone()).await {
                 Err(
                     PaymentError::Unknown | PaymentError::RefundMismatch | PaymentError::GatewayRefused(_),
                 ) => {
-                    let pause = pause_after(refund.tries.unsigned_abs() + 1, self.stale_after, PAUSE_MAX);
+                    let pause = pause_after(refund.tries.unsigned_abs() + 1, self.stale_after, BACKOFF_MAX);
                     self.payments.store.postpone_refund(&refund, Utc::now() + pause).await?;
                     return Err(PaymentError::Unknown);
                 }

@@ -1,10 +1,10 @@
-//! Every card under every strategy that needs no cluster, and the two ways to make keys.
+//! The test cards under four strategies that need no lock cluster, with stable and fresh idempotency keys.
 
 use std::time::Duration;
 
 use testkit::TestDb;
 
-use crate::support::{Ask, ONCE, Totals, World};
+use crate::support::{CHARGED_ONCE, Fixture, RequestExt, Totals};
 
 const STRATEGIES: [&str; 4] = ["none", "process", "optimistic", "atomic"];
 
@@ -12,7 +12,7 @@ testkit::for_each_engine! {
     on_postgres: #[thorough::only];
 
     async fn every_card_that_pays_is_charged_once_with_stable_keys(db: TestDb) {
-        let world = World::start(&db).await;
+        let fixture = Fixture::start(&db).await;
         let cards = ["card_ok", "card_slow", "card_lost_reply", "card_flaky"];
         let cases = STRATEGIES.into_iter().flat_map(|strategy| cards.map(|card| (strategy, card)));
         futures::future::join_all(cases.map(async |(strategy, card)| {
@@ -20,69 +20,70 @@ testkit::for_each_engine! {
             let headers = |call: reqwest::RequestBuilder| {
                 call.header("lock-strategy", strategy).header("payment-key", "stable")
             };
-            let authorized = headers(world.put(&id, card)).answer().await;
+            let authorized = headers(fixture.put(&id, card)).reply().await;
             assert_eq!(authorized.status, 201, "{id}: {authorized:?}");
             assert_eq!(authorized.state(), "authorized");
-            let again = headers(world.put(&id, card)).answer().await;
+            let again = headers(fixture.put(&id, card)).reply().await;
             assert_eq!(again.status, 200, "{id}: {again:?}");
             for _ in 0..2 {
-                let captured = headers(world.capture(&id)).answer().await;
+                let captured = headers(fixture.capture(&id)).reply().await;
                 assert_eq!(captured.status, 200, "{id}: {captured:?}");
                 assert_eq!(captured.state(), "captured");
             }
-            assert_eq!(world.ledger(&id).await, ONCE, "{id}");
+            assert_eq!(fixture.ledger(&id).await, CHARGED_ONCE, "{id}");
         }))
         .await;
-        world.stop().await;
+        fixture.stop().await;
     }
 
-    async fn a_decline_is_an_answer_and_is_replayed(db: TestDb) {
-        let world = World::start(&db).await;
+    async fn a_decline_is_final_and_is_replayed(db: TestDb) {
+        let fixture = Fixture::start(&db).await;
         for strategy in STRATEGIES {
             let id = format!("{strategy}-declined");
             for _ in 0..2 {
                 let declined =
-                    world.put(&id, "card_declined").header("lock-strategy", strategy).answer().await;
+                    fixture.put(&id, "card_declined").header("lock-strategy", strategy).reply().await;
                 assert_eq!(declined.outcome(), (402, "payment-declined"), "{strategy}");
             }
-            let captured = world.capture(&id).header("lock-strategy", strategy).answer().await;
+            let captured = fixture.capture(&id).header("lock-strategy", strategy).reply().await;
             assert_eq!(captured.outcome(), (402, "payment-declined"));
-            assert_eq!(world.get(&id).await.state(), "declined");
-            assert_eq!(world.ledger(&id).await, Totals::default());
+            assert_eq!(fixture.get(&id).await.state(), "declined");
+            assert_eq!(fixture.ledger(&id).await, Totals::default());
         }
-        world.stop().await;
+        fixture.stop().await;
     }
 
     async fn a_lost_reply_with_fresh_keys_charges_twice_whatever_the_guard(db: TestDb) {
         // A call that times out on a busy machine would charge a third time.
-        let world =
-            World::start_with(&db, |config| config.gateway_timeout = Some(Duration::from_secs(5))).await;
+        let fixture =
+            Fixture::start_with(&db, |config| config.gateway_timeout = Some(Duration::from_secs(5))).await;
         for strategy in STRATEGIES {
             let id = format!("{strategy}-fresh");
             let headers = |call: reqwest::RequestBuilder| {
                 call.header("lock-strategy", strategy).header("payment-key", "fresh")
             };
-            assert_eq!(headers(world.put(&id, "card_lost_reply")).answer().await.status, 201);
-            assert_eq!(headers(world.capture(&id)).answer().await.status, 200);
+            assert_eq!(headers(fixture.put(&id, "card_lost_reply")).reply().await.status, 201);
+            assert_eq!(headers(fixture.capture(&id)).reply().await.status, 200);
             let twice = Totals { authorizations: 2, captures: 2, captured_minor: 1000, refunded_minor: 0 };
-            assert_eq!(world.ledger(&id).await, twice, "{strategy}");
+            assert_eq!(fixture.ledger(&id).await, twice, "{strategy}");
         }
-        world.stop().await;
+        fixture.stop().await;
     }
 }
 
 testkit::for_each_engine! {
     #[thorough::only]
     async fn one_request_can_name_a_thousand_payments_with_the_longest_ids(db: TestDb) {
-        let world = World::start(&db).await;
+        let fixture = Fixture::start(&db).await;
         let ids: Vec<_> = (0..1000).map(|number| format!("{number:064}")).collect();
         for some in ids[..400].chunks(50) {
-            futures::future::join_all(some.iter().map(|id| world.put(id, "card_ok").answer_retrying())).await;
+            let puts = some.iter().map(|id| fixture.put(id, "card_ok").reply_retrying());
+            futures::future::join_all(puts).await;
         }
         let all = serde_json::json!({ "payment_ids": ids });
-        let captured = world.call(reqwest::Method::POST, "/v1/captures").json(&all).answer().await;
+        let captured = fixture.call(reqwest::Method::POST, "/v1/captures").json(&all).reply().await;
         assert_eq!(captured.body["payment_ids"].as_array().map(Vec::len), Some(400), "{captured:?}");
-        assert_eq!(world.ledger(&ids[399]).await, ONCE);
-        world.stop().await;
+        assert_eq!(fixture.ledger(&ids[399]).await, CHARGED_ONCE);
+        fixture.stop().await;
     }
 }

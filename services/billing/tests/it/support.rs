@@ -1,4 +1,4 @@
-//! A gateway, two instances of billing over one database, and calls to them.
+//! The test fixture: a payment gateway, two billing instances on one database, and request helpers.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use service_kit::{Running, ServiceArgs};
 use testkit::{Reply, TestDb, http_client, send};
 use tokio_util::sync::CancellationToken;
 
-pub(crate) struct World {
+pub(crate) struct Fixture {
     pub(crate) gateway_url: String,
     pub(crate) urls: Vec<String>,
     pub(crate) http: reqwest::Client,
@@ -20,8 +20,8 @@ pub(crate) struct World {
     running: Vec<Running>,
 }
 
-impl World {
-    /// Two instances, whose worker does not interfere.
+impl Fixture {
+    /// Starts the services, with the reconciler effectively disabled.
     pub(crate) async fn start(db: &TestDb) -> Self {
         Self::start_with(db, |_| {}).await
     }
@@ -58,7 +58,7 @@ impl World {
         }
     }
 
-    /// A call to one instance after the other, as a balancer would.
+    /// Builds a request to the next instance, round-robin.
     pub(crate) fn call(&self, method: Method, path: &str) -> RequestBuilder {
         let at = self.next.fetch_add(1, Relaxed);
         self.http.request(method, format!("{}{path}", self.urls[at % self.urls.len()]))
@@ -82,22 +82,22 @@ impl World {
     }
 
     pub(crate) async fn get(&self, id: &str) -> Reply {
-        self.call(Method::GET, &format!("/v1/payments/{id}")).answer().await
+        self.call(Method::GET, &format!("/v1/payments/{id}")).reply().await
     }
 
-    /// A payment that is captured.
+    /// Authorizes and captures a payment.
     pub(crate) async fn captured(&self, id: &str) {
         let strategy = "atomic";
-        let authorized = self.put(id, "card_ok").header("lock-strategy", strategy).answer().await;
+        let authorized = self.put(id, "card_ok").header("lock-strategy", strategy).reply().await;
         assert_eq!(authorized.status, 201, "{authorized:?}");
-        let captured = self.capture(id).header("lock-strategy", strategy).answer().await;
+        let captured = self.capture(id).header("lock-strategy", strategy).reply().await;
         assert_eq!(captured.status, 200, "{captured:?}");
     }
 
-    /// What the gateway says: it alone knows what was charged.
+    /// Returns a payment's totals from the gateway's ledger, which is the source of truth for charges.
     pub(crate) async fn ledger(&self, id: &str) -> Totals {
         let url = format!("{}/v1/ledger/lookup", self.gateway_url);
-        let ledger = self.http.post(url).json(&json!({"references": [id]})).answer().await;
+        let ledger = self.http.post(url).json(&json!({"references": [id]})).reply().await;
         let totals = &ledger.body["totals"][0];
         let number = |name: &str| totals[name].as_i64().unwrap_or_default();
         Totals {
@@ -119,8 +119,8 @@ impl World {
         assert!(response.status().is_success(), "{response:?}");
     }
 
-    /// The gateway charges nothing and gives nothing back, of this payment only.
-    pub(crate) async fn gateway_refuses(&self, payment: &str) {
+    /// Makes the gateway fail with 503 for this payment only, before any money moves.
+    pub(crate) async fn fail_gateway_for(&self, payment: &str) {
         let url = format!("{}/v1/faults/gateway.before-charge", self.gateway_url);
         let rule = json!({"effect": "error=503", "scope": payment});
         let response = self.http.put(url).json(&rule).send().await.expect("an answer");
@@ -128,7 +128,7 @@ impl World {
     }
 }
 
-/// What the gateway's ledger adds up to.
+/// A payment's totals in the gateway's ledger.
 #[derive(Debug, PartialEq, Eq, Default)]
 pub(crate) struct Totals {
     pub(crate) authorizations: i64,
@@ -138,41 +138,41 @@ pub(crate) struct Totals {
 }
 
 /// One authorization and one capture of the usual amount.
-pub(crate) const ONCE: Totals =
+pub(crate) const CHARGED_ONCE: Totals =
     Totals { authorizations: 1, captures: 1, captured_minor: 500, refunded_minor: 0 };
 
 /// Whether this is a 503 with `Retry-After`.
-pub(crate) fn is_busy(answer: &Reply) -> bool {
-    answer.status == 503 && answer.headers.contains_key("retry-after")
+pub(crate) fn is_busy(reply: &Reply) -> bool {
+    reply.status == 503 && reply.headers.contains_key("retry-after")
 }
 
-pub(crate) trait Ask {
-    /// For calls whose answer must come.
-    async fn answer(self) -> Reply;
+pub(crate) trait RequestExt {
+    /// Sends the request once, and panics unless it gets a JSON response.
+    async fn reply(self) -> Reply;
     /// Retries while another request works on the payment. Any other 503 is retried only after a stall.
-    async fn answer_retrying(self) -> Reply;
+    async fn reply_retrying(self) -> Reply;
 }
 
-impl Ask for RequestBuilder {
-    async fn answer(self) -> Reply {
+impl RequestExt for RequestBuilder {
+    async fn reply(self) -> Reply {
         send(self).await.has_json()
     }
 
-    async fn answer_retrying(self) -> Reply {
+    async fn reply_retrying(self) -> Reply {
         let mut retries = testkit::Retries::start();
         loop {
             let request = self.try_clone().expect("a body that can be sent again");
-            let answer = testkit::retry_provoked(request, is_in_progress).await.has_json();
-            if !is_busy(&answer) || !retries.excuses(&format!("billing said {}", answer.slug())).await {
-                return answer;
+            let reply = testkit::retry_provoked(request, is_in_progress).await.has_json();
+            if !is_busy(&reply) || !retries.excuses(&format!("billing said {}", reply.slug())).await {
+                return reply;
             }
         }
     }
 }
 
 /// A test provokes this with several requests for one payment.
-fn is_in_progress(answer: &Reply) -> bool {
-    is_busy(answer) && answer.slug() == "payment-in-progress"
+fn is_in_progress(reply: &Reply) -> bool {
+    is_busy(reply) && reply.slug() == "payment-in-progress"
 }
 
 pub(crate) fn eur(amount_minor: i64) -> Value {
