@@ -1,4 +1,4 @@
-//! The settings of an instance, which are also its flags.
+//! Inventory's settings and command-line flags.
 
 use std::time::Duration;
 

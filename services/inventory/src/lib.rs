@@ -1,21 +1,20 @@
 //! Inventory: events with their stock, holds and tickets.
 //!
-//! This service has the race that the project is about. Two buyers want the last ticket. Both read
-//! `available = 1`, both find that enough, and both write `available = 0` and a hold. The function `section`
-//! in `domain/last_ticket_race.rs` contains this read-then-write. It is the same for every strategy; what
-//! differs is the lock around it, and what the write checks.
+//! This service has the race that the project is about. Two buyers want the last ticket. Both read `available
+//! = 1`, and both write `available = 0` and a hold. `domain/last_ticket_race.rs` contains this
+//! read-then-write. It is the same for every strategy; only the lock around it and the write's check differ.
 //!
-//! Sold tickets are counted: a ticket is a row. `available` is the only stored number, and can go wrong.
-//! `available`, held and sold seats add up to the capacity as long as no write was lost.
+//! Held and sold seats are computed from rows. Only `available` is a stored counter, so only it can suffer a
+//! lost update. Without one, the three add up to the capacity.
 //!
-//! A hold is placed once and ends once: it is confirmed, released or expires (`domain/holds.rs`). Every
-//! request can be repeated, because the client chooses the ids.
+//! A hold is placed once and ends once: it is confirmed, is released, or expires (`domain/holds.rs`).
+//! Requests are idempotent, because the client chooses the ids.
 //!
-//! `http/` parses requests and answers them, `domain/` decides, `store/` contains the SQL.
+//! `http/` has the request handlers, `domain/` the business logic, and `store/` the SQL.
 //!
-//! An instance that cannot acquire locks is not ready. The front door prefers instances that are, but uses
-//! the others if there is none: they can show events, confirm holds, and sell under the strategies without
-//! locks.
+//! An instance that cannot acquire locks fails its readiness check. The front door prefers ready instances,
+//! but falls back to the others, which can still show events, confirm holds, and sell with strategies that
+//! take no lock.
 
 mod config;
 mod domain;
@@ -31,15 +30,15 @@ use tokio_util::sync::CancellationToken;
 pub use config::Config;
 pub use store::MIGRATIONS;
 
-use crate::domain::sold_out::Waiters;
+use crate::domain::sold_out::SoldOutNotifier;
 use crate::domain::{FAULT_POINTS, Inventory, Settings};
 use crate::store::Store;
 
 /// How long critical sections may continue after everything else has stopped.
-const LAST_SECTIONS: Duration = Duration::from_millis(500);
+const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 
-/// Starts an instance: migrates the database, listens, returns the seats of expired holds. It stops when
-/// `shutdown` is cancelled.
+/// Starts an instance: migrates the database, serves HTTP, and frees the seats of expired holds. It stops
+/// when `shutdown` is cancelled.
 ///
 /// # Errors
 /// The address is taken, the database cannot be reached, or an instance with another lock cluster uses it.
@@ -47,8 +46,8 @@ pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
     start_in(None, config, shutdown)
 }
 
-/// Does the same as [`start`]. As a part of a whole `shop`, the instance refuses a database on which another
-/// shop is running.
+/// Like [`start`], but as part of a whole `shop`. Startup then fails if another shop is running on the same
+/// database.
 ///
 /// # Errors
 /// The same errors as [`start`].
@@ -69,7 +68,7 @@ async fn start_parts(
     let inventory = Inventory {
         store: store.clone(),
         guards: guards.clone(),
-        waiters: Waiters::default(),
+        notifier: SoldOutNotifier::default(),
         faults: Faults::new(service.enable_faults, &FAULT_POINTS),
         settings: Settings { hold_ttl, lock_wait: guard.lock_wait },
         tasks: Tasks::default(),
@@ -87,15 +86,14 @@ async fn start_parts(
         .router(http::routes().with_state(state).split_for_parts());
 
     let tasks = inventory.tasks.clone();
-    // Every instance returns the seats of holds whose time is over. The update of a hold's row decides which
-    // one ends it.
+    // Every instance runs the expiry worker. A conditional update ensures that only one ends each hold.
     let expiry = repeat(expiry_every, shutdown.clone(), move || {
         let inventory = inventory.clone();
         async move { inventory.expire().await }
     });
     Ok(service_kit::serve(listener, router, service.hosts, shutdown).also(tokio::spawn(expiry)).finally(
         async move {
-            tasks.drain(LAST_SECTIONS).await;
+            tasks.drain(SHUTDOWN_GRACE).await;
             guards.close().await;
             store.db.close().await;
         },

@@ -49,7 +49,7 @@ pub(crate) enum InventoryError {
     Database(#[from] sqlx::Error),
 }
 
-/// Why a request has not placed a new hold.
+/// Why a request did not place a new hold.
 #[derive(Debug)]
 pub(super) enum NotPlaced {
     /// An earlier request has used the hold's id, so this one is probably its retry. Nothing was written.

@@ -1,9 +1,8 @@
-//! Ends holds: a hold is confirmed, released or expires, each exactly once.
+//! Ends holds. A hold ends exactly once: it is confirmed, is released, or expires.
 //!
-//! None of this takes a lock. Confirming does not change `available`, because the hold has already
-//! taken the seats. Releasing adds to `available` in the same transaction that ends the hold. It
-//! also raises the version. So a write that compares the version cannot overwrite the returned
-//! seats: it is refused, and its request reads again.
+//! None of this takes a lock. Confirming does not change `available`, because the hold has already taken the
+//! seats. Releasing adds to `available` and increments the version, in the transaction that ends the hold. So
+//! a version-checked write cannot overwrite the returned seats: it is rejected, and its request reads again.
 
 use ticketing_types::inventory::{ConfirmedHold, HoldStatus};
 use ticketing_types::{CallContext, HoldId, Strategy};
@@ -12,7 +11,7 @@ use super::error::InventoryError;
 use super::{AFTER_CONFIRM, Inventory};
 use crate::store;
 
-/// Holds that expire in one transaction, which locks the rows of their events.
+/// The most holds to expire in one transaction, which locks their events' rows.
 const HOLDS_PER_TRANSACTION: u32 = 50;
 
 impl Inventory {
@@ -27,21 +26,21 @@ impl Inventory {
             self.faults.at(AFTER_CONFIRM, context).scope(id.as_str()).hit().await?;
             return Ok(ConfirmedHold { id, tickets });
         }
-        // This request has not confirmed the hold. Its status says why.
+        // This request did not confirm the hold. The hold's status says why.
         match self.store.find_hold(&id).await?.ok_or(InventoryError::HoldNotFound)?.status {
             HoldStatus::Confirmed => Ok(ConfirmedHold { tickets: self.store.tickets(&id).await?, id }),
             HoldStatus::Closed | HoldStatus::Released => Err(InventoryError::HoldClosed),
-            // Still placed and not confirmed: its time is over.
+            // A placed hold that could not be confirmed is past its expiry.
             HoldStatus::Expired | HoldStatus::Placed => Err(InventoryError::HoldExpired),
         }
     }
 
-    /// Releases a hold. An id that was never used is closed, and stored with this strategy.
+    /// Releases a hold. An unused id gets a tombstone, which records `strategy`.
     pub(crate) async fn release(&self, id: &HoldId, strategy: Strategy) -> Result<(), InventoryError> {
         if self.store.release(id, strategy, store::now()).await? {
             return Ok(());
         }
-        // The hold has ended before. That is an error only if its seats are sold.
+        // The hold had already ended. That is an error only if its seats are sold.
         match self.store.find_hold(id).await?.map(|hold| hold.status) {
             Some(HoldStatus::Confirmed) => Err(InventoryError::HoldConfirmed),
             Some(HoldStatus::Closed | HoldStatus::Released | HoldStatus::Expired) => Ok(()),
@@ -51,16 +50,16 @@ impl Inventory {
         }
     }
 
-    /// Cancels the tickets of a hold: they no longer count against the buyer's limit. Their seats
-    /// return to the events that sell them again, as those of a released hold do.
+    /// Cancels a hold's tickets, so that they no longer count against the buyer's limit. For events with
+    /// `resell_cancelled`, the seats go back on sale.
     pub(crate) async fn cancel_tickets(&self, id: &HoldId) -> Result<(), InventoryError> {
         let is_found = self.store.cancel_tickets(id, store::now()).await?;
         if is_found { Ok(()) } else { Err(InventoryError::HoldNotFound) }
     }
 
-    /// Returns the seats of all holds whose time is over.
+    /// Ends all expired holds, and frees their seats.
     pub(crate) async fn expire(&self) -> sqlx::Result<()> {
-        // If the clock was set back, a hold would last too long. Its time begins again.
+        // If the clock was set back, a hold would last too long, so restart its TTL.
         self.store.restart_holds_from_the_future(store::now(), HOLDS_PER_TRANSACTION).await?;
         while self.store.expire(store::now(), HOLDS_PER_TRANSACTION).await? > 0 {}
         Ok(())

@@ -10,7 +10,8 @@
 //! A process that is paused for too long loses such a lock. So with `raft`, each lock comes with a *fencing
 //! token*, a number that grows, and the database can reject a write with an old token.
 //!
-//! You can skip the calls of `observer`. They measure, and let a demonstration stop or disturb the request.
+//! You can skip the `observer` calls. They take measurements, and let a demonstration pause the request or
+//! inject a fault.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -35,8 +36,8 @@ impl Inventory {
         // 1. Lock the events of the cart. `entry` holds the lock until it is dropped.
         let entry = self.lock(&request, deadline).await?;
 
-        // The other steps get their own task, which runs to its end. If the client disconnects, this
-        // function is cancelled, and the lock must not end while the write is on its way to the database.
+        // Run the other steps in their own task. A client disconnect cancels this function, and the lock must
+        // not be released while the write is on its way to the database.
         let inventory = self.clone();
         let log = self.hold_logger(&request, &entry);
         let section = async move { inventory.read_decide_write(entry, &request, deadline).await };
@@ -72,13 +73,13 @@ impl Inventory {
 
             match write {
                 HoldWrite::Written => return Ok(HoldView { timings: observer.timings(&entry), ..hold }),
-                // This request was sent twice, and the other one has written. `place_hold.rs` returns its hold.
+                // A duplicate of this request wrote first. `place_hold.rs` returns its hold.
                 HoldWrite::IdInUse => return Err(NotPlaced::IdInUse),
                 // This request has lost its lock, and a request with a newer token has written.
-                HoldWrite::StaleToken(event) => return Err(self.refuse_late_write(request, &event).await),
+                HoldWrite::StaleToken(event) => return Err(self.reject_stale_write(request, &event).await),
                 // A request that has lost its lock must not try again: it would read and write without one.
                 HoldWrite::StockChanged if entry.is_lost() => {
-                    return Err(self.refuse_late_write(request, request.first_event()).await);
+                    return Err(self.reject_stale_write(request, request.first_event()).await);
                 }
                 // Go back to step 2 after a short pause, unless the deadline has passed.
                 HoldWrite::StockChanged => {

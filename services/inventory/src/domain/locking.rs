@@ -49,7 +49,7 @@ impl Inventory {
     ) -> Result<(Entry, Vec<CartEvent<'a>>), NotPlaced> {
         loop {
             // Subscribe before reading, or one event could sell out unnoticed while the others are read.
-            let sold_out = self.waiters.sold_out(&request.body.items);
+            let sold_out = self.notifier.sold_out(&request.body.items);
 
             // 1. Reject a cart that cannot be held. This read takes no lock, so the critical section reads
             //    again.
@@ -75,7 +75,7 @@ impl Inventory {
             biased;
             entry = self.guards.enter(request.strategy, &names, wait) => entry,
             // This happens only during a demonstration, which can hold a lock for minutes (`observing.rs`).
-            () = self.must_give_way_to_presenter(&request.context, &names) => Err(GuardError::WaitTimeout),
+            () = self.abort_wait_for_breakpoints(&request.context, &names) => Err(GuardError::WaitTimeout),
         }
     }
 }

@@ -1,15 +1,15 @@
-//! What inventory decides, without HTTP and without SQL.
+//! Inventory's business logic, without HTTP or SQL.
 //!
 //! | module | what it contains |
 //! |---|---|
 //! | [`last_ticket_race`] | places a hold: the critical section, with the race |
 //! | [`request`] | a request for a hold |
-//! | [`place_hold`] | gives a retry the hold of its first request |
-//! | [`locking`], [`sold_out`] | waits for the lock while seats are free |
+//! | [`place_hold`] | idempotency: a retry gets the hold of its first request |
+//! | [`locking`], [`sold_out`] | acquires a cart's locks, and stops waiting if an event sells out |
 //! | [`read`] | reads the stock of a cart |
 //! | [`cart`] | decides whether a cart can be held, and adds up its price |
 //! | [`holds`] | ends holds: confirm, release, expire |
-//! | [`observing`] | shows the steps of that section to the presenter, and counts them |
+//! | [`observing`] | breakpoints, logs and metrics for the critical section |
 //! | [`error`] | why a request failed |
 
 pub(crate) mod cart;
@@ -30,12 +30,12 @@ use service_kit::{Faults, Tasks};
 
 use crate::store::Store;
 
-/// An instance of inventory. Clones share its parts.
+/// The shared state of an inventory instance.
 #[derive(Clone, Debug)]
 pub(crate) struct Inventory {
     pub(crate) store: Store,
     pub(crate) guards: Guards,
-    pub(crate) waiters: sold_out::Waiters,
+    pub(crate) notifier: sold_out::SoldOutNotifier,
     pub(crate) faults: Faults,
     pub(crate) settings: Settings,
     pub(crate) tasks: Tasks,
@@ -43,7 +43,7 @@ pub(crate) struct Inventory {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Settings {
-    /// How long a hold lasts if the request does not say.
+    /// The default TTL of a hold.
     pub(crate) hold_ttl: Duration,
     /// How long a request waits for its lock.
     pub(crate) lock_wait: Duration,
@@ -52,7 +52,7 @@ pub(crate) struct Settings {
 pub(crate) const FAULT_POINTS: [&str; 3] = [CRITICAL_SECTION, AFTER_HOLD, AFTER_CONFIRM];
 /// Between the read and the write of the section.
 const CRITICAL_SECTION: &str = "inventory.critical-section";
-/// The seats are held, and the client has no answer yet.
+/// After the seats are held, before the response is sent.
 const AFTER_HOLD: &str = "inventory.after-hold";
-/// The seats are sold, and the client has no answer yet.
+/// After the seats are sold, before the response is sent.
 const AFTER_CONFIRM: &str = "inventory.after-confirm";

@@ -1,4 +1,4 @@
-//! Shows inventory's critical section to the presenter, the log, the metrics and the audit.
+//! Instruments inventory's critical section for the presenter, the log, the metrics and the audit.
 //!
 //! The presenter can run a request step by step. It then stops at a *breakpoint* after each step, and reports
 //! what it has done. It keeps its lock meanwhile, possibly for minutes, so two time limits change.
@@ -21,10 +21,10 @@ use crate::store::{HoldWrite, statement};
 const SECTION: ObservedSection =
     ObservedSection { fault_point: CRITICAL_SECTION, has_breakpoints: true, write_statement: statement };
 
-/// How long a cart with several events waits for its locks while the presenter has breakpoints.
-const WAIT_BESIDE_BREAKPOINTS: Duration = Duration::from_millis(250);
+/// How often a cart that waits for several locks checks for breakpoints. If any are set, it stops waiting.
+const BREAKPOINT_CHECK_EVERY: Duration = Duration::from_millis(250);
 
-/// How long a request that runs step by step may repeat a refused write.
+/// How long a step-by-step request may retry a rejected write.
 const RETRY_STEP_BY_STEP: Duration = Duration::from_secs(3600);
 
 impl Inventory {
@@ -57,15 +57,16 @@ impl Inventory {
         }
     }
 
-    /// Returns the error for a holder that had lost its lock, and counts its refused write for the audit.
-    pub(super) async fn refuse_late_write(&self, request: &HoldRequest, event_id: &EventId) -> NotPlaced {
+    /// Logs a write that was rejected after its lock was lost, counts it for the audit, and returns its
+    /// error.
+    pub(super) async fn reject_stale_write(&self, request: &HoldRequest, event_id: &EventId) -> NotPlaced {
         tracing::warn!(
             service.instance = self.guards.instance(),
             buyer = request.body.buyer.as_str(),
             event.id = %event_id,
             "stale write rejected"
         );
-        if let Err(error) = self.store.count_refused_token(event_id).await {
+        if let Err(error) = self.store.count_stale_token(event_id).await {
             tracing::error!(%error, event.id = %event_id, "a refused token could not be counted");
         }
         InventoryError::StaleToken(event_id.clone()).into()
@@ -75,12 +76,12 @@ impl Inventory {
     ///
     /// A cart with the events A and B waits in the queues of both. If the presenter holds the lock of A,
     /// that cart would also block all later buyers of B.
-    pub(super) async fn must_give_way_to_presenter(&self, context: &CallContext, lock_names: &[String]) {
+    pub(super) async fn abort_wait_for_breakpoints(&self, context: &CallContext, lock_names: &[String]) {
         if lock_names.len() <= 1 || context.is_step_by_step() {
             return std::future::pending().await;
         }
         loop {
-            tokio::time::sleep(WAIT_BESIDE_BREAKPOINTS).await;
+            tokio::time::sleep(BREAKPOINT_CHECK_EVERY).await;
             if self.faults.has_breakpoints() {
                 return;
             }
@@ -88,7 +89,8 @@ impl Inventory {
     }
 }
 
-/// Limits the repetitions of a refused write. A presenter can talk for longer than the `deadline`.
+/// Returns the retry budget for a rejected write. A step-by-step request ignores `deadline`, because the
+/// presenter can pause it for longer.
 pub(super) fn attempts_until(deadline: Instant, request: &HoldRequest) -> Attempts {
     if request.context.is_step_by_step() {
         Attempts::within(RETRY_STEP_BY_STEP)

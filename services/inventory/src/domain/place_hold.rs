@@ -1,8 +1,8 @@
-//! Answers a request for a hold: with a new hold, or with the earlier one if the request is a retry.
+//! Places a hold idempotently: a new request gets a new hold, and a retry gets the existing one.
 //!
-//! Checkout chooses the id of a hold, and sends the same request again if it gets no answer. Most requests
-//! are new, so each one first tries to place its hold (`last_ticket_race.rs`). Only if the id turns out to be
-//! in use is the request compared with the stored hold.
+//! Checkout chooses the hold's id, and retries if it gets no response. Most requests are new, so each first
+//! tries to place its hold (`last_ticket_race.rs`). It is compared with the stored hold only if the id turns
+//! out to be in use.
 
 use std::sync::Arc;
 
@@ -16,9 +16,9 @@ use crate::store::{self, Hold};
 
 /// The hold that a request gets.
 pub(crate) enum Placed {
-    /// This request has placed it.
+    /// This request placed it.
     Now(HoldView),
-    /// An earlier copy of this request has placed it.
+    /// An earlier attempt of this request placed it.
     Before(HoldView),
 }
 
@@ -28,7 +28,7 @@ impl Inventory {
         let request = Arc::new(request);
         match self.place(request.clone()).await {
             Ok(hold) => {
-                // An experiment can inject a fault here: the seats are held, and the client has no answer.
+                // A fault injected here loses the response, but the seats stay held.
                 self.faults.at(AFTER_HOLD, &request.context).scope(request.id.as_str()).hit().await?;
                 Ok(Placed::Now(hold))
             }
@@ -44,20 +44,20 @@ impl Inventory {
         match hold.status {
             HoldStatus::Closed | HoldStatus::Released => return Err(InventoryError::HoldClosed),
             HoldStatus::Expired => return Err(InventoryError::HoldExpired),
-            // Its time is over, and the worker has not ended it yet.
+            // The hold has expired, but the expiry worker has not ended it yet.
             HoldStatus::Placed if hold.expires_at <= store::now() => return Err(InventoryError::HoldExpired),
             HoldStatus::Placed | HoldStatus::Confirmed => {}
         }
         let lines = self.store.hold_lines(&request.id).await?;
-        if !asks_for_the_same(&request.body, &hold, &lines) {
+        if !matches_stored_hold(&request.body, &hold, &lines) {
             return Err(InventoryError::HoldMismatch);
         }
         Ok(request.hold(hold.amount, hold.expires_at))
     }
 }
 
-/// Whether a request has the buyer, the duration and the cart of a stored hold.
-fn asks_for_the_same(request: &PlaceHold, hold: &Hold, hold_lines: &[(EventId, i64)]) -> bool {
+/// Whether a request has the same buyer, TTL and cart as a stored hold.
+fn matches_stored_hold(request: &PlaceHold, hold: &Hold, hold_lines: &[(EventId, i64)]) -> bool {
     let requested = request.items.lines().iter().map(|line| (&line.event_id, i64::from(line.quantity.get())));
     let stored = hold_lines.iter().map(|(event_id, quantity)| (event_id, *quantity));
     hold.buyer.as_ref() == Some(&request.buyer)

@@ -47,7 +47,7 @@ impl Inventory {
             let stock = self.read_event(request, id, quantity, tx.as_deref_mut()).await?;
             // Wake the requests that wait for this event's lock, because it has no seats left (`locking.rs`).
             if stock.available <= 0 {
-                self.waiters.notify_sold_out(id);
+                self.notifier.notify_sold_out(id);
             }
             cart.push(CartEvent { id, quantity, stock });
         }

@@ -13,22 +13,22 @@ pub(crate) struct HoldRequest {
     pub(crate) body: PlaceHold,
     /// How the seats are protected from other requests.
     pub(crate) strategy: Strategy,
-    /// The headers that travel from service to service.
+    /// The headers that are propagated between services.
     pub(crate) context: CallContext,
 }
 
 impl HoldRequest {
-    /// Returns the event that stands for the whole cart in faults and counts: the one with the lowest id.
+    /// Returns the event with the lowest id, which represents the cart in fault scopes, logs and counts.
     pub(super) fn first_event(&self) -> &EventId {
         self.body.items.by_event().into_keys().next().expect("a cart has at least one line")
     }
 
-    /// Returns how long the hold should last, if the request says so.
+    /// Returns the requested TTL, if any.
     pub(super) fn ttl(&self) -> Option<Duration> {
         self.body.ttl_ms.map(|ttl| Duration::from_millis(ttl.get().into()))
     }
 
-    /// Returns the hold for this request, with this price and this end.
+    /// Builds this request's hold, with the given price and expiry.
     pub(super) fn hold(&self, amount: Money, expires_at: DateTime<Utc>) -> HoldView {
         HoldView {
             id: self.id.clone(),

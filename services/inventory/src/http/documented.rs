@@ -1,4 +1,4 @@
-//! Compares the errors in `/openapi.json` with those that `error.rs` makes.
+//! Tests that `/openapi.json` documents exactly the errors that inventory returns.
 
 use guard::GuardError;
 use service_kit::Problem;
@@ -7,7 +7,7 @@ use ticketing_types::EventId;
 
 use crate::domain::error::InventoryError;
 
-fn answered() -> Vec<Problem> {
+fn problems() -> Vec<Problem> {
     let event_id = EventId::parse("gala").expect("an id");
     let errors = vec![
         InventoryError::EventNotFound(event_id.clone()),
@@ -34,5 +34,5 @@ fn every_error_is_documented_and_nothing_else_is() {
     let openapi = serde_json::to_value(super::routes().get_openapi()).expect("JSON");
     let guarded = GuardError::SLUGS.map(|slug| (503, slug));
     let header_errors = [(400, "unknown-strategy")];
-    check_documented(&openapi, answered(), guarded.into_iter().chain(header_errors));
+    check_documented(&openapi, problems(), guarded.into_iter().chain(header_errors));
 }

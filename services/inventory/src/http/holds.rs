@@ -1,7 +1,6 @@
-//! The routes of holds: place, confirm, cancel and release.
+//! The hold handlers: place, confirm, cancel and release.
 //!
-//! Each handler reads its request, calls the domain and writes the answer. `error.rs` turns errors into
-//! responses.
+//! `error.rs` turns their errors into responses.
 
 use axum::Json;
 use axum::extract::State;

@@ -1,4 +1,4 @@
-//! Inventory's routes: parses requests and answers them.
+//! Inventory's HTTP routes.
 
 mod counts;
 #[cfg(test)]
@@ -31,7 +31,7 @@ pub(crate) struct AppState {
 ))]
 struct ApiDoc;
 
-/// The routes and their description.
+/// Returns the routes with their OpenAPI description.
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::with_openapi(ApiDoc::openapi())
         .routes(routes!(events::create, events::list))

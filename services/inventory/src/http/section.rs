@@ -1,4 +1,4 @@
-//! What the page shows of the critical section: the strategies that can guard it, and the row that it writes.
+//! Exposes the critical section to the web page: the available strategies, and the row that it writes.
 
 use axum::Json;
 use axum::extract::State;

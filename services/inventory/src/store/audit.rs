@@ -1,6 +1,6 @@
-//! What the audit reads about an event, and the comparison of inventory's own tables with each other.
+//! Reads an event's records for the audit, and checks that inventory's tables are consistent with each other.
 //!
-//! All queries about an event see one moment, so their results fit together also during a sale.
+//! All queries for an event use one snapshot, so their results agree even during a sale.
 
 use std::collections::HashSet;
 
@@ -15,8 +15,7 @@ use ticketing_types::{Buyer, EventId, HoldId, Money, Strategy};
 use super::events::EVENT;
 use super::{Store, now};
 
-/// The holds of the event `$1`, each with its seats and tickets of this event, and with what its whole cart
-/// costs.
+/// The holds of event `$1`, each with its seats and tickets for that event, and the price of its whole cart.
 pub(super) const HOLDS: &str = "
     select i.hold_id, h.status, h.expires_at, h.strategy, h.fencing_token, h.buyer, h.amount_minor, h.currency,
         h.cancelled_at, i.quantity,
@@ -38,7 +37,8 @@ const COUNTERS: &str = "
 const EVENT_IDS: &str = "
     select event_id from event
     union select event_id from hold_item union select event_id from ticket union select event_id from accepted_token";
-/// A hold without seats belongs to no event, and the two tickets with one id may be of different events.
+/// Conflicts that a per-event audit would miss: a hold without seats belongs to no event, and duplicate
+/// ticket ids may span events.
 const CONFLICTS_OF_SHOP: &str = "
     select 'the hold ' || hold_id || ' has no seat in the table hold_item'
     from (select hold_id from hold where status <> 'closed' except select hold_id from hold_item) as without_seats
@@ -87,7 +87,7 @@ impl Store {
             let Some(event) = event else { return Ok(None) };
             let event = match event.or_note("event", &mut conflicts) {
                 Some(event) => event,
-                None => sqlx::query_as(numbers_of_event()).bind(id).bind(now()).fetch_one(&mut *c).await?,
+                None => sqlx::query_as(event_counts_sql()).bind(id).bind(now()).fetch_one(&mut *c).await?,
             };
 
             let (version, token, stale_tokens_rejected) =
@@ -110,17 +110,17 @@ impl Store {
     }
 }
 
-/// Returns [`EVENT`] with stand-ins for the two texts that can be damaged, so that the audit still gets the
-/// numbers.
-fn numbers_of_event() -> AssertSqlSafe<String> {
+/// Returns [`EVENT`] with placeholders for the currency and creation time, so that the audit still gets the
+/// counts if those columns are corrupt.
+fn event_counts_sql() -> AssertSqlSafe<String> {
     AssertSqlSafe(format!(
         "select event_id, name, capacity, amount_minor, 'XXX' as currency, max_per_buyer, resell_cancelled, available, held,
             sold, returned, oversold, availability, $2 as created_at from ({EVENT}) as damaged"
     ))
 }
 
-/// With a lower token the row would accept a paused holder. With a lower version no write with a token could
-/// be saved.
+/// Reports an event row that is behind `accepted_token`. With a lower token, it would accept a paused
+/// holder's write. With a lower version, no fenced write could be saved.
 fn conflict_of_event((version, token): (i64, i64), accepted: &[(i64, i64)]) -> Option<String> {
     let (newer_version, newer_token) = accepted.iter().find(|write| write.0 > version || write.1 > token)?;
     Some(format!(
@@ -142,7 +142,7 @@ fn holds(rows: Vec<Checked<HoldRow>>, accepted: &[i64], conflicts: &mut Vec<Stri
 
 impl HoldRow {
     fn conflict(&self, accepted: &HashSet<i64>) -> Option<String> {
-        // `raft-global` has a token in the holds of version 0.2.
+        // Version 0.2 stored a token with `raft-global` holds.
         let is_fenced = self.strategy.properties().check == Check::Token
             || self.strategy == Strategy::RaftGlobal && self.fencing_token.is_some();
         if self.status == HoldStatus::Closed {

@@ -1,4 +1,4 @@
-//! Cancels the tickets of a hold, and returns their seats to the events that sell them again (decision 0010).
+//! Cancels a hold's tickets, and frees their seats for events with `resell_cancelled` (decision 0010).
 //!
 //! Only one transaction can set `cancelled_at`, and the same one returns the seats. So they return exactly
 //! once.
@@ -19,10 +19,10 @@ const SEATS_TO_RETURN: &str = "
     where i.hold_id = $1 and e.event_id = i.event_id and e.resell_cancelled";
 
 impl Store {
-    /// Cancels the tickets of a confirmed hold, unless they are cancelled. `false` if it has none.
+    /// Cancels a confirmed hold's tickets, idempotently. Returns `false` if there is no such confirmed hold.
     pub(crate) async fn cancel_tickets(&self, id: &HoldId, now: DateTime<Utc>) -> sqlx::Result<bool> {
-        // First, because a hold that is confirmed stays confirmed. So the update can only miss a hold that is
-        // cancelled.
+        // Check the status first. A confirmed hold stays confirmed, so the update can then miss only a hold
+        // that is already cancelled.
         if self.find_hold(id).await?.is_none_or(|hold| hold.status != HoldStatus::Confirmed) {
             return Ok(false);
         }
@@ -33,8 +33,7 @@ impl Store {
             if cancelled == 1 {
                 let mut seats: Vec<(EventId, i64)> =
                     with_tx!(tx, c => sqlx::query_as(SEATS_TO_RETURN).bind(id).fetch_all(c).await)?;
-                // In the order of the event ids, as the section writes them, so that they cannot block each
-                // other.
+                // Lock the events in id order, as the critical section does, to avoid deadlocks.
                 seats.sort_unstable();
                 for (event_id, quantity) in &seats {
                     with_tx!(tx, c => {

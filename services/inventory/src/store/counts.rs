@@ -1,7 +1,7 @@
 //! Counts the tickets of all events, for the metrics.
 //!
-//! The statements use subqueries in place of joins. With a join, a plan that PostgreSQL has made for small
-//! tables can read all holds for each ticket.
+//! The statements use subqueries instead of joins. With a join, a plan that PostgreSQL cached for small
+//! tables can scan all holds for each ticket.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ struct EventRow {
 }
 
 impl Store {
-    /// Returns the sold and the oversold seats, as they are at one moment.
+    /// Counts the sold and oversold seats in one snapshot.
     pub(crate) async fn count_seats(&self) -> sqlx::Result<SeatCounts> {
         with_snapshot!(self.db, c => {
             let sold: Vec<(Strategy, i64)> = sqlx::query_as(SOLD).fetch_all(&mut *c).await?;

@@ -8,7 +8,7 @@ use ticketing_types::stepping::Row;
 
 use super::Store;
 
-/// One statement, so that `available` and the counts are of the same moment.
+/// Selects events with their seat counts. One statement keeps the counts consistent with `available`.
 macro_rules! select_event {
     ($which:literal) => {
         concat!(
@@ -39,7 +39,7 @@ pub(super) const EVENTS_OVER_CAPACITY: &str =
     select_event!("where e.capacity < (select count(*) from ticket t where t.event_id = e.event_id)");
 
 impl Store {
-    /// Inserts an event; `false` if its id is used.
+    /// Inserts an event. Returns `false` if its id is taken.
     pub(crate) async fn insert_event(&self, event: &CreateEvent, now: DateTime<Utc>) -> sqlx::Result<bool> {
         const INSERT: &str = "insert into event
                 (event_id, name, capacity, available, amount_minor, currency, max_per_buyer, resell_cancelled, created_at)
@@ -72,23 +72,22 @@ impl Store {
         with_reader!(self.db, c => sqlx::query_as(EVENT).bind(id).fetch_optional(c).await)
     }
 
-    /// Returns the newest events whose ids begin with `prefix`, behind the event `after`. An event is never
-    /// deleted and keeps its place in this order, so pages neither skip nor repeat one while others are
-    /// created.
+    /// Returns a page of events whose ids start with `prefix`, newest first, following the cursor `after`.
+    /// Events are never deleted or reordered, so concurrent inserts cannot make pages skip or repeat one.
     pub(crate) async fn events(
         &self,
         prefix: &str,
         after: Option<&EventId>,
         limit: u32,
     ) -> sqlx::Result<Vec<EventView>> {
-        const FIRST: &str = concat!(
+        const FIRST_PAGE: &str = concat!(
             select_event!(
                 "where substr(e.event_id, 1, length($1)) = $1
                  order by e.created_at desc, e.event_id desc limit $2"
             ),
             " order by created_at desc, event_id desc"
         );
-        const BEHIND: &str = concat!(
+        const NEXT_PAGE: &str = concat!(
             select_event!(
                 "where substr(e.event_id, 1, length($1)) = $1
                    and (e.created_at, e.event_id) < (select created_at, event_id from event where event_id = $3)
@@ -98,8 +97,8 @@ impl Store {
         );
         let limit = i64::from(limit);
         with_reader!(self.db, c => match after {
-            None => sqlx::query_as(FIRST).bind(prefix).bind(limit).fetch_all(c).await,
-            Some(id) => sqlx::query_as(BEHIND).bind(prefix).bind(limit).bind(id).fetch_all(c).await,
+            None => sqlx::query_as(FIRST_PAGE).bind(prefix).bind(limit).fetch_all(c).await,
+            Some(id) => sqlx::query_as(NEXT_PAGE).bind(prefix).bind(limit).bind(id).fetch_all(c).await,
         })
     }
 }

@@ -1,10 +1,9 @@
-//! Inventory's database. Nothing here decides: a write reports what it has found, and the domain knows what
-//! that means.
+//! Inventory's database. A write only reports its result, and the domain decides what that means.
 //!
 //! | file | statements |
 //! |---|---|
-//! | [`stock`] | the read of the critical section |
-//! | [`section`] | the write of the critical section |
+//! | [`stock`] | the critical section's read |
+//! | [`section`] | the critical section's write |
 //! | [`confirm`] | turns holds into tickets |
 //! | [`release`] | ends holds without a sale: release, expire |
 //! | [`cancel`] | cancels tickets |
@@ -45,9 +44,9 @@ pub(crate) struct Store {
 #[derive(Debug, Clone, PartialEq, sqlx::FromRow)]
 pub(crate) struct Hold {
     pub(crate) status: HoldStatus,
-    /// `None` if the id was closed before it was used.
+    /// `None` for a tombstone: the id was released before any hold used it.
     pub(crate) buyer: Option<Buyer>,
-    /// As requested: `None` for the service's own setting.
+    /// The requested TTL, or `None` for the service's default.
     pub(crate) ttl_ms: Option<i64>,
     #[sqlx(flatten)]
     pub(crate) amount: Money,
@@ -61,7 +60,7 @@ impl Store {
         Ok(Self { db, confirms })
     }
 
-    /// Turns a placed hold into tickets, unless its time is over. No tickets: the hold is not placed.
+    /// Turns a placed hold into tickets. Returns none if the hold is missing, has ended or has expired.
     pub(crate) async fn confirm(&self, id: &HoldId) -> sqlx::Result<Vec<Ticket>> {
         self.confirms.write(id.clone()).await
     }
@@ -75,7 +74,7 @@ impl Store {
 
     /// Finds the hold with this id, if the id was ever used.
     pub(crate) async fn find_hold(&self, id: &HoldId) -> sqlx::Result<Option<Hold>> {
-        // An id that was closed before it was used has no price.
+        // A tombstone has no price.
         const FIND: &str =
             "select status, buyer, ttl_ms, expires_at, coalesce(amount_minor, 0) as amount_minor,
             coalesce(currency, 'XXX') as currency from hold where hold_id = $1";
@@ -88,7 +87,7 @@ impl Store {
         with_reader!(self.db, c => sqlx::query_as(LINES).bind(id).fetch_all(c).await)
     }
 
-    /// Returns the tickets of a confirmed hold, in the order of their ids, so that each answer is the same.
+    /// Returns a confirmed hold's tickets in id order, so that every retry gets the same response.
     pub(crate) async fn tickets(&self, id: &HoldId) -> sqlx::Result<Vec<Ticket>> {
         const TICKETS: &str = "select ticket_id, event_id from ticket where hold_id = $1 order by ticket_id";
         with_reader!(self.db, c => sqlx::query_as(TICKETS).bind(id).fetch_all(c).await)
@@ -111,7 +110,7 @@ impl PerEngine {
     }
 }
 
-/// The time in milliseconds, which both engines store exactly.
+/// Returns the current time, truncated to milliseconds so that both databases store it exactly.
 pub(crate) fn now() -> DateTime<Utc> {
     Utc::now().trunc_subsecs(3)
 }

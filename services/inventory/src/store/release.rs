@@ -3,8 +3,8 @@
 //! Only a hold that is `placed` can end, and the same transaction returns its seats. So if two transactions
 //! end the same hold, the second one finds another status, and the seats return exactly once.
 //!
-//! Returning seats takes no lock. It adds to the stored number and raises the version, so a critical section
-//! that has read the row before reads again (decision 0005).
+//! Returning seats takes no lock. It adds to `available` and increments the version, so a version-checked
+//! write that is based on an earlier read is rejected and retried (decision 0005).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,10 +15,10 @@ use ticketing_types::{EventId, HoldId, Strategy};
 
 use super::{PerEngine, Store};
 
-/// By how much the clocks of two instances may differ.
-const CLOCKS_DIFFER_MAX: TimeDelta = TimeDelta::seconds(5);
+/// The tolerated clock skew between instances.
+const CLOCK_SKEW_MAX: TimeDelta = TimeDelta::seconds(5);
 
-/// Releases the hold `$1` at the time `$2` if it is placed, also if its time is over. Returns its lines.
+/// Releases hold `$1` at time `$2` if it is placed, even if it is past its expiry. Returns its lines.
 const RELEASE: PerEngine = PerEngine {
     postgres: "
         with released as (
@@ -38,7 +38,7 @@ const RELEASE: PerEngine = PerEngine {
         where hold_id = $1 and status = 'placed'",
 };
 
-/// Ends the holds in `$1` that are placed and whose time is over at `$2`. Returns their lines.
+/// Expires the holds in `$1` that are placed and due at time `$2`. Returns their lines.
 ///
 /// `$1` is a JSON object whose keys are the ids, because SQLite has no arrays.
 const EXPIRE: PerEngine = PerEngine {
@@ -61,8 +61,8 @@ const EXPIRE: PerEngine = PerEngine {
         where hold_id in (select key from json_each($1)) and status = 'placed' and expires_at <= $2",
 };
 
-/// Uses up the id `$1` if no hold has it. A delayed request can then not place a hold that was already
-/// released.
+/// Inserts a tombstone if the id `$1` is unused, so that a delayed request cannot place a hold after its
+/// release.
 const CLOSE: &str = "
     insert into hold (hold_id, status, strategy, created_at, expires_at, ended_at)
     values ($1, 'closed', $2, $3, $3, $3)
@@ -81,8 +81,8 @@ struct EndedLine {
 }
 
 impl Store {
-    /// Releases a placed hold, or closes an id that was never used. Returns `false` if the hold has ended
-    /// before.
+    /// Releases a placed hold, or inserts a tombstone for an unused id. Returns `false` if the hold had
+    /// already ended.
     pub(crate) async fn release(
         &self,
         id: &HoldId,
@@ -115,7 +115,7 @@ impl Store {
         Ok(!lines.is_empty())
     }
 
-    /// Restarts the time of holds that were placed after `now`. Such holds exist if the clock was set back.
+    /// Restarts the TTL of holds that were placed after `now`, which happens if the clock was set back.
     pub(crate) async fn restart_holds_from_the_future(
         &self,
         now: DateTime<Utc>,
@@ -126,7 +126,7 @@ impl Store {
         const RESTART: &str =
             "update hold set created_at = $2, expires_at = $3 where hold_id = $1 and status = 'placed'";
         let holds: Vec<(HoldId, DateTime<Utc>, DateTime<Utc>)> = with_reader!(self.db, c => {
-            sqlx::query_as(FIND).bind(now + CLOCKS_DIFFER_MAX).bind(i64::from(limit)).fetch_all(c).await
+            sqlx::query_as(FIND).bind(now + CLOCK_SKEW_MAX).bind(i64::from(limit)).fetch_all(c).await
         })?;
         for (id, created_at, expires_at) in &holds {
             let expires_at = now + (*expires_at - created_at);
@@ -137,15 +137,15 @@ impl Store {
         Ok(())
     }
 
-    /// Ends at most `limit` holds whose time is over, and returns their stock. Returns how many there were.
+    /// Expires up to `limit` due holds, and frees their seats. Returns how many it expired.
     pub(crate) async fn expire(&self, now: DateTime<Utc>, limit: u32) -> sqlx::Result<usize> {
         let due = self.due_holds(now, limit).await?;
         if due.is_empty() { Ok(0) } else { self.expire_if_placed(&due, now).await }
     }
 
-    /// Returns at most `limit` placed holds whose time is over.
+    /// Returns up to `limit` placed holds that are past their expiry.
     pub(super) async fn due_holds(&self, now: DateTime<Utc>, limit: u32) -> sqlx::Result<Vec<HoldId>> {
-        // In the order of the ids, so that two instances that end the same holds cannot block each other.
+        // Sort by id, so that two instances that expire the same holds cannot deadlock.
         const DUE: &str =
             "select hold_id from hold where status = 'placed' and expires_at <= $1 order by hold_id limit $2";
         with_reader!(self.db, c => {
@@ -153,8 +153,7 @@ impl Store {
         })
     }
 
-    /// Ends those of the holds that no other request has ended since they were found. Returns how many there
-    /// were.
+    /// Expires the `due` holds that are still placed, and returns their number.
     pub(super) async fn expire_if_placed(&self, due: &[HoldId], now: DateTime<Utc>) -> sqlx::Result<usize> {
         let due: &BTreeMap<_, _> = &due.iter().map(|id| (id, "")).collect();
         let expire = self.db.write(|mut tx| async move {
@@ -171,8 +170,7 @@ impl Store {
 
 /// Returns the seats of these lines to their events.
 async fn return_seats(tx: &mut Tx, lines: &[EndedLine]) -> sqlx::Result<()> {
-    // In the order of the event ids, as the critical section writes them. Another order could end in a
-    // deadlock.
+    // Lock the events in id order, as the critical section does, to avoid deadlocks.
     let mut seats = BTreeMap::new();
     for line in lines {
         *seats.entry(&line.event_id).or_insert(0) += line.quantity;

@@ -98,7 +98,7 @@ impl Store {
         };
         match seats {
             Ok(Seats::Taken) => Ok(HoldWrite::Written),
-            Ok(Seats::Refused(event_id)) => self.why_refused(rule, event_id).await,
+            Ok(Seats::Refused(event_id)) => self.why_rejected(rule, event_id).await,
             Err(sqlx::Error::Database(error)) if error.is_unique_violation() => Ok(HoldWrite::IdInUse),
             Err(error) if is_serialization_failure(&error) => Ok(HoldWrite::StockChanged),
             Err(error) => Err(error),
@@ -116,7 +116,7 @@ impl Store {
     }
 
     /// Determines which condition rejected a write. The `update` reports only that it changed no row.
-    async fn why_refused(&self, rule: WriteRule, event_id: &EventId) -> sqlx::Result<HoldWrite> {
+    async fn why_rejected(&self, rule: WriteRule, event_id: &EventId) -> sqlx::Result<HoldWrite> {
         const NEWEST_TOKEN: &str = "select fencing_token from event where event_id = $1";
         let Some(token) = rule.fencing_token() else { return Ok(HoldWrite::StockChanged) };
         let newest: i64 =
@@ -125,7 +125,7 @@ impl Store {
     }
 
     /// Counts a write with a stale fencing token, after its transaction was rolled back.
-    pub(crate) async fn count_refused_token(&self, event_id: &EventId) -> sqlx::Result<()> {
+    pub(crate) async fn count_stale_token(&self, event_id: &EventId) -> sqlx::Result<()> {
         const COUNT: &str = "insert into refused_token (event_id, refused) values ($1, 1)
             on conflict (event_id) do update set refused = refused_token.refused + 1";
         with_writer!(self.db, c => sqlx::query(COUNT).bind(event_id).execute(c).await.map(|_| ()))

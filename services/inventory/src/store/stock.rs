@@ -1,7 +1,7 @@
-//! The read of the critical section: the stock of an event, and what else decides whether a buyer
-//! can hold its seats.
+//! The critical section's read: an event's stock, and everything else that decides whether a buyer can hold
+//! its seats.
 //!
-//! It is one statement, so all values are of the same moment. `section.rs` has the write.
+//! It is one statement, so all values come from one snapshot. `section.rs` has the write.
 
 use service_db::{Tx, in_time, with_reader, with_tx};
 use ticketing_types::{Buyer, EventId, HoldId};
@@ -17,7 +17,7 @@ use crate::domain::cart::Stock;
 /// - `may_return`: can seats become free again? It runs only if too few are free now.
 /// - `hold_exists`: has an earlier request used the id of this hold?
 ///
-/// `cross join` makes SQLite begin with the few holds that matter, and not with all that was ever sold.
+/// `cross join` makes SQLite's planner start from the few relevant holds, instead of every seat ever sold.
 pub(super) const READ: &str = "
     select e.amount_minor, e.currency, e.max_per_buyer, e.available, e.version, e.fencing_token,
 

@@ -1,4 +1,4 @@
-//! Which write is refused after which.
+//! Tests the store under conflicting writes: what each write rule rejects, and races to end a hold.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ impl Fixture {
     async fn read(&self) -> Stock {
         let (buyer, hold) = (Buyer::parse("ann").expect("a buyer"), HoldId::parse("new").expect("an id"));
         let read = self.store.read_stock(&self.event, 1, &buyer, &hold, None).await;
-        read.expect("a look").expect("an event")
+        read.expect("a read").expect("an event")
     }
 
     async fn place(&self, id: &str, rule: WriteRule) -> HoldWrite {
@@ -74,23 +74,23 @@ testkit::for_each_engine! {
         let fixture = Fixture::new(&db, 5).await;
         assert_eq!(fixture.place("h1", WriteRule::Fenced(7)).await, HoldWrite::Written);
         assert_eq!(fixture.place("h2", WriteRule::Fenced(7)).await, HoldWrite::Written);
-        // Token 6 was paused between its read and this write.
+        // The holder of token 6 was paused, and writes late.
         assert_eq!(
             fixture.place("h3", WriteRule::Fenced(6)).await,
             HoldWrite::StaleToken(fixture.event.clone())
         );
         let h3 = HoldId::parse("h3").expect("an id");
-        assert_eq!(fixture.store.find_hold(&h3).await.expect("a look"), None);
-        fixture.store.count_refused_token(&fixture.event).await.expect("counted");
+        assert_eq!(fixture.store.find_hold(&h3).await.expect("a read"), None);
+        fixture.store.count_stale_token(&fixture.event).await.expect("counted");
 
-        let records = fixture.store.records(&fixture.event).await.expect("a look").expect("records");
+        let records = fixture.store.records(&fixture.event).await.expect("a read").expect("records");
         assert_eq!((records.event.available, records.event.held), (3, 2));
         assert_eq!(records.accepted_tokens, [7, 7]);
         assert_eq!(records.stale_tokens_rejected, 1);
         fixture.store.db.close().await;
     }
 
-    async fn a_write_that_was_computed_from_a_read_notices_every_write_since(db: TestDb) {
+    async fn a_version_check_detects_every_write_since_the_read(db: TestDb) {
         let fixture = Fixture::new(&db, 50).await;
         let mut number = 0;
         let mut id = || {
@@ -98,7 +98,7 @@ testkit::for_each_engine! {
             format!("h{number}")
         };
         for rule in [WriteRule::Fenced(5), WriteRule::CompareVersion] {
-            // A holder with an older token writes too, as long as no newer one has written.
+            // A holder with an older token can still write until a newer token has written.
             for other in
                 [WriteRule::Fenced(4), WriteRule::CompareVersion, WriteRule::Conditional, WriteRule::Plain]
             {
@@ -121,7 +121,7 @@ testkit::for_each_engine! {
                 );
             }
         }
-        let event = fixture.store.event(&fixture.event).await.expect("a look").expect("an event");
+        let event = fixture.store.event(&fixture.event).await.expect("a read").expect("an event");
         assert_eq!((event.available, event.held), (50, 0));
         fixture.store.db.close().await;
     }
@@ -146,7 +146,7 @@ testkit::for_each_engine! {
             assert_eq!(fixture.place(id, WriteRule::Conditional).await, HoldWrite::Written);
         }
         let later = now() + Duration::from_secs(3600);
-        let due = fixture.store.due_holds(later, 10).await.expect("a look");
+        let due = fixture.store.due_holds(later, 10).await.expect("a read");
         assert_eq!(fixture.store.expire_if_placed(&due, later).await.expect("a write"), 3);
         assert_eq!(fixture.read().await.available, 5);
         fixture.store.db.close().await;
@@ -179,13 +179,13 @@ testkit::for_each_engine! {
             fixture.place_having_read("h2", WriteRule::CompareVersion, read).await,
             HoldWrite::StockChanged
         );
-        // The second writer wrote what the first had already taken: two are held, one is gone.
+        // A lost update: two seats are held, but `available` drops by only one.
         assert_eq!(fixture.place_having_read("h3", WriteRule::Plain, read).await, HoldWrite::Written);
-        let event = fixture.store.event(&fixture.event).await.expect("a look").expect("an event");
+        let event = fixture.store.event(&fixture.event).await.expect("a read").expect("an event");
         assert_eq!((event.available, event.held), (4, 2));
-        // Computed from the row and not from what was read.
+        // A conditional update subtracts from the current row, not from the stale read.
         assert_eq!(fixture.place_having_read("h4", WriteRule::Conditional, read).await, HoldWrite::Written);
-        let event = fixture.store.event(&fixture.event).await.expect("a look").expect("an event");
+        let event = fixture.store.event(&fixture.event).await.expect("a read").expect("an event");
         assert_eq!((event.available, event.held), (3, 3));
         fixture.store.db.close().await;
     }
@@ -197,7 +197,7 @@ testkit::for_each_engine! {
         for id in ["confirmed-first", "expired-first"] {
             assert_eq!(fixture.place(id, WriteRule::Conditional).await, HoldWrite::Written);
         }
-        let due = store.due_holds(later, 10).await.expect("a look");
+        let due = store.due_holds(later, 10).await.expect("a read");
         let [confirmed_first, expired_first] = &due[..] else { panic!("{due:?}") };
 
         assert_eq!(store.confirm(confirmed_first).await.expect("a write").len(), 1);
@@ -206,14 +206,14 @@ testkit::for_each_engine! {
 
         assert_eq!(fixture.read().await.available, 4, "only the expired hold has returned its seat");
         assert_eq!(store.confirm(confirmed_first).await.expect("a write"), [], "it is confirmed once");
-        assert_eq!(store.due_holds(later, 10).await.expect("a look"), []);
+        assert_eq!(store.due_holds(later, 10).await.expect("a read"), []);
         store.db.close().await;
     }
 
     async fn a_release_that_waited_for_its_hold_to_be_placed_releases_it(db: TestDb) {
         let fixture = Fixture::new(&db, 5).await;
         let id = HoldId::parse("h").expect("an id");
-        // The PUT has written the hold and not yet committed; the DELETE runs into it.
+        // The release starts while the hold is inserted but not yet committed.
         let placed = fixture.store.db.write(|mut tx| async {
             for insert in [
                 "insert into hold (hold_id, status, buyer, amount_minor, currency, strategy, created_at, expires_at)
@@ -225,13 +225,13 @@ testkit::for_each_engine! {
             let (store, id) = (fixture.store.clone(), id.clone());
             let releasing = tokio::spawn(async move { store.release(&id, Strategy::Atomic, now()).await });
             if db.url().starts_with("postgres") {
-                // (On SQLite it waits for its turn, before it has looked at anything.)
+                // Only PostgreSQL waits for the row. On SQLite, the release waits for the single writer.
                 testkit::eventually(Duration::from_secs(4), "the release waits for the row", async || {
                     const WAITING: &str = "select count(*) from pg_stat_activity
                         where datname = current_database() and wait_event_type = 'Lock'";
                     let waiting: i64 =
                         with_reader!(fixture.store.db, c => {
-sqlx::query_scalar(WAITING).fetch_one(c).await}).expect("a look");
+sqlx::query_scalar(WAITING).fetch_one(c).await}).expect("a read");
                     (waiting == 1).then_some(())
                 })
                 .await;
@@ -253,6 +253,7 @@ async fn sqlite_does_not_read_all_rows_of_an_event_for_each_hold() {
         let plan: Vec<(i64, i64, i64, String)> =
             with_reader!(store.db, c => sqlx::query_as(explain).fetch_all(c).await).expect("a plan");
         let lookups: Vec<_> = plan.iter().map(|step| &step.3).filter(|step| step.contains(table)).collect();
-        assert!(!lookups.is_empty() && lookups.iter().all(|step| step.contains("hold_id=?")), "{plan:?}");
+        assert!(!lookups.is_empty(), "{plan:?}");
+        assert!(lookups.iter().all(|step| step.contains("hold_id=?")), "{plan:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! Whatever is sent wrongly is refused with its own problem, and nothing is held.
+//! Invalid requests get a specific error, and hold no seats.
 
 use reqwest::Method;
 use serde_json::json;
@@ -28,7 +28,7 @@ fn event_with(member: &str, value: &str) -> String {
     format!("{{{}}}", members.join(","))
 }
 
-/// Method, path, content type, body; status, slug, and the pointer to what is wrong.
+/// A test case: method, path, content type and body, then the expected status, slug and JSON pointer.
 type Row<'a> = (Method, &'a str, &'a str, String, u16, &'a str, Option<&'a str>);
 
 const JSON: &str = "application/json";
@@ -36,7 +36,7 @@ const JSON: &str = "application/json";
 testkit::for_each_engine! {
     on_postgres: #[thorough::only];
 
-    async fn every_bad_body_is_refused_where_it_is_wrong_and_holds_nothing(db: TestDb) {
+    async fn bad_input_gets_a_specific_error_and_holds_nothing(db: TestDb) {
         let shop = Shop::open(&db, 1).await;
         shop.event("e", 10).await;
         shop.event_with(
@@ -182,13 +182,13 @@ testkit::for_each_engine! {
             let stock = shop.stock(event).await;
             assert_eq!((stock.available, stock.held, stock.sold), (10, 0, 0), "{event}");
         }
-        // The id is still good: none of these was a hold.
+        // None of these requests used up the id.
         let cart = crate::shop::cart("b", &[("e", 1)]);
         shop.send_retrying(0, Method::PUT, hold, &[], Some(&cart)).await.is(201);
         shop.close().await;
     }
 
-    async fn a_strategy_that_is_unknown_or_not_there_is_said_so(db: TestDb) {
+    async fn an_unknown_or_unavailable_strategy_is_reported(db: TestDb) {
         let shop = Shop::open(&db, 1).await;
         shop.event("e", 10).await;
         let cart = crate::shop::cart("b", &[("e", 1)]);

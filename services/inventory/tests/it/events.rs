@@ -49,7 +49,7 @@ testkit::for_each_engine! {
         shop.close().await;
     }
 
-    async fn of_many_who_create_one_event_at_once_one_has_created_it(db: TestDb) {
+    async fn concurrent_requests_create_an_event_once(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
         let body = |n: usize| {
             json!({
@@ -73,7 +73,7 @@ testkit::for_each_engine! {
             shop.send_retrying(1, Method::GET, &format!("/v1/events?{query}"), &[], None).await
         };
         let ids: Vec<_> = (0..104).map(|n| format!("{}-{n}", ["old", "other"][n % 2])).collect();
-        // At once, so that several have the same time.
+        // Create them concurrently, so that several have the same timestamp.
         for some in ids.chunks(26) {
             join_all(some.iter().map(|id| shop.event(id, 1))).await;
         }

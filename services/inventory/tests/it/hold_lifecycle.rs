@@ -1,4 +1,4 @@
-//! How holds end: each exactly once.
+//! Confirming, releasing, expiring and cancelling holds. Each takes effect only once.
 
 use std::time::Duration;
 
@@ -7,13 +7,13 @@ use serde_json::json;
 use testkit::{TestDb, break_commits, eventually, mend_commits};
 use ticketing_types::Strategy;
 
-use crate::shop::{Shop, Stock, cart, cart_for, outcomes};
+use crate::shop::{Shop, Stock, cart, cart_with_ttl, outcomes};
 
 /// Shorter than the 60 seconds for which a hold lives by default, after which any hold would end.
 const ENDED_WITHIN: Duration = Duration::from_secs(50);
 
-/// The event as soon as nothing of it is held any more.
-async fn at_rest(shop: &Shop, event: &str) -> Stock {
+/// Waits until the event has no held seats, and returns its stock.
+async fn wait_until_no_holds(shop: &Shop, event: &str) -> Stock {
     eventually(ENDED_WITHIN, "no hold is left", async || {
         let stock = shop.stock(event).await;
         (stock.held == 0).then_some(stock)
@@ -50,7 +50,7 @@ testkit::for_each_engine! {
     async fn a_repeated_cancellation_returns_its_seats_once(db: TestDb) {
         let shop = Shop::open(&db, 1).await;
         shop.event_with(json!({ "id": "a", "capacity": 5, "resell_cancelled": true })).await;
-        // The second sale keeps a doubled return below the capacity.
+        // With the second sale, even a double return of the seats would not exceed the capacity.
         for id in ["cancelled", "kept"] {
             shop.place(0, id, &cart("ann", &[("a", 2)]), Strategy::Atomic).await.is(201);
             shop.confirm(0, id).await.is(200);
@@ -69,9 +69,9 @@ testkit::for_each_engine! {
         shop.release(0, "h").await.is(204);
         shop.release(1, "h").await.is(204);
         shop.confirm(0, "h").await.problem(409, "hold-closed");
-        // The PUT that was overtaken by its own undo.
-        let wish = cart("ann", &[("e", 1)]);
-        shop.place(1, "h", &wish, Strategy::Atomic).await.problem(409, "hold-closed");
+        // This PUT was overtaken by its own compensation.
+        let order = cart("ann", &[("e", 1)]);
+        shop.place(1, "h", &order, Strategy::Atomic).await.problem(409, "hold-closed");
         assert_eq!(shop.stock("e").await.available, 5);
         shop.close().await;
     }
@@ -82,56 +82,57 @@ testkit::for_each_engine! {
             let event = format!("e-{strategy}");
             let id = format!("h-{strategy}");
             shop.event(&event, 5).await;
-            let wish = cart("ann", &[(&event, 2), (&event, 1)]);
-            shop.place(0, &id, &wish, strategy).await.is(201);
+            let order = cart("ann", &[(&event, 2), (&event, 1)]);
+            shop.place(0, &id, &order, strategy).await.is(201);
             let replies = join_all((0..10).map(|at| shop.release(at, &id))).await;
             assert_eq!(outcomes(&replies).get("204"), Some(&10), "{strategy}");
-            let stock = at_rest(&shop, &event).await;
+            let stock = wait_until_no_holds(&shop, &event).await;
             assert_eq!((stock.available, stock.sold), (5, 0), "{strategy}");
             shop.confirm(0, &id).await.problem(409, "hold-closed");
-            shop.place(0, &id, &wish, strategy).await.problem(409, "hold-closed");
+            shop.place(0, &id, &order, strategy).await.problem(409, "hold-closed");
         }
         shop.close().await;
     }
 
-    async fn time_gives_a_hold_back_once_though_two_instances_look(db: TestDb) {
+    async fn an_expired_hold_returns_its_seats_once_with_two_expiry_workers(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
         for strategy in [Strategy::None, Strategy::Process, Strategy::Atomic, Strategy::Optimistic] {
             let (a, b) = (format!("a-{strategy}"), format!("b-{strategy}"));
             shop.event(&a, 70).await;
             shop.event(&b, 70).await;
             for number in 0..if thorough::enabled!() { 60 } else { 10 } {
-                let wish = cart_for(50, "ann", &[(&a, 1), (&b, 1)]);
-                shop.place(0, &format!("h-{strategy}-{number}"), &wish, strategy).await.is(201);
+                let order = cart_with_ttl(50, "ann", &[(&a, 1), (&b, 1)]);
+                shop.place(0, &format!("h-{strategy}-{number}"), &order, strategy).await.is(201);
             }
             for event in [&a, &b] {
-                let stock = at_rest(&shop, event).await;
-                // Under `none` and `process` a give-back of one instance may meet a buyer at the other.
+                let stock = wait_until_no_holds(&shop, event).await;
+                // Under `none` and `process`, a buyer's write can overwrite the seats that an expiry
+                // returned.
                 if strategy.never_oversells() {
                     assert_eq!((stock.available, stock.sold), (70, 0), "{strategy}");
                 }
             }
             let id = format!("h-{strategy}-0");
             shop.confirm(0, &id).await.problem(409, "hold-expired");
-            let wish = cart_for(50, "ann", &[(&a, 1), (&b, 1)]);
-            shop.place(0, &id, &wish, strategy).await.problem(409, "hold-expired");
+            let order = cart_with_ttl(50, "ann", &[(&a, 1), (&b, 1)]);
+            shop.place(0, &id, &order, strategy).await.problem(409, "hold-expired");
             shop.release(0, &id).await.is(204);
         }
         shop.close().await;
     }
 
     /// `store/tests.rs` has the race between a confirmation and the worker.
-    async fn a_hold_whose_time_is_over_cannot_be_confirmed_before_the_worker_has_found_it(db: TestDb) {
+    async fn an_expired_hold_cannot_be_confirmed_even_before_the_worker_ends_it(db: TestDb) {
         let shop = Shop::open_with(&db, 1, |config| config.expiry_every = Duration::from_secs(3600)).await;
         shop.event("e", 1).await;
-        shop.place(0, "h", &cart_for(1, "ann", &[("e", 1)]), Strategy::Atomic).await.is(201);
+        shop.place(0, "h", &cart_with_ttl(1, "ann", &[("e", 1)]), Strategy::Atomic).await.is(201);
         tokio::time::sleep(Duration::from_millis(2)).await;
         shop.confirm(0, "h").await.problem(409, "hold-expired");
         assert_eq!(shop.stock("e").await.sold, 0);
         shop.close().await;
     }
 
-    async fn confirm_and_release_race_and_one_of_them_has_it(db: TestDb) {
+    async fn exactly_one_of_a_concurrent_confirm_and_release_wins(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
         shop.event("e", 40).await;
         let mut sold = 0;
@@ -150,36 +151,36 @@ testkit::for_each_engine! {
                 }
             }
         }
-        let stock = at_rest(&shop, "e").await;
-        stock.adds_up();
+        let stock = wait_until_no_holds(&shop, "e").await;
+        stock.assert_consistent();
         assert_eq!(stock.sold, sold);
         shop.close().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_commit_without_an_answer_is_an_unknown_outcome_and_the_same_request_again_tells() {
+async fn an_unacknowledged_commit_is_an_unknown_outcome_that_a_retry_resolves() {
     let Some(db) = testkit::postgres().await else {
         return;
     };
     let shop = Shop::open(&db, 1).await;
     shop.event("e", 5).await;
-    let wish = cart("ann", &[("e", 1)]);
+    let order = cart("ann", &[("e", 1)]);
 
     break_commits(db.url(), "hold").await;
-    let placed = shop.place(0, "h", &wish, Strategy::Atomic).await;
+    let placed = shop.place(0, "h", &order, Strategy::Atomic).await;
     let placed = placed.problem(503, "outcome-unknown");
     assert!(placed.headers.contains_key("retry-after"));
     shop.release(0, "other").await.problem(503, "outcome-unknown");
     mend_commits(db.url(), "hold").await;
-    shop.place(0, "h", &wish, Strategy::Atomic).await.is(201);
+    shop.place(0, "h", &order, Strategy::Atomic).await.is(201);
     shop.release(0, "other").await.is(204);
 
     break_commits(db.url(), "hold").await;
     shop.confirm(0, "h").await.problem(503, "outcome-unknown");
     mend_commits(db.url(), "hold").await;
     shop.confirm(0, "h").await.is(200);
-    shop.stock("e").await.adds_up();
+    shop.stock("e").await.assert_consistent();
     shop.close().await;
 }
 

@@ -8,7 +8,7 @@ use serde_json::json;
 use testkit::{Breakpoint, TestDb};
 use ticketing_types::Strategy;
 
-use crate::shop::{SECTION, Shop, cart, cart_for, outcomes};
+use crate::shop::{SECTION, Shop, cart, cart_with_ttl, outcomes};
 
 /// Strategies that need nothing but this service.
 const LOCAL: [Strategy; 4] = [Strategy::None, Strategy::Process, Strategy::Atomic, Strategy::Optimistic];
@@ -35,14 +35,14 @@ testkit::for_each_engine! {
             assert_eq!(body["items"].as_array().map(Vec::len), Some(3), "the lines as they were sent");
             assert!(body["timings"]["section_ms"].as_f64().is_some_and(|ms| ms > 0.0));
 
-            // Two lines of one event are one wish.
+            // The quantities of two lines for the same event are added up.
             let summed = shop.place(0, &hold("h3"), &cart("bob", &[(&a, 1), (&a, 2)]), strategy).await;
             let summed = summed.problem(409, "sold-out");
             let expected = json!([{ "event_id": a, "requested": 3, "available": 2, "may_return": true }]);
             assert_eq!(summed.body["lines"], expected, "{strategy}");
 
             for event in [&a, &b] {
-                shop.stock(event).await.adds_up();
+                shop.stock(event).await.assert_consistent();
             }
             let shown = shop.send_retrying(0, Method::GET, &format!("/v1/events/{b}"), &[], None).await;
             assert_eq!(shown.body["availability"], "reserved", "a hold may still return it");
@@ -50,29 +50,29 @@ testkit::for_each_engine! {
         shop.close().await;
     }
 
-    async fn the_same_hold_again_is_the_same_answer(db: TestDb) {
+    async fn a_retried_hold_gets_the_same_response(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
         for strategy in LOCAL {
             let event = format!("e-{strategy}");
             let id = format!("h-{strategy}");
             shop.event(&event, 2).await;
-            let wish = cart("ann", &[(&event, 2)]);
-            let first = shop.place(0, &id, &wish, strategy).await;
+            let order = cart("ann", &[(&event, 2)]);
+            let first = shop.place(0, &id, &order, strategy).await;
             let first = first.is(201).body;
 
-            let mut again = shop.place(1, &id, &wish, strategy).await.is(200).body;
+            let mut again = shop.place(1, &id, &order, strategy).await.is(200).body;
             again["timings"] = first["timings"].clone();
             assert_eq!(again, first, "{strategy}");
 
             for other in [
                 cart("bob", &[(&event, 2)]),
                 cart("ann", &[(&event, 1)]),
-                cart_for(500, "ann", &[(&event, 2)]),
+                cart_with_ttl(500, "ann", &[(&event, 2)]),
             ] {
                 shop.place(0, &id, &other, strategy).await.problem(409, "hold-mismatch");
             }
             shop.confirm(0, &id).await.is(200);
-            shop.place(0, &id, &wish, strategy).await.is(200);
+            shop.place(0, &id, &order, strategy).await.is(200);
             let stock = shop.stock(&event).await;
             assert_eq!(
                 (stock.available, stock.held, stock.sold),
@@ -83,14 +83,14 @@ testkit::for_each_engine! {
         shop.close().await;
     }
 
-    async fn twins_that_race_for_the_last_tickets_are_one_hold(db: TestDb) {
+    async fn concurrent_duplicates_for_the_last_ticket_place_one_hold(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
         for strategy in LOCAL {
             let event = format!("e-{strategy}");
             let id = format!("h-{strategy}");
             shop.event(&event, 1).await;
-            let wish = cart("ann", &[(&event, 1)]);
-            let replies = join_all((0..20).map(|at| shop.place(at, &id, &wish, strategy))).await;
+            let order = cart("ann", &[(&event, 1)]);
+            let replies = join_all((0..20).map(|at| shop.place(at, &id, &order, strategy))).await;
             let counts = outcomes(&replies);
             assert_eq!(counts.get("201"), Some(&1), "{strategy}: {counts:?}");
             assert_eq!(counts.get("200"), Some(&19), "{strategy}: {counts:?}");
@@ -103,10 +103,10 @@ testkit::for_each_engine! {
     async fn a_hold_between_the_read_and_the_write_counts_against_the_limit(db: TestDb) {
         let shop = Shop::open(&db, 1).await;
         shop.event_with(json!({ "id": "gala", "capacity": 100, "max_per_buyer": 1 })).await;
-        let (stop, wish) = (Breakpoint::at(&shop.urls, SECTION).await, cart("ann", &[("gala", 1)]));
-        let slow = shop.place_behind(&stop, 0, "slow", &wish, Strategy::Atomic);
+        let (stop, order) = (Breakpoint::at(&shop.urls, SECTION).await, cart("ann", &[("gala", 1)]));
+        let slow = shop.place_paused(&stop, 0, "slow", &order, Strategy::Atomic);
         stop.reached_by(1).await;
-        shop.place(0, "fast", &wish, Strategy::Atomic).await.is(201);
+        shop.place(0, "fast", &order, Strategy::Atomic).await.is(201);
         stop.release().await;
         slow.await.expect("no panic").problem(422, "limit-reached");
         shop.close().await;
@@ -118,9 +118,9 @@ testkit::for_each_engine! {
             let event = format!("e-{strategy}");
             shop.event_with(json!({ "id": event, "capacity": 100, "max_per_buyer": 2 })).await;
             let ids: Vec<_> = (0..30).map(|n| format!("h-{strategy}-{n}")).collect();
-            let wish = cart("ann", &[(&event, 1)]);
+            let order = cart("ann", &[(&event, 1)]);
             let replies =
-                join_all(ids.iter().enumerate().map(|(at, id)| shop.place(at, id, &wish, strategy))).await;
+                join_all(ids.iter().enumerate().map(|(at, id)| shop.place(at, id, &order, strategy))).await;
             let counts = outcomes(&replies);
             assert_eq!(counts.get("201"), Some(&2), "{strategy}: {counts:?}");
             assert_eq!(counts.get("422 limit-reached"), Some(&28), "{strategy}: {counts:?}");
@@ -129,39 +129,39 @@ testkit::for_each_engine! {
             let numbers = ["limit", "held_or_owned", "requested"].map(|name| refused.body[name].as_i64());
             assert_eq!(numbers, [Some(2), Some(2), Some(1)]);
 
-            // Tickets count like holds; another buyer has another limit.
+            // Tickets count against the limit as holds do, and each buyer is counted separately.
             let (held, _) = ids.iter().zip(&replies).find(|(_, reply)| reply.status == 201).expect("a hold");
             shop.confirm(0, held).await.is(200);
-            shop.place(0, &format!("more-{strategy}"), &wish, strategy).await.problem(422, "limit-reached");
+            shop.place(0, &format!("more-{strategy}"), &order, strategy).await.problem(422, "limit-reached");
             shop.place(0, &format!("bob-{strategy}"), &cart("bob", &[(&event, 2)]), strategy).await.is(201);
         }
-        // One instance and one mutex: the limit stands inside the same section as the stock.
+        // Within one instance, the mutex protects the limit too, because the same section checks it.
         shop.event_with(json!({ "id": "e-process", "capacity": 100, "max_per_buyer": 2 })).await;
-        let wish = cart("ann", &[("e-process", 1)]);
+        let order = cart("ann", &[("e-process", 1)]);
         let ids: Vec<_> = (0..30).map(|n| format!("h-process-{n}")).collect();
-        let replies = join_all(ids.iter().map(|id| shop.place(0, id, &wish, Strategy::Process))).await;
+        let replies = join_all(ids.iter().map(|id| shop.place(0, id, &order, Strategy::Process))).await;
         assert_eq!(outcomes(&replies).get("201"), Some(&2));
         shop.close().await;
     }
 
-    async fn whoever_is_inside_goes_on_to_the_end_though_its_client_hangs_up(db: TestDb) {
+    async fn a_critical_section_finishes_after_its_client_disconnects(db: TestDb) {
         let shop = Shop::open(&db, 1).await;
         shop.event("e", 1).await;
-        let wish = cart("ann", &[("e", 1)]);
+        let order = cart("ann", &[("e", 1)]);
         let stop = Breakpoint::at(&shop.urls, SECTION).await;
-        let hung_up = shop.place_behind(&stop, 0, "h1", &wish, Strategy::Process);
+        let hung_up = shop.place_paused(&stop, 0, "h1", &order, Strategy::Process);
         stop.reached_by(1).await;
         hung_up.abort();
         assert!(hung_up.await.is_err());
         // Its lock is not free until its write is done.
         let bobs = cart("bob", &[("e", 1)]);
         let (next, ()) = tokio::join!(shop.place(0, "h2", &bobs, Strategy::Process), async {
-            // The pause only gives a wrong instance time to end the section, or to let Bob in.
+            // Give a faulty implementation time to abort the section, or to let Bob in.
             tokio::time::sleep(Duration::from_millis(200)).await;
             stop.release().await;
         });
         next.problem(409, "sold-out");
-        shop.place(0, "h1", &wish, Strategy::Process).await.is(200);
+        shop.place(0, "h1", &order, Strategy::Process).await.is(200);
         let stock = shop.stock("e").await;
         assert_eq!((stock.available, stock.held), (0, 1));
         shop.close().await;
@@ -170,18 +170,18 @@ testkit::for_each_engine! {
     async fn a_fault_in_the_section_leaves_nothing_and_one_after_it_loses_only_the_answer(db: TestDb) {
         let shop = Shop::open(&db, 1).await;
         shop.event("e", 5).await;
-        let wish = cart("ann", &[("e", 1)]);
+        let order = cart("ann", &[("e", 1)]);
         let inside = [("fault", "inventory.critical-section=error=503")];
-        let reply = shop.send_retrying(0, Method::PUT, "/v1/holds/h1", &inside, Some(&wish)).await;
+        let reply = shop.send_retrying(0, Method::PUT, "/v1/holds/h1", &inside, Some(&order)).await;
         reply.problem(503, "injected-fault");
         assert_eq!(shop.stock("e").await.available, 5);
 
         let after = [("fault", "inventory.after-hold=error=500")];
-        shop.send_retrying(0, Method::PUT, "/v1/holds/h1", &after, Some(&wish))
+        shop.send_retrying(0, Method::PUT, "/v1/holds/h1", &after, Some(&order))
             .await
             .problem(500, "injected-fault");
         assert_eq!(shop.stock("e").await.held, 1);
-        shop.place(0, "h1", &wish, Strategy::Atomic).await.is(200);
+        shop.place(0, "h1", &order, Strategy::Atomic).await.is(200);
 
         let lost = shop
             .client
@@ -202,17 +202,17 @@ async fn a_hold_says_what_its_section_has_read_and_how_many_milliseconds_it_took
     let db = testkit::sqlite();
     let shop = Shop::open(&db, 1).await;
     shop.event("e", 5).await;
-    let (wish, delay) = (cart("ann", &[("e", 1)]), format!("{SECTION}=delay=20ms"));
+    let (order, delay) = (cart("ann", &[("e", 1)]), format!("{SECTION}=delay=20ms"));
     let headers = [("lock-strategy", "process"), ("fault", &delay)];
     let sent = Instant::now();
-    let placed = shop.send_retrying(0, Method::PUT, "/v1/holds/h1", &headers, Some(&wish)).await.is(201);
+    let placed = shop.send_retrying(0, Method::PUT, "/v1/holds/h1", &headers, Some(&order)).await.is(201);
     let request_ms = sent.elapsed().as_secs_f64() * 1000.0;
     let timings = &placed.body["timings"];
     assert_eq!(timings["available_read"], 5);
     let section_ms = timings["section_ms"].as_f64().expect("a number");
     assert!((20.0..=request_ms).contains(&section_ms), "{timings}");
 
-    // The metrics have the same wait, in seconds. The answer rounds it to a microsecond.
+    // The metrics report the same wait in seconds. The response rounds it to a microsecond.
     let metrics = shop.client.get(format!("{}/metrics", shop.urls[0])).send().await.expect("an answer");
     let metrics = metrics.text().await.expect("a text");
     let line = metrics.lines().find(|line| line.contains("phase=\"waiting\""));
@@ -220,7 +220,7 @@ async fn a_hold_says_what_its_section_has_read_and_how_many_milliseconds_it_took
     let lock_wait_ms = timings["lock_wait_ms"].as_f64().expect("a number");
     assert!((lock_wait_ms - seconds * 1000.0).abs() < 0.000_501, "{timings}, {seconds} s");
 
-    let atomic = shop.place(0, "h2", &wish, Strategy::Atomic).await.is(201);
+    let atomic = shop.place(0, "h2", &order, Strategy::Atomic).await.is(201);
     assert!(atomic.body["timings"]["available_read"].is_null(), "its write does not use the read");
     shop.close().await;
 }

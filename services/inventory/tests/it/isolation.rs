@@ -18,7 +18,7 @@ async fn after_an_outdated_read(
     other: (&str, Strategy),
 ) -> Reply {
     let stop = Breakpoint::at(&shop.urls, SECTION).await;
-    let ana = shop.place_behind(&stop, 0, &format!("{event}-1"), &cart("ana", &[(event, 1)]), strategy);
+    let ana = shop.place_paused(&stop, 0, &format!("{event}-1"), &cart("ana", &[(event, 1)]), strategy);
     stop.reached_by(1).await;
     shop.place(1, &format!("{event}-2"), &cart(other.0, &[(event, 1)]), other.1).await.is(201);
     stop.release().await;
@@ -39,7 +39,7 @@ async fn only_serializable_notices_an_outdated_read_whatever_the_other_buyer_use
         after_an_outdated_read(&shop, &last, Serializable, ("ben", other)).await.problem(409, "sold-out");
         shop.event(&two, 2).await;
         after_an_outdated_read(&shop, &two, Serializable, ("ben", other)).await.is(201);
-        shop.stock(&two).await.adds_up();
+        shop.stock(&two).await.assert_consistent();
         shop.event_with(json!({ "id": limited, "capacity": 5, "max_per_buyer": 1 })).await;
         after_an_outdated_read(&shop, &limited, Serializable, ("ana", other))
             .await
@@ -50,26 +50,26 @@ async fn only_serializable_notices_an_outdated_read_whatever_the_other_buyer_use
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_presenter_may_talk_for_longer_than_the_limits_of_a_transaction_and_its_retries() {
+async fn a_breakpoint_may_outlast_the_transaction_and_retry_timeouts() {
     let Some(db) = testkit::postgres().await else { return };
     let shop = Shop::open_with(&db, 1, |config| config.guard.lock_wait = Duration::from_secs(4)).await;
     shop.event("gala", 2).await;
     let stop = Breakpoint::at(&shop.urls, SECTION).await;
     let buyers = ["ana", "ben"]
-        .map(|name| shop.place_behind(&stop, 0, name, &cart(name, &[("gala", 1)]), Serializable));
+        .map(|name| shop.place_paused(&stop, 0, name, &cart(name, &[("gala", 1)]), Serializable));
     stop.reached_by(2).await;
     tokio::time::sleep(Duration::from_millis(5100)).await;
     stop.release().await;
     for reply in join_all(buyers).await {
         reply.expect("no panic").is(201);
     }
-    shop.stock("gala").await.adds_up();
+    shop.stock("gala").await.assert_consistent();
     shop.close().await;
 }
 
-/// PostgreSQL refuses a read or a commit only in rare orders, so a function raises the error here.
+/// Serialization failures at a read or commit need rare interleavings, so a SQL function raises them here.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn serializable_also_begins_again_after_a_refused_read_or_commit() {
+async fn serializable_retries_after_a_failed_read_or_commit() {
     const REFUSE_TWICE: &str = "
         create sequence reads; create sequence commits;
         create function refuse_first(calls regclass) returns boolean language plpgsql as $$ begin
@@ -101,8 +101,8 @@ async fn under_serializable_the_copies_of_a_request_are_one_hold() {
     let Some(db) = testkit::postgres().await else { return };
     let shop = Shop::open(&db, 2).await;
     shop.event("gala", 5).await;
-    let (stop, wish) = (Breakpoint::at(&shop.urls, SECTION).await, cart("ana", &[("gala", 2)]));
-    let copies = [0, 1].map(|at| shop.place_behind(&stop, at, "ana", &wish, Serializable));
+    let (stop, order) = (Breakpoint::at(&shop.urls, SECTION).await, cart("ana", &[("gala", 2)]));
+    let copies = [0, 1].map(|at| shop.place_paused(&stop, at, "ana", &order, Serializable));
     stop.reached_by(2).await;
     stop.release().await;
     let replies: Vec<_> = join_all(copies).await.into_iter().flatten().collect();

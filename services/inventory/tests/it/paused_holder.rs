@@ -1,5 +1,5 @@
-//! Holders that are paused for longer than their lock lives, while another instance sells the last ticket.
-//! Only a checked write prevents that the ticket is sold twice.
+//! A lock holder is paused until its lock expires, while another instance sells the last ticket. Only a
+//! checked write keeps the ticket from being sold twice.
 
 use std::time::Duration;
 
@@ -12,8 +12,8 @@ use crate::shop::{SECTION, Shop, cart};
 
 const EVENTS: u64 = 5;
 
-/// Pauses the holders of five events until another instance has sold the ticket of each. Returns the answers
-/// to the holders, and how many tickets were sold twice.
+/// Pauses the lock holders of five events until another instance has sold each event's only ticket. Returns
+/// the holders' responses, and the number of oversold tickets.
 async fn holders_are_paused(shop: Shop, strategy: Strategy) -> (Vec<Reply>, i64) {
     let events: Vec<_> = (0..EVENTS).map(|number| format!("{strategy}-{number}")).collect();
     for event in &events {
@@ -21,7 +21,7 @@ async fn holders_are_paused(shop: Shop, strategy: Strategy) -> (Vec<Reply>, i64)
     }
     let stop = Breakpoint::pausing_at(&shop.urls[..1], SECTION).await;
     let pause = |event: &String| {
-        shop.place_behind(&stop, 0, &format!("{event}-paused"), &cart("ann", &[(event, 1)]), strategy)
+        shop.place_paused(&stop, 0, &format!("{event}-paused"), &cart("ann", &[(event, 1)]), strategy)
     };
     let paused: Vec<_> = events.iter().map(pause).collect();
     stop.reached_by(EVENTS).await;
@@ -50,7 +50,7 @@ async fn after_a_long_pause_redis_and_raft_unfenced_oversell_and_the_checked_str
     let Some(etcd) = LockServer::start("etcd").await else { return };
     let (cluster, db) = (LockCluster::start(1).await, testkit::sqlite());
     let rivals = RivalArgs { redis_url: Some(redis.url()), etcd_urls: vec![etcd.url()], consul_url: None };
-    // Each strategy has its own instances, so that all pauses pass at the same time.
+    // Each strategy has its own instances, so that the pauses run concurrently.
     let open = || {
         Shop::open_with(&db, 2, |config| {
             config.guard.cluster.lock_urls = cluster.urls();
@@ -69,7 +69,7 @@ async fn after_a_long_pause_redis_and_raft_unfenced_oversell_and_the_checked_str
     cluster.shutdown().await;
 }
 
-/// A session of Consul lives for 10 to 20 seconds, whatever its client asks for.
+/// A Consul session lasts 10 to 20 seconds, even if its client wants a shorter TTL.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_a_long_pause_consul_never_oversells() {

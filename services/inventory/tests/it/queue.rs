@@ -1,4 +1,4 @@
-//! Buyers who wait for a lock of PostgreSQL do so inside their instance, where they occupy no connection.
+//! Buyers who wait for a PostgreSQL lock queue inside their instance, so they do not exhaust its connections.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use ticketing_types::Strategy;
 
 use crate::shop::{Shop, cart, outcomes};
 
-/// Many more than an instance has connections.
+/// Far more than an instance's connection pool size.
 const BUYERS: u64 = 20;
 /// The longest wait for a lock that inventory allows.
 const LOCK_WAIT: Duration = Duration::from_secs(60);

@@ -11,7 +11,7 @@ const BUYERS: usize = 150;
 const ROUNDS: usize = if thorough::enabled!() { 3 } else { 1 };
 
 testkit::for_each_engine! {
-    async fn strategies_that_promise_keep_their_promise_without_a_lock(db: TestDb) {
+    async fn atomic_and_optimistic_sell_exactly_the_capacity(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
         for strategy in [Strategy::Atomic, Strategy::Optimistic] {
             for round in 0..ROUNDS {
@@ -22,14 +22,14 @@ testkit::for_each_engine! {
                 assert_eq!(counts.get("201"), Some(&20), "{strategy}: {counts:?}");
                 assert_eq!(counts.get("409 sold-out"), Some(&130), "{strategy}: {counts:?}");
                 let stock = shop.stock(&event).await;
-                stock.adds_up();
+                stock.assert_consistent();
                 assert_eq!(stock.sold, 20, "{strategy}: oversold or undersold");
             }
         }
         shop.close().await;
     }
 
-    async fn a_mutex_is_right_while_there_is_one_instance(db: TestDb) {
+    async fn a_mutex_is_sufficient_for_one_instance(db: TestDb) {
         let shop = Shop::open(&db, 1).await;
         for round in 0..ROUNDS {
             let event = format!("e-{round}");
@@ -38,7 +38,7 @@ testkit::for_each_engine! {
             let counts = outcomes(&replies);
             assert_eq!(counts.get("201"), Some(&20), "{counts:?}");
             let stock = shop.stock(&event).await;
-            stock.adds_up();
+            stock.assert_consistent();
             assert_eq!(stock.sold, 20);
         }
         shop.close().await;
@@ -53,7 +53,7 @@ testkit::for_each_engine! {
             let stop = Breakpoint::at(&shop.urls, SECTION).await;
             let ids = [0, 1].map(|at| format!("{event}-early-{at}"));
             let early = [0, 1]
-                .map(|at| shop.place_behind(&stop, at, &ids[at], &cart("ann", &[(&event, 1)]), strategy));
+                .map(|at| shop.place_paused(&stop, at, &ids[at], &cart("ann", &[(&event, 1)]), strategy));
             stop.reached_by(2).await;
             stop.release().await;
             for (id, reply) in ids.iter().zip(join_all(early).await) {
@@ -62,7 +62,7 @@ testkit::for_each_engine! {
             }
             let counts = outcomes(&shop.burst(&event, BUYERS, strategy).await);
             let (holds, stock) = (2 + counts["201"] as i64, shop.stock(&event).await);
-            // How much goes wrong in the burst is up to the machine; that every ticket is counted is not.
+            // The number of lost updates depends on timing, but every ticket must be counted.
             assert_eq!((stock.sold, stock.held), (holds, 0), "{counts:?}");
             assert_eq!(stock.oversold, holds - i64::from(CAPACITY));
             assert!(stock.oversold > 0, "{strategy}");

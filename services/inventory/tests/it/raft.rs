@@ -1,4 +1,4 @@
-//! Inventory with the lock cluster: three real nodes in this process.
+//! Inventory with a real, in-process lock cluster.
 
 use std::time::Duration;
 
@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 use testkit::{Breakpoint, DEADLINE, LockCluster, Reply, TestDb, eventually, http_client};
 use ticketing_types::Strategy;
 
-use crate::shop::{SECTION, Shop, cart, cart_for, outcomes};
+use crate::shop::{SECTION, Shop, cart, cart_with_ttl, outcomes};
 
 /// Outlasts a stall of the machine and the election after it.
 const SESSION_TTL: Duration = Duration::from_secs(60);
-/// Where a holder is paused: short, so that it is soon taken for dead.
+/// For tests that pause a holder, so that its session expires quickly.
 const SESSION_TTL_SHORT: Duration = Duration::from_secs(1);
 /// After 60 seconds, a hold with the default time to live would end by itself.
 const BEFORE_HOLDS_EXPIRE: Duration = Duration::from_secs(50);
@@ -44,13 +44,13 @@ fn tokens(records: &Value) -> Vec<i64> {
     tokens.iter().map(|token| token.as_i64().expect("a number")).collect()
 }
 
-/// Lets instance 0 stop between its read and its write for longer than its session lives, while instance 1
-/// sells the one ticket there is. Returns the answer to the stopped request.
+/// Pauses instance 0 between its read and its write until its session expires, while instance 1 sells the
+/// only ticket. Returns the paused request's response.
 async fn a_holder_is_paused(shop: &Shop, event: &str, strategy: Strategy) -> Reply {
     shop.event(event, 1).await;
     let stop = Breakpoint::pausing_at(&shop.urls[..1], SECTION).await;
     let paused =
-        shop.place_behind(&stop, 0, &format!("{event}-paused"), &cart("ann", &[(event, 1)]), strategy);
+        shop.place_paused(&stop, 0, &format!("{event}-paused"), &cart("ann", &[(event, 1)]), strategy);
     stop.reached_by(1).await;
     let id = format!("{event}-other");
     shop.place(1, &id, &cart("bob", &[(event, 1)]), strategy).await.is(201);
@@ -67,11 +67,11 @@ testkit::for_each_engine! {
         raise_tokens(&cluster).await;
         let shop = open_shop(&cluster, &db).await;
         shop.event("e", 10).await;
-        let wish = |buyer: &str| cart(buyer, &[("e", 1)]);
+        let order = |buyer: &str| cart(buyer, &[("e", 1)]);
         for (at, buyer) in [(0, "ann"), (1, "bob"), (1, "cid")] {
-            shop.place(at, buyer, &wish(buyer), Strategy::Raft).await.is(201);
+            shop.place(at, buyer, &order(buyer), Strategy::Raft).await.is(201);
         }
-        // While the instances run: each opens its next session above the tokens that it has seen.
+        // Running instances open their next session with the highest token they have seen as its floor.
         cluster.stop_all().await;
         cluster.lose_disk(0);
         cluster.start_all().await;
@@ -81,15 +81,15 @@ testkit::for_each_engine! {
             })
             .await;
         }
-        shop.place(0, "dan", &wish("dan"), Strategy::Raft).await.is(201);
+        shop.place(0, "dan", &order("dan"), Strategy::Raft).await.is(201);
         shop.close().await;
 
-        // And with new ones, which know the tokens from the database alone.
+        // New instances get that floor from the database.
         cluster.stop_all().await;
         cluster.lose_disk(0);
         cluster.start_all().await;
         let shop = open_shop(&cluster, &db).await;
-        shop.place(0, "eve", &wish("eve"), Strategy::Raft).await.is(201);
+        shop.place(0, "eve", &order("eve"), Strategy::Raft).await.is(201);
         assert!(tokens(&shop.records("e").await).is_sorted(), "I8");
         shop.close().await;
         cluster.stop_all().await;
@@ -115,10 +115,10 @@ testkit::for_each_engine! {
         let mut cluster = LockCluster::start(1).await;
         let shop = open_shop(&cluster, &db).await;
         shop.event("e", 1).await;
-        let (stop, wish) = (Breakpoint::at(&shop.urls, SECTION).await, cart("ann", &[("e", 1)]));
-        let first = shop.place_behind(&stop, 0, "ann", &wish, Strategy::Raft);
+        let (stop, order) = (Breakpoint::at(&shop.urls, SECTION).await, cart("ann", &[("e", 1)]));
+        let first = shop.place_paused(&stop, 0, "ann", &order, Strategy::Raft);
         stop.reached_by(1).await;
-        let others = join(shop.burst("e", 60, Strategy::Raft), shop.place(0, "ann", &wish, Strategy::Raft));
+        let others = join(shop.burst("e", 60, Strategy::Raft), shop.place(0, "ann", &order, Strategy::Raft));
         let sells = async {
             eventually(DEADLINE, "all requests to wait", async || {
                 (shop.open_requests().await >= 62).then_some(())
@@ -172,7 +172,7 @@ testkit::for_each_engine! {
             assert_eq!(counts.get("201"), Some(&20), "{strategy}: {counts:?}");
             assert_eq!(counts.get("409 sold-out"), Some(&100), "{strategy}: {counts:?}");
             let stock = shop.stock(&event).await;
-            stock.adds_up();
+            stock.assert_consistent();
             assert_eq!(stock.sold, 20, "{strategy}");
             let waited = |reply: &&Reply| reply.body["timings"]["lock_wait_ms"].as_f64() > Some(0.0);
             assert!(
@@ -187,17 +187,17 @@ testkit::for_each_engine! {
         cluster.stop_all().await;
     }
 
-    async fn a_paused_holder_is_refused_by_the_fence_and_by_nothing_else(db: TestDb) {
+    async fn a_paused_holder_oversells_unless_its_write_is_fenced(db: TestDb) {
         let mut cluster = LockCluster::start(3).await;
         let shop = open_shop_with(&cluster, &db, SESSION_TTL_SHORT).await;
 
         a_holder_is_paused(&shop, "fenced", Strategy::Raft).await.problem(409, "stale-fencing-token");
         let stock = shop.stock("fenced").await;
-        stock.adds_up();
+        stock.assert_consistent();
         assert_eq!((stock.sold, stock.held), (1, 0));
         let records = shop.records("fenced").await;
         assert_eq!(records["stale_tokens_rejected"], 1);
-        // Nothing happened, so the same hold may be asked for again.
+        // The rejected write had no effect, so the hold's id can be reused.
         let again = shop.place(0, "fenced-paused", &cart("ann", &[("fenced", 1)]), Strategy::Raft).await;
         again.problem(409, "sold-out");
 
@@ -215,11 +215,11 @@ testkit::for_each_engine! {
         shop.event("e", 1).await;
         // Ann reads 1 and is paused until her session has expired.
         let anns_stop = Breakpoint::pausing_at(&shop.urls[..1], SECTION).await;
-        let ann = shop.place_behind(&anns_stop, 0, "ann", &cart("ann", &[("e", 1)]), Strategy::Raft);
+        let ann = shop.place_paused(&anns_stop, 0, "ann", &cart("ann", &[("e", 1)]), Strategy::Raft);
         anns_stop.reached_by(1).await;
-        // Bob gets her lock, reads 1, and is only slow: his session lives. Ann writes before he does.
+        // Bob gets the lock and reads 1. He is slow, but his session stays alive. Ann writes before he does.
         let bobs_stop = Breakpoint::at(&patient.urls[..1], SECTION).await;
-        let bob = patient.place_behind(&bobs_stop, 0, "bob", &cart("bob", &[("e", 1)]), Strategy::Raft);
+        let bob = patient.place_paused(&bobs_stop, 0, "bob", &cart("bob", &[("e", 1)]), Strategy::Raft);
         bobs_stop.reached_by(1).await;
         anns_stop.release().await;
         ann.await.expect("no panic").is(201);
@@ -227,20 +227,19 @@ testkit::for_each_engine! {
         bob.await.expect("no panic").problem(409, "sold-out");
         patient.close().await;
         let stock = shop.stock("e").await;
-        stock.adds_up();
+        stock.assert_consistent();
         assert_eq!((stock.available, stock.held), (0, 1));
         shop.close().await;
         cluster.stop_all().await;
     }
 
-    async fn strategies_that_promise_keep_their_promise_together(db: TestDb) {
+    async fn safe_strategies_can_sell_the_same_event_concurrently(db: TestDb) {
         let mut cluster = LockCluster::start(3).await;
         let shop = open_shop(&cluster, &db).await;
         let mixed =
             |at: usize| [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic][(at / 3 + at % 2) % 3];
         for round in 0..if thorough::enabled!() { 3 } else { 1 } {
-            // Every fourth hold is released again and every buyer comes with three requests for a limit of
-            // two.
+            // Every fourth hold is released, and every buyer sends three requests against a limit of two.
             let event = format!("e{round}");
             shop.event_with(json!({ "id": event, "capacity": 90, "max_per_buyer": 2 })).await;
             let sold = join_all((0..150).map(|at| {
@@ -261,7 +260,7 @@ testkit::for_each_engine! {
             .await;
             assert!(sold.chunks(3).all(|of_one_buyer| of_one_buyer.iter().sum::<i64>() <= 2), "{sold:?}");
             let stock = shop.stock(&event).await;
-            stock.adds_up();
+            stock.assert_consistent();
             assert_eq!((stock.sold, stock.held), (sold.iter().sum(), 0));
         }
         shop.close().await;
@@ -283,16 +282,16 @@ testkit::for_each_engine! {
         .await;
         assert_eq!(outcomes(&replies).get("201"), Some(&60));
 
-        // The limit stands inside the same section.
-        let wish = cart("ann", &[("a", 1)]);
+        // The same lock also protects the per-buyer limit.
+        let order = cart("ann", &[("a", 1)]);
         let ids: Vec<_> = (0..30).map(|at| format!("limit-{at}")).collect();
         let replies =
-            join_all(ids.iter().enumerate().map(|(at, id)| shop.place(at, id, &wish, Strategy::Raft))).await;
+            join_all(ids.iter().enumerate().map(|(at, id)| shop.place(at, id, &order, Strategy::Raft))).await;
         let counts = outcomes(&replies);
         assert_eq!(counts.get("201"), Some(&2), "{counts:?}");
         assert_eq!(counts.get("422 limit-reached"), Some(&28), "{counts:?}");
         for event in ["a", "b"] {
-            shop.stock(event).await.adds_up();
+            shop.stock(event).await.assert_consistent();
         }
         shop.close().await;
         cluster.stop_all().await;
@@ -302,13 +301,13 @@ testkit::for_each_engine! {
         let mut cluster = LockCluster::start(3).await;
         let shop = open_shop(&cluster, &db).await;
         shop.event("e", 60).await;
-        // A third of the holds is released at once, a third left to its time, a third confirmed.
+        // A third of the holds are released, a third expire, and a third are confirmed.
         let confirmed: usize = join_all((0..60).map(|at| {
             let shop = &shop;
             async move {
                 let id = format!("h{at}");
-                let wish = cart_for(1_000, &format!("buyer-{at}"), &[("e", 1)]);
-                shop.place(at, &id, &wish, Strategy::Raft).await.is(201);
+                let order = cart_with_ttl(1_000, &format!("buyer-{at}"), &[("e", 1)]);
+                shop.place(at, &id, &order, Strategy::Raft).await.is(201);
                 match at % 3 {
                     0 => shop.release(at + 1, &id).await.is(204),
                     1 => return 0,
@@ -328,7 +327,7 @@ testkit::for_each_engine! {
             (stock.held == 0).then_some(stock)
         })
         .await;
-        stock.adds_up();
+        stock.assert_consistent();
         assert_eq!(stock.sold, i64::try_from(confirmed).expect("small"));
         let records = shop.records("e").await;
         assert!(tokens(&records).is_sorted(), "I8");
@@ -336,12 +335,12 @@ testkit::for_each_engine! {
         cluster.stop_all().await;
     }
 
-    async fn giving_back_needs_no_lock_cluster(db: TestDb) {
+    async fn release_and_expiry_need_no_lock_cluster(db: TestDb) {
         let mut cluster = LockCluster::start(1).await;
         let shop = open_shop(&cluster, &db).await;
         shop.event("e", 5).await;
         shop.place(0, "released", &cart("ann", &[("e", 2)]), Strategy::Raft).await.is(201);
-        shop.place(0, "expires", &cart_for(1_000, "ann", &[("e", 1)]), Strategy::Raft).await.is(201);
+        shop.place(0, "expires", &cart_with_ttl(1_000, "ann", &[("e", 1)]), Strategy::Raft).await.is(201);
         cluster.stop_all().await;
 
         shop.release(0, "released").await.is(204);

@@ -1,4 +1,4 @@
-//! What the tests share: instances of the service over one database, and a client that reads problems.
+//! The test fixture: inventory instances on one database, and request helpers.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ impl Shop {
         Self::open_with(db, instances, |_| {}).await
     }
 
-    /// The same, with other settings.
+    /// Like [`Self::open`], with settings changed by `adjust`.
     pub(crate) async fn open_with(db: &TestDb, instances: usize, adjust: impl Fn(&mut Config)) -> Self {
         let shutdown = CancellationToken::new();
         let mut running = Vec::new();
@@ -52,7 +52,7 @@ impl Shop {
         }
     }
 
-    /// Stops all instances, and fails if one had broken.
+    /// Stops all instances, and panics if one has failed.
     pub(crate) async fn close(self) {
         drop(self.client);
         self.shutdown.cancel();
@@ -61,7 +61,7 @@ impl Shop {
         }
     }
 
-    /// Sends a request to instance `at` (counted from 0, and round again), with [`send_retrying`].
+    /// Sends a request to instance `at` (modulo the instance count), with [`send_retrying`].
     pub(crate) async fn send_retrying(
         &self,
         at: usize,
@@ -86,7 +86,7 @@ impl Shop {
         self.event_with(json!({ "id": id, "capacity": capacity })).await
     }
 
-    /// Creates an event with these members and the usual others.
+    /// Creates an event with these fields, and a default name and price.
     pub(crate) async fn event_with(&self, members: Value) -> Value {
         let mut body = json!({ "name": "A show", "price": { "amount_minor": 2500, "currency": "EUR" } });
         for (name, value) in members.as_object().expect("an object") {
@@ -102,7 +102,7 @@ impl Shop {
     }
 
     /// Asks instance `at` for a hold, which waits at this breakpoint.
-    pub(crate) fn place_behind(
+    pub(crate) fn place_paused(
         &self,
         stop: &Breakpoint,
         at: usize,
@@ -126,7 +126,7 @@ impl Shop {
         self.send_retrying(at, Method::DELETE, &format!("/v1/holds/{id}"), &[], None).await
     }
 
-    /// The event as it is now.
+    /// Returns the event's current seat counts.
     pub(crate) async fn stock(&self, event: &str) -> Stock {
         let reply = self.send_retrying(0, Method::GET, &format!("/v1/events/{event}"), &[], None).await;
         let body = reply.is(200).body;
@@ -152,15 +152,15 @@ impl Shop {
         requests
     }
 
-    /// Inventory's book of the event.
+    /// Returns the event's audit records.
     pub(crate) async fn records(&self, event: &str) -> Value {
         let reply =
             self.send_retrying(0, Method::GET, &format!("/v1/audit-records/{event}"), &[], None).await;
         reply.is(200).body
     }
 
-    /// Lets `buyers` buyers want one ticket each, all at once, spread over the instances; those who get a
-    /// hold confirm it. Answers what the holds were answered.
+    /// Sends `buyers` concurrent one-seat holds across the instances, and confirms the successful ones.
+    /// Returns the responses to the hold requests.
     pub(crate) async fn burst(&self, event: &str, buyers: usize, strategy: Strategy) -> Vec<Reply> {
         join_all((0..buyers).map(|number| async move {
             let id = format!("{event}-{number}");
@@ -175,7 +175,7 @@ impl Shop {
     }
 }
 
-/// The numbers of an event.
+/// An event's seat counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Stock {
     pub(crate) capacity: i64,
@@ -186,15 +186,16 @@ pub(crate) struct Stock {
 }
 
 impl Stock {
-    /// I1, and nothing oversold.
+    /// Asserts that the counts add up to the capacity (invariant I1), and that nothing is oversold.
     #[track_caller]
-    pub(crate) fn adds_up(&self) {
+    pub(crate) fn assert_consistent(&self) {
         assert_eq!(self.capacity, self.available + self.held + self.sold, "{self:?}");
-        assert!(self.available >= 0 && self.oversold == 0, "{self:?}");
+        assert!(self.available >= 0, "{self:?}");
+        assert_eq!(self.oversold, 0, "{self:?}");
     }
 }
 
-/// The body of a PUT.
+/// Builds the body of a hold request.
 pub(crate) fn cart(buyer: &str, items: &[(&str, u32)]) -> Value {
     let items: Vec<_> = items
         .iter()
@@ -203,8 +204,8 @@ pub(crate) fn cart(buyer: &str, items: &[(&str, u32)]) -> Value {
     json!({ "buyer": buyer, "items": items })
 }
 
-/// The same, for a hold that lasts `ttl_ms`.
-pub(crate) fn cart_for(ttl_ms: u32, buyer: &str, items: &[(&str, u32)]) -> Value {
+/// Like [`cart`], for a hold that lasts `ttl_ms`.
+pub(crate) fn cart_with_ttl(ttl_ms: u32, buyer: &str, items: &[(&str, u32)]) -> Value {
     let mut body = cart(buyer, items);
     body["ttl_ms"] = ttl_ms.into();
     body

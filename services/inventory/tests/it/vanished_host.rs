@@ -1,4 +1,4 @@
-//! A PostgreSQL host that vanishes: its connections stay open, and no answer comes.
+//! A PostgreSQL host that vanishes: its connections stay open, but it never responds.
 
 use std::io;
 use std::time::Duration;
@@ -12,8 +12,8 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::shop::{Shop, cart};
 
-/// Returns a URL of the same database. In a transaction that locks, the server falls silent at the statement
-/// with `words`.
+/// Starts a proxy for the database, and returns its URL. In a locking transaction, the proxy stops forwarding
+/// at the first statement that contains `words`.
 async fn vanishing_at(words: &'static str, url: &str) -> io::Result<String> {
     let mut url = Url::parse(url).expect("a URL");
     let (server, listener) = (url.socket_addrs(|| Some(5432))?, TcpListener::bind("127.0.0.1:0").await?);

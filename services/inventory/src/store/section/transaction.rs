@@ -1,6 +1,6 @@
 //! Writes a hold in a transaction of several statements. Three cases need that:
 //!
-//! - The cart has several events. If one of them is refused, the others must be rolled back.
+//! - The cart has several events. If one update is rejected, the others must be rolled back.
 //! - The strategy has read in a transaction that is still open, as `row` and `serializable` do.
 //! - The strategy is `atomic`, and the event has a limit per buyer, which is checked after the write.
 
@@ -23,7 +23,7 @@ impl Store {
                 let decision = in_time(self.write_cart(new, cart, tx)).await?;
                 decision.finish().await
             }
-            // `Db::write` begins a transaction, and then also limits the time and calls `finish`.
+            // `Db::write` begins a transaction, applies the timeout, and calls `finish`.
             None => self.db.write(|tx| self.write_cart(new, cart, tx)).await,
         }
     }
