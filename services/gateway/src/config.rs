@@ -1,4 +1,4 @@
-//! The settings of the gateway, which are also its flags.
+//! The gateway's settings and command-line flags.
 
 use std::time::Duration;
 

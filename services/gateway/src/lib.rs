@@ -1,14 +1,14 @@
-//! The card gateway: simulates the company that charges cards.
+//! A simulated payment gateway: the external company that charges cards.
 //!
-//! It has its own ledger in its own database. The audit reads there how often a buyer was really charged. As
-//! with a real card gateway, there is one instance.
+//! It keeps a ledger in its own database, which tells the audit how often a buyer was really charged. There
+//! is one instance, as a shop has one gateway.
 //!
-//! Two properties of real card gateways make it hard to charge a buyer exactly once:
+//! Two properties of real gateways make it hard to charge a buyer exactly once:
 //!
 //! * The gateway does not know purchases. It recognizes a retry by its idempotency key only; a new key is a
 //!   new charge.
-//! * Its answers can be late, lost, or a 5xx. The test cards (`domain/card.rs`) cause that, and so do the
-//!   fault points `gateway.before-charge` and `gateway.after-charge`.
+//! * Its responses can be late, lost, or a 5xx. The test cards (`domain/card.rs`) simulate that, and so do
+//!   the fault points `gateway.before-charge` and `gateway.after-charge`.
 
 mod config;
 mod domain;

@@ -1,7 +1,7 @@
 //! The gateway's database: the table `entry`, with one row for each ledger line.
 //!
-//! Lines are read and appended, and never changed. The table refuses a line whose idempotency key is in use,
-//! or whose number is in use in its reference. Nothing here decides: `domain/ledger.rs` does.
+//! The table is append-only. Unique constraints reject a duplicate idempotency key, or a duplicate line
+//! number within a reference. The business logic is in `domain/ledger.rs`.
 
 mod audit;
 mod counts;
@@ -18,13 +18,13 @@ use ticketing_types::{Currency, Money, PaymentId};
 
 use crate::domain::history::{History, Line};
 
-/// The gateway's tables.
+/// The migrations of this service's database.
 pub const MIGRATIONS: Migrations = ticketing_migrations::GATEWAY;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Store {
     db: Db,
-    appends: Arc<Batch<Numbered, Append>>,
+    appends: Arc<Batch<NumberedLine, Append>>,
 }
 
 /// The lines that matter for a call.
@@ -38,7 +38,7 @@ pub(crate) struct Found {
 
 /// A line, and its position among the lines of its reference. The first number is 0.
 #[derive(Debug, Clone, sqlx::FromRow)]
-pub(crate) struct Numbered {
+pub(crate) struct NumberedLine {
     pub(crate) number: i64,
     #[sqlx(flatten, try_from = "LineRow")]
     pub(crate) line: Line,
@@ -57,8 +57,7 @@ impl Store {
         Self { appends: Batch::start(db.clone(), |db, lines| Box::pin(insert(db, lines))), db }
     }
 
-    /// Reads the lines of a reference and the line with a key. One statement, so that both are of the same
-    /// moment.
+    /// Reads a reference's lines and the line with `key`. One statement gives a consistent snapshot of both.
     pub(crate) async fn find(&self, reference: &PaymentId, key: &str) -> sqlx::Result<Found> {
         const SQL: &str = "
             select entry_id, merchant_key, reference, kind, card, authorization_id, amount_minor, currency, at
@@ -104,24 +103,24 @@ impl Store {
     }
 
     /// Appends a line. It shares one commit with the lines that other calls append at the same moment.
-    pub(crate) async fn append(&self, line: Numbered) -> sqlx::Result<Append> {
+    pub(crate) async fn append(&self, line: NumberedLine) -> sqlx::Result<Append> {
         self.appends.write(line).await
     }
 
     /// Appends lines with one statement. Returns the result of each.
-    pub(crate) async fn append_all(&self, lines: &[Numbered]) -> sqlx::Result<Vec<Append>> {
+    pub(crate) async fn append_all(&self, lines: &[NumberedLine]) -> sqlx::Result<Vec<Append>> {
         if lines.is_empty() { Ok(Vec::new()) } else { insert(&self.db, lines).await }
     }
 }
 
 /// Inserts one line or more. `on conflict do nothing` skips a line whose number or key is in use, and inserts
 /// the others.
-async fn insert(db: &Db, lines: &[Numbered]) -> sqlx::Result<Vec<Append>> {
+async fn insert(db: &Db, lines: &[NumberedLine]) -> sqlx::Result<Vec<Append>> {
     const SQL: &str = "
         insert into entry (reference, number, entry_id, merchant_key, kind, card, authorization_id, amount_minor, currency, at) ";
     let inserted: Vec<String> = with_writer!(db, c => {
         let mut sql = QueryBuilder::new(SQL);
-        sql.push_values(lines, |mut row, Numbered { number, line }| {
+        sql.push_values(lines, |mut row, NumberedLine { number, line }| {
             row.push_bind(line.reference.as_str())
                 .push_bind(number)
                 .push_bind(&line.id)

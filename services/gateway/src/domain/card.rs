@@ -1,18 +1,17 @@
-//! The test cards. Each has one problem that real card gateways have.
+//! The test cards, which simulate the failures of real payment gateways.
 //!
-//! The behaviour of a card depends only on the history of the reference, which is in the database. So it is
-//! the same after a restart, and references do not influence each other.
+//! A card's behaviour depends only on the reference's history in the database. So it survives a restart, and
+//! references do not affect each other.
 
 use ticketing_types::billing::Card;
 
-/// How the answer is sent after the money has moved.
+/// How the response is sent after the money has moved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Manner {
-    /// At once.
-    AtOnce,
-    /// Later than billing waits.
+pub(crate) enum ResponseMode {
+    Immediate,
+    /// Delayed, by default past the timeout of billing's first attempt.
     Late,
-    /// Never: the connection is closed.
+    /// Never sent: the connection is closed.
     Lost,
 }
 
@@ -20,33 +19,32 @@ pub(crate) enum Manner {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OnAuthorize {
     /// Reserves the money.
-    Pay(Manner),
-    /// Declines.
+    Pay(ResponseMode),
     Decline,
     /// Fails before money is reserved.
     Fail,
 }
 
-/// `failed` and `charged` are the numbers of earlier authorizations of the reference that failed and
-/// succeeded.
+/// Decides on an authorization. `failed` and `charged` count the reference's earlier failed and successful
+/// authorizations.
 pub(crate) fn on_authorize(card: Card, failed: usize, charged: usize) -> OnAuthorize {
     let first_charge = charged == 0;
     match card {
         Card::CardDeclined => OnAuthorize::Decline,
         Card::CardFlaky if failed == 0 && first_charge => OnAuthorize::Fail,
-        Card::CardSlow if first_charge => OnAuthorize::Pay(Manner::Late),
-        Card::CardLostReply if first_charge => OnAuthorize::Pay(Manner::Lost),
+        Card::CardSlow if first_charge => OnAuthorize::Pay(ResponseMode::Late),
+        Card::CardLostReply if first_charge => OnAuthorize::Pay(ResponseMode::Lost),
         Card::CardOk | Card::CardExpiring | Card::CardFlaky | Card::CardSlow | Card::CardLostReply => {
-            OnAuthorize::Pay(Manner::AtOnce)
+            OnAuthorize::Pay(ResponseMode::Immediate)
         }
     }
 }
 
-/// `captured` is the number of earlier captures of the reference.
-pub(crate) fn on_capture(card: Card, captured: usize) -> Manner {
+/// Decides how to respond to a capture. `captured` counts the reference's earlier captures.
+pub(crate) fn on_capture(card: Card, captured: usize) -> ResponseMode {
     match card {
-        Card::CardLostReply if captured == 0 => Manner::Lost,
-        _ => Manner::AtOnce,
+        Card::CardLostReply if captured == 0 => ResponseMode::Lost,
+        _ => ResponseMode::Immediate,
     }
 }
 
@@ -57,16 +55,16 @@ mod tests {
     #[test]
     fn each_card_has_its_problem_once_per_reference() {
         use OnAuthorize::{Decline, Fail, Pay};
-        assert_eq!(on_authorize(Card::CardOk, 0, 0), Pay(Manner::AtOnce));
+        assert_eq!(on_authorize(Card::CardOk, 0, 0), Pay(ResponseMode::Immediate));
         assert_eq!(on_authorize(Card::CardDeclined, 4, 0), Decline);
         assert_eq!(on_authorize(Card::CardFlaky, 0, 0), Fail);
-        assert_eq!(on_authorize(Card::CardFlaky, 1, 0), Pay(Manner::AtOnce));
-        assert_eq!(on_authorize(Card::CardSlow, 0, 0), Pay(Manner::Late));
-        assert_eq!(on_authorize(Card::CardSlow, 0, 1), Pay(Manner::AtOnce));
-        assert_eq!(on_authorize(Card::CardLostReply, 0, 0), Pay(Manner::Lost));
-        assert_eq!(on_authorize(Card::CardLostReply, 0, 1), Pay(Manner::AtOnce));
-        assert_eq!(on_capture(Card::CardLostReply, 0), Manner::Lost);
-        assert_eq!(on_capture(Card::CardLostReply, 1), Manner::AtOnce);
-        assert_eq!(on_capture(Card::CardOk, 0), Manner::AtOnce);
+        assert_eq!(on_authorize(Card::CardFlaky, 1, 0), Pay(ResponseMode::Immediate));
+        assert_eq!(on_authorize(Card::CardSlow, 0, 0), Pay(ResponseMode::Late));
+        assert_eq!(on_authorize(Card::CardSlow, 0, 1), Pay(ResponseMode::Immediate));
+        assert_eq!(on_authorize(Card::CardLostReply, 0, 0), Pay(ResponseMode::Lost));
+        assert_eq!(on_authorize(Card::CardLostReply, 0, 1), Pay(ResponseMode::Immediate));
+        assert_eq!(on_capture(Card::CardLostReply, 0), ResponseMode::Lost);
+        assert_eq!(on_capture(Card::CardLostReply, 1), ResponseMode::Immediate);
+        assert_eq!(on_capture(Card::CardOk, 0), ResponseMode::Immediate);
     }
 }

@@ -13,7 +13,7 @@ pub(crate) struct Line {
     pub(crate) reference: PaymentId,
     pub(crate) kind: EntryKind,
     pub(crate) card: Option<Card>,
-    /// The authorization of a capture or a void. A void without one is for the whole reference.
+    /// The authorization that a capture or void applies to. A void without one closes the whole reference.
     pub(crate) authorization_id: Option<String>,
     pub(crate) amount: Money,
     pub(crate) at: DateTime<Utc>,
@@ -39,7 +39,7 @@ impl From<&Line> for EntryRecord {
     }
 }
 
-/// Everything that the card gateway has stored about one reference.
+/// All ledger lines of one reference.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct History {
     /// Oldest first.
@@ -70,13 +70,15 @@ impl History {
     }
 
     pub(crate) fn is_captured(&self, authorization_id: &str) -> bool {
-        self.names(EntryKind::Capture, authorization_id)
+        self.has_line_for(EntryKind::Capture, authorization_id)
     }
 
     /// Whether the authorization was voided, alone or with the whole reference, or has expired.
     pub(crate) fn is_voided(&self, authorization_id: &str) -> bool {
         let card = self.authorization(authorization_id).and_then(|line| line.card);
-        card == Some(Card::CardExpiring) || self.is_closed() || self.names(EntryKind::Void, authorization_id)
+        card == Some(Card::CardExpiring)
+            || self.is_closed()
+            || self.has_line_for(EntryKind::Void, authorization_id)
     }
 
     /// Returns the authorizations that still reserve money.
@@ -101,7 +103,7 @@ impl History {
         }
     }
 
-    fn names(&self, kind: EntryKind, authorization_id: &str) -> bool {
+    fn has_line_for(&self, kind: EntryKind, authorization_id: &str) -> bool {
         self.of_kind(kind).any(|line| line.authorization_id.as_deref() == Some(authorization_id))
     }
 }

@@ -3,43 +3,43 @@
 //! The *ledger* is the gateway's record of the calls that it has executed.
 //! A *reference* is billing's id of a payment.
 //!
-//! This takes no lock. The lines of a reference are numbered, and a new line gets the next number. If another
-//! call has appended a line since the read, that number is taken: the database refuses the line, and the call
-//! reads again. The idempotency key is part of the line, so a retry always finds it.
+//! This uses optimistic concurrency instead of a lock. A reference's lines are numbered, and a new line gets
+//! the next number. If another call has appended a line since the read, the database rejects the duplicate
+//! number, and the call reads again. The idempotency key is part of the line, so a retry always finds it.
 
 use chrono::Utc;
 use ticketing_types::gateway::{Capture, EntryKind};
 use uuid::Uuid;
 
-use super::card::Manner;
+use super::card::ResponseMode;
 use super::history::{History, Line};
-use super::rules::{self, Call, Decision, NewLine, Refusal};
-use crate::store::{Append, Found, Numbered, Store};
+use super::rules::{self, Call, Decision, NewLine, Rejection};
+use crate::store::{Append, Found, NumberedLine, Store};
 
-/// How often a call reads again. Each time, another call has succeeded.
-const TRIES_MAX: u32 = 100;
+/// The most attempts to append a line. Each conflict means that another call has succeeded.
+const ATTEMPTS_MAX: u32 = 100;
 
-/// The ledger of the card gateway. Clones share it.
+/// The payment gateway's ledger. Clones share it.
 #[derive(Debug, Clone)]
 pub(crate) struct Ledger {
     pub(crate) store: Store,
 }
 
-/// The ledger line of a call, and how to answer.
+/// A call's ledger line, and how to respond.
 #[derive(Debug)]
 pub(crate) struct Written {
     pub(crate) line: Line,
     /// The call is a retry: the line existed.
     pub(crate) replayed: bool,
-    pub(crate) manner: Manner,
+    pub(crate) response_mode: ResponseMode,
 }
 
-/// Why a call has failed.
+/// Why a call failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LedgerError {
     #[error(transparent)]
-    Refused(#[from] Refusal),
-    #[error("other calls changed this reference {TRIES_MAX} times in a row; nothing was done")]
+    Rejected(#[from] Rejection),
+    #[error("other calls changed this reference {ATTEMPTS_MAX} times in a row; nothing was done")]
     Contended,
     #[error(transparent)]
     Database(#[from] sqlx::Error),
@@ -48,37 +48,37 @@ pub(crate) enum LedgerError {
 impl Ledger {
     /// Executes a call, or finds its line if it is a retry.
     pub(crate) async fn execute(&self, call: &Call) -> Result<Written, LedgerError> {
-        // 1. Read. An authorization is usually the first call of its reference, so it assumes that there are
-        //    no lines. If there are, step 3 notices it.
+        // 1. Read. An authorization is usually its reference's first call, so it skips the read. If lines do
+        //    exist, step 3 gets a conflict.
         let mut found = match call {
             Call::Authorize(_) => Found::default(),
             _ => self.store.find(call.reference(), call.key()).await?,
         };
-        for _ in 0..TRIES_MAX {
+        for _ in 0..ATTEMPTS_MAX {
             // 2. Decide.
             let new = match rules::decide(call, found.with_key.as_ref(), &found.history)? {
                 Decision::Replay(line) => {
-                    return Ok(Written { line, replayed: true, manner: Manner::AtOnce });
+                    return Ok(Written { line, replayed: true, response_mode: ResponseMode::Immediate });
                 }
                 Decision::Append(new) => new,
             };
 
             // 3. Append. A failure gets a line, too, so that `card_flaky` fails only once.
-            let manner = new.manner;
+            let response_mode = new.response_mode;
             let next = next_line(call, new, &found.history);
             match self.store.append(next.clone()).await? {
                 Append::Written if next.line.kind == EntryKind::Failure => {
-                    return Err(Refusal::FailedBeforeCharging.into());
+                    return Err(Rejection::FailedBeforeCharging.into());
                 }
-                Append::Written => return Ok(Written { line: next.line, replayed: false, manner }),
+                Append::Written => return Ok(Written { line: next.line, replayed: false, response_mode }),
                 Append::Conflict => found = self.store.find(call.reference(), call.key()).await?,
             }
         }
         Err(LedgerError::Contended)
     }
 
-    /// Executes captures with one read and one write, and returns their lines. Leaves out each capture that
-    /// needs more than that: it is refused, its test card answers late or never, or its line has a conflict.
+    /// Executes captures with one read and one write, and returns their lines. Omits a capture if it is
+    /// rejected, its test card delays or drops the response, or its line has a conflict.
     pub(crate) async fn capture_many(&self, captures: Vec<Capture>) -> sqlx::Result<Vec<Line>> {
         // 1. Read.
         let references: Vec<_> = captures.iter().map(|capture| capture.reference.clone()).collect();
@@ -88,13 +88,13 @@ impl Ledger {
         let mut captured = Vec::new();
         let mut to_append = Vec::new();
         for capture in captures {
-            // Removing leaves out a second capture of the same reference, which would get the same number.
+            // `remove` skips a second capture of the same reference, which would get the same line number.
             let Some(history) = histories.remove(&capture.reference) else { continue };
             let with_key = history.lines.iter().find(|line| line.key == capture.key);
             let call = Call::Capture(capture);
             match rules::decide(&call, with_key, &history) {
                 Ok(Decision::Replay(line)) => captured.push(line),
-                Ok(Decision::Append(new)) if new.manner == Manner::AtOnce => {
+                Ok(Decision::Append(new)) if new.response_mode == ResponseMode::Immediate => {
                     to_append.push(next_line(&call, new, &history));
                 }
                 Ok(Decision::Append(_)) | Err(_) => {}
@@ -113,7 +113,7 @@ impl Ledger {
 }
 
 /// Returns the line that a call adds to this history, with the next number.
-fn next_line(call: &Call, new: NewLine, history: &History) -> Numbered {
+fn next_line(call: &Call, new: NewLine, history: &History) -> NumberedLine {
     let id = Uuid::now_v7().to_string();
     // A failure must not use up the call's key: a retry with that key has to be executed.
     let key = if new.kind == EntryKind::Failure { id.clone() } else { call.key().to_owned() };
@@ -127,5 +127,5 @@ fn next_line(call: &Call, new: NewLine, history: &History) -> Numbered {
         amount: new.amount,
         at: Utc::now(),
     };
-    Numbered { number: i64::try_from(history.lines.len()).unwrap_or(i64::MAX), line }
+    NumberedLine { number: i64::try_from(history.lines.len()).unwrap_or(i64::MAX), line }
 }

@@ -1,11 +1,11 @@
-//! What the card gateway decides, without HTTP and without SQL.
+//! The payment gateway's business logic, without HTTP or SQL.
 //!
-//! | module | what it has |
+//! | module | what it contains |
 //! |---|---|
 //! | [`card`] | the behaviour of each test card |
 //! | [`history`] | the ledger lines of one reference, and their sums |
 //! | [`ledger`] | executes a call: reads, decides, appends |
-//! | [`rules`] | decides on a call: a new ledger line, or a refusal |
+//! | [`rules`] | turns a call into a new ledger line, a replay or a rejection |
 
 pub(crate) mod card;
 pub(crate) mod history;

@@ -10,7 +10,7 @@ use ticketing_types::billing::Card;
 use ticketing_types::gateway::{Authorize, Capture, EntryKind, Refund, Void};
 use ticketing_types::{Currency, Money, PaymentId};
 
-use super::card::{self, Manner, OnAuthorize};
+use super::card::{self, OnAuthorize, ResponseMode};
 use super::history::{History, Line};
 
 /// A merchant's call. Its *key* is the idempotency key, and its *reference* is the merchant's payment id.
@@ -63,7 +63,7 @@ impl Call {
 
 /// Why a call is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Refusal {
+pub(crate) enum Rejection {
     #[error("this idempotency key was used for a different request")]
     KeyReused,
     #[error("this reference was voided: it accepts no more authorizations")]
@@ -91,12 +91,12 @@ pub(crate) struct NewLine {
     pub(crate) card: Option<Card>,
     pub(crate) authorization_id: Option<String>,
     pub(crate) amount: Money,
-    pub(crate) manner: Manner,
+    pub(crate) response_mode: ResponseMode,
 }
 
 impl NewLine {
     fn new(kind: EntryKind, amount: Money) -> Self {
-        Self { kind, card: None, authorization_id: None, amount, manner: Manner::AtOnce }
+        Self { kind, card: None, authorization_id: None, amount, response_mode: ResponseMode::Immediate }
     }
 }
 
@@ -110,9 +110,9 @@ pub(crate) enum Decision {
 }
 
 /// Decides on a call. `with_key` is an earlier line with the call's key, if the ledger has found one.
-pub(crate) fn decide(call: &Call, with_key: Option<&Line>, history: &History) -> Result<Decision, Refusal> {
+pub(crate) fn decide(call: &Call, with_key: Option<&Line>, history: &History) -> Result<Decision, Rejection> {
     if let Some(line) = with_key {
-        return if call.wrote(line) { Ok(Decision::Replay(line.clone())) } else { Err(Refusal::KeyReused) };
+        return if call.wrote(line) { Ok(Decision::Replay(line.clone())) } else { Err(Rejection::KeyReused) };
     }
     match call {
         Call::Authorize(call) => authorize(call, history),
@@ -123,76 +123,78 @@ pub(crate) fn decide(call: &Call, with_key: Option<&Line>, history: &History) ->
     .map(Decision::Append)
 }
 
-fn authorize(call: &Authorize, history: &History) -> Result<NewLine, Refusal> {
+fn authorize(call: &Authorize, history: &History) -> Result<NewLine, Rejection> {
     if history.is_closed() {
-        return Err(Refusal::ReferenceClosed);
+        return Err(Rejection::ReferenceClosed);
     }
     let failed = history.count(EntryKind::Failure);
     let charged = history.count(EntryKind::Authorize);
-    let (kind, manner) = match card::on_authorize(call.card, failed, charged) {
-        OnAuthorize::Pay(manner) => (EntryKind::Authorize, manner),
-        OnAuthorize::Decline => (EntryKind::Decline, Manner::AtOnce),
-        OnAuthorize::Fail => (EntryKind::Failure, Manner::AtOnce),
+    let (kind, response_mode) = match card::on_authorize(call.card, failed, charged) {
+        OnAuthorize::Pay(response_mode) => (EntryKind::Authorize, response_mode),
+        OnAuthorize::Decline => (EntryKind::Decline, ResponseMode::Immediate),
+        OnAuthorize::Fail => (EntryKind::Failure, ResponseMode::Immediate),
     };
-    Ok(NewLine { card: Some(call.card), manner, ..NewLine::new(kind, call.amount) })
+    Ok(NewLine { card: Some(call.card), response_mode, ..NewLine::new(kind, call.amount) })
 }
 
-fn capture(call: &Capture, history: &History) -> Result<NewLine, Refusal> {
+fn capture(call: &Capture, history: &History) -> Result<NewLine, Rejection> {
     // Check this first, so that voiding a whole reference also ends an authorization that the gateway has
     // lost.
     if history.is_voided(&call.authorization_id) {
-        return Err(Refusal::AuthorizationVoided);
+        return Err(Rejection::AuthorizationVoided);
     }
     let authorization =
-        history.authorization(&call.authorization_id).ok_or(Refusal::AuthorizationNotFound)?;
+        history.authorization(&call.authorization_id).ok_or(Rejection::AuthorizationNotFound)?;
     if call.amount.currency() != authorization.amount.currency() {
-        return Err(Refusal::CurrencyMismatch);
+        return Err(Rejection::CurrencyMismatch);
     }
     if call.amount.amount_minor() > authorization.amount.amount_minor() {
-        return Err(Refusal::ExceedsAuthorization);
+        return Err(Rejection::ExceedsAuthorization);
     }
     let captured = history.count(EntryKind::Capture);
     Ok(NewLine {
         card: authorization.card,
         authorization_id: Some(authorization.id.clone()),
-        manner: authorization.card.map_or(Manner::AtOnce, |card| card::on_capture(card, captured)),
+        response_mode: authorization
+            .card
+            .map_or(ResponseMode::Immediate, |card| card::on_capture(card, captured)),
         ..NewLine::new(EntryKind::Capture, call.amount)
     })
 }
 
-fn void(call: &Void, history: &History) -> Result<NewLine, Refusal> {
+fn void(call: &Void, history: &History) -> Result<NewLine, Rejection> {
     let amount = match &call.authorization_id {
         Some(id) => {
-            let authorization = history.authorization(id).ok_or(Refusal::AuthorizationNotFound)?;
+            let authorization = history.authorization(id).ok_or(Rejection::AuthorizationNotFound)?;
             if history.is_captured(id) {
-                return Err(Refusal::AlreadyCaptured);
+                return Err(Rejection::AlreadyCaptured);
             }
             authorization.amount
         }
-        None if history.count(EntryKind::Capture) > 0 => return Err(Refusal::AlreadyCaptured),
+        None if history.count(EntryKind::Capture) > 0 => return Err(Rejection::AlreadyCaptured),
         None => history
             .open_authorizations()
             .map(|line| line.amount)
             .reduce(|sum, amount| sum.plus(amount).unwrap_or(sum))
-            .unwrap_or_else(nothing),
+            .unwrap_or_else(zero_amount),
     };
     Ok(NewLine { authorization_id: call.authorization_id.clone(), ..NewLine::new(EntryKind::Void, amount) })
 }
 
-fn refund(call: &Refund, history: &History) -> Result<NewLine, Refusal> {
+fn refund(call: &Refund, history: &History) -> Result<NewLine, Rejection> {
     if history.of_kind(EntryKind::Capture).any(|line| line.amount.currency() != call.amount.currency()) {
-        return Err(Refusal::CurrencyMismatch);
+        return Err(Rejection::CurrencyMismatch);
     }
     let captured = history.sum_minor(EntryKind::Capture);
     let refundable_minor = captured - history.sum_minor(EntryKind::Refund);
     if call.amount.amount_minor() > refundable_minor {
-        return Err(Refusal::OverRefund { refundable_minor });
+        return Err(Rejection::OverRefund { refundable_minor });
     }
     Ok(NewLine::new(EntryKind::Refund, call.amount))
 }
 
 /// The amount of a void that found no reserved money. XXX is "no currency" in ISO 4217.
-fn nothing() -> Money {
+fn zero_amount() -> Money {
     Money::zero(Currency::parse("XXX").expect("ISO 4217 lists XXX, \"no currency\""))
 }
 
@@ -232,7 +234,7 @@ mod tests {
     }
 
     /// Does what the ledger does: finds the key, and appends the line.
-    fn play(history: &mut History, call: &Call) -> Result<Decision, Refusal> {
+    fn apply(history: &mut History, call: &Call) -> Result<Decision, Rejection> {
         let known = history.lines.iter().find(|line| line.key == call.key()).cloned();
         let decision = decide(call, known.as_ref(), history)?;
         if let Decision::Append(line) = &decision {
@@ -254,75 +256,78 @@ mod tests {
     fn the_same_key_is_the_same_charge_and_a_new_key_is_a_new_one() {
         let mut history = History::default();
         let first = authorize("a", Card::CardOk);
-        assert!(matches!(play(&mut history, &first), Ok(Decision::Append(_))));
-        assert!(matches!(play(&mut history, &first), Ok(Decision::Replay(_))));
-        assert!(matches!(play(&mut history, &authorize("b", Card::CardOk)), Ok(Decision::Append(_))));
+        assert!(matches!(apply(&mut history, &first), Ok(Decision::Append(_))));
+        assert!(matches!(apply(&mut history, &first), Ok(Decision::Replay(_))));
+        assert!(matches!(apply(&mut history, &authorize("b", Card::CardOk)), Ok(Decision::Append(_))));
         assert_eq!(history.totals(reference()).authorizations, 2);
 
-        assert!(play(&mut history, &capture("c", "a", 500)).is_ok());
-        assert!(play(&mut history, &capture("c", "a", 500)).is_ok());
-        assert!(play(&mut history, &capture("d", "a", 500)).is_ok());
+        assert!(apply(&mut history, &capture("c", "a", 500)).is_ok());
+        assert!(apply(&mut history, &capture("c", "a", 500)).is_ok());
+        assert!(apply(&mut history, &capture("d", "a", 500)).is_ok());
         assert_eq!(history.totals(reference()).captured_minor, 1000, "two keys take the money twice");
     }
 
     #[test]
     fn a_key_with_another_body_is_refused() {
         let mut history = History::default();
-        play(&mut history, &authorize("a", Card::CardOk)).expect("authorized");
-        assert_eq!(play(&mut history, &authorize("a", Card::CardSlow)), Err(Refusal::KeyReused));
-        assert_eq!(play(&mut history, &capture("a", "a", 500)), Err(Refusal::KeyReused));
+        apply(&mut history, &authorize("a", Card::CardOk)).expect("authorized");
+        assert_eq!(apply(&mut history, &authorize("a", Card::CardSlow)), Err(Rejection::KeyReused));
+        assert_eq!(apply(&mut history, &capture("a", "a", 500)), Err(Rejection::KeyReused));
         assert_eq!(history.lines.len(), 1);
     }
 
     #[test]
     fn the_key_of_a_capture_or_a_refund_is_refused_with_another_amount() {
         let mut history = History::default();
-        play(&mut history, &authorize("a", Card::CardOk)).expect("authorized");
-        play(&mut history, &capture("c", "a", 500)).expect("captured");
-        assert_eq!(play(&mut history, &capture("c", "a", 400)), Err(Refusal::KeyReused));
-        play(&mut history, &refund("r", 100)).expect("refunded");
-        assert_eq!(play(&mut history, &refund("r", 200)), Err(Refusal::KeyReused));
+        apply(&mut history, &authorize("a", Card::CardOk)).expect("authorized");
+        apply(&mut history, &capture("c", "a", 500)).expect("captured");
+        assert_eq!(apply(&mut history, &capture("c", "a", 400)), Err(Rejection::KeyReused));
+        apply(&mut history, &refund("r", 100)).expect("refunded");
+        assert_eq!(apply(&mut history, &refund("r", 200)), Err(Rejection::KeyReused));
     }
 
     #[test]
     fn a_void_of_the_reference_also_refuses_a_later_authorization() {
         let mut history = History::default();
-        play(&mut history, &authorize("a", Card::CardOk)).expect("authorized");
-        play(&mut history, &void("v")).expect("voided");
+        apply(&mut history, &authorize("a", Card::CardOk)).expect("authorized");
+        apply(&mut history, &void("v")).expect("voided");
         assert_eq!(history.lines[1].amount, eur(500));
-        assert_eq!(play(&mut history, &authorize("late", Card::CardOk)), Err(Refusal::ReferenceClosed));
-        assert_eq!(play(&mut history, &capture("c", "a", 500)), Err(Refusal::AuthorizationVoided));
+        assert_eq!(apply(&mut history, &authorize("late", Card::CardOk)), Err(Rejection::ReferenceClosed));
+        assert_eq!(apply(&mut history, &capture("c", "a", 500)), Err(Rejection::AuthorizationVoided));
         assert_eq!(history.open_authorizations().count(), 0);
     }
 
     #[test]
     fn captured_money_is_refunded_not_voided_and_never_more_than_that() {
         let mut history = History::default();
-        play(&mut history, &authorize("a", Card::CardOk)).expect("authorized");
-        assert_eq!(play(&mut history, &refund("r", 1)), Err(Refusal::OverRefund { refundable_minor: 0 }));
-        assert_eq!(play(&mut history, &capture("c", "a", 501)), Err(Refusal::ExceedsAuthorization));
-        play(&mut history, &capture("c", "a", 500)).expect("captured");
-        assert_eq!(play(&mut history, &void("v")), Err(Refusal::AlreadyCaptured));
-        play(&mut history, &refund("r", 400)).expect("refunded");
-        assert_eq!(play(&mut history, &refund("s", 101)), Err(Refusal::OverRefund { refundable_minor: 100 }));
-        play(&mut history, &refund("s", 100)).expect("refunded");
+        apply(&mut history, &authorize("a", Card::CardOk)).expect("authorized");
+        assert_eq!(apply(&mut history, &refund("r", 1)), Err(Rejection::OverRefund { refundable_minor: 0 }));
+        assert_eq!(apply(&mut history, &capture("c", "a", 501)), Err(Rejection::ExceedsAuthorization));
+        apply(&mut history, &capture("c", "a", 500)).expect("captured");
+        assert_eq!(apply(&mut history, &void("v")), Err(Rejection::AlreadyCaptured));
+        apply(&mut history, &refund("r", 400)).expect("refunded");
+        assert_eq!(
+            apply(&mut history, &refund("s", 101)),
+            Err(Rejection::OverRefund { refundable_minor: 100 })
+        );
+        apply(&mut history, &refund("s", 100)).expect("refunded");
     }
 
     #[test]
     fn a_retry_of_a_declined_call_is_declined() {
         let mut history = History::default();
         let call = authorize("a", Card::CardDeclined);
-        let Ok(Decision::Append(line)) = play(&mut history, &call) else { panic!("a line") };
+        let Ok(Decision::Append(line)) = apply(&mut history, &call) else { panic!("a line") };
         assert_eq!(line.kind, EntryKind::Decline);
-        assert!(matches!(play(&mut history, &call), Ok(Decision::Replay(_))));
+        assert!(matches!(apply(&mut history, &call), Ok(Decision::Replay(_))));
         assert_eq!(history.totals(reference()).authorizations, 0);
     }
 
     #[test]
     fn a_void_of_an_unknown_reference_closes_it() {
         let mut history = History::default();
-        play(&mut history, &void("v")).expect("voided");
+        apply(&mut history, &void("v")).expect("voided");
         assert_eq!(history.lines[0].amount.to_string(), "0 XXX");
-        assert_eq!(play(&mut history, &authorize("a", Card::CardOk)), Err(Refusal::ReferenceClosed));
+        assert_eq!(apply(&mut history, &authorize("a", Card::CardOk)), Err(Rejection::ReferenceClosed));
     }
 }

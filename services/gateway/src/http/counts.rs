@@ -1,4 +1,4 @@
-//! What the front door reads for its metrics.
+//! The handler that supplies the front door's metrics.
 
 use axum::Json;
 use axum::extract::State;

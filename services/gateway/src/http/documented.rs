@@ -1,26 +1,26 @@
-//! Compares the errors in `/openapi.json` with those of `error.rs`.
+//! Tests that `/openapi.json` documents exactly the errors that the gateway returns.
 
 use service_kit::Problem;
 use testkit::check_documented;
 
 use super::error::declined;
 use crate::domain::ledger::LedgerError;
-use crate::domain::rules::Refusal;
+use crate::domain::rules::Rejection;
 
-fn answered() -> Vec<Problem> {
-    let refusals = [
-        Refusal::KeyReused,
-        Refusal::ReferenceClosed,
-        Refusal::AuthorizationNotFound,
-        Refusal::AuthorizationVoided,
-        Refusal::AlreadyCaptured,
-        Refusal::ExceedsAuthorization,
-        Refusal::CurrencyMismatch,
-        Refusal::OverRefund { refundable_minor: 1 },
-        Refusal::FailedBeforeCharging,
+fn problems() -> Vec<Problem> {
+    let rejections = [
+        Rejection::KeyReused,
+        Rejection::ReferenceClosed,
+        Rejection::AuthorizationNotFound,
+        Rejection::AuthorizationVoided,
+        Rejection::AlreadyCaptured,
+        Rejection::ExceedsAuthorization,
+        Rejection::CurrencyMismatch,
+        Rejection::OverRefund { refundable_minor: 1 },
+        Rejection::FailedBeforeCharging,
     ];
-    let refused = refusals.map(|refusal| LedgerError::Refused(refusal).into());
-    refused
+    let rejected = rejections.map(|rejection| LedgerError::Rejected(rejection).into());
+    rejected
         .into_iter()
         .chain([declined(), LedgerError::Contended.into(), service_db::problem(&sqlx::Error::PoolTimedOut)])
         .collect()
@@ -29,5 +29,5 @@ fn answered() -> Vec<Problem> {
 #[test]
 fn every_error_is_documented_and_nothing_else_is() {
     let openapi = serde_json::to_value(super::routes().get_openapi()).expect("JSON");
-    check_documented(&openapi, answered(), []);
+    check_documented(&openapi, problems(), []);
 }

@@ -1,4 +1,4 @@
-//! Turns refusals and errors into responses. The handlers choose the status of a success.
+//! Turns rejections and errors into responses. The handlers choose the status of a success.
 
 use std::time::Duration;
 
@@ -6,15 +6,14 @@ use service_kit::Problem;
 use ticketing_types::ProblemKind;
 
 use crate::domain::ledger::LedgerError;
-use crate::domain::rules::Refusal;
+use crate::domain::rules::Rejection;
 
-/// When a client should retry.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 impl From<LedgerError> for Problem {
     fn from(error: LedgerError) -> Self {
         match error {
-            LedgerError::Refused(refusal) => refused(&refusal),
+            LedgerError::Rejected(rejection) => rejected(&rejection),
             LedgerError::Contended => {
                 ProblemKind::DatabaseBusy.problem().retry_after(RETRY_AFTER).detail(error.to_string())
             }
@@ -23,27 +22,27 @@ impl From<LedgerError> for Problem {
     }
 }
 
-fn refused(refusal: &Refusal) -> Problem {
-    let kind = match refusal {
-        Refusal::KeyReused => ProblemKind::KeyReused,
-        Refusal::ReferenceClosed => ProblemKind::ReferenceClosed,
-        Refusal::AuthorizationNotFound => ProblemKind::AuthorizationNotFound,
-        Refusal::AuthorizationVoided => ProblemKind::AuthorizationVoided,
-        Refusal::AlreadyCaptured => ProblemKind::AlreadyCaptured,
-        Refusal::ExceedsAuthorization => ProblemKind::ExceedsAuthorization,
-        Refusal::CurrencyMismatch => ProblemKind::CurrencyMismatch,
-        Refusal::OverRefund { .. } => ProblemKind::OverRefund,
-        Refusal::FailedBeforeCharging => ProblemKind::ProcessorUnavailable,
+fn rejected(rejection: &Rejection) -> Problem {
+    let kind = match rejection {
+        Rejection::KeyReused => ProblemKind::KeyReused,
+        Rejection::ReferenceClosed => ProblemKind::ReferenceClosed,
+        Rejection::AuthorizationNotFound => ProblemKind::AuthorizationNotFound,
+        Rejection::AuthorizationVoided => ProblemKind::AuthorizationVoided,
+        Rejection::AlreadyCaptured => ProblemKind::AlreadyCaptured,
+        Rejection::ExceedsAuthorization => ProblemKind::ExceedsAuthorization,
+        Rejection::CurrencyMismatch => ProblemKind::CurrencyMismatch,
+        Rejection::OverRefund { .. } => ProblemKind::OverRefund,
+        Rejection::FailedBeforeCharging => ProblemKind::ProcessorUnavailable,
     };
-    let problem = kind.problem().detail(refusal.to_string());
-    match refusal {
-        Refusal::OverRefund { refundable_minor } => problem.with("refundable", refundable_minor),
-        Refusal::FailedBeforeCharging => problem.retry_after(RETRY_AFTER),
+    let problem = kind.problem().detail(rejection.to_string());
+    match rejection {
+        Rejection::OverRefund { refundable_minor } => problem.with("refundable", refundable_minor),
+        Rejection::FailedBeforeCharging => problem.retry_after(RETRY_AFTER),
         _ => problem,
     }
 }
 
-/// 402. A decline has a ledger line, so a retry is declined again.
+/// Returns the 402 for a declined card. A decline has a ledger line, so a retry is declined again.
 pub(super) fn declined() -> Problem {
     ProblemKind::CardDeclined.problem().detail("the card was declined")
 }

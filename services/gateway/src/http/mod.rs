@@ -1,7 +1,7 @@
-//! The routes of the card gateway: five that move money, and four that read the ledger.
+//! The payment gateway's HTTP routes: five that move money, and four that read the ledger.
 //!
 //! Authorize, capture, void and refund differ only in their [`Call`], and share [`execute`]. `error.rs` turns
-//! refusals into responses.
+//! rejections into responses.
 
 mod counts;
 #[cfg(test)]
@@ -25,7 +25,7 @@ use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::domain::card::Manner;
+use crate::domain::card::ResponseMode;
 use crate::domain::ledger::Ledger;
 use crate::domain::rules::Call;
 
@@ -35,9 +35,9 @@ const AFTER_CHARGE: &str = "gateway.after-charge";
 
 /// Longest idempotency key, in characters.
 const KEY_LEN_MAX: usize = 255;
-/// Captures in one request.
-const CALLS_MAX: usize = 1000;
-/// References in one lookup.
+/// The most captures in one batch.
+const CAPTURES_MAX: usize = 1000;
+/// The most references in one lookup.
 const REFERENCES_MAX: usize = 1000;
 
 /// What the handlers share.
@@ -45,7 +45,7 @@ const REFERENCES_MAX: usize = 1000;
 pub(crate) struct AppState {
     pub(crate) ledger: Ledger,
     pub(crate) faults: Faults,
-    /// How late `card_slow` answers.
+    /// The response delay for `card_slow`.
     pub(crate) late: Duration,
 }
 
@@ -56,7 +56,7 @@ pub(crate) struct AppState {
 ))]
 struct ApiDoc;
 
-/// The routes and their description.
+/// Returns the routes with their OpenAPI description.
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::with_openapi(ApiDoc::openapi())
         .routes(routes!(authorize))
@@ -134,7 +134,7 @@ async fn capture_many(
     context: CallContext,
     ApiJson(Captures { captures: calls }): ApiJson<Captures>,
 ) -> Result<Json<Vec<LedgerEntry>>, Problem> {
-    if calls.len() > CALLS_MAX {
+    if calls.len() > CAPTURES_MAX {
         return Err(Problem::invalid("/captures", "up to 1000 captures can be requested at once"));
     }
     calls.iter().try_for_each(|call| check_key(&call.key))?;
@@ -192,18 +192,18 @@ async fn refund(
     execute(&state, &context, Call::Refund(call)).await
 }
 
-/// Executes a call, and answers as its test card demands: at once, late or never.
+/// Executes a call, and responds as its test card specifies: immediately, late or never.
 async fn execute(state: &AppState, context: &CallContext, call: Call) -> Result<Response, Problem> {
     check_key(call.key())?;
     let reference = call.reference().as_str();
     state.faults.at(BEFORE_CHARGE, context).scope(reference).hit().await?;
     let written = state.ledger.execute(&call).await?;
-    // The ledger has the line. If the answer is lost now, the merchant does not know the outcome.
+    // The line is committed. If the response is lost now, the merchant does not know the outcome.
     state.faults.at(AFTER_CHARGE, context).scope(reference).hit().await?;
-    match written.manner {
-        Manner::AtOnce => {}
-        Manner::Late => tokio::time::sleep(state.late).await,
-        Manner::Lost => context.fault.drop_reply(),
+    match written.response_mode {
+        ResponseMode::Immediate => {}
+        ResponseMode::Late => tokio::time::sleep(state.late).await,
+        ResponseMode::Lost => context.fault.drop_reply(),
     }
     if written.line.kind == EntryKind::Decline {
         return Err(error::declined());

@@ -32,14 +32,14 @@ testkit::for_each_engine! {
         let lost = gateway.post("/v1/authorizations", call.clone()).await;
         assert!(lost.is_err(), "no answer, not even a status: {lost:?}");
         assert_eq!(gateway.totals("p-1").await, Some((1, 0, 0, 0)), "but charged");
-        let authorized = gateway.answer("/v1/authorizations", call).await;
+        let authorized = gateway.call("/v1/authorizations", call).await;
         assert_eq!(authorized.status, 200);
         assert_eq!(authorized.headers["idempotent-replayed"], "true");
 
         let call = capture("k-2", "p-1", &authorized.id());
         assert!(gateway.post("/v1/captures", call.clone()).await.is_err());
         assert_eq!(gateway.totals("p-1").await, Some((1, 1, 500, 0)));
-        assert_eq!(gateway.answer("/v1/captures", call).await.status, 200);
+        assert_eq!(gateway.call("/v1/captures", call).await.status, 200);
         assert_eq!(gateway.totals("p-1").await, Some((1, 1, 500, 0)));
         gateway.stop().await;
     }
@@ -49,7 +49,7 @@ testkit::for_each_engine! {
         let lost = gateway.post("/v1/authorizations", authorization("k-1", "p-1", "card_lost_reply")).await;
         assert!(lost.is_err());
         let authorized = gateway.authorize("k-2", "p-1", "card_lost_reply").await;
-        assert_eq!(authorized.status, 201, "to the card gateway this is a new wish");
+        assert_eq!(authorized.status, 201, "a new key is a new authorization");
         assert!(gateway.post("/v1/captures", capture("k-3", "p-1", &authorized.id())).await.is_err());
         assert_eq!(gateway.capture("k-4", "p-1", &authorized.id()).await.status, 201);
         assert_eq!(gateway.totals("p-1").await, Some((2, 2, 1000, 0)));
@@ -61,12 +61,14 @@ testkit::for_each_engine! {
         let first = gateway.authorize("k-1", "p-1", "card_slow").await;
         assert!(asked.elapsed() >= LATE);
         let again = gateway.authorize("k-1", "p-1", "card_slow").await;
-        assert_eq!((first.status, again.status, first.id()), (201, 200, again.id()));
+        assert_eq!(first.status, 201);
+        assert_eq!(again.status, 200);
+        assert_eq!(first.id(), again.id());
         gateway.stop().await;
     }
 
     async fn card_slow_has_charged_before_it_answers_and_a_retry_does_not_wait(db: TestDb) {
-        // The first answer never comes during this test.
+        // The delay is so long that the first response never arrives during this test.
         let gateway = Gateway::start_with(&db, Duration::from_secs(3600)).await;
         let retry = testkit::eventually(DEADLINE, "the charge, and the answer to a retry", async || {
             gateway.totals("p-1").await?;

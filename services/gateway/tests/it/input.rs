@@ -1,4 +1,4 @@
-//! What is wrong with a call is said, and nothing is charged.
+//! Invalid requests get a specific error, and charge nothing.
 
 use serde_json::{Value, json};
 
@@ -36,16 +36,16 @@ async fn bad_input_is_refused_and_nothing_is_charged() {
         ("/v1/ledger/lookup", json!({"references": references}), "/references"),
     ];
     for (path, body, pointer) in bad {
-        let answer = gateway.answer(path, body.clone()).await;
-        assert_eq!(answer.outcome(), (400, "invalid-request"), "{path} {body}");
-        assert_eq!(answer.body["errors"][0]["pointer"], pointer, "{path} {body}");
+        let reply = gateway.call(path, body.clone()).await;
+        assert_eq!(reply.outcome(), (400, "invalid-request"), "{path} {body}");
+        assert_eq!(reply.body["errors"][0]["pointer"], pointer, "{path} {body}");
     }
     assert_eq!(gateway.totals("p-1").await, None);
 
     let unknown = gateway.capture("k-2", "p-1", "no-such-authorization").await;
     assert_eq!(unknown.outcome(), (404, "authorization-not-found"));
     let other = json!({"key": "r-1", "reference": "p-1", "amount": eur(1)});
-    assert_eq!(gateway.answer("/v1/refunds", other).await.outcome(), (422, "over-refund"));
+    assert_eq!(gateway.call("/v1/refunds", other).await.outcome(), (422, "over-refund"));
     assert_eq!(gateway.totals("p-1").await, None);
     gateway.stop().await;
 }

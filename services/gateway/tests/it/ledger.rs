@@ -10,15 +10,15 @@ testkit::for_each_engine! {
     async fn the_same_key_sent_many_times_at_once_is_one_charge(db: TestDb) {
         let gateway = Gateway::start(&db).await;
         let calls = (0..20).map(|_| gateway.authorize("k-1", "p-1", "card_ok"));
-        let answers = join_all(calls).await;
-        let created = answers.iter().filter(|answer| answer.status == 201).count();
+        let replies = join_all(calls).await;
+        let created = replies.iter().filter(|reply| reply.status == 201).count();
         assert_eq!(created, 1);
-        assert!(answers.iter().all(|answer| answer.id() == answers[0].id()));
+        assert!(replies.iter().all(|reply| reply.id() == replies[0].id()));
         assert_eq!(gateway.totals("p-1").await, Some((1, 0, 0, 0)));
 
-        let id = &answers[0].id();
+        let id = &replies[0].id();
         let captures = join_all((0..20).map(|_| gateway.capture("k-2", "p-1", id))).await;
-        assert!(captures.iter().all(|answer| answer.is_success()));
+        assert!(captures.iter().all(|reply| reply.is_success()));
         assert_eq!(gateway.totals("p-1").await, Some((1, 1, 500, 0)));
         gateway.stop().await;
     }
@@ -33,14 +33,14 @@ testkit::for_each_engine! {
             ("/v1/voids", json!({"key": "k-1", "reference": "p-1"})),
         ];
         for (path, body) in other {
-            assert_eq!(gateway.answer(path, body).await.outcome(), (422, "key-reused"), "{path}");
+            assert_eq!(gateway.call(path, body).await.outcome(), (422, "key-reused"), "{path}");
         }
         assert_eq!(gateway.totals("p-1").await, Some((1, 0, 0, 0)));
         assert_eq!(gateway.totals("p-2").await, None);
         gateway.stop().await;
     }
 
-    async fn a_void_refuses_what_comes_later_and_captured_money_is_not_voided(db: TestDb) {
+    async fn a_void_closes_the_reference_unless_it_was_captured(db: TestDb) {
         let gateway = Gateway::start(&db).await;
         let id = gateway.authorize("k-1", "p-1", "card_ok").await.id();
         assert_eq!(gateway.void("v-1", "p-1").await.status, 201);
@@ -80,7 +80,7 @@ testkit::for_each_engine! {
         gateway.stop().await;
     }
 
-    async fn many_captures_at_once_charge_each_once_and_leave_out_the_refused(db: TestDb) {
+    async fn a_batch_capture_is_idempotent_and_omits_rejected_captures(db: TestDb) {
         let gateway = Gateway::start(&db).await;
         let mut calls = Vec::new();
         for n in 1..=3 {
@@ -90,9 +90,9 @@ testkit::for_each_engine! {
         }
         gateway.void("v-3", "p-3").await;
         calls.push(capture("c-4", "p-4", "no-such-authorization"));
-        let first = gateway.answer("/v1/captures/many", json!({"captures": calls})).await.body;
+        let first = gateway.call("/v1/captures/many", json!({"captures": calls})).await.body;
         assert_eq!(first.as_array().map(Vec::len), Some(2), "{first}");
-        let again = gateway.answer("/v1/captures/many", json!({"captures": calls})).await.body;
+        let again = gateway.call("/v1/captures/many", json!({"captures": calls})).await.body;
         assert_eq!(again[1]["id"], first[1]["id"]);
         for reference in ["p-1", "p-2"] {
             assert_eq!(gateway.totals(reference).await, Some((1, 1, 500, 0)));
@@ -106,9 +106,9 @@ testkit::for_each_engine! {
         let id = gateway.authorize("k-1", "p-1", "card_ok").await.id();
         gateway.capture("k-2", "p-1", &id).await;
         let keys: Vec<_> = (0..12).map(|n| format!("r-{n}")).collect();
-        let answers: Vec<Reply> = join_all(keys.iter().map(|key| gateway.refund(key, "p-1", 100))).await;
-        assert_eq!(answers.iter().filter(|answer| answer.status == 201).count(), 5);
-        assert_eq!(answers.iter().filter(|answer| answer.outcome() == (422, "over-refund")).count(), 7);
+        let replies: Vec<Reply> = join_all(keys.iter().map(|key| gateway.refund(key, "p-1", 100))).await;
+        assert_eq!(replies.iter().filter(|reply| reply.status == 201).count(), 5);
+        assert_eq!(replies.iter().filter(|reply| reply.outcome() == (422, "over-refund")).count(), 7);
         assert_eq!(gateway.totals("p-1").await, Some((1, 1, 500, 500)));
         gateway.stop().await;
     }
@@ -125,12 +125,12 @@ testkit::for_each_engine! {
         assert_eq!(kinds, ["authorize", "capture", "refund"]);
         assert_eq!(lines[2]["amount"], json!({"amount_minor": 200, "currency": "EUR"}));
 
-        let found = gateway.answer("/v1/ledger/lookup", json!({"references": ["p-0", "p-1", "p-9"]})).await;
+        let found = gateway.call("/v1/ledger/lookup", json!({"references": ["p-0", "p-1", "p-9"]})).await;
         assert_eq!(found.body["totals"].as_array().map(Vec::len), Some(1), "the unknown are left out");
         gateway.stop().await;
     }
 
-    async fn a_fault_after_the_charge_loses_the_answer_and_not_the_charge(db: TestDb) {
+    async fn a_fault_after_the_charge_loses_only_the_response(db: TestDb) {
         let gateway = Gateway::start(&db).await;
         let call = authorization("k-1", "p-1", "card_ok");
         let send = |fault: &'static str| {

@@ -1,4 +1,4 @@
-//! A gateway on a free port, and calls to it.
+//! The test fixture: a gateway on a free port, and request helpers.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use service_kit::ServiceArgs;
 use testkit::{Reply, TestDb, http_client, send};
 use tokio_util::sync::CancellationToken;
 
-/// How late `card_slow` answers, unless a test chooses another time.
+/// The tests' default response delay for `card_slow`.
 pub(crate) const LATE: Duration = Duration::from_millis(300);
 
 pub(crate) struct Gateway {
@@ -41,31 +41,32 @@ impl Gateway {
         self.http.post(format!("{}{path}", self.url)).json(&body).send().await
     }
 
-    /// For calls whose answer must come.
-    pub(crate) async fn answer(&self, path: &str, body: Value) -> Reply {
+    /// Posts once, and panics unless it gets a JSON response.
+    pub(crate) async fn call(&self, path: &str, body: Value) -> Reply {
         send(self.http.post(format!("{}{path}", self.url)).json(&body)).await.has_json()
     }
 
     pub(crate) async fn authorize(&self, key: &str, reference: &str, card: &str) -> Reply {
-        self.answer("/v1/authorizations", authorization(key, reference, card)).await
+        self.call("/v1/authorizations", authorization(key, reference, card)).await
     }
 
     pub(crate) async fn capture(&self, key: &str, reference: &str, authorization_id: &str) -> Reply {
-        self.answer("/v1/captures", capture(key, reference, authorization_id)).await
+        self.call("/v1/captures", capture(key, reference, authorization_id)).await
     }
 
     pub(crate) async fn void(&self, key: &str, reference: &str) -> Reply {
-        self.answer("/v1/voids", json!({"key": key, "reference": reference})).await
+        self.call("/v1/voids", json!({"key": key, "reference": reference})).await
     }
 
     pub(crate) async fn refund(&self, key: &str, reference: &str, amount_minor: i64) -> Reply {
         let body = json!({"key": key, "reference": reference, "amount": eur(amount_minor)});
-        self.answer("/v1/refunds", body).await
+        self.call("/v1/refunds", body).await
     }
 
-    /// (authorizations, captures, captured, refunded), or nothing.
+    /// Returns (authorizations, captures, captured amount, refunded amount), or `None` for an unknown
+    /// reference.
     pub(crate) async fn totals(&self, reference: &str) -> Option<(i64, i64, i64, i64)> {
-        let ledger = self.answer("/v1/ledger/lookup", json!({"references": [reference]})).await;
+        let ledger = self.call("/v1/ledger/lookup", json!({"references": [reference]})).await;
         let totals = ledger.body["totals"].get(0)?.clone();
         let number = |name: &str| totals[name].as_i64().expect("a number");
         Some((
