@@ -1,5 +1,5 @@
-//! Makes cargo compile this crate again when a migration is added. It only notices changes of the files that
-//! it knows.
+//! Rebuilds this crate when a migration is added. By default, cargo tracks only the files that are already
+//! embedded.
 
 #![allow(clippy::print_stdout, reason = "cargo reads the output of a build script")]
 

@@ -1,4 +1,4 @@
-//! The databases of the first release (version 0.1), which had other tables.
+//! The databases of the first release (version 0.1), which had a different schema.
 //!
 //! For each service, this module says how to recognize such a database, and how to copy its rows
 //! into the tables of migration 0001. The crate `service-db` runs the conversion.
@@ -11,7 +11,7 @@ pub const BILLING: &str = include_str!("../billing/from-432e785.sql");
 pub const CHECKOUT_SQLITE: &str = include_str!("../checkout/from-432e785.sqlite.sql");
 /// Copies the rows of checkout, on PostgreSQL.
 pub const CHECKOUT_POSTGRES: &str = include_str!("../checkout/from-432e785.postgres.sql");
-/// Copies the rows of the card gateway, on both engines.
+/// Copies the rows of the payment gateway, on both engines.
 pub const GATEWAY: &str = include_str!("../gateway/from-432e785.sql");
 
 /// How the database of one service is converted.
@@ -22,8 +22,8 @@ pub struct Conversion {
     pub name: &'static str,
     /// The old tables, each before those that it refers to.
     pub tables: &'static [&'static str],
-    /// One pair for SQLite and one for PostgreSQL. The numbers are the first 8 bytes of the old
-    /// migration's checksum, with LF and with CRLF as line ends. The text copies the rows.
+    /// One pair for SQLite and one for PostgreSQL. The numbers are the first 8 bytes of the old migration's
+    /// checksum, with LF and with CRLF as line ends. The SQL copies the rows.
     pub engines: [([u64; 2], &'static str); 2],
 }
 

@@ -34,14 +34,14 @@ pub const BILLING: Migrations = {
     Migrations { sqlite: &SQLITE, postgres: &POSTGRES }
 };
 
-/// Purchases and their answers.
+/// Purchases and their stored responses.
 pub const CHECKOUT: Migrations = {
     static SQLITE: Migrator = sqlx::migrate!("checkout/sqlite");
     static POSTGRES: Migrator = sqlx::migrate!("checkout/postgres");
     Migrations { sqlite: &SQLITE, postgres: &POSTGRES }
 };
 
-/// The ledger of the card gateway.
+/// The payment gateway's ledger.
 pub const GATEWAY: Migrations = {
     static SQLITE: Migrator = sqlx::migrate!("gateway/sqlite");
     static POSTGRES: Migrator = sqlx::migrate!("gateway/postgres");

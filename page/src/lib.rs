@@ -8,7 +8,7 @@ use include_dir::{Dir, include_dir};
 
 static FILES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/public");
 
-/// The script that starts the page of the API's documentation.
+/// The script that initializes the API documentation page.
 pub const DOCS_SCRIPT: &str = include_str!("../public/docs.js");
 
 /// The page's font as WOFF2, by its weight. The reports of the load test use it, too.
@@ -35,7 +35,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_on_the_page_comes_from_elsewhere() {
+    fn the_page_loads_no_external_resources() {
         // The licence of the font has links, but no page loads it.
         for (name, content) in texts(&FILES).into_iter().filter(|(name, _)| !name.ends_with(".txt")) {
             let content = content.replace("http://www.w3.org/2000/svg", "");
@@ -52,10 +52,12 @@ mod tests {
     }
 
     #[test]
-    fn the_page_asks_for_nothing_that_its_policy_forbids() {
+    fn the_page_complies_with_its_content_security_policy() {
         for (name, html) in texts(&FILES).into_iter().filter(|(name, _)| name.ends_with(".html")) {
-            assert!(!html.contains("<style") && !html.contains(" style="), "{name}: inline style");
-            assert!(!html.contains("onclick") && !html.contains("<script>"), "{name}: inline script");
+            assert!(!html.contains("<style"), "{name}: inline style");
+            assert!(!html.contains(" style="), "{name}: inline style");
+            assert!(!html.contains("onclick"), "{name}: inline script");
+            assert!(!html.contains("<script>"), "{name}: inline script");
             for rest in ["src=\"", "href=\"/assets/"].into_iter().flat_map(|mark| html.split(mark).skip(1)) {
                 let file = rest.split('"').next().unwrap_or_default().trim_start_matches("/assets/");
                 // All pages are directly under `/`, so a relative address leads to the same files.

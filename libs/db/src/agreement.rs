@@ -1,15 +1,16 @@
 //! [`Agreement`]: makes all processes that use a database at the same time agree on a value, such as their
 //! lock cluster.
 //!
-//! The first process sets the value, and each other one must bring the same. The value is kept by a shared
-//! lock, and not in a table. So it ends with the last process, also after `kill -9`, and no backup contains
-//! it (decision 0031).
+//! The first process sets the value, and all others must propose the same one. The value is pinned by a
+//! shared lock rather than stored in a table. So it lapses when the last process exits, even after `kill -9`,
+//! and no backup contains it (decision 0031).
 
 use futures::future::BoxFuture;
 
 use crate::{Db, db::Inner, pool::__in_time, postgres::AdvisoryLocks, sqlite::FileLocks};
 
-/// The values of one instance. Dropped, it releases them. On PostgreSQL it has its own connection.
+/// The values that one instance has pinned. Dropping it releases them. On PostgreSQL it uses a dedicated
+/// connection.
 pub struct Agreement(Locks);
 
 enum Locks {
@@ -17,11 +18,11 @@ enum Locks {
     Postgres(Box<AdvisoryLocks>),
 }
 
-/// The answer to [`Agreement::propose`].
+/// The result of [`Agreement::propose`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Proposal {
     Accepted,
-    /// Another process has another value.
+    /// Another process has pinned a different value.
     Refused,
 }
 

@@ -1,11 +1,11 @@
-//! [`Batch`]: writes together what several callers want to write at the same moment.
+//! [`Batch`]: group commit, which writes the rows of concurrent callers together.
 //!
-//! A write costs a round trip to the database and a commit, which waits for the disk: as much for one row as
-//! for many. So a task collects the rows that arrive while it writes those before. Their callers continue
-//! when they are committed.
+//! A write costs a round trip and a commit that waits for the disk, whether it has one row or many. So a
+//! background task collects the rows that arrive during one write into the next batch. Each caller resumes
+//! once its row is committed.
 //!
-//! If a batch fails, each of its rows is written again alone. So a row that is refused changes nothing for
-//! the others.
+//! If the database rejects a batch, each row is retried alone, so that one invalid row does not fail the
+//! others. A retryable error or an unknown outcome is returned to all callers.
 
 use std::{slice, sync::Arc};
 
@@ -18,19 +18,19 @@ use tokio::{
 
 use crate::{
     errors::{
-        Condition, cannot_write, commit_error, is_outcome_unknown, is_refusal_to_write, is_retryable,
+        Condition, cannot_write, commit_error, is_outcome_unknown, is_retryable, is_write_rejection,
         timed_out,
     },
     pool::WAIT_MAX,
 };
 
-/// Rows that wait. More callers than that wait for room in the queue.
+/// The queue's capacity in rows. Further callers wait until it has room.
 const QUEUE_MAX: usize = 256;
-/// Rows of one batch. Bounds how long the first one waits for its commit.
+/// The most rows in one batch. Bounds how long the first row waits for its commit.
 const BATCH_MAX: usize = 32;
-/// How often other tasks may run before a batch is written. A caller that was just answered often writes
-/// again.
-const OTHERS_TURNS: usize = 3;
+/// How many times to yield before writing a batch. A caller whose write just finished often writes again, and
+/// can then join the batch.
+const YIELDS: usize = 3;
 
 /// Collects rows of type `T`, each with a result of type `R`. Its task ends when this is dropped.
 #[derive(Debug)]
@@ -45,17 +45,17 @@ impl<T: Send + Sync + 'static, R: Send + 'static> Batch<T, R> {
         D: Send + Sync + 'static,
         W: for<'a> Fn(&'a D, &'a [T]) -> BoxFuture<'a, sqlx::Result<Vec<R>>> + Send + Sync + 'static,
     {
-        Self::start_with(OTHERS_TURNS, database, write)
+        Self::start_with(YIELDS, database, write)
     }
 
-    /// Starts with another number of [`OTHERS_TURNS`].
-    pub(crate) fn start_with<D, W>(others_turns: usize, database: D, write: W) -> Arc<Self>
+    /// Like [`Batch::start`], but overrides [`YIELDS`].
+    pub(crate) fn start_with<D, W>(yields: usize, database: D, write: W) -> Arc<Self>
     where
         D: Send + Sync + 'static,
         W: for<'a> Fn(&'a D, &'a [T]) -> BoxFuture<'a, sqlx::Result<Vec<R>>> + Send + Sync + 'static,
     {
         let (queue, waiting) = mpsc::channel(QUEUE_MAX);
-        tokio::spawn(run(others_turns, database, write, waiting));
+        tokio::spawn(run(yields, database, write, waiting));
         Arc::new(Self { queue })
     }
 
@@ -64,20 +64,20 @@ impl<T: Send + Sync + 'static, R: Send + 'static> Batch<T, R> {
         let (caller, result) = oneshot::channel();
         let sent = timeout(WAIT_MAX, self.queue.send((row, caller))).await;
         sent.map_err(|_| timed_out("the write queue is full"))?.map_err(|_| sqlx::Error::WorkerCrashed)?;
-        // A task that is gone, because its runtime ends, does not say what it has committed.
+        // If the task is gone because its runtime is shutting down, the row may have been committed.
         result.await.unwrap_or_else(|_| Err(commit_error(sqlx::Error::WorkerCrashed)))
     }
 }
 
 async fn run<D, T, R>(
-    others_turns: usize,
+    yields: usize,
     database: D,
     write: impl for<'a> Fn(&'a D, &'a [T]) -> BoxFuture<'a, sqlx::Result<Vec<R>>>,
     mut queue: mpsc::Receiver<(T, oneshot::Sender<sqlx::Result<R>>)>,
 ) {
     let mut waiting = Vec::new();
     while queue.recv_many(&mut waiting, BATCH_MAX).await > 0 {
-        for _ in 0..others_turns {
+        for _ in 0..yields {
             yield_now().await;
             while waiting.len() < BATCH_MAX
                 && let Ok(row) = queue.try_recv()
@@ -85,7 +85,7 @@ async fn run<D, T, R>(
                 waiting.push(row);
             }
         }
-        // Without those whose callers are gone.
+        // Skip the rows whose callers were cancelled.
         let (rows, mut callers): (Vec<_>, Vec<_>) =
             waiting.drain(..).filter(|(_, caller)| !caller.is_closed()).unzip();
         if rows.is_empty() {
@@ -113,12 +113,12 @@ async fn run<D, T, R>(
     }
 }
 
-/// What the failure of a batch means to each of its rows.
+/// Copies a batch's error for one of its callers, keeping its classification.
 fn error_of_row(error: &sqlx::Error) -> sqlx::Error {
     match is_outcome_unknown(error) {
         true => commit_error(sqlx::Error::Protocol(error.to_string())),
-        false if is_refusal_to_write(error) => cannot_write(error),
+        false if is_write_rejection(error) => cannot_write(error),
         // Nothing was written, and the same row may be tried again.
-        false => Condition::Passing(error.to_string()).into(),
+        false => Condition::Transient(error.to_string()).into(),
     }
 }

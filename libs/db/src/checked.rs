@@ -1,4 +1,4 @@
-//! [`Checked`]: reads rows of which some may be damaged.
+//! [`Checked`]: reads rows that may be corrupt.
 //!
 //! A query normally fails as a whole if one value cannot be decoded. The audit must name such a row, and
 //! still read the others.
@@ -7,12 +7,12 @@ use std::fmt;
 
 use sqlx::{ColumnIndex, Decode, FromRow, Row, Type};
 
-/// A row, or why it cannot be read. The first column of the query must be the id by which people find the
-/// row.
+/// A decoded row, or why decoding failed. The query's first column must be the id that identifies the row in
+/// reports.
 #[derive(Debug)]
 pub struct Checked<T>(pub Result<T, Unreadable>);
 
-/// A row with a value that the service does not write.
+/// A row with a value that cannot be decoded.
 #[derive(Debug)]
 pub struct Unreadable {
     id: String,
@@ -33,10 +33,10 @@ where
 {
     fn from_row(row: &'r R) -> sqlx::Result<Self> {
         match T::from_row(row) {
-            // Without the value itself, which may be a secret.
+            // Omit the value itself, which may be a secret.
             Err(sqlx::Error::ColumnDecode { index, source }) => {
                 let column = match source.downcast::<sqlx::Error>().map(|inner| *inner) {
-                    // A conversion of the whole row has named the column.
+                    // A whole-row conversion names the column in a nested error.
                     Ok(sqlx::Error::ColumnDecode { index, .. }) => index,
                     _ => index,
                 };

@@ -1,4 +1,4 @@
-//! What the error codes of the two engines mean.
+//! Classifies the error codes of SQLite and PostgreSQL.
 //!
 //! Sources: [PostgreSQL Error Codes](https://www.postgresql.org/docs/current/errcodes-appendix.html), where
 //! the first two characters of a code are its class, and
@@ -7,26 +7,26 @@
 use sqlx::error::DatabaseError;
 use sqlx_postgres::{PgDatabaseError, PgSeverity};
 
-/// Why a statement has failed.
+/// Why a statement failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
-    /// Contention, or a server that is not available for now. The same statement may succeed soon.
-    Passing,
+    /// Contention, or a temporarily unavailable server. The same statement may succeed soon.
+    Transient,
     /// The database does not accept writes until an administrator acts: it is read-only, or its disk is full.
     CannotWrite,
-    /// The statement or its values. A retry fails in the same way.
+    /// The statement or its values are at fault. A retry fails in the same way.
     Statement,
 }
 
-/// What an error of the database says.
+/// The cause of a database error, and its effect on the transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Meaning {
+pub(crate) struct Classification {
     pub(crate) cause: Cause,
-    /// Whether a commit with this answer has certainly not happened.
+    /// Whether a commit that returned this error definitely did not take effect.
     pub(crate) is_rolled_back: bool,
 }
 
-impl Meaning {
+impl Classification {
     pub(crate) fn of(error: &dyn DatabaseError) -> Self {
         let (cause, is_rolled_back) = match error.try_downcast_ref::<PgDatabaseError>() {
             Some(error) => postgres(error.code(), error.severity()),
@@ -37,24 +37,24 @@ impl Meaning {
 }
 
 fn postgres(code: &str, severity: PgSeverity) -> (Cause, bool) {
-    // An error aborts its transaction. The end of a session or of the server can also come just after a
-    // commit.
+    // An ordinary error aborts its transaction. A fatal one ends the session or the server, which can also
+    // happen just after a commit.
     let is_aborted = !matches!(severity, PgSeverity::Fatal | PgSeverity::Panic);
     match (code.get(..2).unwrap_or_default(), code) {
         // The session was idle when it ended, in a transaction or outside of one.
-        (_, "25P03" | "57P05") => (Cause::Passing, true),
+        (_, "25P03" | "57P05") => (Cause::Transient, true),
         // read-only transaction, insufficient privilege, disk full
         (_, "25006" | "42501" | "53100") => (Cause::CannotWrite, is_aborted),
         // transaction timeout, statement completion unknown
-        (_, "25P04" | "40003") => (Cause::Passing, false),
+        (_, "25P04" | "40003") => (Cause::Transient, false),
         // a constraint that is checked at the commit
         (_, "40002") => (Cause::Statement, is_aborted),
         // object in use, lock not available, query canceled
-        (_, "55006" | "55P03" | "57014") => (Cause::Passing, is_aborted),
+        (_, "55006" | "55P03" | "57014") => (Cause::Transient, is_aborted),
         // authorization, missing database, transaction rollback, insufficient resources, snapshot too old
-        ("28" | "3D" | "40" | "53" | "72", _) => (Cause::Passing, is_aborted),
+        ("28" | "3D" | "40" | "53" | "72", _) => (Cause::Transient, is_aborted),
         // connection, operator intervention, system error, configuration file
-        ("08" | "57" | "58" | "F0", _) => (Cause::Passing, false),
+        ("08" | "57" | "58" | "F0", _) => (Cause::Transient, false),
         // internal error
         ("XX", _) => (Cause::Statement, false),
         _ => (Cause::Statement, is_aborted),
@@ -62,17 +62,17 @@ fn postgres(code: &str, severity: PgSeverity) -> (Cause, bool) {
 }
 
 fn sqlite(code: u32) -> (Cause, bool) {
-    /// A file has reached a quota or a limit of its size.
+    /// Returned when a file reaches a quota or a size limit.
     const IOERR_WRITE: u32 = 778;
     match (code & 0xff, code) {
         // BUSY, LOCKED
-        (5 | 6, _) => (Cause::Passing, true),
-        // PERM, READONLY, FULL. A transaction counts only if its last page is in the log completely.
+        (5 | 6, _) => (Cause::Transient, true),
+        // PERM, READONLY, FULL. A transaction commits only once its last page is fully in the WAL.
         (3 | 8 | 13, _) | (_, IOERR_WRITE) => (Cause::CannotWrite, true),
-        // IOERR, such as a failed fsync: the pages may be in the log.
+        // IOERR, such as a failed fsync: the pages may be in the WAL.
         (10, _) => (Cause::CannotWrite, false),
         // NOMEM, INTERRUPT, CANTOPEN, PROTOCOL
-        (7 | 9 | 14 | 15, _) => (Cause::Passing, false),
+        (7 | 9 | 14 | 15, _) => (Cause::Transient, false),
         // ERROR, TOOBIG, CONSTRAINT, MISMATCH, RANGE
         (1 | 18 | 19 | 20 | 25, _) => (Cause::Statement, true),
         _ => (Cause::Statement, false),
@@ -84,28 +84,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_end_of_an_idle_session_says_that_nothing_was_committed() {
+    fn a_fatal_error_guarantees_a_rollback_only_if_the_session_was_idle() {
         for severity in [PgSeverity::Fatal, PgSeverity::Panic] {
             for code in ["53100", "53200", "40001", "57P01", "25P04", "23505"] {
                 assert!(!postgres(code, severity).1, "{code}");
             }
         }
         for code in ["25P03", "57P05"] {
-            assert_eq!(postgres(code, PgSeverity::Fatal), (Cause::Passing, true), "{code}");
+            assert_eq!(postgres(code, PgSeverity::Fatal), (Cause::Transient, true), "{code}");
         }
     }
 
     #[test]
-    fn an_extended_code_of_sqlite_means_what_its_low_byte_means() {
-        for (codes, meaning) in [
-            (&[5, 517, 262][..], (Cause::Passing, true)),
+    fn an_extended_sqlite_code_is_classified_by_its_primary_code() {
+        for (codes, classification) in [
+            (&[5, 517, 262][..], (Cause::Transient, true)),
             (&[13, 778, 8, 1032], (Cause::CannotWrite, true)),
             (&[10, 1034, 4874], (Cause::CannotWrite, false)),
             (&[1, 275, 787, 1555, 2067], (Cause::Statement, true)),
             (&[11, 26], (Cause::Statement, false)),
         ] {
             for &code in codes {
-                assert_eq!(sqlite(code), meaning, "{code}");
+                assert_eq!(sqlite(code), classification, "{code}");
             }
         }
     }

@@ -1,4 +1,4 @@
-//! [`ConditionalWrite`]: one statement that decides, and rows that are inserted only if it succeeds.
+//! [`ConditionalWrite`]: a conditional update, plus inserts that happen only if it changes a row.
 //!
 //! Each critical section of the shop ends like this: "if the stock is as I read it, take the seats and
 //! insert the hold". Other requests wait for the lock meanwhile, so all of it is sent in one round
@@ -23,7 +23,7 @@ use sqlx::{AssertSqlSafe, types::Json};
 
 use crate::{Db, Engine, Tx, tx, with_tx};
 
-/// A statement that changes one row or none, and what is inserted together with that change.
+/// A statement that changes at most one row, and the rows to insert atomically with that change.
 ///
 /// ```
 /// use service_db::{ConditionalWrite, NewRow};
@@ -74,7 +74,7 @@ impl ConditionalWrite {
         self
     }
 
-    /// Writes and commits all or nothing, in one round trip. Returns whether the statement has changed a row.
+    /// Writes and commits atomically, in one round trip. Returns whether the statement changed a row.
     pub async fn commit(&self, db: &Db) -> sqlx::Result<bool> {
         // `__write` is `Db::write` with a flag. On PostgreSQL, the query is one statement and so is atomic:
         // the flag saves `begin` and `commit`. SQLite runs its statements in a transaction, as always.
@@ -87,7 +87,7 @@ impl ConditionalWrite {
         .await
     }
 
-    /// Writes as a part of a longer transaction. Returns whether the statement has changed a row.
+    /// Writes as part of a longer transaction. Returns whether the statement changed a row.
     pub async fn run(&self, tx: &mut Tx) -> sqlx::Result<bool> {
         let engine = match tx.__inner() {
             tx::Inner::Sqlite(_) => Engine::Sqlite,
@@ -136,7 +136,7 @@ impl ConditionalWrite {
     }
 }
 
-/// Appends the inserts. `changes()` is the number of rows that the statement before has written.
+/// Appends the inserts. `changes()` is the number of rows that the previous statement wrote.
 fn join_for_sqlite(statement: String, inserts: impl Iterator<Item = String>) -> String {
     let mut sql = statement;
     for insert in inserts {
@@ -155,7 +155,7 @@ fn join_for_postgres(statement: &str, inserts: impl Iterator<Item = String>) -> 
 }
 
 impl NewRow {
-    /// Begins a row of this table.
+    /// Starts building a row for this table.
     pub fn of(table: &'static str) -> Self {
         Self { table, columns: Vec::new() }
     }
@@ -185,7 +185,7 @@ impl Value {
     }
 }
 
-/// Converts a type, and an `Option` of it.
+/// Implements `From<T>` and `From<Option<T>>` for [`Value`].
 macro_rules! value_from {
     ($type:ty => $variant:ident) => {
         impl From<Option<$type>> for Value {
@@ -217,6 +217,7 @@ mod tests {
         assert!(write.number_parameters().expect_err("one is missing").to_string().contains("$a_read"));
         let write = write.bind("a_read", 0_i64).bind("unused", "x");
         let (sql, values) = write.number_parameters().expect("all are there");
-        assert_eq!((sql.as_str(), values.len()), ("update t set a = $1 where b = $2", 2));
+        assert_eq!(sql, "update t set a = $1 where b = $2");
+        assert_eq!(values.len(), 2);
     }
 }

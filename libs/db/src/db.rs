@@ -1,4 +1,4 @@
-//! [`Db`]: an open database of one service, and how it is opened.
+//! [`Db`]: opens a service's database, and runs its transactions.
 //!
 //! Connecting also migrates, under a lock. If two instances start at the same moment, one migrates and the
 //! other waits.
@@ -13,7 +13,7 @@ use ticketing_migrations::Migrations;
 use tokio::time::timeout;
 
 use crate::{
-    errors::{commit_error, is_refusal_to_write, is_retryable, timed_out},
+    errors::{commit_error, is_retryable, is_write_rejection, timed_out},
     interception::{Interception, WriteFault},
     pool::__in_time,
     postgres::{self, PostgresDb},
@@ -22,8 +22,8 @@ use crate::{
     work::Work,
 };
 
-/// How often a transaction is tried while the database is busy.
-const TRIES_MAX: u32 = 5;
+/// The most attempts for a transaction that fails with a retryable error.
+const ATTEMPTS_MAX: u32 = 5;
 /// How long the statements of a transaction may take. On SQLite all other writes wait for them.
 const WORK_MAX: Duration = Duration::from_secs(5);
 
@@ -41,7 +41,7 @@ pub struct Db {
     interception: Interception,
 }
 
-/// For the macros.
+/// The engine-specific handle. Public only for the macros.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub enum Inner {
@@ -75,7 +75,7 @@ impl Db {
     /// Waits until the PostgreSQL server at `url` is running, and logs why it waits. Fails if the
     /// URL is malformed, or if an attempt fails after `limit` has passed.
     ///
-    /// A server that refuses the login is running, too: [`Db::connect`] then reports that error.
+    /// A server that rejects the login is running, too: [`Db::connect`] then reports that error.
     pub async fn wait_for_server(url: &str, limit: Duration) -> anyhow::Result<()> {
         let url = &with_scheme_if_server(url.trim());
         match engine_of(url)? {
@@ -96,8 +96,9 @@ impl Db {
     pub fn __begin_snapshot(&self) -> &'static str {
         match self.engine() {
             Engine::Sqlite => "begin",
-            // The usual limit is short because writers hold row locks. A reader holds none, and needs time to
-            // decode many rows. The best plan of an audit depends on the size of its event.
+            // The usual idle timeout is short because writers hold row locks. A reader holds none, and needs
+            // time to decode many rows. Custom plans are allowed because an audit's best plan depends on the
+            // event's size.
             Engine::Postgres => {
                 "begin isolation level repeatable read read only; set local idle_in_transaction_session_timeout = '10s';
                  set local plan_cache_mode = auto"
@@ -105,15 +106,14 @@ impl Db {
         }
     }
 
-    /// Runs `work` in a transaction, and again while the database is busy.
+    /// Runs `work` in a transaction, retrying a few times if the database is busy.
     ///
-    /// `work` ends its transaction with [`Tx::commit`] or [`Tx::rollback`] and the value that this returns.
-    /// An error rolls back. `work` may run several times, so it must not change anything but its transaction;
-    /// and on SQLite all other writes of the process wait for it, so it must not wait for anything but its
-    /// statements.
+    /// `work` ends with [`Tx::commit`] or [`Tx::rollback`], passing the value to return. An error rolls back.
+    /// `work` may run several times, so it must have no side effects outside its transaction. It must also
+    /// await nothing but its statements, because on SQLite it blocks all other writes in the process.
     ///
-    /// A caller that is dropped leaves all of its writes or none. So does a lost commit: an error that
-    /// [`crate::is_outcome_unknown`] recognises is returned at once, without another try.
+    /// The writes are atomic even if the caller is cancelled or the commit's response is lost. In the latter
+    /// case the error is returned without a retry, and [`crate::is_outcome_unknown`] recognises it.
     pub async fn write<T, F>(&self, work: impl Fn(Tx) -> F) -> sqlx::Result<T>
     where
         F: Future<Output = sqlx::Result<Ended<T>>>,
@@ -135,7 +135,7 @@ impl Db {
         }
     }
 
-    /// [`Db::write`], and with `is_single` [`crate::with_writer!`].
+    /// Implements [`Db::write`] and, if `is_single` is set, [`crate::with_writer!`].
     #[doc(hidden)]
     pub async fn __write<T, F>(&self, is_single: bool, work: impl Fn(Tx) -> F) -> sqlx::Result<T>
     where
@@ -145,16 +145,16 @@ impl Db {
         if fault == Some(WriteFault::Before) {
             return Err(sqlx::Error::PoolTimedOut);
         }
-        let mut attempts = Attempts::few(TRIES_MAX);
+        let mut attempts = Attempts::few(ATTEMPTS_MAX);
         loop {
             let result = match self.begin_tx(is_single).await {
                 Ok(tx) => self.complete(is_single, work(tx)).await,
                 Err(error) => Err(error),
             };
             let error = match result {
-                // This does not pass within the pauses between the tries.
-                Err(error) if is_refusal_to_write(&error) => {
-                    self.note_refusal();
+                // A read-only or full database will not recover within the backoff, so do not retry.
+                Err(error) if is_write_rejection(&error) => {
+                    self.note_write_rejection();
                     return Err(error);
                 }
                 Err(error) if is_retryable(&error) => error,
@@ -163,7 +163,7 @@ impl Db {
             };
             // SQLite itself reports contention only after a long wait for another process.
             if self.engine() == Engine::Sqlite && error.as_database_error().is_some() {
-                self.note_refusal();
+                self.note_write_rejection();
             }
             if !attempts.again().await {
                 return Err(error);
@@ -171,14 +171,14 @@ impl Db {
         }
     }
 
-    /// Waits for the statements of one try, and ends its transaction.
+    /// Runs one attempt's statements, then commits or rolls back.
     async fn complete<T>(
         &self,
         is_single: bool,
         work: impl Future<Output = sqlx::Result<Ended<T>>>,
     ) -> sqlx::Result<T> {
         let ended = match (is_single, self.engine()) {
-            // PostgreSQL commits with the statement: without an answer, the outcome is unknown.
+            // The statement autocommits, so its outcome is unknown if no response arrives.
             (true, Engine::Postgres) => __in_time(work).await.map_err(commit_error)?,
             (true, Engine::Sqlite) => work.await?,
             (false, _) => {
@@ -193,7 +193,7 @@ impl Db {
             Inner::Sqlite(engine) => tx::Inner::Sqlite(engine.begin(is_single).await?),
             Inner::Postgres(engine) => {
                 let work = match is_single {
-                    true => Work::new(engine.writers().lend().await?),
+                    true => Work::new(engine.writers().acquire().await?),
                     false => __in_time(engine.writers().begin("begin")).await?,
                 };
                 tx::Inner::Postgres { work, is_single }
@@ -201,7 +201,7 @@ impl Db {
         }))
     }
 
-    /// Checks that the database answers and accepts writes. Writes nothing while all is well.
+    /// Checks that the database responds and accepts writes. Writes nothing while it is healthy.
     pub async fn ping(&self) -> sqlx::Result<()> {
         match &self.inner {
             Inner::Sqlite(engine) => engine.ping().await,
@@ -209,8 +209,7 @@ impl Db {
         }
     }
 
-    /// Opens all connections for writes now, so that a burst does not wait for them. They stay open for a
-    /// minute.
+    /// Opens all write connections now, so that a burst does not wait for them. They stay open for a minute.
     pub async fn open_writers(&self) -> sqlx::Result<()> {
         match &self.inner {
             Inner::Sqlite(_) => Ok(()),
@@ -218,11 +217,11 @@ impl Db {
         }
     }
 
-    /// Makes [`Db::ping`] fail until a write succeeds there.
-    fn note_refusal(&self) {
+    /// Makes [`Db::ping`] fail until its write probe succeeds.
+    fn note_write_rejection(&self) {
         match &self.inner {
-            Inner::Sqlite(engine) => engine.note_refusal(),
-            Inner::Postgres(engine) => engine.note_refusal(),
+            Inner::Sqlite(engine) => engine.note_write_rejection(),
+            Inner::Postgres(engine) => engine.note_write_rejection(),
         }
     }
 
@@ -253,9 +252,10 @@ fn open(engine: Engine, url: &str, migrations: Migrations) -> BoxFuture<'_, anyh
     })
 }
 
-/// Shows a server's URL only if it can be read. In another one, any part could be the password.
+/// Returns the context for a connection error. Omits a server URL that cannot be parsed, because any part of
+/// it could be the password.
 fn cannot_open(url: &str) -> String {
-    match url.starts_with("sqlite:") || postgres::is_readable(url) {
+    match url.starts_with("sqlite:") || postgres::is_valid_url(url) {
         true => format!("cannot open {}", without_password(url)),
         false => "invalid database URL".to_owned(),
     }
@@ -272,8 +272,8 @@ fn engine_of(url: &str) -> anyhow::Result<Engine> {
     }
 }
 
-/// `localhost:5432/shop` and `me@localhost/shop` can only mean PostgreSQL. Other texts without a scheme may
-/// be paths, or keywords such as `host=db`.
+/// Adds the scheme to `localhost:5432/shop` or `me@localhost/shop`, which can only mean PostgreSQL. Other
+/// strings without a scheme may be paths, or keywords such as `host=db`.
 fn with_scheme_if_server(url: &str) -> String {
     let server = url.split('/').next().unwrap_or_default();
     let has_port = server.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());

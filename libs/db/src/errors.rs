@@ -1,10 +1,10 @@
 //! What a database error means to the caller.
 //!
-//! * A unique index has refused the row ([`UniqueIndex`]): another request was first.
-//! * The transaction may have been committed ([`is_outcome_unknown`]): the answer to the commit was lost.
+//! * A unique index rejected the row ([`UniqueIndex`]): another request was first.
+//! * The transaction may have been committed ([`is_outcome_unknown`]): the commit's response was lost.
 //! * Nothing was written, and a retry may succeed ([`is_retryable`]): contention, a lost connection, a
 //!   database that is read-only or full.
-//! * Everything else is a defect.
+//! * Everything else is a bug.
 //!
 //! `codes.rs` has the codes of the two engines.
 
@@ -12,9 +12,9 @@ use std::{io, time::Duration};
 
 use service_kit::Problem;
 
-use crate::codes::{Cause, Meaning};
+use crate::codes::{Cause, Classification};
 
-/// Why PostgreSQL refuses each write.
+/// The error message for a read-only PostgreSQL server.
 pub(crate) const READ_ONLY: &str =
     "the server is read-only: it is a standby, or default_transaction_read_only is on";
 
@@ -38,7 +38,7 @@ pub struct UniqueIndex {
 }
 
 impl UniqueIndex {
-    /// Whether this index has refused a row.
+    /// Whether `error` is a violation of this index.
     pub fn violated_by(&self, error: &sqlx::Error) -> bool {
         let Some(error) = error.as_database_error().filter(|error| error.is_unique_violation()) else {
             return false;
@@ -47,7 +47,7 @@ impl UniqueIndex {
             Some(name) => name == self.name,
             None => {
                 let message = error.message();
-                // An index over expressions is named, one over columns is not.
+                // SQLite reports an expression index by name, and any other index by its columns.
                 message.ends_with(&format!("failed: {}", self.columns))
                     || message.ends_with(&format!("index '{}'", self.name))
             }
@@ -55,8 +55,8 @@ impl UniqueIndex {
     }
 }
 
-/// What this crate itself has found. The released functions return `sqlx::Error`, so [`From`] packs it
-/// into one at the edge, and [`Condition::of`] is the only place that unpacks it.
+/// An error that this crate detects itself. The public API returns `sqlx::Error`, so [`From`] wraps it in
+/// one, and only [`Condition::of`] unwraps it.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Condition {
     #[error("the commit's outcome is unknown: {0}")]
@@ -66,8 +66,9 @@ pub(crate) enum Condition {
     CannotWrite(String),
     /// Nothing was written, and a retry may succeed.
     #[error("{0}")]
-    Passing(String),
-    /// The same after a wait that has reached its limit. The wait for a connection ends with `PoolTimedOut`.
+    Transient(String),
+    /// A wait timed out; as with `Transient`, nothing was written. Waiting for a connection yields
+    /// `PoolTimedOut` instead.
     #[error("{0}")]
     TimedOut(&'static str),
 }
@@ -84,14 +85,14 @@ impl From<Condition> for sqlx::Error {
         let kind = match condition {
             Condition::CannotWrite(_) => io::ErrorKind::ReadOnlyFilesystem,
             Condition::TimedOut(_) => io::ErrorKind::TimedOut,
-            Condition::CommitUnknown(_) | Condition::Passing(_) => io::ErrorKind::Other,
+            Condition::CommitUnknown(_) | Condition::Transient(_) => io::ErrorKind::Other,
         };
         io::Error::new(kind, condition).into()
     }
 }
 
-/// Whether the transaction may have been committed: the connection broke after the commit was sent. The same
-/// request with the same ids will tell. A connection that breaks before the commit loses the writes.
+/// Whether the transaction may have been committed: the connection broke after the commit was sent. Retry
+/// with the same ids to find out. A connection that breaks before the commit loses the writes.
 pub fn is_outcome_unknown(error: &sqlx::Error) -> bool {
     matches!(Condition::of(error), Some(Condition::CommitUnknown(_)))
 }
@@ -100,19 +101,18 @@ pub(crate) fn timed_out(what: &'static str) -> sqlx::Error {
     Condition::TimedOut(what).into()
 }
 
-/// The error of an answer that cannot be trusted, because another server has newer data. A retry gets a
-/// current one.
+/// Returns the retryable error for a stale response, from a server that is no longer the primary.
 pub fn out_of_date() -> sqlx::Error {
-    Condition::Passing("the response came from a server that is no longer the primary".to_owned()).into()
+    Condition::Transient("the response came from a server that is no longer the primary".to_owned()).into()
 }
 
 pub(crate) fn cannot_write(why: impl std::fmt::Display) -> sqlx::Error {
     Condition::CannotWrite(why.to_string()).into()
 }
 
-/// Marks an error of a commit, unless the database itself says that nothing was committed.
+/// Marks a commit's error as an unknown outcome, unless the database reports a rollback.
 pub(crate) fn commit_error(error: sqlx::Error) -> sqlx::Error {
-    if error.as_database_error().is_some_and(|error| Meaning::of(error).is_rolled_back) {
+    if error.as_database_error().is_some_and(|error| Classification::of(error).is_rolled_back) {
         return error;
     }
     Condition::CommitUnknown(error).into()
@@ -124,14 +124,14 @@ pub fn is_retryable(error: &sqlx::Error) -> bool {
     !is_outcome_unknown(error) && cause_of(error) != Cause::Statement
 }
 
-/// Whether PostgreSQL has rolled back a serializable transaction because of another one. Any of its
-/// statements can fail like this, also a read and the commit.
+/// Whether PostgreSQL rolled back a serializable transaction because it conflicted with another. Any
+/// statement can fail this way, including a read and the commit.
 pub fn is_serialization_failure(error: &sqlx::Error) -> bool {
     error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == "40001")
 }
 
-/// Whether the database does not accept writes. The outcome of this one can still be unknown.
-pub(crate) fn is_refusal_to_write(error: &sqlx::Error) -> bool {
+/// Whether the database does not accept writes. The outcome of the failed write can still be unknown.
+pub(crate) fn is_write_rejection(error: &sqlx::Error) -> bool {
     cause_of(error) == Cause::CannotWrite
 }
 
@@ -139,7 +139,7 @@ fn cause_of(error: &sqlx::Error) -> Cause {
     match (error, Condition::of(error)) {
         (_, Some(Condition::CommitUnknown(error))) => cause_of(error),
         (_, Some(Condition::CannotWrite(_))) => Cause::CannotWrite,
-        (sqlx::Error::Database(error), _) => Meaning::of(error.as_ref()).cause,
+        (sqlx::Error::Database(error), _) => Classification::of(error.as_ref()).cause,
         (
             sqlx::Error::Io(_)
             | sqlx::Error::PoolTimedOut
@@ -147,13 +147,13 @@ fn cause_of(error: &sqlx::Error) -> Cause {
             | sqlx::Error::WorkerCrashed
             | sqlx::Error::Tls(_),
             _,
-        ) => Cause::Passing,
+        ) => Cause::Transient,
         _ => Cause::Statement,
     }
 }
 
-/// The answer to a request that met this error after it, or an earlier try of it, may have had an effect.
-/// It never says that nothing was done.
+/// Like [`problem`], for a request that may already have had an effect, in this attempt or an earlier one.
+/// The response never claims that nothing was done.
 pub fn problem_after_effect(error: &sqlx::Error) -> Problem {
     if is_retryable(error) {
         tracing::warn!(%error, "the database failed during a request");
@@ -166,14 +166,14 @@ fn outcome_unknown() -> Problem {
     Problem::outcome_unknown().detail("the request may have been executed; send the same request again")
 }
 
-/// The answer to a request that met this error. A busy database is 503, and so is a commit without an answer.
-/// They have different slugs, because only the first one means that nothing was written.
+/// Converts a database error into an HTTP problem. A busy database and an unacknowledged commit are both 503,
+/// but have different slugs, because only the former guarantees that nothing was written.
 pub fn problem(error: &sqlx::Error) -> Problem {
     let retry_after = Duration::from_secs(1);
     if is_outcome_unknown(error) {
         tracing::warn!(%error, "the database did not acknowledge a commit");
         outcome_unknown()
-    } else if is_refusal_to_write(error) {
+    } else if is_write_rejection(error) {
         tracing::warn!(%error, "the database does not accept writes");
         Problem::busy("database-busy", retry_after)
             .detail("the database does not accept writes; nothing was done")
@@ -202,9 +202,11 @@ mod tests {
     #[test]
     fn a_connection_that_breaks_is_retryable_before_the_commit_and_an_unknown_outcome_at_it() {
         let broken = || sqlx::Error::Io(io::Error::from(io::ErrorKind::ConnectionReset));
-        assert!(is_retryable(&broken()) && !is_outcome_unknown(&broken()));
+        assert!(is_retryable(&broken()));
+        assert!(!is_outcome_unknown(&broken()));
         let at_commit = commit_error(broken());
-        assert!(is_outcome_unknown(&at_commit) && !is_retryable(&at_commit));
+        assert!(is_outcome_unknown(&at_commit));
+        assert!(!is_retryable(&at_commit));
         assert!(at_commit.to_string().contains("outcome is unknown"), "{at_commit}");
     }
 }

@@ -1,6 +1,6 @@
-//! Lets a test fail single writes of a service that runs in its process.
+//! Lets a test inject faults into individual writes of an in-process service.
 //!
-//! A real database cannot be made to fail exactly one write, or to lose the answer to exactly one commit.
+//! A real database cannot be made to fail exactly one write, or to lose the response to exactly one commit.
 
 use std::{
     collections::BTreeMap,
@@ -15,11 +15,11 @@ use parking_lot::Mutex;
 pub enum WriteFault {
     /// Before it begins: the database is busy.
     Before,
-    /// After its commit: the answer is lost.
+    /// After its commit: the response is lost.
     After,
 }
 
-/// Decides about each write. It gets the path of the function that writes.
+/// Chooses the fault for a write, if any, given the path of the writing function.
 pub type Decide = dyn Fn(&'static str) -> Option<WriteFault> + Send + Sync;
 
 static BY_URL: Mutex<BTreeMap<String, Weak<Decide>>> = Mutex::new(BTreeMap::new());
@@ -29,7 +29,7 @@ pub fn intercept_writes(url: &str, decide: &Arc<Decide>) {
     BY_URL.lock().insert(url.to_owned(), Arc::downgrade(decide));
 }
 
-/// Empty, except in such a test.
+/// A database's fault hook. Empty unless a test called [`intercept_writes`].
 #[derive(Clone)]
 pub(crate) struct Interception(Option<Weak<Decide>>);
 

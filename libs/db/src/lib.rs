@@ -1,4 +1,4 @@
-//! SQLite and PostgreSQL behind one type: SQLite is the default and needs no server, PostgreSQL is for more.
+//! SQLite and PostgreSQL behind one type. SQLite is the default because it needs no server.
 //!
 //! A service writes each query **once**, with `$1` placeholders, and the macros [`with_reader!`],
 //! [`with_writer!`] and [`with_tx!`] expand it for both engines. A common "any database" driver would lose
@@ -32,16 +32,16 @@
 //!
 //! Rules of the two engines:
 //!
-//! * **A write costs a round trip and a commit**, for one row as for many. [`Batch`] writes together what
-//!   several requests write at the same moment.
-//! * **SQLite has one writer.** Single statements that wait together are committed as one, because each
-//!   commit waits for the disk (see `writer.rs`). Transactions begin with `begin immediate`: a transaction
-//!   that reads first and writes later could find its snapshot outdated.
+//! * **A write costs a round trip and a commit**, whether it has one row or many. [`Batch`] combines the
+//!   writes of concurrent requests.
+//! * **SQLite has one writer.** Concurrent single statements share a group commit, because each commit waits
+//!   for the disk (see `writer.rs`). Transactions begin with `begin immediate`: a transaction that reads
+//!   first and writes later could find its snapshot stale.
 //! * **PostgreSQL gets two small pools**, one for writes and one for reads, so that writers that wait for
 //!   rows cannot block reads.
-//! * **No transaction lasts over a remote call or a wait for a lock.** This crate cannot check that.
-//! * **The answer to a commit can be lost.** Then the writes may be there or not: ask [`is_outcome_unknown`]
-//!   before [`is_retryable`], and tell the client to send the same request again.
+//! * **No transaction spans a remote call or a wait for a lock.** This crate cannot check that.
+//! * **A commit's response can be lost.** Then the writes may or may not have happened: check
+//!   [`is_outcome_unknown`] before [`is_retryable`], and tell the client to send the same request again.
 
 #![allow(missing_docs, reason = "a name that says everything needs no comment")]
 

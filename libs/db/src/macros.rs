@@ -1,10 +1,10 @@
 //! Macros, so that a query is written once for both engines.
 //!
-//! A function that is generic over the engine would need a page of trait bounds. A macro writes the same
-//! expression for each engine. Both must have the same type, so of an `execute` take `rows_affected()`. Use a
-//! macro once for each query.
+//! A function that is generic over the engine would need a page of trait bounds. A macro expands the same
+//! expression for each engine. Both expansions must have the same type, so map the result of `execute` to
+//! `rows_affected()`. Use a macro once for each query.
 
-/// Runs `body` inside a transaction ([`crate::Tx`], or `&mut Tx`), once for each engine at compile time.
+/// Runs `body` inside a transaction ([`crate::Tx`], or `&mut Tx`). `body` is compiled once per engine.
 ///
 /// `c` is an [`sqlx::Executor`] of the engine.
 #[macro_export]
@@ -25,7 +25,7 @@ macro_rules! with_tx {
     };
 }
 
-/// Runs `body`, one query that reads, once for each engine at compile time.
+/// Runs `body`, a single read query. `body` is compiled once per engine.
 ///
 /// `c` is a `&mut SqliteConnection` or a `&mut PgConnection`. The result is that of `body`, a
 /// [`sqlx::Result`].
@@ -42,8 +42,7 @@ macro_rules! with_reader {
     };
 }
 
-/// Like [`with_reader!`], for several queries that all see the database as it was at one moment. Writers do
-/// not wait for them.
+/// Like [`with_reader!`], for several queries that share one consistent snapshot. They do not block writers.
 ///
 /// Give `&mut *c` to each query. A snapshot may take 30 seconds instead of 10, so use it also for a query
 /// that reads a whole table.
@@ -72,10 +71,10 @@ macro_rules! __read {
     };
     ($engine:expr, $in_time:ident, $c:ident => $body:expr) => {
         match $engine.reader().await {
-            Ok(mut lent) => {
-                let $c = lent.connection();
+            Ok(mut pooled) => {
+                let $c = pooled.connection();
                 let result = $crate::$in_time(async { $body }).await;
-                lent.end(result.is_ok());
+                pooled.end(result.is_ok());
                 result
             }
             Err(error) => Err(error),
@@ -83,8 +82,8 @@ macro_rules! __read {
     };
 }
 
-/// Runs `body`, one statement that writes, once for each engine at compile time: [`crate::Db::write`] for a
-/// transaction that is a single statement, which needs no `begin` and no `commit`.
+/// Runs `body`, a single write statement, which is compiled once per engine. Works like [`crate::Db::write`],
+/// but needs no `begin` or `commit`.
 ///
 /// `c` is an [`sqlx::Executor`] of the engine. `body` may run several times.
 #[macro_export]

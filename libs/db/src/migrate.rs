@@ -1,12 +1,12 @@
-//! Brings a database of any earlier release to today's schema, and refuses a newer one before anything is
-//! changed.
+//! Migrates a database from any earlier release to the current schema. Rejects a newer database without
+//! changing it.
 //!
 //! sqlx records each migration with its checksum, in the transaction that applies it. So an upgrade that is
 //! killed continues at the next start.
 //!
-//! Version 0.1 had other migrations with the same numbers. One transaction converts its database: it sets the
-//! rows aside, runs today's first migration, and copies the rows back. The schema is then exactly that of a
-//! new database, and later migrations need no special case.
+//! Version 0.1 had different migrations with the same numbers. One transaction converts its database: it sets
+//! the rows aside, runs the current first migration, and copies the rows back. The schema is then exactly
+//! that of a new database, and later migrations need no special case.
 
 use anyhow::{Context as _, ensure};
 use sqlx::migrate::{AppliedMigration, Migrate, Migration, Migrator};
@@ -36,10 +36,10 @@ pub(crate) async fn missing(
     let applied = connection.list_applied_migrations(HISTORY).await?;
     let mut known: Vec<_> =
         migrator.iter().filter(|step| step.migration_type.is_up_migration()).cloned().collect();
-    if let (Some(then), Some(first)) = (applied.first(), known.first_mut())
-        && let Some(sql) = conversion(then, first)
+    if let (Some(applied_first), Some(first)) = (applied.first(), known.first_mut())
+        && let Some(sql) = conversion(applied_first, first)
     {
-        // It keeps its checksum, because it has the same result.
+        // The migration keeps its checksum, because the conversion yields the same schema.
         first.sql = AssertSqlSafe(sql).into_sql_str();
         return Ok(known);
     }
@@ -68,12 +68,11 @@ fn was_applied_as(migration: &Migration, checksum: &[u8]) -> bool {
         || *Migration::new(version, description, migration_type, with_crlf, no_tx).checksum == *checksum
 }
 
-/// Returns the statements that replace today's `first` migration, if `then` is the first migration of version
-/// 0.1.
-fn conversion(then: &AppliedMigration, first: &Migration) -> Option<String> {
+/// Returns the SQL to run instead of the current `first` migration, if `applied_first` is from version 0.1.
+fn conversion(applied_first: &AppliedMigration, first: &Migration) -> Option<String> {
     let Conversion { tables, engines, .. } = CONVERSIONS.iter().find(|old| old.name == first.description)?;
-    let is_then = |checksum: &u64| then.checksum.starts_with(&checksum.to_be_bytes());
-    let (_, copy) = engines.iter().find(|(checksums, _)| checksums.iter().any(is_then))?;
+    let matches_applied = |checksum: &u64| applied_first.checksum.starts_with(&checksum.to_be_bytes());
+    let (_, copy) = engines.iter().find(|(checksums, _)| checksums.iter().any(matches_applied))?;
     let mut set_aside = String::new();
     let mut clean_up = String::new();
     for table in *tables {

@@ -1,15 +1,14 @@
-//! [`Pool`]: connections that are lent to one caller after the other.
+//! [`Pool`]: a connection pool that avoids a ping per query.
 //!
-//! The pool of sqlx sends a ping for each connection that is returned, which costs a round trip for each
-//! query. This pool keeps a connection whose last work succeeded, and closes all others. Decision 0026
-//! compares the two.
+//! sqlx's pool pings every returned connection, which adds a round trip to each query. This pool keeps a
+//! connection if its last operation succeeded, and closes it otherwise. Decision 0026 compares the two.
 //!
-//! A server or a proxy can close a connection that is idle. So one that was idle gets a ping before it is
-//! lent: after a statement that commits, the same error would be an unknown outcome. A connection in steady
-//! use gets none. That would double its round trips, and a server that stops under load interrupts statements
-//! in any case.
+//! A server or proxy can close an idle connection, so the pool pings it before reuse. Otherwise the error
+//! could surface during an autocommit statement, as an unknown outcome. A connection in steady use is not
+//! pinged: that would double its round trips, and a server that stops under load interrupts statements
+//! anyway.
 //!
-//! Only connections to the current primary are lent: see `primary.rs`.
+//! Only connections to the current primary are reused: see `primary.rs`.
 
 use std::{
     fmt,
@@ -32,29 +31,29 @@ use crate::{
     sqlite::files::Files,
 };
 
-/// How long a caller waits for a connection, and then for its server: longer than `lock_timeout`, whose error
-/// tells more.
+/// The timeout for acquiring a connection, and again for the server's response. It exceeds `lock_timeout`,
+/// whose error is more informative.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(10);
-/// A connection that was not used for so long is closed: a server allows a hundred of them, for all
-/// instances.
+/// Idle connections are closed after this long, because all instances share the server's default limit of
+/// 100.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 /// A connection that was used within this time gets no ping.
 const TRUSTED_FOR: Duration = Duration::from_millis(5);
-/// A connection is in steady use after so many uses in a row, each within [`STEADY_PAUSE_MAX`] of the one
-/// before.
+/// A connection is in steady use after this many consecutive uses, each within [`STEADY_PAUSE_MAX`] of the
+/// one before.
 const STEADY_AFTER: u32 = 16;
-/// Shorter than the idle timeouts of servers and proxies, and than the pauses of the workers in a shop
-/// without buyers.
+/// The longest gap that counts as steady use. It is shorter than server and proxy idle timeouts, and than the
+/// workers' polling intervals in an idle shop.
 const STEADY_PAUSE_MAX: Duration = Duration::from_millis(200);
-/// How long the answer to a ping may take. A firewall that has forgotten a connection sends none.
+/// The ping timeout. A firewall that has dropped a connection sends no response.
 const PING_MAX: Duration = Duration::from_millis(500);
-/// No firewall forgets a connection sooner. Until then, a late answer means a busy server, which needs no
-/// further connections.
-const REMEMBERED_FOR: Duration = Duration::from_secs(1);
-/// How long a server may take to say that it accepts writes. After that, a new connection finds out.
+/// No firewall drops a connection that has been idle for less than this. If its ping times out, the server is
+/// just busy, and a new connection would only add load.
+const FIREWALL_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+/// The timeout for asking a server whether it accepts writes. If it expires, the pool reconnects.
 const CHECK_MAX: Duration = Duration::from_secs(1);
-/// How long a makeshift connection is used.
-const MAKESHIFT_FOR: Duration = Duration::from_secs(1);
+/// How long a connection marked [`Opened::is_short_lived`] may be reused.
+const SHORT_LIFETIME: Duration = Duration::from_secs(1);
 
 /// Connections to the same database.
 pub(crate) struct Pool<C: Connection> {
@@ -64,28 +63,28 @@ pub(crate) struct Pool<C: Connection> {
     connections_max: u32,
     free: Arc<Semaphore>,
     idle: Mutex<Vec<Idle<C>>>,
-    /// Whether the database has refused a write, and no trial has succeeded since.
-    has_refused: AtomicBool,
+    /// Whether the database rejected a write, and no write probe has succeeded since.
+    has_rejected_write: AtomicBool,
 }
 
 type Opening<C> = BoxFuture<'static, sqlx::Result<Opened<C>>>;
 
-/// How an open connection is tested before it is lent.
+/// How an idle connection is validated before reuse.
 pub(crate) enum Check<C> {
-    /// A file cannot close a connection, but it can be deleted.
+    /// SQLite: a connection cannot drop, but its files can be deleted.
     Files(Arc<Files>),
     PingAfterPause,
-    /// Each time, this function must say that the server accepts writes.
+    /// Before every use, this function must confirm that the server accepts writes.
     Always(fn(&mut C) -> BoxFuture<'_, sqlx::Result<bool>>),
 }
 
 /// A new connection.
 pub(crate) struct Opened<C> {
     pub(crate) connection: C,
-    /// Whether it must be replaced soon. A read-only session can remain one after its database accepts writes
-    /// again.
-    pub(crate) is_makeshift: bool,
-    /// The primary when it was opened. It is lent only while that remains the same.
+    /// Whether it must be replaced soon. A read-only session can stay read-only after its database accepts
+    /// writes again.
+    pub(crate) is_short_lived: bool,
+    /// The primary when the connection was opened. It is not reused once the primary changes.
     pub(crate) primary: Option<ServerId>,
 }
 
@@ -94,34 +93,35 @@ struct Idle<C> {
     primary: Option<ServerId>,
     since: Instant,
     expires: Option<Instant>,
-    uses: UsesInARow,
+    uses: ConsecutiveUses,
 }
 
 /// How often a connection was used again within [`STEADY_PAUSE_MAX`], since its last longer pause.
 #[derive(Clone, Copy, Debug, Default)]
-struct UsesInARow(u32);
+struct ConsecutiveUses(u32);
 
-impl UsesInARow {
-    /// Counts a use after this pause. Returns whether it needs a ping.
+impl ConsecutiveUses {
+    /// Counts a use after this idle time. Returns whether the connection needs a ping.
     fn count(&mut self, pause: Duration) -> bool {
         self.0 = if pause < STEADY_PAUSE_MAX { self.0.saturating_add(1) } else { 0 };
         pause >= TRUSTED_FOR && self.0 < STEADY_AFTER
     }
 }
 
-/// A connection. Dropped, it is closed: what it was doing is not known.
+/// A connection checked out of a pool. Dropping it without calling `end` closes it, because its state is
+/// unknown.
 #[derive(Debug)]
-pub struct Lent<C: Connection> {
+pub struct PooledConnection<C: Connection> {
     connection: C,
     primary: Option<ServerId>,
     expires: Option<Instant>,
-    uses: UsesInARow,
+    uses: ConsecutiveUses,
     pool: Arc<Pool<C>>,
     slot: Slot,
 }
 
 impl<C: Connection> Pool<C> {
-    /// Creates a pool for a file.
+    /// Creates a pool for a SQLite file.
     pub(crate) fn local(options: C::Options, connections_max: u32, files: Arc<Files>) -> Arc<Self>
     where
         C: 'static,
@@ -131,7 +131,7 @@ impl<C: Connection> Pool<C> {
             let files = files.clone();
             Box::pin(async move {
                 files.check()?;
-                Ok(Opened { connection: options.connect().await?, is_makeshift: false, primary: None })
+                Ok(Opened { connection: options.connect().await?, is_short_lived: false, primary: None })
             })
         })
     }
@@ -151,12 +151,12 @@ impl<C: Connection> Pool<C> {
             connections_max,
             free,
             idle: Mutex::default(),
-            has_refused: false.into(),
+            has_rejected_write: false.into(),
         })
     }
 
-    /// Waits for a connection that is free, or opens one.
-    pub(crate) async fn lend(self: &Arc<Self>) -> sqlx::Result<Lent<C>> {
+    /// Waits for a free slot, then reuses an idle connection or opens a new one.
+    pub(crate) async fn acquire(self: &Arc<Self>) -> sqlx::Result<PooledConnection<C>> {
         let permit = timeout(WAIT_MAX, self.free.clone().acquire_owned()).await;
         let permit = permit.map_err(|_| sqlx::Error::PoolTimedOut)?.map_err(|_| sqlx::Error::PoolClosed)?;
         if let Check::Files(files) = &self.check {
@@ -175,15 +175,15 @@ impl<C: Connection> Pool<C> {
                     }
                     Err(_) => return Err(sqlx::Error::PoolTimedOut),
                 };
-                let expires = opened.is_makeshift.then(|| Instant::now() + MAKESHIFT_FOR);
-                (opened.connection, opened.primary, expires, UsesInARow::default())
+                let expires = opened.is_short_lived.then(|| Instant::now() + SHORT_LIFETIME);
+                (opened.connection, opened.primary, expires, ConsecutiveUses::default())
             }
         };
-        Ok(Lent { connection, primary, expires, uses, pool: self.clone(), slot })
+        Ok(PooledConnection { connection, primary, expires, uses, pool: self.clone(), slot })
     }
 
-    /// Returns the connection that was used last, if it is still usable. If it is not, the older ones are not
-    /// either.
+    /// Returns the most recently used connection if it is still usable. Otherwise closes all idle
+    /// connections, because the older ones will not be usable either.
     async fn take_idle(&self) -> Option<Idle<C>> {
         let mut idle = self.idle().pop()?;
         let is_usable = idle.primary == self.primary.get()
@@ -204,28 +204,27 @@ impl<C: Connection> Pool<C> {
             Check::PingAfterPause if idle.uses.count(idle_for) => {
                 match timeout(PING_MAX, Box::pin(idle.connection.ping())).await {
                     Ok(answer) => answer.is_ok(),
-                    Err(_) => idle_for < REMEMBERED_FOR,
+                    Err(_) => idle_for < FIREWALL_TIMEOUT_MIN,
                 }
             }
             Check::PingAfterPause | Check::Files(_) => true,
         }
     }
 
-    /// Uses each connection that is not lent: opens it if it is missing, and otherwise keeps it from being
-    /// closed as idle.
+    /// Warms up the pool: opens the missing connections, and resets the idle timers of the others.
     pub(crate) async fn fill(self: &Arc<Self>) -> sqlx::Result<()> {
         let uses = (0..self.free.available_permits()).map(async |_| {
-            let lent = self.lend().await?;
-            // Otherwise the next use could get the same connection. To keep all until the last is open could
-            // block other callers.
+            let pooled = self.acquire().await?;
+            // Without a yield, the next future could get the same connection. Holding all of them until the
+            // last one is open could block other callers.
             yield_now().await;
-            lent.end(true);
+            pooled.end(true);
             Ok(())
         });
         join_all(uses).await.into_iter().collect()
     }
 
-    /// Waits for the connections that are lent, and closes all.
+    /// Waits until all connections are returned, then closes them.
     pub(crate) async fn close(&self) {
         let all = self.free.acquire_many(self.connections_max).await;
         self.free.close();
@@ -245,13 +244,13 @@ impl<C: Connection> Pool<C> {
         self.idle().clear();
     }
 
-    pub(crate) fn has_refused(&self) -> bool {
-        self.has_refused.load(Relaxed)
+    pub(crate) fn has_rejected_write(&self) -> bool {
+        self.has_rejected_write.load(Relaxed)
     }
 
-    /// Returns the value before.
-    pub(crate) fn set_refused(&self, has_refused: bool) -> bool {
-        self.has_refused.swap(has_refused, Relaxed)
+    /// Returns the previous value.
+    pub(crate) fn set_rejected_write(&self, has_rejected_write: bool) -> bool {
+        self.has_rejected_write.swap(has_rejected_write, Relaxed)
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<Idle<C>>> {
@@ -265,20 +264,20 @@ impl<C: Connection> fmt::Debug for Pool<C> {
     }
 }
 
-impl<C: Connection> Lent<C> {
-    /// The connection itself.
+impl<C: Connection> PooledConnection<C> {
+    /// Returns the underlying connection.
     pub fn connection(&mut self) -> &mut C {
         &mut self.connection
     }
 
-    /// Fails if another server has become the primary since this connection was opened. That server lacks
-    /// what it writes.
+    /// Fails if another server has become the primary since this connection was opened. The new primary would
+    /// not have this connection's writes.
     pub(crate) fn ensure_on_primary(&self) -> sqlx::Result<()> {
         if self.pool.primary.has_replaced(self.primary) { Err(out_of_date()) } else { Ok(()) }
     }
 
-    /// Returns the connection to the pool if its work succeeded. If not, the pool closes all that are not in
-    /// use: a server that restarts has closed them, too.
+    /// Returns the connection to the pool if its operation succeeded. Otherwise closes it and all idle
+    /// connections, because a server restart would have broken those too.
     pub fn end(self, succeeded: bool) {
         let mut idle = self.pool.idle();
         idle.retain(|idle| succeeded && idle.since.elapsed() < IDLE_MAX);
@@ -291,13 +290,13 @@ impl<C: Connection> Lent<C> {
     }
 }
 
-/// Limits how long `work` waits for its server. If the server's machine has disappeared, no answer and no
-/// error ever comes.
+/// Applies the database timeout to `work`. If the server's host disappears, neither a response nor an error
+/// ever arrives.
 pub async fn __in_time<T>(work: impl Future<Output = sqlx::Result<T>>) -> sqlx::Result<T> {
     timeout(WAIT_MAX, work).await.map_err(|_| timed_out("the database did not respond in time"))?
 }
 
-/// Does the same with a longer limit, because a snapshot may read whole tables.
+/// Like `__in_time`, with a longer timeout, because a snapshot may read whole tables.
 pub async fn __snapshot_in_time<T>(work: impl Future<Output = sqlx::Result<T>>) -> sqlx::Result<T> {
     timeout(3 * WAIT_MAX, work).await.map_err(|_| timed_out("the snapshot read timed out"))?
 }
@@ -308,7 +307,7 @@ mod tests {
 
     #[test]
     fn steady_use_ends_the_pings_and_a_pause_brings_them_back() {
-        let mut uses = UsesInARow::default();
+        let mut uses = ConsecutiveUses::default();
         for _ in 0..2 {
             let pings = (0..100).filter(|_| uses.count(STEADY_PAUSE_MAX / 2)).count();
             assert_eq!(pings, STEADY_AFTER as usize - 1);

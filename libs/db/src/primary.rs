@@ -1,46 +1,48 @@
 //! Keeps all connections of an instance on the *primary*, the server that accepts writes.
 //!
 //! In a switchover, the old primary becomes read-only and a standby takes its place. The old one may stay up,
-//! and answer reads with data that is out of date. An instance learns of that in two ways (decision 0030):
+//! and serve stale reads. An instance detects this in two ways (decision 0030):
 //!
-//! * A new connection arrives at another server. [`Primary`] notes that, and the older connections are not
-//!   lent again.
+//! * A new connection reaches a different server. [`Primary`] records that, and the older connections are not
+//!   reused.
 //! * With several hosts, the pool asks the server before each use whether it accepts writes. An instance that
 //!   only reads would not notice a switchover otherwise.
 
 use chrono::{DateTime, Utc};
 use parking_lot::Mutex;
 
-/// When a server was started. Unlike a host name, this also differs between two servers behind one proxy.
+/// Identifies a server by its start time. Unlike a host name, this also differs between two servers behind
+/// one proxy.
 pub(crate) type ServerId = DateTime<Utc>;
 
-/// The server that has accepted the newest session for writes.
+/// The server behind the most recently opened writable session.
 #[derive(Debug, Default)]
-pub(crate) struct Primary(Mutex<Known>);
+pub(crate) struct Primary(Mutex<State>);
 
 #[derive(Debug, Default)]
-struct Known {
+struct State {
     newest: Option<ServerId>,
-    /// Whether a write was refused since. That refusal may have come from an earlier primary.
+    /// Whether a write was rejected since then. The rejection may have come from an earlier primary.
     is_in_doubt: bool,
 }
 
 impl Primary {
-    /// Returns `None` if a write was refused since the newest session began.
+    /// Returns `None` if a write was rejected since the newest session began.
     pub(crate) fn get(&self) -> Option<ServerId> {
-        let known = self.0.lock();
-        if known.is_in_doubt { None } else { known.newest }
+        let state = self.0.lock();
+        if state.is_in_doubt { None } else { state.newest }
     }
 
     pub(crate) fn set(&self, server: ServerId) {
-        *self.0.lock() = Known { newest: Some(server), is_in_doubt: false };
+        *self.0.lock() = State { newest: Some(server), is_in_doubt: false };
     }
 
+    /// Marks the primary as unknown until the next writable session is opened.
     pub(crate) fn forget(&self) {
         self.0.lock().is_in_doubt = true;
     }
 
-    /// Whether another server has become the primary since [`Primary::get`] returned `earlier`. A refused
+    /// Whether another server has become the primary since [`Primary::get`] returned `earlier`. A rejected
     /// write does not undo that.
     pub(crate) fn has_replaced(&self, earlier: Option<ServerId>) -> bool {
         match earlier {

@@ -1,4 +1,4 @@
-//! [`Slot`]: the right to have one connection of a pool.
+//! [`Slot`]: a permit for one of a pool's connections.
 //!
 //! A session on a server can outlive its socket. PostgreSQL does not read the socket while a statement runs
 //! or waits for a lock; it only checks it from time to time (`postgres/settings.rs`). So the slot of a closed
@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use tokio::{runtime::Handle, sync::OwnedSemaphorePermit, time::sleep};
 
-/// How often PostgreSQL checks the socket of a statement in progress.
+/// How often PostgreSQL checks the client's socket while a statement runs.
 pub(crate) const SOCKET_CHECK_EVERY: Duration = Duration::from_millis(100);
 const SESSION_ENDS_WITHIN: Duration = SOCKET_CHECK_EVERY.saturating_mul(3);
 
-/// If it is dropped, it becomes free when the session of its connection has had time to end.
+/// A pool permit. On PostgreSQL, dropping it releases the permit only once the server has had time to end the
+/// session.
 #[derive(Debug)]
 pub(crate) struct Slot {
     permit: Option<OwnedSemaphorePermit>,

@@ -13,8 +13,8 @@ use crate::{errors::commit_error, work::Work, writer::Writer};
 
 /// A transaction of [`crate::Db::write`]. Queries go through [`crate::with_tx!`].
 ///
-/// Dropped, it is rolled back: that is what `?` does after a failed statement. A transaction cannot continue
-/// after an error of the database.
+/// Dropping it rolls back, as happens when `?` propagates a failed statement. A transaction cannot continue
+/// after a database error.
 #[derive(Debug)]
 pub struct Tx {
     inner: Inner,
@@ -33,15 +33,15 @@ pub enum Inner {
 pub enum SqliteTx {
     Own {
         work: Work<SqliteConnection>,
-        /// After an error SQLite may have rolled back, for example because the disk is full. It would commit
-        /// each statement that follows by itself.
+        /// After an error SQLite may have rolled back, for example because the disk is full. Later statements
+        /// would then autocommit, so they are rejected.
         has_failed: bool,
     },
-    /// Each statement is committed together with those of others.
+    /// Each statement joins a group commit.
     Shared(Writer),
 }
 
-/// A transaction at its end, and what [`crate::Db::write`] returns afterwards.
+/// A transaction that is ready to commit or roll back, with the value for [`crate::Db::write`] to return.
 #[derive(Debug)]
 #[must_use = "return it to `Db::write`"]
 pub struct Ended<T> {
@@ -72,8 +72,8 @@ impl Tx {
 }
 
 impl<T> Ended<T> {
-    /// Commits or rolls back. An error of a commit that may have happened all the same is marked:
-    /// [`crate::is_outcome_unknown`] recognises it, wherever it is passed on to.
+    /// Commits or rolls back. If a failed commit may still have taken effect, [`crate::is_outcome_unknown`]
+    /// recognises its error.
     pub async fn finish(self) -> sqlx::Result<T> {
         match self.tx.inner {
             Inner::Sqlite(SqliteTx::Own { work, .. }) => work.finish(self.commit).await?,
@@ -146,7 +146,7 @@ impl<'c> Executor<'c> for &'c mut SqliteTx {
     }
 }
 
-/// A mistake of the caller, which no retry corrects.
+/// Returns a non-retryable error for a caller's bug.
 fn unsupported(what: &str) -> sqlx::Error {
     sqlx::Error::InvalidArgument(format!("a transaction on SQLite cannot {what}"))
 }

@@ -8,10 +8,10 @@ use tokio::runtime::Handle;
 
 use crate::{
     errors::{commit_error, is_serialization_failure},
-    pool::{__in_time, Lent, Pool},
+    pool::{__in_time, Pool, PooledConnection},
 };
 
-/// A connection that runs statements: a name for its trait bounds.
+/// Shorthand for the trait bounds of a connection that can execute SQL.
 pub trait Runs: Connection + 'static {
     fn run(&mut self, sql: impl SqlSafeStr + Send + 'static) -> BoxFuture<'_, sqlx::Result<()>>;
 }
@@ -31,34 +31,35 @@ impl<C: Runs> Pool<C> {
         self: &Arc<Self>,
         sql: impl SqlSafeStr + Send + 'static,
     ) -> sqlx::Result<Work<C>> {
-        let mut work = Work::new(self.lend().await?);
+        let mut work = Work::new(self.acquire().await?);
         work.connection().run(sql).await?;
         Ok(work)
     }
 }
 
-/// A connection with work in progress. Dropped, the work is rolled back in the background.
+/// A connection with work in progress. Dropping it rolls the work back in the background.
 ///
-/// The connection keeps its slot in the pool meanwhile, so callers that give up cause no further sessions.
+/// The connection keeps its slot in the pool meanwhile, so cancelled callers cannot cause extra server
+/// sessions.
 #[derive(Debug)]
 pub struct Work<C: Runs> {
-    /// `None` after its end.
-    lent: Option<Lent<C>>,
+    /// `None` once the work has ended.
+    pooled: Option<PooledConnection<C>>,
 }
 
 impl<C: Runs> Work<C> {
-    pub(crate) fn new(lent: Lent<C>) -> Self {
-        Self { lent: Some(lent) }
+    pub(crate) fn new(pooled: PooledConnection<C>) -> Self {
+        Self { pooled: Some(pooled) }
     }
 
     pub fn connection(&mut self) -> &mut C {
-        self.lent.as_mut().expect("a transaction that has not ended").connection()
+        self.pooled.as_mut().expect("a transaction that has not ended").connection()
     }
 
-    /// See [`Lent::ensure_on_primary`].
+    /// See [`PooledConnection::ensure_on_primary`].
     pub(crate) fn ensure_on_primary(&self) -> sqlx::Result<()> {
-        match &self.lent {
-            Some(lent) => lent.ensure_on_primary(),
+        match &self.pooled {
+            Some(pooled) => pooled.ensure_on_primary(),
             None => Ok(()),
         }
     }
@@ -73,26 +74,26 @@ impl<C: Runs> Work<C> {
                 .map_err(commit_error),
             false => __in_time(self.connection().run("rollback")).await,
         };
-        // The level serializable refuses commits all the time, and that says nothing about the connection.
+        // Serialization failures are routine, and do not mean that the connection is broken.
         self.end(ended.as_ref().err().is_none_or(is_serialization_failure));
         ended
     }
 
-    /// Returns the connection after work that has no transaction, or has ended it.
+    /// Releases the connection, which must have no open transaction.
     pub fn end(mut self, succeeded: bool) {
-        if let Some(lent) = self.lent.take() {
-            lent.end(succeeded);
+        if let Some(pooled) = self.pooled.take() {
+            pooled.end(succeeded);
         }
     }
 }
 
 impl<C: Runs> Drop for Work<C> {
     fn drop(&mut self) {
-        if let (Some(mut lent), Ok(runtime)) = (self.lent.take(), Handle::try_current()) {
-            // Also after a single statement: its caller may have been dropped before it was answered.
+        if let (Some(mut pooled), Ok(runtime)) = (self.pooled.take(), Handle::try_current()) {
+            // Needed even for a single statement, which may still be running after its caller was cancelled.
             runtime.spawn(async move {
-                let ended = __in_time(lent.connection().run("rollback")).await;
-                lent.end(ended.is_ok());
+                let ended = __in_time(pooled.connection().run("rollback")).await;
+                pooled.end(ended.is_ok());
             });
         }
     }

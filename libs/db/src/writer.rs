@@ -1,7 +1,6 @@
-//! The task that writes single statements to a SQLite file, for all instances of a service in this process.
+//! Group commit for SQLite: one task per file writes the single statements of all instances in this process.
 //!
-//! It runs the statements that wait as one transaction, because each commit waits for the disk. See
-//! [`Batch`].
+//! It runs the queued statements as one transaction, because each commit waits for the disk. See [`Batch`].
 
 use std::sync::Arc;
 
@@ -11,17 +10,17 @@ use sqlx_sqlite::{SqliteArguments, SqliteConnection, SqliteQueryResult, SqliteRo
 
 use crate::{batch::Batch, errors::commit_error, pool::Pool, work::Work};
 
-/// How often other tasks may run before a transaction begins. Its commit is worth a longer wait than a
-/// statement.
-const OTHERS_TURNS: usize = 8;
+/// How many times to yield before starting a transaction. It exceeds the default for a [`Batch`], because
+/// saving a commit is worth a longer wait than saving a statement.
+const YIELDS: usize = 8;
 
 /// What a statement returns.
 pub(crate) type Results = Vec<Either<SqliteQueryResult, SqliteRow>>;
 
-/// Who writes to a file. Clones share the connection and the task, which ends with the last clone.
+/// A handle to a file's writer. Clones share the connection and the task, which ends with the last clone.
 #[derive(Clone, Debug)]
 pub struct Writer {
-    /// The one connection that writes. Transactions of several statements use it themselves.
+    /// The only write connection. Multi-statement transactions use it directly.
     pub(crate) connection: Arc<Pool<SqliteConnection>>,
     statements: Arc<Batch<Statement, Results>>,
 }
@@ -35,7 +34,7 @@ struct Statement {
 
 impl Writer {
     pub(crate) fn start(connection: Arc<Pool<SqliteConnection>>) -> Self {
-        let statements = Batch::start_with(OTHERS_TURNS, connection.clone(), |connection, statements| {
+        let statements = Batch::start_with(YIELDS, connection.clone(), |connection, statements| {
             Box::pin(commit(connection, statements))
         });
         Self { connection, statements }
@@ -53,10 +52,10 @@ async fn commit(
     statements: &[Statement],
 ) -> sqlx::Result<Vec<Results>> {
     let mut all = Vec::with_capacity(statements.len());
-    let mut transaction = Work::new(connection.lend().await?);
+    let mut transaction = Work::new(connection.acquire().await?);
     for Statement { sql, arguments } in statements {
-        // Each call waits for the connection's thread. So the first one also begins the transaction, and the
-        // last one commits it.
+        // Each call is a round trip to the connection's thread, so `begin` is sent with the first statement,
+        // and `commit` with the last.
         let begin = if all.is_empty() { "begin immediate; " } else { "" };
         let commit = if all.len() + 1 == statements.len() { "; commit" } else { "" };
         let sql = AssertSqlSafe(format!("{begin}{}{commit}", sql.as_str()));

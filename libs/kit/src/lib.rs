@@ -11,7 +11,7 @@
 //!
 //! [`input`], [`secret`] and [`table()`] come from the crate `kit-text`.
 //!
-//! The start of a service:
+//! Starting a service:
 //!
 //! ```no_run
 //! # use service_kit::*;

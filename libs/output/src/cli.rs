@@ -4,18 +4,17 @@ use std::process::ExitCode;
 
 use crate::{stderr, stdout};
 
-/// Prints the help, the version, or why the command line is wrong. Returns `wrong` as the exit status in the
-/// last case.
+/// Prints the help, the version, or a usage error. Returns `wrong` as the exit status in the last case.
 pub fn usage(error: &clap::Error, wrong: u8) -> ExitCode {
     let (stream, status) = if error.use_stderr() { (stderr(), wrong) } else { (stdout(), 0) };
-    // clap decides on the colours of a terminal.
+    // On a terminal, let clap print, so that it chooses the colours.
     if !stream.is_terminal() || error.print().is_err() {
         stream.print(error.render());
     }
     status.into()
 }
 
-/// Prints the script that completes the commands and flags of a program in a shell.
+/// Prints a program's shell completion script.
 pub fn completions(shell: clap_complete::Shell, mut command: clap::Command, program: &str) {
     clap_complete::generate(shell, &mut command, program, &mut stdout());
 }

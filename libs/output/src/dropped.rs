@@ -1,11 +1,11 @@
-//! Counts the log lines that were not written, and says so in the log when it is written again.
+//! Counts dropped log lines, and reports the count once the log is writable again.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-/// How often a reader that remains too slow gets a report.
+/// The interval between reports while the reader remains too slow.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 
 static TOTAL: AtomicU64 = AtomicU64::new(0);

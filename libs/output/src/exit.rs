@@ -1,7 +1,7 @@
 //! [`Output`]: starts the queues, and decides how long the exit of the program waits for them.
 //!
-//! A result waits for its reader without a limit, as in other programs, because the reader may be a pager.
-//! All other text waits only while the reader accepts some of it. Ctrl-C or SIGTERM ends each wait.
+//! A command's result waits indefinitely, as in other programs, because the reader may be a pager. Other text
+//! waits only while the reader makes progress. Ctrl-C or SIGTERM interrupts either wait.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::process::ExitCode;
@@ -15,16 +15,16 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use crate::errln;
 use crate::sink::{Kind, SINKS};
 
-/// How long the exit waits for a reader that accepts nothing.
+/// How long the exit waits for a stalled reader.
 const STALL_MAX: Duration = Duration::from_secs(3);
 /// How long the exit waits for a slow reader.
 const SLOW_MAX: Duration = Duration::from_secs(30);
 /// The wait polls, because a signal handler can only set a flag.
-const LOOK_EVERY: Duration = Duration::from_millis(2);
+const POLL_EVERY: Duration = Duration::from_millis(2);
 
 static HAS_SIGNAL: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 
-/// The outputs of a program. Until it is started, each write waits for the reader.
+/// Manages a program's output queues. Until it is started, writes are blocking.
 #[derive(Debug)]
 #[must_use = "the last lines are lost without `finish`"]
 pub struct Output {
@@ -33,13 +33,13 @@ pub struct Output {
 }
 
 impl Output {
-    /// Starts the queues, and sends the messages of panics through them. Call it first in `main`.
+    /// Starts the queues, and sends panic messages through them. Call it first in `main`.
     pub fn start(program: &'static str) -> Self {
         for sink in SINKS.both() {
             sink.start();
         }
         panic::set_hook(Box::new(|panic| {
-            // As in Rust's own hook, RUST_LIB_BACKTRACE=0 does not take the backtrace from a panic.
+            // As in Rust's own hook, RUST_LIB_BACKTRACE=0 does not disable panic backtraces.
             let is_wanted = std::env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");
             let backtrace = if is_wanted { Backtrace::force_capture() } else { Backtrace::capture() };
             let thread = thread::current();
@@ -51,13 +51,13 @@ impl Output {
         Self { program, is_interrupted: || false }
     }
 
-    /// Names how to notice Ctrl-C if a library replaces the handler of [`watch_signals`].
+    /// Sets another way to detect Ctrl-C, for when a library replaces the handler from [`watch_signals`].
     pub fn interrupted_if(mut self, is_interrupted: fn() -> bool) -> Self {
         self.is_interrupted = is_interrupted;
         self
     }
 
-    /// Waits for the queues. Returns `status`, or `failed` in place of a success whose result was not
+    /// Flushes the queues and returns `status`. A success becomes `failed` if the result could not be
     /// written.
     pub fn finish(self, status: ExitCode, failed: u8) -> ExitCode {
         let has_result = || SINKS.stdout.state().pending(Kind::Result) > 0;
@@ -100,8 +100,8 @@ pub fn flush(limit: Duration) {
     wait_while(|| began.elapsed() < limit && !SINKS.both().iter().all(|sink| sink.state().is_idle()));
 }
 
-/// Waits while a reader accepts text. The signal that has stopped the program does not end this wait; a
-/// further one does.
+/// Waits while a reader makes progress. The signal that stopped the program does not interrupt this wait, but
+/// a second one does.
 fn drain() {
     HAS_SIGNAL.store(false, Relaxed);
     let began = Instant::now();
@@ -116,6 +116,6 @@ fn drain() {
 
 fn wait_while(condition: impl Fn() -> bool) {
     while condition() {
-        thread::sleep(LOOK_EVERY);
+        thread::sleep(POLL_EVERY);
     }
 }

@@ -11,7 +11,7 @@ use clap::{Arg, Command};
 
 use crate::{errln, stderr, stdout, usage};
 
-/// Longer lines are hard to read, also in a wide terminal.
+/// Longer lines are hard to read, even in a wide terminal.
 const WIDTH_MAX: usize = 100;
 /// `-h` leaves out a longer default, such as a list of URLs.
 const DEFAULT_LEN_MAX: usize = 30;
@@ -38,8 +38,7 @@ pub struct Summary {
 }
 
 impl Help {
-    /// Does the same as [`usage`], with this layout. `error` is what clap has returned for `program` and
-    /// `arguments`.
+    /// Like [`usage`], with this layout. `error` is what clap returned for `program` and `arguments`.
     pub fn usage(
         &self,
         error: &clap::Error,
@@ -58,7 +57,7 @@ impl Help {
             ErrorKind::DisplayHelp => {
                 let wants_all = words.contains(&"--help") || words.contains(&"help");
                 let mut help = if wants_all { self.long(command) } else { self.short(command) };
-                // clap decides on the colours of a terminal.
+                // On a terminal, let clap print, so that it chooses the colours.
                 if !stdout().is_terminal() || help.print_help().is_err() {
                     stdout().print(help.render_help());
                 }
@@ -70,7 +69,7 @@ impl Help {
             }
             _ => {
                 let status = usage(error, wrong);
-                if let Some(variable) = refused_variable(error, &command) {
+                if let Some(variable) = rejected_variable(error, &command) {
                     errln!(
                         "The value comes from the environment variable {variable}. To ignore it, run: unset \
                          {variable}"
@@ -149,7 +148,8 @@ fn in_one_line(arg: Arg, value: Option<&'static str>, text: &'static str) -> Arg
     arg.value_name(value).hide_possible_values(true).hide_default_value(!shows_default)
 }
 
-/// clap explains the values of a flag only in a layout that needs five lines for each flag.
+/// Lists a flag's values in its help text. clap describes them only in its long layout, which takes five
+/// lines per flag.
 fn with_explained_values(arg: Arg) -> Arg {
     let values = arg.get_possible_values();
     let lines: String = values
@@ -164,9 +164,9 @@ fn with_explained_values(arg: Arg) -> Arg {
     arg.help(help).hide_possible_values(true)
 }
 
-/// Returns the environment variable whose value clap has refused. clap names only the flag, which the user
-/// has not typed.
-fn refused_variable<'a>(error: &clap::Error, command: &'a Command) -> Option<&'a str> {
+/// Returns the environment variable whose value clap rejected. clap names only the flag, which the user did
+/// not type.
+fn rejected_variable<'a>(error: &clap::Error, command: &'a Command) -> Option<&'a str> {
     let flag = error.get(ContextKind::InvalidArg)?.to_string();
     let refused = error.get(ContextKind::InvalidValue)?.to_string();
     let arg = command.get_arguments().find(|arg| arg.to_string() == flag)?;

@@ -1,4 +1,4 @@
-//! Standard output and standard error that neither stop nor crash a program.
+//! Standard output and standard error that neither block nor crash a program.
 //!
 //! `println!` panics if its pipe is closed, and blocks while the pipe is full. Here a separate thread writes,
 //! and the program only adds text to a queue. `main` begins with [`Output::start`] and ends with
@@ -7,11 +7,10 @@
 //! | text | written with | if the reader has stalled | if the write fails |
 //! |---|---|---|---|
 //! | the result of a command | [`out!`], [`outln!`] | the exit waits for the reader, or for a signal | the command fails, unless the pipe was closed |
-//! | a line of a server, such as `ready …` | [`announce!`] | the exit waits for 3 s | nothing happens |
+//! | a server's status line, such as `ready …` | [`announce!`] | the exit waits for 3 s | nothing happens |
 //! | logs, errors and progress | [`errln!`], [`stderr()`] | the same; lines beyond 8 MiB are dropped and counted | the lines are counted |
 //!
-//! This is a separate crate so that the judge of the exercises and the k6 engine can use it without an HTTP
-//! server.
+//! This is a separate crate so that the exercise grader and the k6 engine can use it without an HTTP server.
 
 mod cli;
 mod dropped;
@@ -43,7 +42,7 @@ macro_rules! outln {
     ($($text:tt)*) => { $crate::out!("{}\n", format_args!($($text)*)) };
 }
 
-/// Prints a line of a server to the standard output. The server works as well if the line is not read.
+/// Prints a server's status line to the standard output. The server keeps working if nobody reads it.
 #[macro_export]
 macro_rules! announce {
     ($($text:tt)*) => { $crate::announcements().print(format_args!("{}\n", format_args!($($text)*))) };
@@ -67,7 +66,7 @@ pub fn stdout() -> Stream {
     Stream { sink: &SINKS.stdout, kind: Kind::Result }
 }
 
-/// Returns the standard output, for the lines of a server.
+/// Returns the standard output, for a server's status lines.
 pub fn announcements() -> Stream {
     Stream { sink: &SINKS.stdout, kind: Kind::Announcement }
 }
@@ -86,7 +85,7 @@ pub fn progress_bar(len: Option<u64>) -> indicatif::ProgressBar {
 }
 
 impl Stream {
-    /// Writes the text in one piece, so that the text of another thread cannot appear inside it.
+    /// Writes the text in one piece, so that it cannot interleave with another thread's output.
     pub fn print(self, text: impl fmt::Display) {
         self.sink.send(self.kind, text.to_string().as_bytes());
     }

@@ -1,7 +1,7 @@
 //! [`Sink`]: one output of the process, with its queue and the thread that writes it.
 //!
-//! A regular file has no reader that could stall, so it is written directly and misses nothing after
-//! `kill -9`. If both outputs are the same pipe or terminal, they share one queue, which keeps their lines in
+//! A regular file has no reader that could stall, so it is written directly and loses nothing after `kill
+//! -9`. If both outputs are the same pipe or terminal, they share one queue, which keeps their lines in
 //! order.
 
 use std::collections::VecDeque;
@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 
 use crate::dropped;
 
-/// Logs that may wait for the reader: about 25,000 lines.
+/// The log queue's capacity: about 25,000 lines.
 const LOG_BYTES_MAX: usize = 8 << 20;
-/// `PIPE_BUF` of Linux: a write of this size is not mixed with the writes of other processes.
+/// Linux's `PIPE_BUF`: a write up to this size does not interleave with other processes' writes.
 const WRITE_BYTES_MAX: usize = 4096;
 /// The pause before a retry, if the parent process has made the output non-blocking.
 const RETRY_AFTER: Duration = Duration::from_millis(10);
@@ -30,7 +30,7 @@ pub(crate) struct Sinks {
     pub(crate) stderr: Arc<Sink>,
 }
 
-/// What a text is for. The table in `lib.rs` says what follows from that.
+/// The purpose of a piece of text. The table in `lib.rs` shows how each kind is handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Result,

@@ -14,8 +14,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
         .map_err(|_| "a duration is a number with a unit, such as 500ms, 1.5s or 1m30s".to_owned())
 }
 
-/// Parses the base URL of an HTTP server. Adds `http://` if there is no scheme, and removes a slash at the
-/// end.
+/// Parses the base URL of an HTTP server. Adds `http://` if there is no scheme, and removes a trailing slash.
 ///
 /// # Errors
 /// Says which forms are accepted. The text contains no password.
@@ -23,7 +22,7 @@ pub fn http_url(text: &str) -> Result<String, String> {
     let url = Url::parse(&with_scheme("http", text)).ok();
     match url.filter(|url| matches!(url.scheme(), "http" | "https")) {
         Some(url) => Ok(url.as_str().trim_end_matches('/').to_owned()),
-        None => Err(format!("{:?} is not a URL such as http://HOST:PORT", without_cut_password(text))),
+        None => Err(format!("{:?} is not a URL such as http://HOST:PORT", without_truncated_password(text))),
     }
 }
 
@@ -48,9 +47,9 @@ pub fn with_scheme(scheme: &str, url: &str) -> String {
     if url.contains("://") { url.to_owned() } else { format!("{scheme}://{url}") }
 }
 
-/// Also hides what follows a host or a user: a list is split at commas, so `http://me:se,cret@host` arrives
-/// in two parts.
-fn without_cut_password(text: &str) -> String {
+/// Also redacts what follows the first `:` of a URL without `@`. Lists are split at commas, so
+/// `http://me:se,cret@host` arrives in two parts.
+fn without_truncated_password(text: &str) -> String {
     let colon = text
         .match_indices(':')
         .map(|(at, _)| at)
@@ -58,11 +57,11 @@ fn without_cut_password(text: &str) -> String {
     without_password(&colon.map_or(text.to_owned(), |at| format!("{}:***", &text[..at])))
 }
 
-/// Hides the passwords of a URL, for messages.
+/// Redacts the passwords in a URL, for use in messages.
 ///
-/// It does not parse the URL, because errors also show invalid ones, and a password can contain any sign. So
-/// it hides all that could be one: from the first `:` to the last `@`, and from a parameter such as
-/// `password=` to the end.
+/// It does not parse the URL, because errors also show invalid ones, and a password can contain any
+/// character. So it redacts everything that could be one: from the first `:` to the last `@`, and from a
+/// parameter such as `password=` to the end.
 pub fn without_password(url: &str) -> String {
     let is_scheme = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || "+-. ".contains(c));
     let scheme = url.split_once("://").map(|(name, _)| name).filter(|name| is_scheme(name));
@@ -81,7 +80,8 @@ pub fn without_password(url: &str) -> String {
     }
 }
 
-/// A name with a `%` could be any name.
+/// Whether the last parameter name may denote a password. A percent-encoded name could be anything, so it
+/// counts.
 fn ends_with_secret_name(text: &str) -> bool {
     let name = text.rsplit(['?', '&']).next().unwrap_or_default().trim_end().to_lowercase();
     name.contains('%') || ["password", "pass", "pwd"].iter().any(|secret| name.ends_with(secret))

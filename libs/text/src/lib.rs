@@ -1,4 +1,4 @@
-//! The text that programs read from people and print for them.
+//! Parses user input and formats output for the command-line programs.
 //!
 //! | module | what it does |
 //! |---|---|

@@ -1,18 +1,17 @@
-//! Reads a `postgres://` URL as psql does, into the keywords of libpq.
+//! Parses a `postgres://` URL into libpq keywords, as psql does.
 //!
-//! Such a URL is not one of the web: it can have several hosts or none, `#` and `+` are ordinary characters,
-//! and a password can contain `?`. See
-//! [Connection URIs](https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-CONNSTRING-URIS).
+//! Such a URL differs from a web URL: it can have several hosts or none, `#` and `+` are ordinary characters,
+//! and a password can contain `?`. See [Connection
+//! URIs](https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-CONNSTRING-URIS).
 //!
-//! An error never repeats a value: after a `/` or an `@` that is not encoded, each could be a part of the
-//! password.
+//! Errors never quote a value: after an unencoded `/` or `@`, any value could be part of the password.
 
 use anyhow::{Context as _, bail, ensure};
 use percent_encoding::percent_decode_str;
 
 /// The parts of a URL, not yet decoded.
 struct Parts<'a> {
-    /// All before the database: the scheme, `login` and `hosts`.
+    /// Everything before the database: the scheme, `login` and `hosts`.
     server: &'a str,
     login: &'a str,
     hosts: &'a str,
@@ -40,7 +39,7 @@ pub fn per_service_url(server_url: &str, service: &str) -> String {
     url
 }
 
-/// Returns the keywords of a URL with their values. Of two with the same name, the later one counts.
+/// Returns the keywords of a URL with their values. If a keyword repeats, the later value wins.
 ///
 /// # Errors
 /// Says which part of the URL is wrong, and how to write it.

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail};
 
-/// A value that must not appear in logs, in answers or in a panic message.
+/// A value that must not appear in logs, in responses or in a panic message.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(String);
 

@@ -2,7 +2,7 @@
 
 use comfy_table::{CellAlignment, Row, Table, presets::NOTHING};
 
-/// Begins a table. Print it with [`Table::trim_fmt`].
+/// Creates a table. Print it with [`Table::trim_fmt`].
 pub fn table(header: impl Into<Row>) -> Table {
     let mut table = Table::new();
     table.load_style(NOTHING).set_header(header);
@@ -12,7 +12,7 @@ pub fn table(header: impl Into<Row>) -> Table {
     table
 }
 
-/// Begins a table whose columns after the first `names` contain numbers, which are aligned to the right.
+/// Creates a table whose columns after the first `names` are right-aligned numbers.
 pub fn table_of_numbers(header: impl Into<Row>, names: usize) -> Table {
     let mut table = table(header);
     for column in table.column_iter_mut().skip(names) {

@@ -27,7 +27,7 @@ pub fn only(_arguments: TokenStream, test: TokenStream) -> TokenStream {
     output
 }
 
-/// Is `true` in the thorough run. It is a constant.
+/// Expands to a constant that is `true` in the thorough run.
 ///
 /// ```
 /// const ROUNDS: u32 = if thorough::enabled!() { 200 } else { 10 };
@@ -37,7 +37,7 @@ pub fn enabled(_arguments: TokenStream) -> TokenStream {
     expand(|is_thorough| format!("{{ {TRACK_VARIABLE} {is_thorough} }}"))
 }
 
-/// Returns the code for the chosen run, or a compile error if the variable has a value that chooses none.
+/// Returns the code for the chosen run, or a compile error if the variable has an invalid value.
 fn expand(code: impl FnOnce(bool) -> String) -> TokenStream {
     let value = std::env::var_os("THOROUGH").unwrap_or_default();
     let code = match is_thorough(&value.to_string_lossy()) {

@@ -1,4 +1,4 @@
-//! The reports of the audit: the answers to `GET /v1/audit/{event_id}` and `GET /v1/audit`.
+//! Audit reports: the responses to `GET /v1/audit/{event_id}` and `GET /v1/audit`.
 
 use std::collections::BTreeMap;
 
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_broken_promise_outweighs_an_unknown_one() {
+    fn a_violated_invariant_outweighs_an_unknown_one() {
         use Verdict::{Fail, Pass, Unknown};
         assert_eq!(Verdict::all([Pass, Unknown, Fail]), Fail);
         assert_eq!(Verdict::all([Pass, Unknown]), Unknown);

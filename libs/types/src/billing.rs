@@ -1,4 +1,4 @@
-//! Requests and answers of billing.
+//! Billing's request and response types.
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
@@ -7,8 +7,8 @@ use utoipa::ToSchema;
 pub use crate::strategy::Card;
 use crate::{Buyer, Money, PaymentId, RefundId};
 
-/// The field of `payment-unknown` that is `true` if the card gateway has refused a call that it should
-/// accept. Billing repeats the call, but it may succeed only after a person has acted.
+/// The field of `payment-unknown` that is `true` if the payment gateway rejected a call that it should
+/// accept. Billing retries the call, but it may succeed only after an operator intervenes.
 pub const GATEWAY_REFUSED_FIELD: &str = "gateway_refused";
 
 /// How the `detail` of that problem begins. Keep it: checkout before 0.8 searches for this text.
@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_card_reads_back_as_itself_and_nothing_else_is_a_card() {
+    fn every_test_card_round_trips_and_other_values_are_rejected() {
         for &card in Card::ALL {
             let text = serde_json::to_string(&card).expect("plain data");
             assert_eq!(text, format!("\"{}\"", card.name()));

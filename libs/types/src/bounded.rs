@@ -1,5 +1,5 @@
-//! Whole numbers with a range. JSON has one type of number, so `1.5`, `"1"`, `null`, `-1` and `10³⁰` can all
-//! arrive where a quantity is expected. Each is refused with a message that names the range.
+//! Range-checked integers. JSON has one type of number, so `1.5`, `"1"`, `null`, `-1` and `10³⁰` can all
+//! arrive where a quantity is expected. Each is rejected with a message that names the range.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -38,8 +38,8 @@ impl Cart {
         wanted
     }
 
-    /// Refuses more than [`Cart::TICKETS_MAX`] tickets. Call it for the cart of a new request: reading JSON
-    /// does not, because version 0.1 has stored larger carts.
+    /// Rejects more than [`Cart::TICKETS_MAX`] tickets. Call it for new requests: deserialization skips this
+    /// check, because version 0.1 stored larger carts.
     pub fn check_size(&self) -> Result<(), Invalid> {
         if self.0.iter().map(|line| line.quantity.get()).sum::<u32>() > Self::TICKETS_MAX {
             return Err(Invalid::expected("a cart can have at most 10 tickets in total"));

@@ -1,4 +1,4 @@
-//! Requests and answers of checkout.
+//! Checkout's request and response types.
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
@@ -116,7 +116,7 @@ pub struct PurchaseView {
     pub created_at: Option<DateTime<Utc>>,
 }
 
-/// The `reason` of a purchase that cannot continue until a person acts.
+/// The `reason` of a purchase that cannot continue until an operator intervenes.
 pub const NEEDS_DECISION: &str = "needs-decision";
 
 /// Purchases, newest first.

@@ -1,4 +1,4 @@
-//! [`CallContext`]: what travels with a request through all services.
+//! [`CallContext`]: the settings that a request propagates through all services.
 //!
 //! Strategy, payment key, an injected fault and the trace belong to the request, not to a service. A handler
 //! takes a `CallContext` and sends it with every call that it makes. A request without a trace gets one here,
@@ -33,14 +33,14 @@ pub const FAULT_POINTS: &[&str] = &[
     "inventory.critical-section",
 ];
 
-/// What travels with a request. Workers start with the [`Default`].
+/// The per-request settings that services propagate as headers. Workers start with the [`Default`].
 #[derive(Debug, Clone, Default)]
 pub struct CallContext {
     /// How critical sections are guarded. `None`: as the service is configured.
     pub strategy: Option<Strategy>,
-    /// How the money is protected. `None`: the default of the strategy.
+    /// How double charges are prevented. `None`: the strategy's default.
     pub charge_strategy: Option<ChargeStrategy>,
-    /// How payment keys are made. `None`: stable keys.
+    /// How the payment gateway's idempotency keys are generated. `None`: stable keys.
     pub payment_key: Option<PaymentKey>,
     /// A fault for this request alone.
     pub fault: RequestFault,
@@ -64,12 +64,12 @@ impl CallContext {
         self.strategy.unwrap_or(default)
     }
 
-    /// Returns how the money is protected: as the request says, or the default of its strategy.
+    /// Returns the request's charge strategy, or the default for `strategy`.
     pub fn charge_strategy_or(&self, strategy: Strategy) -> ChargeStrategy {
         self.charge_strategy.unwrap_or_else(|| strategy.default_charge_strategy())
     }
 
-    /// Returns how payment keys are made: as the request says, or the default of its strategy.
+    /// Returns the request's kind of payment key, or the default for `strategy`.
     pub fn payment_key_or(&self, strategy: Strategy) -> PaymentKey {
         self.payment_key.unwrap_or_else(|| strategy.default_payment_key())
     }
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_headers_arrive_as_types() {
+    async fn the_headers_are_parsed_into_a_context() {
         let context = read(
             &[
                 ("lock-strategy", "raft-unfenced"),

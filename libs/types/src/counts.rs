@@ -1,5 +1,4 @@
-//! What the services count in their databases for the metrics of the front door: the answers under
-//! `/v1/counts`.
+//! The responses under `/v1/counts`: database counts that feed the front door's metrics.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Requests and answers of the simulated card gateway. The same key is the same charge, a new key is a
-//! new charge.
+//! The simulated payment gateway's request and response types. Reusing an idempotency key refers to the same
+//! charge, and a new key creates a new one.
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};

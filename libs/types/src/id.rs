@@ -1,4 +1,4 @@
-//! Texts with a rule: ids, buyers and names of events.
+//! Validated string types: ids, buyers and event names.
 //!
 //! The services make UUIDs; a caller may choose its own ids. A purchase has the same id as its hold and its
 //! payment, so each request and each retry is recognised in every service.
@@ -9,9 +9,9 @@ use unicode_normalization::UnicodeNormalization as _;
 
 use crate::Invalid;
 
-/// Defines a text type that contains only what `$fits` accepts.
+/// Defines a string newtype that holds only values accepted by `$is_valid`.
 macro_rules! text {
-    ($(#[$meta:meta])* $name:ident, $fits:expr, $expected:expr) => {
+    ($(#[$meta:meta])* $name:ident, $is_valid:expr, $expected:expr) => {
         #[
             derive(
                 Debug,
@@ -33,11 +33,11 @@ macro_rules! text {
         pub struct $name(String);
 
         impl $name {
-            /// Checks the text.
+            /// Validates the text.
             pub fn parse(text: impl Into<String>) -> Result<Self, Invalid> {
                 let text: String = text.into();
-                let fits: fn(&str) -> bool = $fits;
-                if fits(&text) { Ok(Self(text)) } else { Err(Invalid::expected($expected)) }
+                let is_valid: fn(&str) -> bool = $is_valid;
+                if is_valid(&text) { Ok(Self(text)) } else { Err(Invalid::expected($expected)) }
             }
 
             /// Returns the text.
@@ -130,7 +130,7 @@ impl Buyer {
 }
 
 impl EventId {
-    /// Returns an id that no event has.
+    /// Generates a new, unique id.
     pub fn random() -> Self {
         Self(uuid::Uuid::now_v7().to_string())
     }

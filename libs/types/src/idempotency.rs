@@ -1,8 +1,9 @@
 //! The `Idempotency-Key` header (draft-ietf-httpapi-idempotency-key-header): the client's name for one
 //! purchase.
 //!
-//! The draft has a quoted string, and most clients send the key without quotes. Both are the same key. A
-//! value that could be read as two keys is refused, because a wrong guess could turn one purchase into two.
+//! The draft specifies a quoted string, and most clients send the key without quotes. Both are the same key.
+//! A value that could be read as two keys is rejected, because a wrong guess could turn one purchase into
+//! two.
 
 use axum::{
     extract::FromRequestParts,

@@ -1,4 +1,4 @@
-//! Requests and answers of inventory.
+//! Inventory's request and response types.
 
 use std::ops::Not;
 

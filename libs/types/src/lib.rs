@@ -2,7 +2,7 @@
 //! has 1 to 10 lines, a [`Money`] has a currency of ISO 4217.
 //!
 //! Everything that a client sends is parsed into these types. Their derives also define the JSON between the
-//! services, the schemas in `/openapi.json` and the texts in the databases. This crate has no I/O.
+//! services, the schemas in `/openapi.json` and the stored values. This crate has no I/O.
 //!
 //! | module | what it holds |
 //! |---|---|
@@ -13,8 +13,8 @@
 //! | [`cart`] | the lines of a purchase, summed per event |
 //! | [`strategy`] | strategies, payment keys, test cards |
 //! | [`context`], [`idempotency`], [`header`] | the headers that travel with a request |
-//! | [`inventory`], [`billing`], [`gateway`], [`checkout`] | requests and answers of the services |
-//! | [`ProblemKind`] | the kinds of errors that the services answer |
+//! | [`inventory`], [`billing`], [`gateway`], [`checkout`] | requests and responses of the services |
+//! | [`ProblemKind`] | the kinds of errors that the services return |
 //! | [`purchase_api`] | the description of a purchase in `/openapi.json` |
 //! | [`examples`] | the example responses in `/openapi.json` |
 //! | [`audit`] | the report of the audit |
@@ -57,13 +57,13 @@ pub use problem_kind::ProblemKind;
 pub use service_kit::{Effect, FaultSpec};
 pub use strategy::{ChargeStrategy, PaymentKey, Strategy};
 
-/// Why a value was refused, for the person who sent it.
+/// A validation error, worded for the client.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Invalid(pub String);
 
 impl Invalid {
-    /// Says what would have been right.
+    /// Creates an error that describes the expected input.
     pub fn expected(what: impl Into<String>) -> Self {
         Self(what.into())
     }

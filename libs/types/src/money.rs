@@ -1,8 +1,8 @@
 //! Money: an amount in minor units and a currency of ISO 4217. No floats, because they lose cents in
 //! rounding.
 //!
-//! A currency decides what a minor unit is: 100 make a euro, 1 makes a yen, 1000 make a Kuwaiti dinar. Only
-//! what people read or type needs to know.
+//! A currency decides what a minor unit is: 100 make a euro, 1 makes a yen, 1000 make a Kuwaiti dinar. This
+//! matters only for display and user input.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Counts things in the sentences of reports.
+//! Pluralizes nouns in reports.
 
 use std::fmt::Display;
 

@@ -89,7 +89,7 @@ problem_kinds! {
     PaymentInProgress = (SERVICE_UNAVAILABLE, "payment-in-progress"),
     PaymentUnknown = (SERVICE_UNAVAILABLE, "payment-unknown"),
 
-    // The card gateway.
+    // The payment gateway.
     CardDeclined = (PAYMENT_REQUIRED, "card-declined"),
     AuthorizationNotFound = (NOT_FOUND, "authorization-not-found"),
     AuthorizationVoided = (CONFLICT, "authorization-voided"),
@@ -99,7 +99,7 @@ problem_kinds! {
     ExceedsAuthorization = (UNPROCESSABLE_ENTITY, "exceeds-authorization"),
     ProcessorUnavailable = (SERVICE_UNAVAILABLE, "processor-unavailable"),
 
-    // Every service. `service-kit` and `service-db` send these and more, and the shop reads or repeats them.
+    // Every service. `service-kit` and `service-db` send these and more, and the shop reads or forwards them.
     InvalidRequest = (BAD_REQUEST, "invalid-request"),
     FaultsDisabled = (FORBIDDEN, "faults-disabled"),
     NotFound = (NOT_FOUND, "not-found"),
@@ -116,12 +116,12 @@ impl ProblemKind {
         Self::ALL.iter().copied().find(|kind| kind.slug() == slug)
     }
 
-    /// Returns the kind of an answer that was received.
+    /// Returns the kind of a received problem.
     pub fn of(problem: &Problem) -> Option<Self> {
         Self::from_slug(&problem.slug)
     }
 
-    /// Returns an answer of this kind. The caller adds the detail.
+    /// Creates a problem of this kind. The caller adds the detail.
     pub fn problem(self) -> Problem {
         let problem = Problem::new(self.status(), self.slug());
         match self {

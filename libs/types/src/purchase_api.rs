@@ -1,4 +1,4 @@
-//! Describes the headers and the answers of `POST /v1/purchases`, for `/openapi.json`.
+//! Describes the headers and the responses of `POST /v1/purchases`, for `/openapi.json`.
 //!
 //! Checkout executes this request, and the front door passes it on. Both use this one description.
 
@@ -62,7 +62,7 @@ pub struct PurchaseHeaders {
     pub fault: Option<String>,
 }
 
-/// The answers to a purchase.
+/// The OpenAPI responses of `POST /v1/purchases`.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct PurchaseAnswers;

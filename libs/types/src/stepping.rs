@@ -44,7 +44,7 @@ impl Step {
         }
     }
 
-    /// Returns the breakpoint behind this step.
+    /// Returns the breakpoint that follows this step.
     pub fn breakpoint(self) -> &'static str {
         BREAKPOINTS[self.position()]
     }
@@ -55,11 +55,11 @@ impl Step {
 pub struct Report {
     #[serde(flatten)]
     pub step: Step,
-    /// After a write, the statement that the database has accepted or refused. After a read, the one that a
+    /// After a write, the statement that the database accepted or rejected. After a read, the one that a
     /// write would use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sql: Option<String>,
-    /// How long ago the step has ended. The breakpoint adds it.
+    /// How long ago the step ended. The breakpoint adds it.
     #[serde(default, skip_serializing)]
     pub waited_us: u64,
 }

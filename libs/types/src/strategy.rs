@@ -292,7 +292,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_name_reads_back_as_itself() {
+    fn every_name_round_trips() {
         for strategy in Strategy::ALL {
             assert_eq!(strategy.name().parse::<Strategy>().as_ref(), Ok(strategy));
         }
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_strategy_implies_the_protection_of_the_money_but_never_fresh_payment_keys() {
+    fn a_strategy_implies_a_charge_strategy_and_stable_payment_keys() {
         for (money, seats) in [
             ("none", "none"),
             ("process", "process"),
@@ -324,8 +324,8 @@ mod tests {
         }
     }
 
-    /// Any buyer may choose such a strategy, beside buyers with other locks. So its own lock is not
-    /// enough (decision 0013).
+    /// Any buyer may choose such a strategy while others use different locks, so its own lock is not enough
+    /// (decision 0013).
     #[test]
     fn a_strategy_that_never_oversells_has_its_write_checked() {
         for strategy in Strategy::ALL.iter().filter(|strategy| strategy.never_oversells()) {

@@ -1,8 +1,8 @@
-//! An [`Agreement`](crate::Agreement) on PostgreSQL: a shared advisory lock, whose two numbers are the topic
-//! and the value.
+//! An [`Agreement`](crate::Agreement) on PostgreSQL: a shared advisory lock, whose two keys are the topic and
+//! the value.
 //!
-//! `pg_locks` shows the locks of all sessions. A session takes its lock only if no other has one with another
-//! value.
+//! `pg_locks` shows the locks of all sessions. A session takes its lock only if no other session holds one
+//! with a different value.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -10,17 +10,17 @@ use sqlx::Connection as _;
 use sqlx_postgres::PgConnection;
 use tokio::time::{Instant, timeout};
 
-use super::{hosts::Hosts, settings::accepts_writes};
+use super::{hosts::HostList, settings::accepts_writes};
 use crate::{Proposal, primary::ServerId};
 
-/// How long the server may take to show that a session is still open.
+/// The timeout for checking that a session is still open and writable.
 const CHECK_MAX: Duration = Duration::from_secs(3);
-/// After a restart of the server, a refused instance leaves the others this much time to take their locks
-/// again.
+/// After a server restart, a rejected instance waits this long, so that the others can reacquire their locks
+/// first.
 const HEAD_START: Duration = Duration::from_secs(5);
 
-/// If the machine of an instance loses power, its session and its locks end after about 10 seconds. The
-/// default is two hours.
+/// TCP keep-alive settings that end a session and its locks about 10 seconds after the instance's host loses
+/// power. The default is two hours.
 const KEEP_ALIVE: [(&str, &str); 4] = [
     ("tcp_keepalives_idle", "4"),
     ("tcp_keepalives_interval", "2"),
@@ -28,9 +28,10 @@ const KEEP_ALIVE: [(&str, &str); 4] = [
     ("tcp_user_timeout", "10000"),
 ];
 
-/// Shops in different schemas of one database have nothing in common.
+/// Hashes a topic into a lock key. It includes the schema, because shops in different schemas are
+/// independent.
 const TOPIC: &str = "select hashtext(concat('last-ticket/', current_schema(), '/', $1::text))";
-/// Lets one session at a time look and lock. A lock with one number is separate from all locks with two.
+/// Serializes the check-then-lock across sessions. One-key advisory locks never conflict with two-key ones.
 const ONE_AT_A_TIME: &str = "select pg_advisory_xact_lock($1::bigint)";
 const UNLOCK: &str = "select pg_advisory_unlock_shared($1, $2)";
 const LOCK_IF_ALL_AGREE: &str = "
@@ -40,9 +41,9 @@ const LOCK_IF_ALL_AGREE: &str = "
           and classid = $1::oid and objid <> $2::oid)";
 
 pub(crate) struct AdvisoryLocks {
-    hosts: Arc<Hosts>,
+    hosts: Arc<HostList>,
     session: Option<Session>,
-    /// The topics whose last proposal was refused, each with the earliest time for the next attempt.
+    /// The topics whose last proposal was rejected, each with the earliest time for the next attempt.
     refused: BTreeMap<&'static str, Instant>,
 }
 
@@ -53,7 +54,7 @@ struct Session {
 }
 
 impl AdvisoryLocks {
-    pub(super) fn new(hosts: Arc<Hosts>) -> Self {
+    pub(super) fn new(hosts: Arc<HostList>) -> Self {
         Self { hosts, session: None, refused: BTreeMap::new() }
     }
 

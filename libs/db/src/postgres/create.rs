@@ -4,14 +4,14 @@ use anyhow::{Context as _, bail};
 use sqlx::{AssertSqlSafe, Connection as _};
 use sqlx_postgres::PgConnection;
 
-use super::{code_of, hosts::Hosts, names, spelling};
+use super::{code_of, hosts::HostList, names, spelling};
 
 const INSUFFICIENT_PRIVILEGE: &str = "42501";
 const DUPLICATE_DATABASE: &str = "42P04";
 const UNIQUE_VIOLATION: &str = "23505";
 
-/// Connects to the database. Creates it if it is missing.
-pub(super) async fn connect(hosts: &Hosts) -> anyhow::Result<PgConnection> {
+/// Connects to the database, creating it if it is missing.
+pub(super) async fn connect(hosts: &HostList) -> anyhow::Result<PgConnection> {
     let mut connection = match hosts.connect().await {
         Err(error) if error.is_database_missing() => {
             create(hosts).await?;
@@ -26,7 +26,7 @@ pub(super) async fn connect(hosts: &Hosts) -> anyhow::Result<PgConnection> {
     Ok(connection)
 }
 
-async fn create(hosts: &Hosts) -> anyhow::Result<()> {
+async fn create(hosts: &HostList) -> anyhow::Result<()> {
     let name = hosts.database();
     let (mut admin, through) = connect_to_another(hosts).await?;
     names::ensure_is_new(&mut admin, name).await?;
@@ -42,7 +42,7 @@ async fn create(hosts: &Hosts) -> anyhow::Result<()> {
     admin.close().await?;
     match created {
         Ok(_) => Ok(()),
-        // Another instance has created it.
+        // Another instance created it first.
         Err(error) if matches!(code_of(&error).as_deref(), Some(DUPLICATE_DATABASE | UNIQUE_VIOLATION)) => {
             Ok(())
         }
@@ -61,7 +61,7 @@ async fn create(hosts: &Hosts) -> anyhow::Result<()> {
 
 /// Connects to a database that exists, and returns its name. Not every server has `postgres`, or lets each
 /// role use it.
-async fn connect_to_another(hosts: &Hosts) -> anyhow::Result<(PgConnection, &str)> {
+async fn connect_to_another(hosts: &HostList) -> anyhow::Result<(PgConnection, &str)> {
     let name = hosts.database();
     let mut causes = Vec::new();
     let others: Vec<_> =

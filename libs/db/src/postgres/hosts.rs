@@ -1,6 +1,7 @@
-//! [`Hosts`]: the servers of one URL, and how a connection to the right one is opened.
+//! [`HostList`]: the servers in a database URL, and how one is chosen for a new connection.
 //!
-//! The right one is the first that accepts writes, also for reads: a standby would answer with older data.
+//! A connection goes to the first host that accepts writes, even for reads, because a standby could return
+//! stale data.
 
 use std::{
     fmt, io,
@@ -36,14 +37,14 @@ const NO_POOLER: &str = "a connection pooler such as PgBouncer does not forward 
 
 /// The same database on one or more hosts.
 #[derive(Clone)]
-pub(super) struct Hosts {
+pub(super) struct HostList {
     options: Vec<PgConnectOptions>,
-    /// How long one host may take.
+    /// The connect timeout per host.
     connect_max: Duration,
-    /// The host that is tried first. So a host that does not answer delays one connection, and not each.
+    /// The host to try first. Remembering it lets an unresponsive host delay one connection instead of all.
     first: Arc<AtomicUsize>,
     pub(super) primary: Arc<Primary>,
-    /// The highest timeline of a primary so far. Each promotion of a standby begins a higher one.
+    /// The highest WAL timeline seen on a primary. Promoting a standby starts a higher one.
     timeline: Arc<AtomicU32>,
 }
 
@@ -54,13 +55,13 @@ pub(super) struct NotConnected(pub(super) Vec<Cause>);
 #[derive(Debug)]
 pub(super) enum Cause {
     Failed(sqlx::Error),
-    NoAnswer(Duration),
+    TimedOut(Duration),
     ReadOnly,
     Replaced,
     Pooler,
 }
 
-impl Hosts {
+impl HostList {
     pub(super) fn new(parameters: &Parameters) -> anyhow::Result<Self> {
         let options = parameters.hosts()?;
         let connect_max = parameters.connect_timeout()?.unwrap_or(WAIT_MAX / options.len() as u32);
@@ -86,7 +87,7 @@ impl Hosts {
         self.options.len() > 1
     }
 
-    /// Returns the same hosts with other options.
+    /// Returns the same hosts with modified options.
     pub(super) fn with(&self, change: impl Fn(PgConnectOptions) -> PgConnectOptions) -> Self {
         let options = self.options.iter().cloned().map(change).collect();
         Self { options, ..self.clone() }
@@ -97,7 +98,8 @@ impl Hosts {
         Ok(self.open(false).await?.connection)
     }
 
-    /// With `only_reads`, a single host need not accept writes.
+    /// Tries each host in turn until one accepts writes. If `only_reads` is set and there is just one host,
+    /// it may be read-only.
     pub(super) async fn open(&self, only_reads: bool) -> Result<Opened<PgConnection>, NotConnected> {
         let first = self.first.load(Relaxed);
         let count = self.options.len();
@@ -108,10 +110,10 @@ impl Hosts {
                 Ok(Ok((connection, SessionAccess::Writable(server)))) => {
                     attempt.next = at;
                     self.primary.set(server);
-                    return Ok(Opened { connection, is_makeshift: false, primary: Some(server) });
+                    return Ok(Opened { connection, is_short_lived: false, primary: Some(server) });
                 }
                 Ok(Ok((connection, SessionAccess::ReadOnly))) if only_reads && count == 1 => {
-                    return Ok(Opened { connection, is_makeshift: true, primary: self.primary.get() });
+                    return Ok(Opened { connection, is_short_lived: true, primary: self.primary.get() });
                 }
                 Ok(Ok((connection, session))) => {
                     _ = timeout(self.connect_max, connection.close()).await;
@@ -122,7 +124,7 @@ impl Hosts {
                     }
                 }
                 Ok(Err(error)) => Cause::Failed(error),
-                Err(_) => Cause::NoAnswer(self.connect_max),
+                Err(_) => Cause::TimedOut(self.connect_max),
             });
         }
         causes.rotate_right(first);
@@ -143,7 +145,7 @@ impl Hosts {
     }
 }
 
-/// Notes the host to try next, also if the caller stops waiting.
+/// Records which host to try next when dropped, so that this also happens on cancellation.
 struct Attempt<'a> {
     first: &'a AtomicUsize,
     next: usize,
@@ -156,7 +158,7 @@ impl Drop for Attempt<'_> {
 }
 
 impl NotConnected {
-    /// Whether a host answers, and does not have the database.
+    /// Whether a host responded that the database does not exist.
     pub(super) fn is_database_missing(&self) -> bool {
         self.0.iter().any(|cause| {
             matches!(
@@ -168,9 +170,9 @@ impl NotConnected {
 }
 
 /// Written by hand, because the options contain the password.
-impl fmt::Debug for Hosts {
+impl fmt::Debug for HostList {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Hosts").finish_non_exhaustive()
+        f.debug_struct("HostList").finish_non_exhaustive()
     }
 }
 
@@ -215,7 +217,7 @@ impl fmt::Display for Cause {
                 Some(remedy) => write!(f, "{error}; {remedy}"),
                 None => error.fmt(f),
             },
-            Self::NoAnswer(limit) => write!(f, "the server did not respond within {limit:.0?}"),
+            Self::TimedOut(limit) => write!(f, "the server did not respond within {limit:.0?}"),
             Self::ReadOnly => f.write_str(READ_ONLY),
             Self::Replaced => {
                 f.write_str("this server is a former primary with stale data; make it a standby")

@@ -1,8 +1,8 @@
 //! PostgreSQL: a database for each service on one server.
 //!
-//! An instance has four connections for writes. Two more are for reads, because a burst of writers that wait
-//! for one row would otherwise delay every read. An instance with a lock cluster has another one
-//! (`agreement.rs`). So a shop needs 48, and a load test fits beside it into PostgreSQL's default of 100.
+//! An instance has four write connections. Reads have two of their own, because writers waiting for one row
+//! would otherwise delay every read. An instance that uses a lock cluster has one more (`agreement.rs`). A
+//! shop thus needs 48, so a load test's second shop still fits within PostgreSQL's default limit of 100.
 //!
 //! From a URL to a connection: [`postgres_url`] reads it, `parameters.rs` interprets it, `hosts.rs` finds the
 //! server that accepts writes, and `settings.rs` prepares the session.
@@ -26,7 +26,7 @@ use sqlx::{AssertSqlSafe, Connection as _, migrate::Migrator};
 use sqlx_postgres::PgConnection;
 
 pub(crate) use self::{agreement::AdvisoryLocks, wait::wait_for_server};
-use self::{hosts::Hosts, parameters::Parameters};
+use self::{hosts::HostList, parameters::Parameters};
 use crate::{
     errors::{READ_ONLY, cannot_write},
     migrate,
@@ -34,17 +34,17 @@ use crate::{
     work::{Runs as _, Work},
 };
 
-/// Connections for writes.
+/// The size of the write pool.
 const WRITERS_MAX: u32 = 4;
-/// Connections for reads and health.
+/// The size of the pool for reads and health checks.
 const READERS_MAX: u32 = 2;
-/// PostgreSQL cuts a longer name.
+/// PostgreSQL truncates longer names.
 const NAME_LEN_MAX: usize = 63;
 
 /// The two pools of one database.
 #[derive(Debug)]
 pub struct PostgresDb {
-    hosts: Arc<Hosts>,
+    hosts: Arc<HostList>,
     writers: Arc<Pool<PgConnection>>,
     readers: Arc<Pool<PgConnection>>,
 }
@@ -52,7 +52,7 @@ pub struct PostgresDb {
 impl PostgresDb {
     pub(crate) async fn open(url: &str, migrator: &Migrator) -> anyhow::Result<Self> {
         let parameters = Parameters::of(url)?;
-        let hosts = Hosts::new(&parameters)?;
+        let hosts = HostList::new(&parameters)?;
         for parameter in parameters.unused() {
             tracing::warn!(parameter, "this database URL parameter has no effect");
         }
@@ -62,14 +62,15 @@ impl PostgresDb {
         let hosts = names::resolve(hosts.with(|options| options.options(settings::ALWAYS)), url).await?;
 
         let mut migrating = create::connect(&hosts).await?;
-        settings::warn_of_server(&mut migrating).await?;
+        settings::warn_if_not_durable(&mut migrating).await?;
         let schema = use_schema(&mut migrating).await?;
         // Instances that start together wait for the one that migrates, however long that takes.
         migrating.run("set lock_timeout = 0").await?;
-        // The usual 2 seconds are for the holder of a lock. Here, a short stall would fail the whole start.
+        // The usual 2-second timeout is meant for lock holders. Here, it would let a short stall fail the
+        // startup.
         migrating.run("set idle_in_transaction_session_timeout = '10s'").await?;
         explain_long_name(migrate::run(&mut migrating, migrator).await, &hosts)?;
-        check_rights(&mut migrating).await?;
+        check_permissions(&mut migrating).await?;
         migrating.close().await?;
 
         let hosts = Arc::new(
@@ -91,7 +92,7 @@ impl PostgresDb {
     }
 
     pub(crate) async fn check(url: &str, migrator: &Migrator) -> anyhow::Result<()> {
-        let hosts = Hosts::new(&Parameters::of(url)?)?.with(|options| options.options(settings::ALWAYS));
+        let hosts = HostList::new(&Parameters::of(url)?)?.with(|options| options.options(settings::ALWAYS));
         let hosts = names::resolve(hosts, url).await?;
         let mut connection = match hosts.connect().await {
             Err(error) if error.is_database_missing() => return Ok(()),
@@ -105,13 +106,12 @@ impl PostgresDb {
         Ok(connection.close().await?)
     }
 
-    /// Lends a connection for a read. The server continues a statement whose caller has given up, so the
-    /// connection waits for its end, as after a write.
+    /// Acquires a read connection. The server keeps running a statement whose caller was cancelled, so as
+    /// with a write, the connection is not reused until the statement ends.
     pub async fn reader(&self) -> sqlx::Result<Work<PgConnection>> {
-        Ok(Work::new(self.readers.lend().await?))
+        Ok(Work::new(self.readers.acquire().await?))
     }
 
-    /// Connections for writes.
     pub(crate) fn writers(&self) -> &Arc<Pool<PgConnection>> {
         &self.writers
     }
@@ -120,14 +120,14 @@ impl PostgresDb {
         AdvisoryLocks::new(self.hosts.clone())
     }
 
-    /// Checks that the server accepts writes. That is one query, unless a write was refused or no writer is
+    /// Checks that the server accepts writes. That is one query, unless a write was rejected or no writer is
     /// connected.
     pub(crate) async fn ping(&self) -> sqlx::Result<()> {
         const STATE: &str = "select current_setting('transaction_read_only') = 'on',
             current_setting('synchronous_standby_names') <> '' and exists (
                 select from pg_stat_activity where wait_event = 'SyncRep' and state_change < now() - interval '5 seconds')";
-        /// Needs room on the disk, and leaves nothing.
-        const TRIAL: &str =
+        /// A write that needs disk space but leaves nothing behind.
+        const PROBE: &str =
             "begin; create table last_ticket_trial as select generate_series(1, 1000); rollback";
 
         let (is_read_only, lacks_standby) =
@@ -136,33 +136,33 @@ impl PostgresDb {
             return Err(cannot_write("commits are waiting for a synchronous standby that is not responding"));
         }
         if is_read_only {
-            // Older sessions may still write. They would sell in a service that is not ready.
+            // Older sessions may still be writable, and would keep selling while the service is not ready.
             self.hosts.primary.forget();
             self.writers.close_idle();
             return Err(cannot_write(READ_ONLY));
         }
-        if self.writers.has_refused() {
-            let mut lent = self.writers.lend().await?;
+        if self.writers.has_rejected_write() {
+            let mut pooled = self.writers.acquire().await?;
             let tried = __in_time(async {
-                lent.connection().run(TRIAL).await?;
-                check_rights(lent.connection()).await
+                pooled.connection().run(PROBE).await?;
+                check_permissions(pooled.connection()).await
             })
             .await;
-            lent.end(tried.is_ok());
+            pooled.end(tried.is_ok());
             tried?;
-            self.writers.set_refused(false);
+            self.writers.set_rejected_write(false);
         } else if self.writers.is_empty() {
-            // The server may have no connection left for it.
-            self.writers.lend().await?.end(true);
+            // Open a write connection, because the server may be at its connection limit.
+            self.writers.acquire().await?.end(true);
         }
         Ok(())
     }
 
-    /// Notes that the server has refused a write. The sessions that are open may have older settings than new
-    /// ones.
-    pub(crate) fn note_refusal(&self) {
+    /// Records that the server rejected a write. The first rejection also closes the idle sessions, whose
+    /// settings may be stale.
+    pub(crate) fn note_write_rejection(&self) {
         self.hosts.primary.forget();
-        if !self.writers.set_refused(true) {
+        if !self.writers.set_rejected_write(true) {
             self.writers.close_idle();
             self.readers.close_idle();
         }
@@ -174,30 +174,29 @@ impl PostgresDb {
     }
 }
 
-/// Opens one connection to a database that exists, and creates nothing in it. The session has the settings of
-/// the shop.
+/// Opens one connection to an existing database, with the shop's session settings. Creates nothing.
 ///
 /// # Errors
 /// The URL is wrong or names a pooler, or none of its hosts accepts writes. The message has no password.
 pub async fn connect_to_postgres(url: &str) -> anyhow::Result<PgConnection> {
-    let hosts = Hosts::new(&Parameters::of(url)?)?.with(|options| options.options(settings::ALWAYS));
+    let hosts = HostList::new(&Parameters::of(url)?)?.with(|options| options.options(settings::ALWAYS));
     Ok(hosts.connect().await?)
 }
 
-pub(crate) fn is_readable(url: &str) -> bool {
+pub(crate) fn is_valid_url(url: &str) -> bool {
     postgres_url::keywords(url).is_ok()
 }
 
-/// Limits the `search_path` of this session to the schema of the service, and returns that.
+/// Restricts this session's `search_path` to the service's schema, and returns the schema.
 async fn use_schema(connection: &mut PgConnection) -> anyhow::Result<String> {
     let schema = settings::schema(connection).await?;
     connection.run(AssertSqlSafe(format!("set search_path = {schema}"))).await?;
     Ok(schema)
 }
 
-/// Fails if the role may not add rows to a table of the service. Those tables have the owner of the
-/// migrations' history.
-async fn check_rights(connection: &mut PgConnection) -> sqlx::Result<()> {
+/// Fails if the role lacks the insert privilege on one of the service's tables. They are recognised by having
+/// the same schema and owner as the migration history.
+async fn check_permissions(connection: &mut PgConnection) -> sqlx::Result<()> {
     const SQL: &str = "select own.relname::text from pg_class as history join pg_class as own using (relnamespace, relowner)
         where history.oid = to_regclass($1) and own.oid <> history.oid and own.relkind = 'r'
           and not has_table_privilege(own.oid, 'insert')
@@ -210,8 +209,9 @@ async fn check_rights(connection: &mut PgConnection) -> sqlx::Result<()> {
     }
 }
 
-/// With a long prefix, all services get the same database.
-fn explain_long_name<T>(result: anyhow::Result<T>, hosts: &Hosts) -> anyhow::Result<T> {
+/// Adds a hint to an error if the database name is truncated. A long prefix then gives all services the same
+/// database.
+fn explain_long_name<T>(result: anyhow::Result<T>, hosts: &HostList) -> anyhow::Result<T> {
     match hosts.database().len() > NAME_LEN_MAX {
         true => result
             .context(format!("PostgreSQL uses only the first {NAME_LEN_MAX} bytes of this database's name")),

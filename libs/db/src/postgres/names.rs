@@ -1,4 +1,4 @@
-//! Names of databases with a stray `/` or space.
+//! Handles database names that contain a stray `/` or space.
 //!
 //! A shop's URL that ends with `/shop/` gives inventory the name `shop/_inventory`. The operator means
 //! `shop_inventory`. But up to version 0.3.0, the shop created the database with the stray character, and
@@ -8,14 +8,13 @@ use anyhow::{Context as _, bail};
 use sqlx::Connection as _;
 use sqlx_postgres::PgConnection;
 
-use super::hosts::Hosts;
+use super::hosts::HostList;
 use super::spelling::clean;
 
-/// Returns the hosts with the database that `url` means: the one with the clean name, unless the other one
-/// exists.
-pub(super) async fn resolve(hosts: Hosts, url: &str) -> anyhow::Result<Hosts> {
+/// Selects the database that `url` means: the cleaned name, unless a database with the name as typed exists.
+pub(super) async fn resolve(hosts: HostList, url: &str) -> anyhow::Result<HostList> {
     let typed = hosts.database();
-    // Of a URL that ends with `//`, only the underscore has remained in the name.
+    // If the shop's URL ended with `//`, parsing removed the slashes and left a leading underscore.
     let meant = if url.contains(&format!("//{typed}")) { clean(&format!("/{typed}")) } else { clean(typed) };
     if meant == typed || meant.is_empty() {
         return Ok(hosts);
@@ -40,7 +39,7 @@ pub(super) async fn resolve(hosts: Hosts, url: &str) -> anyhow::Result<Hosts> {
     Ok(hosts)
 }
 
-/// Fails if an earlier version has created the missing database `name` with a stray character.
+/// Fails if an earlier version created the missing database `name` with a stray character.
 pub(super) async fn ensure_is_new(connection: &mut PgConnection, name: &str) -> anyhow::Result<()> {
     let is_mistyped = |other: &String| other != name && clean(&format!("/{other}")) == name;
     if let Some(other) = all(connection).await?.into_iter().find(is_mistyped) {

@@ -1,7 +1,7 @@
 //! Turns the keywords of a URL, and the `PG…` variables, into the options of a connection to each host.
 //!
-//! Each [keyword of libpq](https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-PARAMKEYWORDS)
-//! has its effect, or is refused. Only those that tune a connection are accepted with a warning.
+//! Each [keyword of libpq](https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-PARAMKEYWORDS) is
+//! either honoured or rejected. The exceptions only tune a connection, and are ignored with a warning.
 
 use std::{collections::BTreeMap, env, net::IpAddr, path::Path, time::Duration};
 
@@ -22,14 +22,14 @@ const SOCKET_FOLDERS: [&str; 2] = ["/var/run/postgresql", "/tmp"];
 #[derive(Clone, Copy)]
 enum Support {
     Used,
-    /// Has no effect, and changes neither the server nor the security of a connection.
+    /// Ignored with a warning. It affects neither the choice of server nor the connection's security.
     Warned,
-    /// Other values ask for something that the driver cannot do, or for a server on which the shop cannot
-    /// write.
+    /// Only these values are accepted. Others need a feature that the driver lacks, or select a read-only
+    /// server.
     Only(&'static [&'static str]),
 }
 
-/// Each keyword with the variable that stands in for it.
+/// Each keyword, its fallback environment variable, and how far it is supported.
 const KEYWORDS: &[(&str, &str, Support)] = &[
     ("host", "PGHOST", Used),
     ("hostaddr", "PGHOSTADDR", Used),
@@ -83,7 +83,7 @@ impl Parameters {
     pub(super) fn of(url: &str) -> anyhow::Result<Self> {
         let mut values = BTreeMap::<_, String>::new();
         for (key, value) in postgres_url::keywords(url)? {
-            let (key, value) = usual_spelling(&key, value);
+            let (key, value) = canonical_keyword(&key, value);
             let Some(&(key, ..)) = KEYWORDS.iter().find(|(known, ..)| *known == key) else {
                 let is_shown = without_password(url).contains(&format!("{key}="));
                 let name = if is_shown { key } else { "after its password; there, write & as %26" };
@@ -121,7 +121,7 @@ impl Parameters {
         unused
     }
 
-    /// Returns how long one host may take. For psql, 0 or less means no limit, and 1 means 2.
+    /// Returns the connect timeout per host. For psql, 0 or less means no limit, and 1 means 2.
     pub(super) fn connect_timeout(&self) -> anyhow::Result<Option<Duration>> {
         let seconds = self.get("connect_timeout").unwrap_or("0").trim().parse::<i32>();
         let seconds = seconds.ok().context("connect_timeout must be a number of seconds")?;
@@ -197,8 +197,8 @@ impl Parameters {
             .append_pair("dbname", database)
             .extend_pairs(password.map(|password| ("password", password)))
             .extend_pairs(others.into_iter().filter_map(|key| Some((key, self.get(key)?))));
-        // Without a password, the driver searches the password file, too. It would log a line that it cannot
-        // read.
+        // Without a password, the driver searches the password file, too. Logging is disabled because it
+        // would log malformed lines.
         let options = with_default(NoSubscriber::new(), || PgConnectOptions::from_url(&url))
             .map_err(|_| anyhow!("statement-cache-capacity must be a number"))?;
         let name = self.get("application_name").or(self.get("fallback_application_name"));
@@ -215,8 +215,8 @@ impl Parameters {
     }
 }
 
-/// Translates the older keywords of libpq, and those of sqlx.
-fn usual_spelling(key: &str, value: String) -> (&str, String) {
+/// Maps legacy libpq keywords and sqlx's own to the standard ones.
+fn canonical_keyword(key: &str, value: String) -> (&str, String) {
     if let Some(setting) = key.strip_prefix("options[").and_then(|rest| rest.strip_suffix(']')) {
         return ("options", format!("-c {setting}={}", value.replace('\\', r"\\").replace(' ', r"\ ")));
     }

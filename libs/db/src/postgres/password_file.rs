@@ -52,14 +52,14 @@ fn read(file: Option<&str>) -> Option<String> {
     Some(String::from_utf8_lossy(&fs::read(file).ok()?).into_owned())
 }
 
-/// Whether only the owner has access. Unlike in psql, a file of root may also be readable by its
-/// group, because that is how Kubernetes gives a secret to a pod that does not run as root.
+/// Whether only the owner has access. Unlike in psql, a root-owned file may also be readable by its group,
+/// because that is how Kubernetes gives a secret to a pod that does not run as root.
 fn is_private(owner: u32, mode: u32) -> bool {
     let forbidden = if owner == 0 { 0o037 } else { 0o077 };
     mode & forbidden == 0
 }
 
-/// Splits a line at its colons. A backslash makes the next character an ordinary one.
+/// Splits a line at its colons. A backslash escapes the next character.
 fn fields(line: &str) -> Vec<String> {
     let mut fields = Vec::new();
     let mut field = String::new();
@@ -81,7 +81,10 @@ mod tests {
 
     #[test]
     fn only_a_file_of_root_may_be_readable_by_its_group() {
-        assert!(is_private(1000, 0o600) && is_private(0, 0o440));
-        assert!(!is_private(1000, 0o640) && !is_private(0, 0o660) && !is_private(0, 0o644));
+        assert!(is_private(1000, 0o600));
+        assert!(is_private(0, 0o440));
+        assert!(!is_private(1000, 0o640));
+        assert!(!is_private(0, 0o660));
+        assert!(!is_private(0, 0o644));
     }
 }

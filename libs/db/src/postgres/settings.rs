@@ -1,8 +1,8 @@
-//! The settings of a session that the shop relies on.
+//! The session settings that the shop relies on.
 //!
-//! They are sent when a connection is opened, after those of `PGOPTIONS` and of the URL. So they replace
-//! these, and the values of the server, the database and the role. Each new session is checked, because a
-//! pooler may not pass them on.
+//! They are sent when a connection is opened, after those of `PGOPTIONS` and of the URL. So they override
+//! both, as well as the server, database and role defaults. Each new session is checked, because a pooler may
+//! not pass them on.
 //!
 //! `default_transaction_read_only` and `idle_session_timeout` remain as the administrator has set them.
 
@@ -13,21 +13,22 @@ use sqlx_postgres::{PgConnectOptions, PgConnection};
 
 use crate::{migrate, primary::ServerId, slot::SOCKET_CHECK_EVERY};
 
-/// For all sessions.
+/// The settings for every session.
 pub(super) const ALWAYS: [(&str, &str); 10] = [
     // A statement that has waited for a lock must see the row as it is after the wait. The stricter levels
     // fail instead.
     ("default_transaction_isolation", "read committed"),
     ("lock_timeout", "5s"),
-    // Shorter than the session of a lock (5 s): a process that is paused between a write and its commit must
-    // lose that transaction before another one gets its lock.
+    // Shorter than a lock session's TTL (5 s): a process that is paused between a write and its commit must
+    // lose the transaction before another process gets its lock.
     ("idle_in_transaction_session_timeout", "2s"),
-    // The shop limits each wait itself. `row` may wait for a minute, and a migration for longer.
+    // The shop enforces its own timeouts. The `row` strategy may wait for a minute, and a migration even
+    // longer.
     ("statement_timeout", "0"),
-    // `row` and `advisory` write names into their statements, where a backslash must be an ordinary
-    // character.
+    // The `row` and `advisory` strategies inline names into their SQL, so a backslash must not act as an
+    // escape.
     ("standard_conforming_strings", "on"),
-    // A row that a unique index refuses is a usual result, and must not end the session.
+    // A unique violation is an expected result, and must not end the session.
     ("exit_on_error", "off"),
     ("client_min_messages", "warning"),
     // The driver needs these three.
@@ -36,14 +37,14 @@ pub(super) const ALWAYS: [(&str, &str); 10] = [
     ("DateStyle", "ISO, MDY"),
 ];
 
-/// PostgreSQL keeps the plan of a prepared statement. If the table was small then, as in a new shop, that
-/// plan reads the whole table, and gets slower with each sale until the next `analyze`. So plans must use an
-/// index if there is one. A plan without one then looks so expensive that PostgreSQL would compile it, which
-/// takes longer than to run it.
+/// Planner settings. PostgreSQL caches a prepared statement's plan. If the table was small at the time, as in
+/// a new shop, the plan is a sequential scan, which gets slower with each sale until the next `analyze`. So
+/// we force index scans where possible. Any remaining sequential scan then looks expensive enough for JIT
+/// compilation, which takes longer than the query, so JIT is off too.
 ///
-/// In a full shop, PostgreSQL would plan some statements of a sale again for each execution, because a plan
-/// for the given values looks a little cheaper. Planning takes ten times as long as running them. So each
-/// statement keeps its generic plan.
+/// With large tables, PostgreSQL would replan some of a sale's statements on every execution, because a
+/// custom plan looks slightly cheaper. Planning takes ten times as long as executing them, so we force
+/// generic plans.
 pub(super) const PLANS: [(&str, &str); 3] =
     [("enable_seqscan", "off"), ("jit", "off"), ("plan_cache_mode", "force_generic_plan")];
 
@@ -52,24 +53,24 @@ pub(super) const PLANS: [(&str, &str); 3] =
 pub(super) enum SessionAccess {
     Writable(ServerId),
     ReadOnly,
-    /// It can write, but a standby has taken the place of its server.
+    /// The session is writable, but a promoted standby has replaced its server.
     Replaced,
     /// A pooler has dropped the settings.
     WithoutSettings,
 }
 
-/// Checks a new session, and sets what depends on its server.
+/// Verifies a new session, and applies the settings that depend on the server.
 ///
-/// * With `synchronous_commit = off`, a crash loses commits that were acknowledged. Each other value waits
-///   for the disk, and remains. It is set in any case, so that a reload of the server's files does not turn
-///   it off.
+/// * With `synchronous_commit = off`, a crash loses commits that were acknowledged. Any other value is
+///   durable, and is kept. It is always set explicitly, so that a configuration reload cannot turn it off.
 /// * Only PostgreSQL 17 and later have `transaction_timeout`.
 /// * With `client_connection_check_interval`, a statement ends soon after its socket was closed. PostgreSQL
-///   14 has that on Linux. Some other systems refuse the setting.
+///   14 has that on Linux. Some other systems reject the setting.
 pub(super) async fn prepare(connection: &mut PgConnection) -> sqlx::Result<SessionAccess> {
     let names = ALWAYS.map(|(name, _)| format!("'{name}'")).join(", ");
     let check_ms = SOCKET_CHECK_EVERY.as_millis();
-    // Not a prepared statement, and nothing is set behind a pooler: other clients would get the same session.
+    // A pooler shares its sessions among clients, so this uses no prepared statement, and sets nothing behind
+    // one.
     let sql = format!(
         "select has_settings, current_setting('transaction_read_only') = 'on', pg_postmaster_start_time(),
             (select count(set_config(name, case when name = 'transaction_timeout' then '0'
@@ -87,9 +88,9 @@ pub(super) async fn prepare(connection: &mut PgConnection) -> sqlx::Result<Sessi
     })
 }
 
-/// Asks whether this session and a new one may write. `alter database` and `alter role` change only new
-/// sessions, so their setting is read from the catalog. The URL comes before the role, and the role before
-/// the database.
+/// Checks whether both this session and a new one may write. `alter database` and `alter role` change only
+/// new sessions, so their setting is read from the catalog. The URL overrides the role, which overrides the
+/// database.
 pub(super) fn accepts_writes(connection: &mut PgConnection) -> BoxFuture<'_, sqlx::Result<bool>> {
     const SQL: &str = "select case
         when current_setting('transaction_read_only') = 'on' then false
@@ -103,8 +104,7 @@ pub(super) fn accepts_writes(connection: &mut PgConnection) -> BoxFuture<'_, sql
     Box::pin(sqlx::query_scalar(SQL).fetch_one(connection))
 }
 
-/// Returns the timeline of a primary, with which the names of its log files begin. `None` if the server does
-/// not say.
+/// Returns a primary's timeline, which is the prefix of its WAL file names, or `None` if the query fails.
 pub(super) async fn timeline(connection: &mut PgConnection) -> Option<u32> {
     const SQL: &str = "select left(pg_walfile_name(pg_current_wal_lsn()), 8)";
     let digits: String = sqlx::query_scalar(SQL).fetch_one(connection).await.ok()?;
@@ -113,8 +113,9 @@ pub(super) async fn timeline(connection: &mut PgConnection) -> Option<u32> {
 
 /// Returns the schema of the service's tables, as a value for `search_path`.
 ///
-/// A `search_path` in the URL or in `PGOPTIONS` chooses it. Any other may have changed since the tables were
-/// created, and must not lead to a second, empty shop. So it only decides where a new shop is created.
+/// A `search_path` in the URL or `PGOPTIONS` always wins. One from another source may have changed since the
+/// tables were created, and must not lead to a second, empty shop. So it only decides where a new shop is
+/// created.
 pub(super) async fn schema(connection: &mut PgConnection) -> anyhow::Result<String> {
     const SQL: &str = "select quote_ident(case when source = 'client' then current_schema() else coalesce(
             (select nspname from pg_class as history join pg_namespace on pg_namespace.oid = relnamespace
@@ -126,8 +127,8 @@ pub(super) async fn schema(connection: &mut PgConnection) -> anyhow::Result<Stri
     schema.context("the search_path in the URL or PGOPTIONS has no schema that this role can use; create one")
 }
 
-/// Warns of the settings that no session can change.
-pub(super) async fn warn_of_server(connection: &mut PgConnection) -> sqlx::Result<()> {
+/// Warns about server-wide settings that risk data loss, because a session cannot override them.
+pub(super) async fn warn_if_not_durable(connection: &mut PgConnection) -> sqlx::Result<()> {
     const SQL: &str =
         "select name from pg_settings where name in ('fsync', 'full_page_writes') and setting = 'off'";
     let off: Vec<String> = sqlx::query_scalar(SQL).fetch_all(connection).await?;
@@ -140,13 +141,13 @@ pub(super) async fn warn_of_server(connection: &mut PgConnection) -> sqlx::Resul
     Ok(())
 }
 
-/// Returns the settings of the URL and of `PGOPTIONS` that the shop replaces.
+/// Returns the settings of the URL and of `PGOPTIONS` that the shop overrides.
 pub(super) fn replaced(options: &PgConnectOptions) -> Vec<&'static str> {
     let given = options.get_options().unwrap_or_default().to_lowercase().replace('-', "_");
     let mut names: Vec<_> = ALWAYS.iter().chain(&PLANS).map(|(name, _)| *name).collect();
     names.extend(["transaction_timeout", "client_connection_check_interval"]);
     names.retain(|name| given.contains(&format!("{}=", name.to_lowercase())));
-    // PostgreSQL accepts each beginning of off, false and no.
+    // PostgreSQL accepts any unambiguous prefix of off, false and no.
     let is_off = ["of", "f", "n", "0"].iter().any(|off| given.contains(&format!("synchronous_commit={off}")));
     if is_off {
         names.push("synchronous_commit");

@@ -1,4 +1,4 @@
-//! The other names that the name of a database may stand for. `names.rs` and the password file use them.
+//! Derives alternative spellings of a database name, for `names.rs`, `create.rs` and the password file.
 
 /// Returns the names that may have been in the shop's URL: `my_shop` and `my` for `my_shop_billing`.
 pub(super) fn prefixes(name: &str) -> impl Iterator<Item = &str> {

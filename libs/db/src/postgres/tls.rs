@@ -6,7 +6,7 @@ use std::{env, path::Path};
 use anyhow::{Context as _, bail, ensure};
 use sqlx_postgres::{PgConnectOptions, PgSslMode};
 
-/// Each text names a file, or is the PEM itself.
+/// TLS options. Each certificate or key is either a file path or inline PEM.
 pub(super) struct Tls<'a> {
     mode: PgSslMode,
     root: Option<&'a str>,
@@ -25,8 +25,8 @@ impl<'a> Tls<'a> {
             root != Some("system"),
             "sslrootcert=system is not supported; set it to the CA certificate file"
         );
-        // Unlike in psql, a root certificate does not make `require` check the server's: the driver refuses a
-        // certificate that is its own CA, with which many servers run.
+        // Unlike in psql, a root certificate does not make `require` verify the server. Many servers use a
+        // certificate that is its own CA, which the driver would reject.
         let Ok(mode) = mode.unwrap_or("prefer").parse() else {
             bail!("sslmode must be disable, allow, prefer, require, verify-ca or verify-full");
         };
@@ -42,7 +42,7 @@ impl<'a> Tls<'a> {
     }
 
     pub(super) fn apply(&self, mut options: PgConnectOptions) -> anyhow::Result<PgConnectOptions> {
-        // A socket has no TLS.
+        // Unix sockets do not use TLS.
         if options.get_host().starts_with('/') {
             return Ok(options.ssl_mode(PgSslMode::Disable));
         }
@@ -74,7 +74,7 @@ impl<'a> Tls<'a> {
     }
 }
 
-/// Says what to do about a certificate that psql accepts and the driver refuses with this message.
+/// Returns advice for a certificate that psql accepts but the driver rejects with this message.
 pub(super) fn remedy(error: &str) -> Option<&'static str> {
     const REMEDIES: [(&str, &str); 3] = [
         (

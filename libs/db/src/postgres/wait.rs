@@ -1,8 +1,8 @@
 //! Waits for a server that is not running yet.
 //!
-//! Kubernetes starts a service and its database at the same time. At first the server's name is
-//! unknown, then its port refuses connections, and then it answers that it is starting up. All of
-//! this passes. A wrong password or certificate does not pass, so it ends the wait at once.
+//! Kubernetes starts a service and its database at the same time. At first the server's name is unknown, then
+//! its port refuses connections, and then it reports that it is starting up. These errors are transient. A
+//! wrong password or certificate is not, so it ends the wait at once.
 
 use std::{io::ErrorKind, time::Duration};
 
@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     code_of,
-    hosts::{Cause, Hosts, NotConnected},
+    hosts::{Cause, HostList, NotConnected},
     parameters::Parameters,
     settings,
 };
@@ -26,7 +26,7 @@ const STOPPING_OR_STARTING: [&str; 3] = ["57P01", "57P02", "57P03"];
 
 /// See [`crate::Db::wait_for_server`].
 pub(crate) async fn wait_for_server(url: &str, limit: Duration) -> anyhow::Result<()> {
-    let hosts = Hosts::new(&Parameters::of(url)?)?.with(|options| options.options(settings::ALWAYS));
+    let hosts = HostList::new(&Parameters::of(url)?)?.with(|options| options.options(settings::ALWAYS));
     let began = Instant::now();
     let mut next_log = began;
     while let Some(cause) = reason_to_wait(&hosts).await {
@@ -44,7 +44,7 @@ pub(crate) async fn wait_for_server(url: &str, limit: Duration) -> anyhow::Resul
 }
 
 /// Connects once. Returns the error if waiting can help.
-async fn reason_to_wait(hosts: &Hosts) -> Option<NotConnected> {
+async fn reason_to_wait(hosts: &HostList) -> Option<NotConnected> {
     let error = match hosts.connect().await {
         Ok(connection) => {
             _ = connection.close().await;
@@ -55,19 +55,19 @@ async fn reason_to_wait(hosts: &Hosts) -> Option<NotConnected> {
     // A URL can name several hosts, and a standby may be up before its primary.
     let is_standby = |cause: &&Cause| matches!(cause, Cause::ReadOnly | Cause::Replaced);
     let others: Vec<_> = error.0.iter().filter(|cause| !is_standby(cause)).collect();
-    let can_pass = !others.is_empty() && others.iter().all(|cause| is_temporary(cause, hosts));
-    can_pass.then_some(error)
+    let is_transient = !others.is_empty() && others.iter().all(|cause| is_temporary(cause, hosts));
+    is_transient.then_some(error)
 }
 
-fn is_temporary(cause: &Cause, hosts: &Hosts) -> bool {
+fn is_temporary(cause: &Cause, hosts: &HostList) -> bool {
     match cause {
-        Cause::NoAnswer(_) => true,
+        Cause::TimedOut(_) => true,
         Cause::Failed(sqlx::Error::Io(error)) => match error.kind() {
             // A socket appears when its server starts. Otherwise, the missing file is a certificate.
             ErrorKind::NotFound => hosts.options().get_host().starts_with('/'),
-            // TLS reports a refused certificate as invalid data.
+            // TLS reports a rejected certificate as invalid data.
             ErrorKind::InvalidData | ErrorKind::InvalidInput | ErrorKind::PermissionDenied => false,
-            // Errors of the network. An unknown host name has no kind of its own.
+            // Network errors, including DNS failures, which have no `ErrorKind` of their own.
             _ => true,
         },
         Cause::Failed(error) => {

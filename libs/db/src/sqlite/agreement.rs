@@ -1,8 +1,8 @@
 //! An [`Agreement`](crate::Agreement) on SQLite: each topic has a file beside the database, which contains
 //! the value.
 //!
-//! Each process that agrees has a shared lock on the file. Writing needs the exclusive lock, so only a
-//! process that is alone can change the value.
+//! Each process that agrees holds a shared lock on the file. Writing needs the exclusive lock, so the value
+//! can change only while no other process holds it.
 
 use std::{collections::BTreeMap, fs::File, io, os::unix::fs::FileExt as _, path::PathBuf};
 
@@ -30,7 +30,7 @@ impl FileLocks {
             file.write_all_at(&value.to_be_bytes(), 0)?;
             file.unlock()?;
         }
-        // Also after its own write, a process must read: another one may have written between the two locks.
+        // Read the value even after writing it: another process may have written between the two locks.
         file.try_lock_shared()?;
         let mut stored = [0; 4];
         file.read_exact_at(&mut stored, 0)?;

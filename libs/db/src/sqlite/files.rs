@@ -1,10 +1,10 @@
-//! Notices that a file of an open database is deleted, moved or replaced.
+//! Detects that an open database's file was deleted, moved or replaced.
 //!
-//! SQLite continues to write to such a file, and reports each commit as durable. But the next start
-//! would not find it. So the pools lend no connection unless each path still names the open file.
+//! SQLite continues to write to such a file, and reports each commit as durable. But the next start would not
+//! find it. So the pools hand out no connection unless each path still names the open file.
 //!
-//! The log's index (`-shm`) has no data, but it has the locks: a process that opens the database
-//! later would make a new one, and could write at the same time as this one.
+//! The WAL index (`-shm`) holds no data, but it holds the locks. Without it, a process that opens the
+//! database later would create a new one, and could write concurrently with this process.
 
 use std::{
     io,
@@ -18,17 +18,17 @@ use parking_lot::Mutex;
 use super::path::with_suffix;
 use crate::errors::cannot_write;
 
-/// For how long a check that has passed is not repeated. A busy shop would spend much time on it.
+/// How long a successful check is cached. Checking on every use would be costly in a busy shop.
 const TRUSTED_FOR: Duration = Duration::from_millis(10);
 
 /// The device and the inode of a file.
 pub(super) type FileId = (u64, u64);
 
-/// The database file, its log and the log's index.
+/// The database file, its write-ahead log (WAL) and the WAL index.
 #[derive(Debug)]
 pub(crate) struct Files {
     opened: Vec<(PathBuf, FileId)>,
-    /// `None` if the last check has failed.
+    /// `None` if the last check failed.
     passed_at: Mutex<Option<Instant>>,
 }
 
@@ -43,7 +43,7 @@ impl Files {
         Ok(Self { opened: opened.collect::<io::Result<_>>()?, passed_at: Mutex::default() })
     }
 
-    /// Does the same as [`Files::check`], unless that has passed a moment ago.
+    /// Runs [`Files::check`], unless it passed within [`TRUSTED_FOR`].
     pub(crate) fn check_if_due(&self) -> sqlx::Result<()> {
         let is_due = self.passed_at.lock().is_none_or(|at| at.elapsed() >= TRUSTED_FOR);
         if is_due { self.check() } else { Ok(()) }
@@ -80,7 +80,8 @@ impl Files {
     }
 }
 
-/// Does not open the file: closing it would end all locks that this process has on it.
+/// Identifies a file without opening it, because closing it would release all of this process's POSIX locks
+/// on it.
 pub(super) fn id_of(path: &Path) -> io::Result<FileId> {
     path.metadata().map(|file| (file.dev(), file.ino()))
 }

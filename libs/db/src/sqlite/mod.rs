@@ -1,9 +1,9 @@
 //! SQLite: one file, one writer, any number of readers.
 //!
 //! Write-ahead logging lets readers continue while one connection writes. `synchronous = full` writes a
-//! commit to the disk before it is answered.
+//! commit to the disk before it is acknowledged.
 //!
-//! Instances of a service that run in one process share one connection that writes, and commit their single
+//! Instances of a service that run in one process share one write connection, and commit their single
 //! statements together (see [`crate::writer`]). Between processes SQLite's own lock decides who writes.
 //!
 //! sqlx has no migration lock for SQLite, so a lock on a file next to the database stands in for it.
@@ -35,28 +35,27 @@ use self::path::{has_unused_query, path_of, uri_of, with_suffix};
 use crate::{
     errors::{cannot_write, timed_out},
     migrate,
-    pool::{Lent, Pool},
+    pool::{Pool, PooledConnection},
     tx::SqliteTx,
     writer::Writer,
 };
 
 /// How long a statement waits for another process's write lock before it fails as busy.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a check of readiness waits for that lock, after a write has failed.
-const LOCK_TRIAL_MAX: Duration = Duration::from_secs(1);
-/// Rows that a reader's thread may fetch before its caller takes them. With a full buffer, each further row
-/// wakes the thread. But each value is allocated on that thread and freed on another, which was slower with
-/// thousands of rows ahead.
+/// How long a readiness check waits for the write lock after a failed write.
+const LOCK_PROBE_MAX: Duration = Duration::from_secs(1);
+/// How many rows a reader's thread may prefetch. Once the buffer is full, each consumed row wakes the thread.
+/// But a buffer of thousands was slower, because each value is allocated on that thread and freed on another.
 const ROWS_AHEAD: usize = 128;
-/// Each connection is a thread.
+/// The size of the read pool. Each connection has its own thread.
 const READERS_MAX: u32 = 4;
-/// SQLite opens no file with a longer absolute path.
+/// SQLite cannot open a file with a longer absolute path.
 const PATH_LEN_MAX: usize = 504;
 
-/// One instance's access to a file.
+/// One service instance's handle to a SQLite database.
 #[derive(Debug)]
 pub struct SqliteDb {
-    /// Absolute.
+    /// The database file's absolute path.
     path: PathBuf,
     readers: Arc<Pool<SqliteConnection>>,
     /// `None` once closed.
@@ -66,7 +65,7 @@ pub struct SqliteDb {
 impl SqliteDb {
     pub(crate) async fn open(url: &str, migrator: &Migrator) -> anyhow::Result<Self> {
         let path = absolute_path_of(url)?;
-        writability::check_rights(&path)?;
+        writability::check_permissions(&path)?;
         if has_unused_query(url) {
             tracing::warn!(file = %path.display(), "query parameters have no effect in a SQLite URL");
         }
@@ -97,7 +96,8 @@ impl SqliteDb {
         Ok(Self { path, readers, shared: Mutex::new(Some(shared)) })
     }
 
-    /// Adds to an error of the start that the disk is full, if it is. SQLite may only say "disk I/O error".
+    /// Adds "the disk is full" to a startup error where that is true. SQLite may only report "disk I/O
+    /// error".
     pub(crate) fn explain(url: &str, error: anyhow::Error) -> anyhow::Error {
         match absolute_path_of(url).map(|path| writability::check(&path, false)) {
             Ok(Err(why)) if why.kind() == std::io::ErrorKind::StorageFull => {
@@ -124,16 +124,16 @@ impl SqliteDb {
         Ok(connection.close().await?)
     }
 
-    /// Lends a connection for a read.
-    pub async fn reader(&self) -> sqlx::Result<Lent<SqliteConnection>> {
-        self.readers.lend().await
+    /// Acquires a read connection.
+    pub async fn reader(&self) -> sqlx::Result<PooledConnection<SqliteConnection>> {
+        self.readers.acquire().await
     }
 
     pub(crate) fn file_locks(&self) -> FileLocks {
         FileLocks::new(self.path.clone())
     }
 
-    /// Begins a transaction. A single statement shares one with others.
+    /// Begins a transaction. A single statement joins a group commit instead.
     pub(crate) async fn begin(&self, is_single: bool) -> sqlx::Result<SqliteTx> {
         let writer = self.writer().ok_or(sqlx::Error::PoolClosed)?;
         Ok(match is_single {
@@ -144,32 +144,33 @@ impl SqliteDb {
         })
     }
 
-    /// Checks that the file is in its place and can be read, and that its disk has room.
-    /// After a refused write, it also tries the write lock.
+    /// Checks that the file is in place and readable, and that its disk has free space. After a rejected
+    /// write, also probes the write lock.
     pub(crate) async fn ping(&self) -> sqlx::Result<()> {
         crate::__read!(self, c => sqlx::query("select 1").execute(c).await)?;
         let writer = self.writer().ok_or(sqlx::Error::PoolClosed)?.connection;
         let path = self.path.clone();
-        let has_refused = writer.has_refused();
-        let checked = tokio::task::spawn_blocking(move || writability::check(&path, has_refused)).await;
+        let has_rejected_write = writer.has_rejected_write();
+        let checked =
+            tokio::task::spawn_blocking(move || writability::check(&path, has_rejected_write)).await;
         checked
             .map_err(|_| sqlx::Error::WorkerCrashed)?
             .map_err(|error| cannot_write(format!("cannot write to the disk: {error}")))?;
-        if has_refused {
-            let trial =
-                timeout(LOCK_TRIAL_MAX, async { writer.begin("begin immediate").await?.finish(false).await });
-            trial
+        if has_rejected_write {
+            let probe =
+                timeout(LOCK_PROBE_MAX, async { writer.begin("begin immediate").await?.finish(false).await });
+            probe
                 .await
                 .map_err(|_| timed_out("another process holds the write lock on the database file"))??;
-            writer.set_refused(false);
+            writer.set_rejected_write(false);
         }
         Ok(())
     }
 
-    /// Notes that a write was refused, for all instances of this process.
-    pub(crate) fn note_refusal(&self) {
+    /// Records a rejected write for all instances in this process.
+    pub(crate) fn note_write_rejection(&self) {
         if let Some(writer) = self.writer() {
-            writer.connection.set_refused(true);
+            writer.connection.set_rejected_write(true);
         }
     }
 
@@ -182,10 +183,10 @@ impl SqliteDb {
                 connection.close().await;
                 _ = anchor.into_inner().close().await;
             }
-            // Other instances still write. Waits for the transactions that began before.
+            // Other instances still use the writer, so only wait for the transactions already begun.
             None => {
-                if let Ok(lent) = connection.lend().await {
-                    lent.end(true);
+                if let Ok(pooled) = connection.acquire().await {
+                    pooled.end(true);
                 }
             }
         }
@@ -213,7 +214,7 @@ fn absolute_path_of(url: &str) -> anyhow::Result<PathBuf> {
     Ok(path)
 }
 
-/// Waits until only this process may migrate `path`. The lock ends when the file is closed.
+/// Takes the cross-process migration lock for `path`. Closing the returned file releases it.
 async fn lock_for_migration(path: &Path) -> anyhow::Result<std::fs::File> {
     let name = with_suffix(path, ".migrate.lock");
     tokio::task::spawn_blocking(move || {
@@ -226,23 +227,23 @@ async fn lock_for_migration(path: &Path) -> anyhow::Result<std::fs::File> {
     .context("the thread waiting for the migration lock failed")?
 }
 
-/// What all instances in this process share of one file.
+/// The per-file state that all instances in this process share.
 #[derive(Debug)]
 struct Shared {
     writer: Writer,
     files: Arc<Files>,
-    /// Stays open and unused, so that the files remain the same while the pools close connections.
+    /// An unused connection that stops SQLite from deleting the WAL files when the pools close theirs.
     anchor: Mutex<SqliteConnection>,
 }
 
 impl Shared {
     async fn of(path: &Path, options: &SqliteConnectOptions) -> anyhow::Result<Arc<Self>> {
-        /// By device and inode: a file that was deleted and created again is another one.
+        /// Keyed by device and inode, so that a deleted and recreated file gets a new entry.
         static ALL: Mutex<BTreeMap<FileId, Weak<Shared>>> = Mutex::new(BTreeMap::new());
 
         let cannot_read = || format!("cannot read {}", path.display());
         let mut anchor = options.connect().await?;
-        // The first read creates the log.
+        // The first read creates the WAL.
         sqlx::query("select count(*) from sqlite_schema").execute(&mut anchor).await?;
         let id = id_of(path).with_context(cannot_read)?;
         let existing = {

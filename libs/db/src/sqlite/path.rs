@@ -1,6 +1,6 @@
-//! From the path of a file to its URL, and from there to the name that SQLite gets.
+//! Converts between file paths, `sqlite://` URLs and SQLite's own `file:` URIs.
 //!
-//! A URL has its path as it is written, up to a `?`: `%41` is three characters. A path that cannot be written
+//! A URL's path is taken literally, up to a `?`: `%41` is three characters. A path that cannot be written
 //! like that is percent-encoded, and the query says so: `sqlite://what%3F/a.db?path=encoded`.
 
 use std::{
@@ -32,13 +32,13 @@ pub(super) fn path_of(url: &str) -> PathBuf {
     }
 }
 
-/// Whether a URL has a query that asks for something else than what is done.
+/// Whether the URL has query parameters that will be ignored.
 pub(super) fn has_unused_query(url: &str) -> bool {
     url.split_once('?').is_some_and(|(_, query)| !["", "mode=rwc", ENCODED].contains(&query))
 }
 
-/// Returns the name for SQLite, as a URI. SQLite would take a path that begins with `file:` for one, and sqlx
-/// only passes on UTF-8.
+/// Returns the `file:` URI to give SQLite. A plain path would be misread if it began with `file:`, and sqlx
+/// accepts only UTF-8.
 pub(super) fn uri_of(path: &Path) -> String {
     format!("file:{}", percent_encode(path.as_os_str().as_bytes(), NON_ALPHANUMERIC))
 }

@@ -1,7 +1,7 @@
-//! Checks whether a database can be written, and whether its disk has room for further sales.
+//! Checks that a database is writable, and that its disk has space for further sales.
 //!
-//! The free space that the system reports ignores quotas, limits of a file's size, and the blocks that are
-//! reserved for root. So it only decides whether a trial is needed, and the trial writes.
+//! The reported free space ignores quotas, file size limits and the blocks reserved for root. So it only
+//! decides whether to probe with a real write.
 
 use std::{io, os::unix::fs::FileExt as _, path::Path};
 
@@ -10,16 +10,16 @@ use rustix::{fs::Access, io::Errno};
 
 use super::path::with_suffix;
 
-/// With more free bytes, there is no trial unless a write was refused.
-const PLENTY: u64 = 16 << 20;
-/// More than a purchase adds to the log of one database.
-const TRIAL_LEN: usize = 256 << 10;
+/// With this much free space, the probe is skipped unless a write was rejected.
+const AMPLE_FREE_BYTES: u64 = 16 << 20;
+/// The probe's size in bytes: more than a purchase adds to one database's WAL.
+const PROBE_LEN: usize = 256 << 10;
 
-/// Fails if this user may not write to a file of the database. SQLite would open it for reading, and refuse
-/// each write later.
-pub(super) fn check_rights(file: &Path) -> anyhow::Result<()> {
+/// Fails if this user cannot write one of the database's files. SQLite would open it read-only, and reject
+/// every write later.
+pub(super) fn check_permissions(file: &Path) -> anyhow::Result<()> {
     for file in ["", "-wal", "-shm"].map(|suffix| with_suffix(file, suffix)) {
-        // Not by opening it: closing a file ends all locks that this process has on it.
+        // Do not open the file: closing it would release all of this process's POSIX locks on it.
         match rustix::fs::access(&file, Access::WRITE_OK) {
             Ok(()) | Err(Errno::NOENT) => {}
             Err(error) => bail!("cannot write to {}: {error}", file.display()),
@@ -28,17 +28,17 @@ pub(super) fn check_rights(file: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the error that a write to the database in `file` would meet.
-pub(super) fn check(file: &Path, has_refused: bool) -> io::Result<()> {
+/// Fails if the disk that holds `file` cannot take another write.
+pub(super) fn check(file: &Path, has_rejected_write: bool) -> io::Result<()> {
     let folder = file.parent().unwrap_or(file);
-    let has_plenty = rustix::fs::statvfs(folder).is_ok_and(|disk| {
+    let has_ample_space = rustix::fs::statvfs(folder).is_ok_and(|disk| {
         !disk.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY)
-            && disk.f_bavail.saturating_mul(disk.f_frsize) >= PLENTY
+            && disk.f_bavail.saturating_mul(disk.f_frsize) >= AMPLE_FREE_BYTES
     });
-    if has_plenty && !has_refused {
+    if has_ample_space && !has_rejected_write {
         return Ok(());
     }
-    // A file without a name, at the position where the log would grow.
+    // Write to an anonymous file at the offset where the WAL would grow, to hit any file size limit.
     let log_len = with_suffix(file, "-wal").metadata().map_or(0, |log| log.len());
-    tempfile::tempfile_in(folder)?.write_all_at(&vec![1; TRIAL_LEN], log_len)
+    tempfile::tempfile_in(folder)?.write_all_at(&vec![1; PROBE_LEN], log_len)
 }

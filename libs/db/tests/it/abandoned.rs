@@ -1,4 +1,4 @@
-//! Statements on PostgreSQL whose callers have given up.
+//! Tests PostgreSQL statements whose callers were cancelled.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use sqlx_postgres::PgConnection;
 use testkit::{Cut, DEADLINE, Relay, eventually};
 use tokio::time::timeout;
 
-use crate::support::{address_of, ask, connect};
+use crate::support::{address_of, connect, query_text};
 
 /// Much shorter than the `lock_timeout` of a session, so a statement still waits when its caller gives up.
 const GIVE_UP_AFTER: Duration = Duration::from_millis(200);
@@ -32,7 +32,7 @@ async fn lock_table(url: &str) -> PgConnection {
 }
 
 async fn until_waiting(url: &str, count: &str) {
-    let has_count = async || (ask(url, WAITING).await == count).then_some(());
+    let has_count = async || (query_text(url, WAITING).await == count).then_some(());
     eventually(DEADLINE, &format!("{count} waiting sessions"), has_count).await;
 }
 
@@ -46,7 +46,7 @@ async fn callers_that_give_up_behind_a_locked_table_cause_no_further_sessions() 
     eventually(DEADLINE, "five rounds in which all connections wait", async || {
         let both = async || tokio::join!(read(&db), write(&db));
         join_all((0..40).map(|_| timeout(GIVE_UP_AFTER, both()))).await;
-        let waiting: u32 = ask(database.url(), WAITING).await.parse().unwrap();
+        let waiting: u32 = query_text(database.url(), WAITING).await.parse().unwrap();
         assert!(waiting <= 6, "{waiting} sessions wait");
         full_rounds += u32::from(waiting == 6);
         (full_rounds == 5).then_some(())
@@ -89,7 +89,7 @@ async fn a_waiting_session_ends_with_its_socket() {
         "select (current_setting('server_version_num')::int >= 140000 and version() ~ 'linux')::text";
     let Some(database) = testkit::postgres().await else { return };
     connect(database.url()).await.close().await;
-    if ask(database.url(), CAN_CHECK).await != "true" {
+    if query_text(database.url(), CAN_CHECK).await != "true" {
         return testkit::skip_on_this_system("PostgreSQL 14 or newer on Linux");
     }
     let _holder = lock_table(database.url()).await;

@@ -1,4 +1,4 @@
-//! A restart of the server does not hand the database to a shop that was refused.
+//! Tests that a server restart does not hand the database to a rejected shop.
 
 use service_db::{Agreement, Proposal};
 use testkit::{DEADLINE, eventually};

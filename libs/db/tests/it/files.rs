@@ -7,14 +7,14 @@ use sqlx::Connection as _;
 use sqlx_sqlite::SqliteConnection;
 use testkit::{DEADLINE, eventually};
 
-use crate::support::{MIGRATIONS, New, connect, owners, refusal};
+use crate::support::{MIGRATIONS, NewAccount, connect, open_error, owners};
 
 #[tokio::test]
 async fn a_url_names_its_file_as_it_is_written_up_to_the_query() {
     for (written, file) in [("a%41.db", "a%41.db"), ("a #b.db", "a #b.db"), ("a.db?mode=rwc", "a.db")] {
         let dir = tempfile::tempdir().unwrap();
         let db = connect(&format!("sqlite://{}/{written}", dir.path().display())).await;
-        New::of("ana", 1).insert(&db).await.unwrap();
+        NewAccount::of("ana", 1).insert(&db).await.unwrap();
         db.close().await;
         std::fs::rename(dir.path().join(file), dir.path().join("moved.db")).expect(file);
         let moved = connect(&format!("sqlite:{}/moved.db", dir.path().display())).await;
@@ -26,8 +26,8 @@ async fn a_url_names_its_file_as_it_is_written_up_to_the_query() {
 async fn a_path_that_sqlite_cannot_open_is_refused_with_the_cause() {
     let dir = tempfile::tempdir().unwrap();
     let long = format!("sqlite://{0}/{1}/{1}/a.db", dir.path().display(), "x".repeat(255));
-    assert!(refusal(&long).await.contains("504 bytes"));
-    assert!(refusal("sqlite::memory:").await.contains("must be a file"));
+    assert!(open_error(&long).await.contains("504 bytes"));
+    assert!(open_error("sqlite::memory:").await.contains("must be a file"));
 }
 
 #[tokio::test]
@@ -42,16 +42,17 @@ async fn a_folder_and_a_file_can_have_each_byte_in_their_names() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join(name).join(name);
         let db = connect(&sqlite_url(&file)).await;
-        New::of("ana", 1).insert(&db).await.unwrap();
+        NewAccount::of("ana", 1).insert(&db).await.unwrap();
         db.ping().await.unwrap();
         db.close().await;
         Db::check(&sqlite_url(&file), MIGRATIONS).await.unwrap();
-        assert!(file.is_file() && dir.path().read_dir().unwrap().count() == 1, "{name:?}");
+        assert!(file.is_file(), "{name:?}");
+        assert_eq!(dir.path().read_dir().unwrap().count(), 1, "{name:?}");
     }
 }
 
 #[tokio::test]
-async fn a_commit_empties_the_cache_of_the_drive_also_on_macos() {
+async fn a_commit_flushes_the_drive_cache_even_on_macos() {
     let file = testkit::sqlite();
     let db = connect(file.url()).await;
     for (pragma, wanted) in [("pragma synchronous", 2), ("pragma fullfsync", 1)] {
@@ -81,11 +82,11 @@ async fn after_a_file_is_deleted_or_replaced_no_write_is_acknowledged_and_the_ch
         let dir = tempfile::tempdir().unwrap();
         let folder = dir.path().join("data");
         let db = connect(&sqlite_url(&folder.join("a.db"))).await;
-        New::of("ana", 1).insert(&db).await.unwrap();
+        NewAccount::of("ana", 1).insert(&db).await.unwrap();
         damage(&folder);
         let error = eventually(DEADLINE, why, async || db.ping().await.err()).await;
         assert!(error.to_string().contains(why), "{error}");
-        let refused = New::of("ben", 1).insert(&db).await.unwrap_err();
+        let refused = NewAccount::of("ben", 1).insert(&db).await.unwrap_err();
         assert!(is_retryable(&refused), "nothing was written: {refused}");
         db.write(async |tx| Ok(tx.commit(()))).await.unwrap_err();
         db.close().await;
@@ -97,7 +98,7 @@ async fn a_folder_that_is_moved_back_works_again_and_other_files_in_it_do_not_ma
     let dir = tempfile::tempdir().unwrap();
     let (folder, away) = (dir.path().join("data"), dir.path().join("away"));
     let db = connect(&sqlite_url(&folder.join("a.db"))).await;
-    New::of("ana", 1).insert(&db).await.unwrap();
+    NewAccount::of("ana", 1).insert(&db).await.unwrap();
     fs::rename(&folder, &away).unwrap();
     eventually(DEADLINE, "the check to fail", async || db.ping().await.err()).await;
     fs::rename(&away, &folder).unwrap();
@@ -107,20 +108,20 @@ async fn a_folder_that_is_moved_back_works_again_and_other_files_in_it_do_not_ma
     }
     fs::write(folder.join("a.db.tmp"), "").unwrap();
     eventually(DEADLINE, "the check to pass", async || db.ping().await.ok()).await;
-    New::of("ben", 1).insert(&db).await.unwrap();
+    NewAccount::of("ben", 1).insert(&db).await.unwrap();
     assert_eq!(owners(&db).await.len(), 2);
 }
 
 #[tokio::test]
-async fn connections_that_close_after_errors_and_a_symbolic_link_are_no_lost_file() {
+async fn closed_connections_and_a_symlink_are_not_mistaken_for_a_lost_file() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("real.db"), "").unwrap();
     std::os::unix::fs::symlink("real.db", dir.path().join("a.db")).unwrap();
     let db = connect(&sqlite_url(&dir.path().join("a.db"))).await;
-    New::of("ana", 1).insert(&db).await.unwrap();
+    NewAccount::of("ana", 1).insert(&db).await.unwrap();
     let passes = testkit::found_within(Duration::from_millis(300), async || {
         with_reader!(&db, c => sqlx::query("wrong").execute(c).await.map(drop)).unwrap_err();
-        New::of("ana", 1).insert(&db).await.unwrap_err();
+        NewAccount::of("ana", 1).insert(&db).await.unwrap_err();
         db.ping().await.err()
     });
     assert!(passes.await.is_none());
@@ -132,7 +133,7 @@ async fn while_another_process_holds_the_write_lock_a_failed_write_fails_the_che
     let db = connect(file.url()).await;
     let mut browser = SqliteConnection::connect(file.url()).await.unwrap();
     sqlx::query("begin immediate").execute(&mut browser).await.unwrap();
-    let ana = New::of("ana", 1);
+    let ana = NewAccount::of("ana", 1);
     let unready = eventually(DEADLINE, "the check to fail", async || db.ping().await.err());
     let error = tokio::select! {
         error = unready => error,

@@ -1,4 +1,4 @@
-//! Single statements that wait at the same time share a commit on SQLite, and nothing else.
+//! Tests group commit: concurrent writes can share a commit, but one's failure does not affect the others.
 
 use std::{
     iter,
@@ -16,38 +16,39 @@ use testkit::TestDb;
 use tokio::sync::Semaphore;
 use uuid::Uuid;
 
-use crate::support::{New, ONE_ID, balance, connect, set_balance};
+use crate::support::{NewAccount, ONE_ID, balance, connect, set_balance};
 
-/// What a transaction of the group does after its first statement.
+/// What a write does after its first statement.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Then {
+enum NextStep {
     Commit,
     RollBack,
     /// A statement fails, and the error is returned.
     Fail,
-    /// There is no further statement, and no transaction around the first.
+    /// Nothing: the write is a single statement, without an explicit transaction.
     CommitSingle,
-    /// Likewise, and the first one fails.
+    /// Like `CommitSingle`, but the statement fails.
     FailSingle,
     /// The file cannot grow: SQLite rolls back everything that is open.
     FillDisk,
-    /// Likewise, and the transaction continues as if nothing had happened.
+    /// Like `FillDisk`, but the transaction ignores the error and continues.
     FillDiskAndContinue,
 }
 
-/// Runs one transaction for each of `thens`, all at the same time: each sets the balance of another account
-/// to 1. The first transaction does not end before the others wait. Returns the balances afterwards.
-async fn together(instances: &[Db], thens: &[Then]) -> Vec<(Then, i64)> {
-    let accounts: Vec<New> = thens.iter().map(|_| New { guarded: false, ..New::of("ann", 1) }).collect();
+/// Runs one concurrent write per step, each setting a different account's balance to 1. The first transaction
+/// stays open until the others are waiting. Returns the final balances.
+async fn write_concurrently(instances: &[Db], steps: &[NextStep]) -> Vec<(NextStep, i64)> {
+    let accounts: Vec<NewAccount> =
+        steps.iter().map(|_| NewAccount { guarded: false, ..NewAccount::of("ann", 1) }).collect();
     for account in &accounts {
         account.insert(&instances[0]).await.unwrap();
     }
     let all_wait = Semaphore::new(0);
-    let writes = iter::zip(&accounts, thens).zip(instances.iter().cycle()).map(|((account, then), db)| {
+    let writes = iter::zip(&accounts, steps).zip(instances.iter().cycle()).map(|((account, step), db)| {
         let all_wait = &all_wait;
         async move {
-            if let Then::CommitSingle | Then::FailSingle = then {
-                let balance: i64 = if *then == Then::CommitSingle { 1 } else { -1 };
+            if let NextStep::CommitSingle | NextStep::FailSingle = step {
+                let balance: i64 = if *step == NextStep::CommitSingle { 1 } else { -1 };
                 return with_writer!(db, c => {
                     sqlx::query("update account set balance = $1 where account_id = $2")
                         .bind(balance)
@@ -60,12 +61,12 @@ async fn together(instances: &[Db], thens: &[Then]) -> Vec<(Then, i64)> {
             let written = db.write(|mut tx| async move {
                 _ = all_wait.acquire().await;
                 set_balance(&mut tx, account.id, 1).await?;
-                match then {
-                    Then::Commit | Then::CommitSingle => return Ok(tx.commit(())),
-                    Then::RollBack => return Ok(tx.rollback(())),
-                    Then::Fail | Then::FailSingle => set_balance(&mut tx, account.id, -1).await?,
-                    Then::FillDisk => fill_disk(&mut tx).await?,
-                    Then::FillDiskAndContinue => {
+                match step {
+                    NextStep::Commit | NextStep::CommitSingle => return Ok(tx.commit(())),
+                    NextStep::RollBack => return Ok(tx.rollback(())),
+                    NextStep::Fail | NextStep::FailSingle => set_balance(&mut tx, account.id, -1).await?,
+                    NextStep::FillDisk => fill_disk(&mut tx).await?,
+                    NextStep::FillDiskAndContinue => {
                         fill_disk(&mut tx).await.unwrap_err();
                         _ = set_balance(&mut tx, account.id, 1).await;
                     }
@@ -77,16 +78,16 @@ async fn together(instances: &[Db], thens: &[Then]) -> Vec<(Then, i64)> {
     });
     let (written, ()) = join(join_all(writes), async { all_wait.close() }).await;
     let mut balances = Vec::new();
-    for ((account, then), written) in iter::zip(&accounts, thens).zip(written) {
-        let fails = !matches!(then, Then::Commit | Then::CommitSingle | Then::RollBack);
-        assert_eq!(written.is_err(), fails, "{then:?}: {written:?}");
-        balances.push((*then, balance(&instances[0], account.id).await));
+    for ((account, step), written) in iter::zip(&accounts, steps).zip(written) {
+        let fails = !matches!(step, NextStep::Commit | NextStep::CommitSingle | NextStep::RollBack);
+        assert_eq!(written.is_err(), fails, "{step:?}: {written:?}");
+        balances.push((*step, balance(&instances[0], account.id).await));
     }
     balances
 }
 
 /// Inserts accounts with one statement, and returns their ids.
-async fn insert_all(db: &Db, accounts: &[New]) -> sqlx::Result<Vec<Uuid>> {
+async fn insert_all(db: &Db, accounts: &[NewAccount]) -> sqlx::Result<Vec<Uuid>> {
     with_writer!(db, c => {
         let mut sql =
             QueryBuilder::new("insert into account (account_id, owner, number, guarded, opened_at) ");
@@ -101,7 +102,7 @@ async fn insert_all(db: &Db, accounts: &[New]) -> sqlx::Result<Vec<Uuid>> {
     })
 }
 
-/// Inserts more than the file may hold. The limit is the connection's, and goes with it.
+/// Inserts more than the file may hold. The limit applies only to this connection.
 async fn fill_disk(tx: &mut Tx) -> sqlx::Result<()> {
     with_tx!(tx, c => {
         async {
@@ -120,26 +121,27 @@ async fn fill_disk(tx: &mut Tx) -> sqlx::Result<()> {
     })
 }
 
-fn assert_only_commits_remain(balances: &[(Then, i64)]) {
-    for (then, balance) in balances {
-        let is_committed = matches!(then, Then::Commit | Then::CommitSingle);
-        assert_eq!(*balance, i64::from(is_committed), "{then:?} in {balances:?}");
+fn assert_only_commits_remain(balances: &[(NextStep, i64)]) {
+    for (step, balance) in balances {
+        let is_committed = matches!(step, NextStep::Commit | NextStep::CommitSingle);
+        assert_eq!(*balance, i64::from(is_committed), "{step:?} in {balances:?}");
     }
 }
 
 testkit::for_each_engine! {
     async fn a_refused_write_leaves_nothing_and_its_neighbours_are_committed(database: TestDb) {
-        use Then::{Commit, CommitSingle, Fail, FailSingle, RollBack};
+        use NextStep::{Commit, CommitSingle, Fail, FailSingle, RollBack};
         let instances = [connect(database.url()).await, connect(database.url()).await];
-        assert_only_commits_remain(&together(&instances, &[Commit, RollBack, Commit, Fail, Commit]).await);
-        assert_only_commits_remain(&together(&instances, &[RollBack, Fail, RollBack]).await);
-        let thens = [RollBack, FailSingle, CommitSingle, FailSingle, Fail, CommitSingle, RollBack, Commit];
-        assert_only_commits_remain(&together(&instances, &thens).await);
+        let steps = [Commit, RollBack, Commit, Fail, Commit];
+        assert_only_commits_remain(&write_concurrently(&instances, &steps).await);
+        assert_only_commits_remain(&write_concurrently(&instances, &[RollBack, Fail, RollBack]).await);
+        let steps = [RollBack, FailSingle, CommitSingle, FailSingle, Fail, CommitSingle, RollBack, Commit];
+        assert_only_commits_remain(&write_concurrently(&instances, &steps).await);
     }
 
     async fn rows_that_wait_together_share_a_statement_and_a_refused_one_harms_no_other(database: TestDb) {
         let db = connect(database.url()).await;
-        let taken = New::of("ann", 0);
+        let taken = NewAccount::of("ann", 0);
         taken.insert(&db).await.unwrap();
         let statements = Arc::new(AtomicUsize::new(0));
         let batch = Batch::start((db.clone(), statements.clone()), |(db, statements), accounts| {
@@ -147,8 +149,8 @@ testkit::for_each_engine! {
             Box::pin(insert_all(db, accounts))
         });
         for refused in [None, Some(7)] {
-            let mut accounts: Vec<New> =
-                (0..20).map(|_| New { guarded: false, ..New::of("eve", 0) }).collect();
+            let mut accounts: Vec<NewAccount> =
+                (0..20).map(|_| NewAccount { guarded: false, ..NewAccount::of("eve", 0) }).collect();
             if let Some(nth) = refused {
                 accounts[nth].id = taken.id;
             }
@@ -159,7 +161,7 @@ testkit::for_each_engine! {
                         let error = written.unwrap_err();
                         assert!(ONE_ID.violated_by(&error), "{error:?}");
                     }
-                    // The result belongs to the row of this caller.
+                    // Each caller gets the result for its own row.
                     false => assert_eq!(written.unwrap(), account.id),
                 }
                 assert_eq!(balance(&db, account.id).await, 0);
@@ -170,10 +172,10 @@ testkit::for_each_engine! {
         }
     }
 
-    async fn a_refusal_is_returned_when_what_it_was_decided_from_is_committed(database: TestDb) {
+    async fn a_rejection_is_based_only_on_committed_data(database: TestDb) {
         let db = connect(database.url()).await;
         for number in 0..50 {
-            let account = New::of("ann", number);
+            let account = NewAccount::of("ann", number);
             let insert = async || {
                 let is_first = account.insert(&db).await.is_ok();
                 // This fails if the account is not there yet.
@@ -205,12 +207,12 @@ testkit::for_each_engine! {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_disk_loses_nothing_acknowledged_and_commits_nothing_refused() {
-    use Then::{Commit, FillDisk, FillDiskAndContinue};
+    use NextStep::{Commit, FillDisk, FillDiskAndContinue};
     let database = testkit::sqlite();
     let db = [connect(database.url()).await];
-    assert_only_commits_remain(&together(&db, &[Commit, FillDisk, Commit]).await);
-    assert_only_commits_remain(&together(&db, &[Commit, FillDiskAndContinue, Commit]).await);
-    assert_only_commits_remain(&together(&db, &[FillDiskAndContinue]).await);
+    assert_only_commits_remain(&write_concurrently(&db, &[Commit, FillDisk, Commit]).await);
+    assert_only_commits_remain(&write_concurrently(&db, &[Commit, FillDiskAndContinue, Commit]).await);
+    assert_only_commits_remain(&write_concurrently(&db, &[FillDiskAndContinue]).await);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -219,10 +221,10 @@ async fn single_statements_of_two_instances_that_wait_at_the_same_time_share_a_c
     let instances = [connect(database.url()).await, connect(database.url()).await];
     let log = format!("{}-wal", database.url().trim_start_matches("sqlite://"));
     // The others wait for the first one.
-    let thens: Vec<Then> = iter::once(Then::Commit).chain([Then::CommitSingle; 20]).collect();
-    assert_only_commits_remain(&together(&instances, &thens).await);
-    // One for each account that was opened before, one for the first, and one or two for the others.
-    let shared = commits(Path::new(&log)) - thens.len() - 1;
+    let steps: Vec<NextStep> = iter::once(NextStep::Commit).chain([NextStep::CommitSingle; 20]).collect();
+    assert_only_commits_remain(&write_concurrently(&instances, &steps).await);
+    // Subtract the commits that created the accounts, and the first transaction's.
+    let shared = commits(Path::new(&log)) - steps.len() - 1;
     assert!((1..=2).contains(&shared), "{shared}");
 }
 
@@ -231,6 +233,6 @@ fn commits(log: &Path) -> usize {
     let log = std::fs::read(log).unwrap();
     let number = |at: usize| u32::from_be_bytes(log[at..at + 4].try_into().unwrap()) as usize;
     let frame = 24 + number(8);
-    // The second number of a frame's header is 0 but in the last frame of a commit.
+    // The second field of a frame header is nonzero only in a commit's last frame.
     (32..log.len()).step_by(frame).filter(|at| number(at + 4) > 0).count()
 }

@@ -1,5 +1,5 @@
-//! Both engines through the same code.
-#![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
+//! Integration tests for `service-db`, on SQLite and PostgreSQL.
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod abandoned;
 mod agreement;

@@ -2,7 +2,7 @@
 
 use service_db::per_service_url;
 
-use crate::support::{New, connect, owners, refusal};
+use crate::support::{NewAccount, connect, open_error, owners};
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -15,21 +15,21 @@ async fn a_stray_slash_or_space_leads_to_the_same_data_or_to_a_refusal() {
         db.close().await;
     };
     let db = connect(&url("/")).await;
-    New::of("ana", 1).insert(&db).await.unwrap();
+    NewAccount::of("ana", 1).insert(&db).await.unwrap();
     db.close().await;
     for end in ["", " ", "// ", "\u{a0}", "%20", "/?sslmode=disable"] {
         has_the_data(url(end)).await;
     }
     has_the_data(url("") + "/").await;
 
-    // As version 0.3.0 has named it.
+    // Rename the database to what version 0.3.0 called it.
     server.administer(&[r#"alter database {db}_billing rename to "{db}/_billing""#]).await;
     has_the_data(url("/")).await;
-    let advice = refusal(&url("")).await;
+    let advice = open_error(&url("")).await;
     server.administer(&[advice.split('`').nth(1).expect(&advice)]).await;
     has_the_data(url("")).await;
 
     server.administer(&[r#"create database "{db} _billing""#]).await;
-    assert!(refusal(&url(" ")).await.contains("has both"));
+    assert!(open_error(&url(" ")).await.contains("has both"));
     has_the_data(url("")).await;
 }

@@ -9,17 +9,17 @@ use sqlx::migrate::{Migration, MigrationType, Migrator};
 use testkit::{Cut, DEADLINE, Relay, eventually};
 use tokio::sync::Barrier;
 
-use crate::support::{MIGRATIONS, New, address_of, ask, connect, owners, refusal, run};
+use crate::support::{MIGRATIONS, NewAccount, address_of, connect, open_error, owners, query_text, run};
 
-/// A statement that commits by itself.
+/// Runs an autocommit statement.
 async fn write(db: &Db) -> sqlx::Result<()> {
     with_writer!(db, c => sqlx::query("update account set number = number + 1").execute(c).await.map(drop))
 }
 
-/// Each kind of access is the first one after `cut`, with all connections of the pools open before.
+/// Checks that each kind of access succeeds as the first one after `cut` breaks all pooled connections.
 async fn works_after(db: &Db, cut: impl AsyncFn()) {
     const SLOW: &str = "select pg_sleep(0.02)";
-    New::of("ana", 0).insert(db).await.unwrap();
+    NewAccount::of("ana", 0).insert(db).await.unwrap();
     for access in ["read", "write", "begin"] {
         let open = async |_| {
             with_writer!(db, c => sqlx::query(SLOW).execute(c).await.map(drop)).unwrap();
@@ -63,7 +63,7 @@ async fn a_session_that_was_idle_for_too_long_is_replaced() {
                 .unwrap();
         };
         tokio::join!(join_all((0..4).map(limit_writer)), join_all((0..2).map(limit_reader)));
-        let all_ended = async || (ask(database.url(), OTHERS).await == "0").then_some(());
+        let all_ended = async || (query_text(database.url(), OTHERS).await == "0").then_some(());
         eventually(DEADLINE, "the end of all sessions", all_ended).await;
     };
     works_after(&db, let_sessions_expire).await;
@@ -97,10 +97,8 @@ async fn each_ended_session_fails_at_most_one_statement_in_steady_use_and_none_a
         tokio::time::sleep(pause).await;
         let results = join_all((0..20).map(|_| write(&db))).await;
         let errors: Vec<_> = results.into_iter().filter_map(Result::err).collect();
-        assert!(
-            errors.len() <= failures_max && errors.iter().all(service_db::is_outcome_unknown),
-            "{errors:?}"
-        );
+        assert!(errors.len() <= failures_max, "{errors:?}");
+        assert!(errors.iter().all(service_db::is_outcome_unknown), "{errors:?}");
     }
 }
 
@@ -114,28 +112,29 @@ async fn all_writers_can_be_opened_in_advance_also_if_one_is_open() {
         database.end_sessions().await;
         write(&db).await.unwrap();
         db.open_writers().await.unwrap();
-        assert_eq!(ask(database.url(), ALL).await, "4");
+        assert_eq!(query_text(database.url(), ALL).await, "4");
     }
 }
 
 #[track_caller]
 fn assert_nothing_was_done(written: sqlx::Result<()>) {
     let problem = problem(&written.unwrap_err());
-    assert!(problem.slug == "database-busy" && problem.to_string().contains("nothing was done"), "{problem}");
+    assert_eq!(problem.slug, "database-busy", "{problem}");
+    assert!(problem.to_string().contains("nothing was done"), "{problem}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_read_only_database_is_read_and_not_ready_until_it_can_write_again() {
     let Some(database) = testkit::postgres().await else { return };
     let db = connect(database.url()).await;
-    New::of("ana", 0).insert(&db).await.unwrap();
+    NewAccount::of("ana", 0).insert(&db).await.unwrap();
     database.administer(&["alter database {db} set default_transaction_read_only = on"]).await;
     database.end_sessions().await;
     assert!(db.ping().await.unwrap_err().to_string().contains("read-only"));
     assert_nothing_was_done(write(&db).await);
-    assert_nothing_was_done(New::of("bob", 0).insert(&db).await);
+    assert_nothing_was_done(NewAccount::of("bob", 0).insert(&db).await);
     assert_eq!(owners(&db).await, [("ana".to_owned(), 0)]);
-    assert!(refusal(database.url()).await.contains("default_transaction_read_only"));
+    assert!(open_error(database.url()).await.contains("default_transaction_read_only"));
 
     // Sessions that are open keep the setting.
     database.administer(&["alter database {db} reset all"]).await;
@@ -144,8 +143,8 @@ async fn a_read_only_database_is_read_and_not_ready_until_it_can_write_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_database_without_room_is_not_ready_until_a_write_succeeds() {
-    /// Each new row and each new table meets the error of a full disk.
+async fn a_database_with_a_full_disk_is_not_ready_until_a_write_succeeds() {
+    /// Makes every update and DDL statement fail with `disk_full`.
     const FILL: &str =
         "create function no_room() returns trigger language plpgsql as 'begin raise disk_full; end';
         create trigger no_room before update on account execute function no_room();
@@ -171,8 +170,8 @@ async fn of_several_hosts_the_one_that_accepts_writes_is_used_also_after_a_failo
     let (one, other) = (address_of(&first), address_of(&second));
     connect(&format!("postgres://postgres@{one}/shop")).await.close().await;
     first.become_standby().await;
-    assert!(refusal(&format!("postgres://postgres@{one}/shop")).await.contains("standby"));
-    assert!(refusal(&format!("postgres://postgres@{one}/new")).await.contains("standby"));
+    assert!(open_error(&format!("postgres://postgres@{one}/shop")).await.contains("standby"));
+    assert!(open_error(&format!("postgres://postgres@{one}/new")).await.contains("standby"));
 
     let both = format!("postgres://postgres@{one},{other}");
     connect(&format!("{both}/new?target_session_attrs=read-write")).await;
@@ -200,7 +199,7 @@ async fn a_role_that_cannot_write_is_not_ready_and_cannot_start() {
     let url = format!("{}?user=shop", database.url());
     let db = connect(&url).await;
 
-    // The only connection is the one that reads.
+    // The read connection uses up the limit.
     run(database.url(), "alter role shop connection limit 1").await;
     eventually(DEADLINE, "the limit of connections", async || {
         db.ping().await.err().filter(|error| error.to_string().contains("too many connections"))
@@ -210,21 +209,21 @@ async fn a_role_that_cannot_write_is_not_ready_and_cannot_start() {
     db.ping().await.unwrap();
 
     run(database.url(), "revoke insert on account from shop").await;
-    New::of("ana", 0).insert(&db).await.unwrap_err();
-    for why in [db.ping().await.unwrap_err().to_string(), refusal(&url).await] {
+    NewAccount::of("ana", 0).insert(&db).await.unwrap_err();
+    for why in [db.ping().await.unwrap_err().to_string(), open_error(&url).await] {
         assert!(why.contains("may not write to the table account"), "{why}");
     }
     run(database.url(), "grant insert on account to shop").await;
     db.ping().await.unwrap();
 }
 
-/// The check of readiness fails only after its real timeout.
+/// Slow, because the readiness check fails only after its real timeout.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_whose_commits_wait_for_a_standby_is_not_ready() {
     let Some(database) = testkit::own_postgres().await else { return };
     let db = connect(database.url()).await;
-    New::of("ana", 0).insert(&db).await.unwrap();
+    NewAccount::of("ana", 0).insert(&db).await.unwrap();
     let standby = async |name: &str| {
         let set = format!("alter system set synchronous_standby_names = '{name}'");
         database.administer(&[&set, "select pg_reload_conf()"]).await;
@@ -246,7 +245,7 @@ async fn a_migration_may_stall_for_longer_than_a_write() {
     let migration = Migration::new(1, "seen".into(), MigrationType::Simple, SAVE.into_sql_str(), false);
     let postgres = Box::leak(Box::new(Migrator::with_migrations(vec![migration])));
     let db = Db::connect(database.url(), Migrations { postgres, ..MIGRATIONS }).await.unwrap();
-    assert_eq!(ask(database.url(), "select * from seen").await, "10s");
+    assert_eq!(query_text(database.url(), "select * from seen").await, "10s");
 
     const SHOW: &str = "show idle_in_transaction_session_timeout";
     let of_a_write: String = with_writer!(db, c => sqlx::query_scalar(SHOW).fetch_one(c).await).unwrap();

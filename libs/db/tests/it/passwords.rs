@@ -1,4 +1,4 @@
-//! No part of a password is in a message, however it is written.
+//! Tests that no message leaks any part of a password, however the URL is written.
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
@@ -7,7 +7,7 @@ use service_kit::input::without_password;
 
 use crate::support::{MIGRATIONS, connect};
 
-/// What has a meaning in a URL.
+/// Fragments that have a special meaning in a URL.
 const SIGNS: &[&str] = &[
     "pass=",
     "password=",
@@ -38,7 +38,7 @@ const SIGNS: &[&str] = &[
     "é",
     "",
 ];
-/// What is between the signs. No message contains these for another reason.
+/// Markers to put between those fragments. A message contains one only if it leaks the password.
 const PARTS: &[&str] = &["QZX", "wvq", "60606"];
 
 fn password(seed: u64) -> String {
@@ -101,11 +101,11 @@ async fn no_refusal_of_a_url_shows_its_password() {
     }
 }
 
-/// A shell cuts a URL at a space or at an `&`.
+/// A shell truncates an unquoted URL at a space or at an `&`.
 #[tokio::test]
 async fn a_url_that_ends_in_its_password_is_not_shown() {
     let url = "postgres://me:QZX";
-    assert_hidden(&crate::support::refusal(url).await, url, 0);
+    assert_hidden(&crate::support::open_error(url).await, url, 0);
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! PostgreSQL as people run it: with TLS, with few rights, with another encoding, behind a pooler.
+//! PostgreSQL as people run it: with TLS, with limited privileges, with another encoding, behind a pooler.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
@@ -8,7 +8,7 @@ use service_db::{Db, with_reader, with_writer};
 use testkit::{DEADLINE, Program, TestDb, Tool, eventually, free_ports};
 use tokio::net::TcpStream;
 
-use crate::support::{MIGRATIONS, New, address_of, ask, connect, refusal, run};
+use crate::support::{MIGRATIONS, NewAccount, address_of, connect, open_error, query_text, run};
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -37,12 +37,12 @@ async fn a_url_can_require_tls() {
     assert!(openssl.args(request.split(' ')).current_dir(&other).output().unwrap().status.success());
     let foreign = format!("sslrootcert={}/root", other.path().display());
     Db::connect(&format!("{url}&{foreign}"), MIGRATIONS).await.unwrap();
-    let refusal = refusal(&format!("{plain}?sslmode=verify-ca&{foreign}")).await;
-    assert!(refusal.contains("certificate"), "{refusal}");
+    let open_error = open_error(&format!("{plain}?sslmode=verify-ca&{foreign}")).await;
+    assert!(open_error.contains("certificate"), "{open_error}");
     let waited = Db::wait_for_server(&format!("{plain}?sslmode=verify-ca&{foreign}"), DEADLINE).await;
     waited.expect("a refused certificate is no reason to wait");
 
-    let root = format!("{}/server.crt", ask(&admin, "show data_directory").await);
+    let root = format!("{}/server.crt", query_text(&admin, "show data_directory").await);
     let own = other.path().join("own");
     std::fs::copy(root, &own).unwrap();
     for (host, mode, works) in [
@@ -67,7 +67,8 @@ async fn a_certificate_of_version_1_is_refused_with_remedies_that_work(server: &
         )
         .await;
     };
-    // Since version 3.2, `openssl x509` makes no such certificate, and `openssl req` needs a flag for it.
+    // Since version 3.2, `openssl x509` cannot create an X.509 v1 certificate, and `openssl req` needs a flag
+    // for it.
     let sign = "openssl req -new -key server.key -subj /CN=localhost | openssl x509 -req -signkey server.key \
         -out server.crt";
     install(&format!(
@@ -77,7 +78,8 @@ async fn a_certificate_of_version_1_is_refused_with_remedies_that_work(server: &
     let why =
         eventually(DEADLINE, "a refusal", async || Db::check(server.url(), MIGRATIONS).await.err()).await;
     let why = format!("{why:#}");
-    assert!(why.contains("sslmode=disable") && why.contains("-extfile"), "{why}");
+    assert!(why.contains("sslmode=disable"), "{why}");
+    assert!(why.contains("-extfile"), "{why}");
     connect(&without_tls).await;
     install(&format!("echo subjectAltName=DNS:localhost > names; {sign} -extfile names")).await;
     eventually(DEADLINE, "a connection", async || Db::check(server.url(), MIGRATIONS).await.ok()).await;
@@ -89,10 +91,11 @@ async fn a_role_without_createdb_learns_what_to_ask_for_and_then_works() {
     let Some(db) = testkit::own_postgres().await else { return };
     db.administer(&["create role modest login"]).await;
     let url = db.url().replace("postgres://postgres@", "modest:secret@");
-    let refusal = refusal(&url).await;
-    assert!(refusal.contains("CREATEDB") && !refusal.contains("secret"), "{refusal}");
-    db.administer(&[refusal.split('`').nth(1).unwrap()]).await;
-    New::of("ana", 1).insert(&connect(&url).await).await.unwrap();
+    let open_error = open_error(&url).await;
+    assert!(open_error.contains("CREATEDB"), "{open_error}");
+    assert!(!open_error.contains("secret"), "{open_error}");
+    db.administer(&[open_error.split('`').nth(1).unwrap()]).await;
+    NewAccount::of("ana", 1).insert(&connect(&url).await).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -100,9 +103,10 @@ async fn a_database_in_latin1_says_why_it_refuses_a_name() {
     let Some(db) = testkit::postgres().await else { return };
     db.administer(&["create database {db} encoding 'LATIN1' locale 'C' template template0"]).await;
     let db = connect(db.url()).await;
-    New::of("José", 1).insert(&db).await.unwrap();
-    let problem = service_db::problem(&New::of("美咲", 2).insert(&db).await.unwrap_err());
-    assert!(problem.status == 400 && problem.to_string().contains("encoding"), "{problem}");
+    NewAccount::of("José", 1).insert(&db).await.unwrap();
+    let problem = service_db::problem(&NewAccount::of("美咲", 2).insert(&db).await.unwrap_err());
+    assert_eq!(problem.status, 400, "{problem}");
+    assert!(problem.to_string().contains("encoding"), "{problem}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -137,13 +141,16 @@ async fn pgbouncer_is_named_as_the_cause_in_each_mode_and_nothing_is_changed() {
             for database in [name, "not_listed"] {
                 let url = format!("postgres://postgres@127.0.0.1:{port}/{database}");
                 let checked = format!("{:#}", Db::check(&url, MIGRATIONS).await.unwrap_err());
-                for refusal in [checked, refusal(&url).await] {
-                    assert!(refusal.contains("PgBouncer"), "{mode}, {ignored:?}: {refusal}");
+                for open_error in [checked, open_error(&url).await] {
+                    assert!(open_error.contains("PgBouncer"), "{mode}, {ignored:?}: {open_error}");
                 }
             }
         }
     }
-    assert_eq!(ask(db.url(), "select count(*)::text from pg_tables where schemaname = 'public'").await, "0");
+    assert_eq!(
+        query_text(db.url(), "select count(*)::text from pg_tables where schemaname = 'public'").await,
+        "0"
+    );
 }
 
 #[thorough::only]
@@ -159,16 +166,16 @@ async fn a_database_is_created_in_utf8_also_on_a_latin1_server_and_without_the_d
     db.administer(&template).await;
     let template1 = format!("{}/template1", db.url().rsplit_once('/').unwrap().0);
     run(&template1, "drop database postgres with (force)").await;
-    New::of("美咲", 1).insert(&connect(db.url()).await).await.unwrap();
+    NewAccount::of("美咲", 1).insert(&connect(db.url()).await).await.unwrap();
 
     // Only the database in the shop's URL is left to connect to. It is in UTF8, and the template is not.
     run(db.url(), "alter database template1 allow_connections false").await;
-    New::of("美咲", 1).insert(&connect(&db.url_for("billing")).await).await.unwrap();
+    NewAccount::of("美咲", 1).insert(&connect(&db.url_for("billing")).await).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_busy_shops_fit_into_the_default_number_of_connections() {
-    /// Two instances of three services, and the card gateway. A load test starts a second shop.
+    /// Two instances of three services, and the payment gateway. A load test starts a second shop.
     const INSTANCES: usize = 2 * 7;
     /// Each instance with a lock cluster has a connection for its `Agreement`.
     const AGREEMENTS: usize = 2 * 6;
@@ -188,7 +195,7 @@ async fn two_busy_shops_fit_into_the_default_number_of_connections() {
 async fn the_plan_for_a_small_table_uses_its_index_and_is_not_compiled() {
     let Some(database) = testkit::postgres().await else { return };
     let db = &connect(database.url()).await;
-    New::of("ana", 1).insert(db).await.unwrap();
+    NewAccount::of("ana", 1).insert(db).await.unwrap();
     with_writer!(db, c => sqlx::query("analyze account").execute(c).await.map(|_| ())).unwrap();
     let plan = async |sql: &'static str| {
         let lines: Vec<String> = with_reader!(db, c => sqlx::query_scalar(sql).fetch_all(c).await).unwrap();
@@ -197,5 +204,6 @@ async fn the_plan_for_a_small_table_uses_its_index_and_is_not_compiled() {
     let with_index = plan("explain select * from account where guarded and owner = 'ana'").await;
     assert!(with_index.contains("Index Scan"), "{with_index}");
     let without = plan("explain select * from account where balance = 1").await;
-    assert!(without.contains("Seq Scan") && !without.contains("JIT"), "{without}");
+    assert!(without.contains("Seq Scan"), "{without}");
+    assert!(!without.contains("JIT"), "{without}");
 }

@@ -1,12 +1,12 @@
-//! The settings that the shop relies on are in force, wherever other values come from.
+//! Tests that the shop's session settings override those from any other source.
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use service_db::{Db, with_reader, with_snapshot, with_writer};
 use testkit::{DEADLINE, eventually};
 
-use crate::support::{New, ask, connect, owners, refusal, run};
+use crate::support::{NewAccount, connect, open_error, owners, query_text, run};
 
-/// The name of a setting, the value of an administrator, and the value in a session of the shop.
+/// Each setting's name, the administrator's value, and the value expected in the shop's sessions.
 const SETTINGS: [(&str, &str, &str); 14] = [
     ("default_transaction_isolation", "serializable", "read committed"),
     ("synchronous_commit", "off", "on"),
@@ -46,7 +46,7 @@ async fn the_server_the_database_the_role_and_the_url_change_no_setting_that_the
             database.administer(&["alter database {db} reset all", "alter role postgres reset all"]).await;
             database.administer(&set.each_ref().map(String::as_str)).await;
             database.administer(&["select pg_reload_conf()"]).await;
-            let is_set = async || (ask(database.url(), "show work_mem").await == "7MB").then_some(());
+            let is_set = async || (query_text(database.url(), "show work_mem").await == "7MB").then_some(());
             eventually(DEADLINE, "the new settings", is_set).await;
         }
         let db = connect(if source == "url" { &with_options } else { database.url() }).await;
@@ -57,7 +57,7 @@ async fn the_server_the_database_the_role_and_the_url_change_no_setting_that_the
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_may_plan_for_its_values_and_the_next_read_may_not() {
+async fn a_snapshot_allows_custom_plans_and_the_next_read_does_not() {
     const SQL: &str = "select current_setting('plan_cache_mode')";
     let Some(database) = testkit::postgres().await else { return };
     let db = connect(database.url()).await;
@@ -67,7 +67,7 @@ async fn a_snapshot_may_plan_for_its_values_and_the_next_read_may_not() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_commit_that_waits_for_the_disk_keeps_its_rule_for_standbys() {
+async fn a_durable_synchronous_commit_level_is_preserved() {
     let Some(database) = testkit::postgres().await else { return };
     for value in ["local", "remote_apply"] {
         let db = connect(&format!("{}?options=-csynchronous_commit%3D{value}", database.url())).await;
@@ -79,7 +79,7 @@ async fn a_commit_that_waits_for_the_disk_keeps_its_rule_for_standbys() {
 async fn the_tables_are_found_after_the_search_path_has_changed() {
     let Some(database) = testkit::postgres().await else { return };
     let running = connect(database.url()).await;
-    New::of("ana", 1).insert(&running).await.unwrap();
+    NewAccount::of("ana", 1).insert(&running).await.unwrap();
     run(database.url(), "create schema other; create schema authorization current_user").await;
     for path in ["\"$user\", public", "other", "other, public", "missing", "''"] {
         database.administer(&[&format!("alter database {{db}} set search_path = {path}")]).await;
@@ -99,10 +99,10 @@ async fn the_search_path_chooses_the_schema_of_a_new_shop() {
         .administer(&["create database {db}", r#"alter database {db} set search_path = "A \ shop""#])
         .await;
     run(database.url(), r#"create schema "A \ shop"; create schema second"#).await;
-    New::of("ana", 1).insert(&connect(database.url()).await).await.unwrap();
+    NewAccount::of("ana", 1).insert(&connect(database.url()).await).await.unwrap();
     // A URL names another shop in the same database.
     let with_path = |path: &str| format!("{}?options=-csearch_path%3D{path}", database.url());
     assert_eq!(owners(&connect(&with_path("second")).await).await, []);
-    assert_eq!(ask(database.url(), SCHEMAS).await, r"A \ shop and second");
-    assert!(refusal(&with_path("missing")).await.contains("search_path"));
+    assert_eq!(query_text(database.url(), SCHEMAS).await, r"A \ shop and second");
+    assert!(open_error(&with_path("missing")).await.contains("search_path"));
 }

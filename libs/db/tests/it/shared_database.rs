@@ -5,7 +5,7 @@ use sqlx::Connection as _;
 use sqlx_sqlite::SqliteConnection;
 use tokio::task::{JoinSet, yield_now};
 
-use crate::support::{New, add, balance, connect, set_balance, try_connect};
+use crate::support::{NewAccount, add, balance, connect, set_balance, try_connect};
 
 testkit::for_each_engine! {
     async fn instances_that_start_together_migrate_once(database: testkit::TestDb) {
@@ -21,7 +21,7 @@ testkit::for_each_engine! {
 
     async fn two_instances_under_a_burst_lose_no_update_and_see_no_error(database: testkit::TestDb) {
         let instances = [connect(database.url()).await, connect(database.url()).await];
-        let account = New::of("ann", 1);
+        let account = NewAccount::of("ann", 1);
         account.insert(&instances[0]).await.unwrap();
         let mut burst = JoinSet::new();
         for n in 0..200 {
@@ -37,7 +37,7 @@ testkit::for_each_engine! {
 
     async fn an_open_transaction_of_one_does_not_keep_the_other_from_reading(database: testkit::TestDb) {
         let (one, other) = (connect(database.url()).await, connect(database.url()).await);
-        let account = New::of("ann", 1);
+        let account = NewAccount::of("ann", 1);
         account.insert(&one).await.unwrap();
         let written = one.write(|mut tx| {
             let other = &other;
@@ -52,17 +52,17 @@ testkit::for_each_engine! {
     }
 }
 
-/// Another process is, to SQLite, another connection.
+/// To SQLite, a second connection is equivalent to another process.
 #[tokio::test]
 async fn a_write_waits_for_another_process_that_has_locked_the_file() {
     let database = testkit::sqlite();
     let db = connect(database.url()).await;
-    let mut stranger = SqliteConnection::connect(database.url()).await.unwrap();
-    sqlx::query("begin immediate").execute(&mut stranger).await.unwrap();
-    let account = New::of("ann", 1);
+    let mut other_process = SqliteConnection::connect(database.url()).await.unwrap();
+    sqlx::query("begin immediate").execute(&mut other_process).await.unwrap();
+    let account = NewAccount::of("ann", 1);
     let (written, ()) = join!(account.insert(&db), async {
         yield_now().await;
-        sqlx::query("rollback").execute(&mut stranger).await.unwrap();
+        sqlx::query("rollback").execute(&mut other_process).await.unwrap();
     });
     written.unwrap();
 }

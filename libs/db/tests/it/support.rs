@@ -25,7 +25,7 @@ pub(crate) async fn connect(url: &str) -> Db {
 }
 
 /// Returns why a database cannot be opened.
-pub(crate) async fn refusal(url: &str) -> String {
+pub(crate) async fn open_error(url: &str) -> String {
     format!("{:#}", Db::connect(url, MIGRATIONS).await.expect_err("it cannot be opened"))
 }
 
@@ -35,8 +35,8 @@ pub(crate) async fn run(url: &str, sql: &str) {
     sqlx::raw_sql(AssertSqlSafe(sql.to_owned())).execute(&mut connection).await.expect(sql);
 }
 
-/// Like [`run`], for a query that returns one text.
-pub(crate) async fn ask(url: &str, sql: &'static str) -> String {
+/// Like [`run`], for a query that returns one string.
+pub(crate) async fn query_text(url: &str, sql: &'static str) -> String {
     let mut connection = PgConnection::connect(url).await.unwrap();
     sqlx::query_scalar(sql).fetch_one(&mut connection).await.expect(sql)
 }
@@ -49,7 +49,7 @@ pub(crate) fn address_of(db: &TestDb) -> SocketAddr {
 
 /// An account to be opened.
 #[derive(Clone, Debug)]
-pub(crate) struct New {
+pub(crate) struct NewAccount {
     pub(crate) id: Uuid,
     pub(crate) owner: &'static str,
     pub(crate) number: i64,
@@ -58,7 +58,7 @@ pub(crate) struct New {
     pub(crate) note: Option<sqlx::types::Json<Vec<String>>>,
 }
 
-impl New {
+impl NewAccount {
     pub(crate) fn of(owner: &'static str, number: i64) -> Self {
         let opened_at = "2026-11-30T12:34:56.789012Z".parse().unwrap();
         Self { id: Uuid::new_v4(), owner, number, guarded: true, opened_at, note: None }
@@ -89,7 +89,7 @@ impl New {
 
 /// Reads the balance, adds to it and writes it back, all inside one transaction.
 pub(crate) async fn add(db: &Db, id: Uuid, amount: i64) -> sqlx::Result<()> {
-    // On SQLite a transaction is alone from its first moment.
+    // SQLite needs no row lock, because its transactions hold the write lock from the start.
     let select = match db.engine() {
         service_db::Engine::Sqlite => "select balance from account where account_id = $1",
         service_db::Engine::Postgres => "select balance from account where account_id = $1 for update",

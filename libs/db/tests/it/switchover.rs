@@ -1,10 +1,10 @@
-//! A standby is promoted, and the old primary stays up with data that is out of date.
+//! A standby is promoted, and the old primary stays up with stale data.
 
 use service_db::{Db, is_retryable, with_tx, with_writer};
 use testkit::{DEADLINE, Relay, eventually};
 use tokio::sync::Barrier;
 
-use crate::support::{New, address_of, ask, connect, owners};
+use crate::support::{NewAccount, address_of, connect, owners, query_text};
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -29,11 +29,11 @@ async fn all_connections_follow_the_primary_and_none_returns_to_the_old_one() {
     let (mut begun, begun_too) = (begin().await, begin().await);
     old.administer(&["alter role postgres set default_transaction_read_only = on"]).await;
 
-    New::of("ana", 1).insert(&writes).await.unwrap();
+    NewAccount::of("ana", 1).insert(&writes).await.unwrap();
     assert_eq!(owners(&only_reads).await.len(), 1);
     with_tx!(begun, c => sqlx::query("delete from account").execute(c).await.map(drop)).unwrap();
     assert!(is_retryable(&begun.commit(()).finish().await.unwrap_err()));
-    // A refusal, which the old server can still send, must not make that server the primary again.
+    // A write rejection, which the old server can still send, must not make that server the primary again.
     const REFUSE: &str = "do $$ begin raise read_only_sql_transaction; end $$";
     with_writer!(writes, c => sqlx::query(REFUSE).execute(c).await.map(drop)).unwrap_err();
     assert!(is_retryable(&begun_too.commit(()).finish().await.unwrap_err()));
@@ -45,14 +45,15 @@ async fn all_connections_follow_the_primary_and_none_returns_to_the_old_one() {
     let is_refused =
         async || writes.ping().await.err().filter(|why| why.to_string().contains("former primary"));
     eventually(DEADLINE, "the refusal of the old primary", is_refused).await;
-    New::of("bob", 1).insert(&writes).await.unwrap_err();
+    NewAccount::of("bob", 1).insert(&writes).await.unwrap_err();
     assert_eq!(
-        ask(&format!("postgres://postgres@{}", old.host()), "select count(*)::text from account").await,
+        query_text(&format!("postgres://postgres@{}", old.host()), "select count(*)::text from account")
+            .await,
         "0"
     );
 }
 
-/// One write has the open connection, so the other one opens a connection to the new primary.
+/// One write takes the pooled connection, so the other one opens a connection to the new primary.
 async fn a_write_in_progress_has_an_unknown_outcome(db: &Db) {
     const SQL: &str = "select count(*) from account";
     let both = &Barrier::new(2);

@@ -1,4 +1,4 @@
-//! Commit, rollback, another try, and what happens to a transaction whose caller is gone.
+//! Tests commits, rollbacks, retries and cancelled transactions.
 
 use std::{
     future::pending,
@@ -10,15 +10,15 @@ use futures::join;
 use service_db::{is_outcome_unknown, is_retryable, with_reader, with_snapshot, with_tx, with_writer};
 use tokio::sync::{Barrier, Notify};
 
-use crate::support::{New, add, balance, connect, owners, set_balance};
+use crate::support::{NewAccount, add, balance, connect, owners, set_balance};
 
 testkit::for_each_engine! {
-    async fn what_is_committed_is_there_and_what_is_rolled_back_is_not(database: testkit::TestDb) {
+    async fn a_commit_persists_its_writes_and_a_rollback_discards_them(database: testkit::TestDb) {
         let db = connect(database.url()).await;
         db.ping().await.unwrap();
-        New::of("ann", 1).insert(&db).await.unwrap();
-        New::of("ann", 2).insert(&db).await.unwrap();
-        New::of("bob", 5).insert(&db).await.unwrap();
+        NewAccount::of("ann", 1).insert(&db).await.unwrap();
+        NewAccount::of("ann", 2).insert(&db).await.unwrap();
+        NewAccount::of("bob", 5).insert(&db).await.unwrap();
 
         let before = [("ann".to_owned(), 3), ("bob".to_owned(), 5)];
         let deleted = db.write(|mut tx| {
@@ -43,7 +43,7 @@ testkit::for_each_engine! {
         for expected in [0, 1] {
             let counts: (i64, i64) = with_snapshot!(db, c => {
                 let before = sqlx::query_scalar(COUNT).fetch_one(&mut *c).await?;
-                New::of("ann", expected).insert(&db).await?;
+                NewAccount::of("ann", expected).insert(&db).await?;
                 Ok((before, sqlx::query_scalar(COUNT).fetch_one(&mut *c).await?))
             })
             .unwrap();
@@ -53,7 +53,7 @@ testkit::for_each_engine! {
     }
 
     async fn a_rollback_also_undoes_a_single_statement(database: testkit::TestDb) {
-        let (db, ann) = (connect(database.url()).await, New::of("ann", 1));
+        let (db, ann) = (connect(database.url()).await, NewAccount::of("ann", 1));
         ann.insert(&db).await.unwrap();
         #[expect(deprecated, reason = "the earlier name must keep working")]
         let undone = db.write_one(|mut tx| async move {
@@ -72,12 +72,13 @@ testkit::for_each_engine! {
             Ok(tx.commit(()))
         });
         let error = continued.await.unwrap_err();
-        assert!(!is_retryable(&error) && error.to_string().contains("transaction"), "{error}");
+        assert!(!is_retryable(&error), "{error}");
+        assert!(error.to_string().contains("transaction"), "{error}");
     }
 
     async fn several_queries_share_one_transaction_by_reborrowing(database: testkit::TestDb) {
         let db = connect(database.url()).await;
-        New::of("ann", 1).insert(&db).await.unwrap();
+        NewAccount::of("ann", 1).insert(&db).await.unwrap();
         let number = db.write(|mut tx| async move {
             let number: i64 = with_tx!(tx, c => async {
                 sqlx::query("update account set number = number + 1").execute(&mut *c).await?;
@@ -92,7 +93,7 @@ testkit::for_each_engine! {
         database: testkit::TestDb
     ) {
         let db = connect(database.url()).await;
-        let account = New::of("ann", 1);
+        let account = NewAccount::of("ann", 1);
         account.insert(&db).await.unwrap();
         let written = Notify::new();
         let endless = db.write(|mut tx| {
@@ -114,7 +115,7 @@ testkit::for_each_engine! {
 
     async fn closing_waits_for_the_transaction_in_progress(database: testkit::TestDb) {
         let db = connect(database.url()).await;
-        let account = New::of("ann", 1);
+        let account = NewAccount::of("ann", 1);
         account.insert(&db).await.unwrap();
         let (begun, closing, is_written) = (Notify::new(), Notify::new(), AtomicBool::new(false));
         let write = async {
@@ -138,7 +139,7 @@ testkit::for_each_engine! {
         };
         let close = async {
             begun.notified().await;
-            // Polled first, `close` has begun to wait when the transaction continues.
+            // `close` is polled first, so it is already waiting when the transaction continues.
             join!(db.close(), async { closing.notify_one() });
             assert!(is_written.load(Ordering::Relaxed));
         };
@@ -147,7 +148,7 @@ testkit::for_each_engine! {
     }
 }
 
-/// The server ends the session while it commits. Whether it had committed by then it does not say.
+/// The server terminates the session during the commit, without reporting the outcome.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_commit_whose_connection_breaks_is_an_unknown_outcome() {
     let Some(database) = testkit::postgres().await else {
@@ -156,21 +157,22 @@ async fn a_commit_whose_connection_breaks_is_an_unknown_outcome() {
     let db = connect(database.url()).await;
     testkit::break_commits(database.url(), "account").await;
 
-    let error = New::of("ann", 1).insert(&db).await.unwrap_err();
-    assert!(is_outcome_unknown(&error) && !is_retryable(&error), "{error:?}");
+    let error = NewAccount::of("ann", 1).insert(&db).await.unwrap_err();
+    assert!(is_outcome_unknown(&error), "{error:?}");
+    assert!(!is_retryable(&error), "{error:?}");
 }
 
-/// The server sleeps instead of answering. The clock is paused, so each time limit ends at once.
+/// The server sleeps instead of responding. The clock is paused, so each timeout expires at once.
 #[tokio::test]
 async fn a_server_that_never_answers_keeps_neither_its_caller_nor_the_others_waiting() {
     const SLEEP: &str = "select pg_sleep(600)";
-    /// On the paused clock, the limits of a read, a write and the closing must add up to less than this.
+    /// On the paused clock, the timeouts of a read, a write and `close` must add up to less than this.
     const ALL_LIMITS_MAX: Duration = Duration::from_secs(60);
     let Some(database) = testkit::postgres().await else {
         return;
     };
     let db = connect(database.url()).await;
-    New::of("ann", 1).insert(&db).await.unwrap();
+    NewAccount::of("ann", 1).insert(&db).await.unwrap();
     db.ping().await.unwrap();
     tokio::time::pause();
     let all = async {
@@ -184,12 +186,12 @@ async fn a_server_that_never_answers_keeps_neither_its_caller_nor_the_others_wai
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_connection_that_breaks_before_the_commit_is_another_try() {
+async fn a_transaction_is_retried_if_its_connection_breaks_before_the_commit() {
     let Some(database) = testkit::postgres().await else {
         return;
     };
     let db = connect(database.url()).await;
-    let account = New::of("ann", 1);
+    let account = NewAccount::of("ann", 1);
     account.insert(&db).await.unwrap();
     let is_first = AtomicBool::new(true);
     let written = db.write(|mut tx| {
@@ -208,14 +210,14 @@ async fn a_connection_that_breaks_before_the_commit_is_another_try() {
     assert_eq!(balance(&db, account.id).await, 7);
 }
 
-/// PostgreSQL ends one of the two. (On SQLite they run one after the other.)
+/// PostgreSQL aborts one of the two. (On SQLite they run one after the other.)
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn two_transactions_that_wait_for_each_other_both_succeed_in_the_end() {
+async fn two_deadlocked_transactions_both_succeed_eventually() {
     let Some(database) = testkit::postgres().await else {
         return;
     };
     let db = connect(database.url()).await;
-    let (one, other) = (New::of("ann", 1), New::of("bob", 1));
+    let (one, other) = (NewAccount::of("ann", 1), NewAccount::of("bob", 1));
     one.insert(&db).await.unwrap();
     other.insert(&db).await.unwrap();
     let (both_begun, is_first) = (Barrier::new(2), [AtomicBool::new(true), AtomicBool::new(true)]);
@@ -236,7 +238,7 @@ async fn two_transactions_that_wait_for_each_other_both_succeed_in_the_end() {
 }
 
 #[tokio::test]
-async fn a_commit_that_serializable_refuses_keeps_the_connections_open() {
+async fn a_serialization_failure_keeps_the_connections_open() {
     const INSERT: &str = "insert into seat select count(*) from seat returning pg_backend_pid()";
     let Some(server) = testkit::postgres().await else { return };
     let db = connect(server.url()).await;

@@ -1,4 +1,4 @@
-//! The same Rust values go in and come out, and the same errors are recognised.
+//! Tests that both engines round-trip the same Rust types, and that their errors are classified alike.
 
 use service_db::{Db, is_retryable, problem, with_reader, with_writer};
 use sqlx::types::{
@@ -7,15 +7,15 @@ use sqlx::types::{
 };
 use uuid::Uuid;
 
-use crate::support::{MIGRATIONS, New, ONE_GUARDED_NUMBER, ONE_ID, connect};
+use crate::support::{MIGRATIONS, NewAccount, ONE_GUARDED_NUMBER, ONE_ID, connect};
 
 type Row = (Uuid, bool, DateTime<Utc>, Option<Json<Vec<String>>>);
 
 testkit::for_each_engine! {
-    async fn uuids_times_booleans_and_json_come_back_as_they_went(database: testkit::TestDb) {
+    async fn uuids_times_booleans_and_json_round_trip(database: testkit::TestDb) {
         let db = connect(database.url()).await;
         for note in [None, Some(Json(vec!["a".to_owned()]))] {
-            let new = New { note: note.clone(), ..New::of("ann", i64::from(note.is_some())) };
+            let new = NewAccount { note: note.clone(), ..NewAccount::of("ann", i64::from(note.is_some())) };
             new.insert(&db).await.unwrap();
             const SQL: &str =
                 "select account_id, guarded, opened_at, note from account where account_id = $1";
@@ -27,32 +27,33 @@ testkit::for_each_engine! {
 
     async fn a_violated_unique_index_is_known_by_name(database: testkit::TestDb) {
         let db = connect(database.url()).await;
-        let first = New::of("ann", 1);
+        let first = NewAccount::of("ann", 1);
         first.insert(&db).await.unwrap();
 
-        let same_number = New::of("ann", 1).insert(&db).await.unwrap_err();
+        let same_number = NewAccount::of("ann", 1).insert(&db).await.unwrap_err();
         assert!(ONE_GUARDED_NUMBER.violated_by(&same_number), "{same_number}");
         assert!(!ONE_ID.violated_by(&same_number), "{same_number}");
         assert!(!is_retryable(&same_number), "{same_number}");
 
-        let same_id = New { number: 2, ..first.clone() }.insert(&db).await.unwrap_err();
+        let same_id = NewAccount { number: 2, ..first.clone() }.insert(&db).await.unwrap_err();
         assert!(ONE_ID.violated_by(&same_id), "{same_id}");
         assert!(!ONE_GUARDED_NUMBER.violated_by(&same_id), "{same_id}");
 
-        // The index is partial: an unguarded row stands beside.
-        New { guarded: false, ..New::of("ann", 1) }.insert(&db).await.unwrap();
+        // The index is partial, so it allows an unguarded duplicate.
+        NewAccount { guarded: false, ..NewAccount::of("ann", 1) }.insert(&db).await.unwrap();
     }
 }
 
 #[tokio::test]
 async fn an_unknown_kind_of_url_is_refused_without_its_password() {
     let error = Db::connect("mysql://me:secret@h/x", MIGRATIONS).await.unwrap_err().to_string();
-    assert!(error.contains("sqlite:// or postgres://") && !error.contains("secret"), "{error}");
+    assert!(error.contains("sqlite:// or postgres://"), "{error}");
+    assert!(!error.contains("secret"), "{error}");
 }
 
-/// The server raises a code of each class in the manual's appendix A, in a statement that commits by itself.
+/// Raises a SQLSTATE of each class in PostgreSQL's appendix A, in an autocommit statement.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_class_of_sqlstate_has_its_answer() {
+async fn each_sqlstate_class_maps_to_its_problem() {
     const ANSWERS: [(&str, &str); 3] = [
         (
             "database-busy",

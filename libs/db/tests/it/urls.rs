@@ -1,4 +1,4 @@
-//! Each URL that psql accepts leads to the same session, or is refused with the cause.
+//! Each URL that psql accepts leads to the same session, or is rejected with a reason.
 
 use std::future::ready;
 use std::os::unix::fs::MetadataExt as _;
@@ -9,12 +9,12 @@ use service_db::{per_service_url, with_reader};
 use testkit::{DEADLINE, Relay, TestDb, eventually, free_ports, repeat_until};
 use tokio::net::TcpListener;
 
-use crate::support::{address_of, ask, connect, try_connect};
+use crate::support::{address_of, connect, query_text, try_connect};
 
 const SESSION: &str = "select concat_ws(' | ', current_user, current_database(), inet_server_port(),
     current_setting('work_mem'), nullif(nullif(current_setting('application_name'), 'psql'), 'last-ticket'))";
 
-/// URLs that work. `{closed}` refuses connections, `{silent}` never answers, `{ipv6}` is the server on
+/// URLs that work. `{closed}` refuses connections, `{silent}` never responds, `{ipv6}` is the server on
 /// `[::1]`.
 const SAME: &[&str] = &[
     "postgresql://postgres@{server}/shop",
@@ -50,7 +50,7 @@ const SAME: &[&str] = &[
     "postgres://postgres@{server}/shop?keepalives=1&keepalives_idle=30&client_encoding=LATIN1&connect_timeout=0",
 ];
 
-/// URLs that psql accepts and the shop does not, each with a word of the cause.
+/// URLs that psql accepts and the shop does not, each with an expected error substring.
 const ONLY_PSQL: &[(&str, &str)] = &[
     ("postgres://postgres@{server}/shop?target_session_attrs=prefer-standby", "target_session_attrs"),
     ("postgres://postgres@{server}/shop?replication=database", "replication"),
@@ -61,7 +61,7 @@ const ONLY_PSQL: &[(&str, &str)] = &[
     ("postgres://postgres@{server}/shop?options=-cdefault_transaction_read_only%3Don", "read-only"),
 ];
 
-/// URLs that both refuse.
+/// URLs that both reject.
 const NEITHER: &[(&str, &str)] = &[
     ("postgres://postgres@{server}/shop?sslmod=require", "sslmod"),
     ("postgres://postgres@{server}/shop?sslmode=required", "sslmode"),
@@ -125,7 +125,7 @@ async fn psql_and_shop(url: &str, has_live_host: bool) -> [Result<String, String
     repeat_until(&format!("a host of {url} answers in time"), async || {
         let (psql, shop) = tokio::join!(psql(url), tokio::time::timeout(DEADLINE, shop(url)));
         let shop = shop.expect(url);
-        // The short timeout is meant for the silent host, but during a stall it also passes for a live one.
+        // The short timeout is meant for the silent host, but during a stall it also expires for a live one.
         let may_be_late = has_live_host && url.contains("connect_timeout=2");
         let psql_gave_up = psql.as_ref().is_err_and(|why| why.contains("timeout expired"));
         let shop_gave_up = shop.as_ref().is_err_and(|why| why.contains("did not respond"));
@@ -144,7 +144,8 @@ async fn a_url_means_what_it_means_to_psql_or_is_refused_with_the_cause() {
     }
     let Some(db) = server().await else { return };
     let (server, silent) = (address_of(&db), TcpListener::bind("127.0.0.1:0").await.unwrap());
-    let folder = ask(&format!("postgres://postgres@{server}/postgres"), "show unix_socket_directories").await;
+    let folder =
+        query_text(&format!("postgres://postgres@{server}/postgres"), "show unix_socket_directories").await;
     let owner = std::fs::metadata(&folder).unwrap().uid().to_string();
     let owner = testkit::command("id").args(["-nu", &owner]).output().await.unwrap().stdout;
     let ipv6 = Relay::start("[::1]:0", server).await.map(|relay| relay.address).unwrap_or_else(|_| {
@@ -173,7 +174,7 @@ async fn a_url_means_what_it_means_to_psql_or_is_refused_with_the_cause() {
         let [psql, shop] = psql_and_shop(&url, psql_accepts).await;
         let is_right = match (cause, &shop) {
             (None, _) => shop == psql,
-            (Some(cause), Err(refusal)) => refusal.contains(cause),
+            (Some(cause), Err(open_error)) => open_error.contains(cause),
             _ => false,
         };
         (!is_right || psql.is_ok() != psql_accepts)
@@ -187,7 +188,7 @@ async fn a_url_means_what_it_means_to_psql_or_is_refused_with_the_cause() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// psql refuses these, and earlier releases accept them.
+/// psql rejects these, and earlier releases accept them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_spellings_of_sqlx_work() {
     let Some(db) = testkit::postgres().await else { return };
@@ -208,8 +209,8 @@ async fn a_prefix_that_leaves_no_room_for_the_name_of_a_service_is_named_as_the_
     let prefix = format!("{}{}", db.url(), "x".repeat(30));
     connect(&per_service_url(&prefix, "gateway")).await;
     crate::support::run(&prefix, "update _sqlx_migrations set checksum = 'of another service'").await;
-    let refusal = crate::support::refusal(&per_service_url(&prefix, "inventory")).await;
-    assert!(refusal.contains("63 bytes"), "{refusal}");
+    let open_error = crate::support::open_error(&per_service_url(&prefix, "inventory")).await;
+    assert!(open_error.contains("63 bytes"), "{open_error}");
 }
 
 #[test]

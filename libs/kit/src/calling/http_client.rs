@@ -1,4 +1,4 @@
-//! The HTTP client with which the parts of this project call each other.
+//! The HTTP client for calls between our services.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -7,15 +7,15 @@ use rustls_platform_verifier::BuilderVerifierExt as _;
 
 use crate::calling::dns_lookups::SharedLookups;
 
-/// The TLS settings of all clients, because reading the system's CA certificates is slow. `None` on a machine
-/// without any: reqwest would build no client there, although plain HTTP needs none.
+/// TLS settings shared by all clients, because reading the system's CA certificates is slow. `None` on a
+/// machine without any: reqwest would fail to build a client there, although plain HTTP needs none.
 static TLS: LazyLock<Option<rustls::ClientConfig>> = LazyLock::new(|| {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     Some(builder.ok()?.with_platform_verifier().ok()?.with_no_client_auth())
 });
 
-/// Creates the HTTP client of a process. Share it: each client has its own pool of connections.
+/// Creates the HTTP client of a process. Share it: each client has its own connection pool.
 pub fn http_client() -> reqwest::Client {
     shared_tls_client_builder()
         .redirect(reqwest::redirect::Policy::none())
@@ -30,7 +30,7 @@ pub fn http_client() -> reqwest::Client {
         .expect("the TLS settings were checked before")
 }
 
-/// Begins a client that ignores the proxy variables of the environment, and works without CA certificates.
+/// Returns a client builder that ignores proxy environment variables, and works without CA certificates.
 pub fn http_client_builder() -> reqwest::ClientBuilder {
     let builder = reqwest::Client::builder().no_proxy();
     if TLS.is_some() { builder } else { builder.tls_certs_only([]) }
@@ -45,8 +45,7 @@ pub fn shared_tls_client_builder() -> reqwest::ClientBuilder {
     }
 }
 
-/// Returns the text of an error with its causes. The text of reqwest's errors ends before the interesting
-/// part.
+/// Formats an error with its chain of sources. reqwest's own messages omit the root cause.
 pub fn causes(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(Some(error), |error| error.source());
     causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")

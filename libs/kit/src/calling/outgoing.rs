@@ -1,9 +1,9 @@
 //! [`Outgoing`]: a request to another service, over the network or inside this process.
 //!
-//! If the other service runs in this process, the request goes to its routes without a socket. That saves a
-//! fifth of the processor time of a purchase. Everything else is the same as over the network: headers,
-//! faults, timeouts and the limit of requests in progress. A caller that gives up ends the request, and a
-//! service that stops finishes its requests.
+//! If the other service runs in this process, the request goes to its router without a socket. That saves a
+//! fifth of a purchase's CPU time. Everything else is the same as over the network: headers, faults, timeouts
+//! and the concurrency limit. A caller that gives up cancels the request, and a service that stops drains its
+//! requests.
 
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
@@ -44,7 +44,7 @@ pub enum NoResponse {
     /// The connection was lost after the request was sent.
     #[error("{0}")]
     Lost(String),
-    /// Nothing came in time.
+    /// No response arrived within the timeout.
     #[error("no response in time")]
     Timeout,
 }
@@ -67,10 +67,10 @@ impl Outgoing {
         base_url: &str,
         limit: Duration,
     ) -> Result<Response<Bytes>, NoResponse> {
-        let inside = SERVICES.read().get(base_url).cloned();
+        let local = SERVICES.read().get(base_url).cloned();
         let response = async {
-            match inside {
-                Some(service) => self.send_inside(service, base_url).await,
+            match local {
+                Some(service) => self.send_in_process(service, base_url).await,
                 // Another program may have the port of a service that has stopped.
                 None if crate::starting::reserved_port::covers(base_url) => {
                     Err(NoResponse::NotSent(format!("the service at {base_url} is not running")))
@@ -81,7 +81,7 @@ impl Outgoing {
         timeout(limit, response).await.unwrap_or(Err(NoResponse::Timeout))
     }
 
-    async fn send_inside(&self, service: Service, base_url: &str) -> Result<Response<Bytes>, NoResponse> {
+    async fn send_in_process(&self, service: Service, base_url: &str) -> Result<Response<Bytes>, NoResponse> {
         let mut request = Request::new(Body::from(self.body.clone()));
         *request.method_mut() = self.method.clone();
         *request.uri_mut() = self.target.parse().map_err(|error| NoResponse::NotSent(causes(&error)))?;
@@ -95,7 +95,7 @@ impl Outgoing {
             Some(Response::from_parts(head, body.collect().await.ok()?.to_bytes()))
         });
         let response = AbortOnDropHandle::new(requests.spawn_on(response, &runtime)).await;
-        // There is none if the handler has panicked, the service has ended, or a fault drops the response.
+        // There is no response if the handler panicked, the service stopped, or a fault dropped it.
         let response = response.ok().flatten().flatten();
         response.ok_or_else(|| NoResponse::Lost("the service dropped the request".to_owned()))
     }
@@ -125,7 +125,7 @@ fn services() -> RwLockWriteGuard<'static, BTreeMap<String, Service>> {
     SERVICES.write()
 }
 
-/// What a request from this process needs of a service.
+/// A handle for calling an in-process service.
 #[derive(Debug, Clone)]
 struct Service {
     router: Router,
@@ -134,11 +134,11 @@ struct Service {
     end: CancellationToken,
 }
 
-/// Lets requests from this process find a service. Dropped, it ends those in progress.
+/// Registers a service for in-process requests. Dropping it cancels those in flight.
 #[derive(Debug)]
-pub(crate) struct Inside(Service);
+pub(crate) struct LocalRegistration(Service);
 
-impl Inside {
+impl LocalRegistration {
     pub(crate) fn open(addr: SocketAddr, router: Router) -> Self {
         let requests = TaskTracker::new();
         let end = CancellationToken::new();
@@ -160,7 +160,7 @@ impl Inside {
     }
 }
 
-impl Drop for Inside {
+impl Drop for LocalRegistration {
     fn drop(&mut self) {
         self.close();
         self.0.end.cancel();

@@ -1,13 +1,13 @@
 //! [`Peer`]: calls from one service to another.
 //!
-//! A call over a network has three outcomes, and to confuse two of them loses money: it was **done**, it was
+//! A call over a network has three outcomes, and confusing two of them loses money: it was **done**, it was
 //! **not done**, or the outcome is **unknown** (a timeout, a reset, a 5xx). After an unknown outcome the
 //! caller sends *the same request* again; the other service recognizes it by the id that the caller chose.
 //!
 //! [`Problem::failure`] says which of these an error response means.
 //!
 //! A peer has several instances over one database. [`Instances`] knows which there are, and how healthy each
-//! is. The healthiest take turns, and one that refuses the connection is skipped.
+//! is. Calls go round-robin to the healthiest, and one that refuses the connection is skipped.
 
 use std::collections::HashMap;
 use std::panic::Location;
@@ -29,7 +29,7 @@ use crate::calling::retries::Attempts;
 use crate::observing::traces;
 use crate::serving::problem::{Failure, Problem};
 
-/// When to retry, if no service has named a time.
+/// The retry delay if the service did not specify one.
 const RETRY_SOON: Duration = Duration::from_secs(1);
 
 /// Why a call did not succeed, by what the caller can do next.
@@ -50,7 +50,7 @@ pub enum CallError {
     Unknown {
         peer: &'static str,
         reason: String,
-        /// The error that the other service has sent, if any.
+        /// The error that the other service sent, if any.
         answer: Option<Problem>,
     },
 }
@@ -70,7 +70,7 @@ impl CallError {
     }
 }
 
-/// Passes the problem of the other service on. Without one, the response is a 503.
+/// Forwards the other service's problem. Without one, the response is a 503.
 impl From<CallError> for Problem {
     fn from(error: CallError) -> Self {
         let text = error.to_string();
@@ -84,7 +84,7 @@ impl From<CallError> for Problem {
     }
 }
 
-/// Another service. Cheap to clone.
+/// A load-balancing client for another service. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Peer {
     inner: Arc<Inner>,
@@ -95,21 +95,21 @@ struct Inner {
     name: &'static str,
     instances: Instances,
     has_checks: bool,
-    /// Each kind of call has its own counter. With a shared one, two kinds that alternate would each reach
+    /// A round-robin counter per call site. With a shared counter, two alternating calls would each reach
     /// only every second instance.
-    turns: Mutex<HashMap<Kind, usize>>,
+    turns: Mutex<HashMap<CallSite, usize>>,
     http: reqwest::Client,
     timeout: Duration,
 }
 
-/// A kind of call is the place in the code that prepares it. The path would not do, because it contains ids.
-type Kind = &'static Location<'static>;
+/// Identifies a kind of call by its source location. The URL path is unsuitable because it contains ids.
+type CallSite = &'static Location<'static>;
 
 impl Inner {
-    fn next_turn(&self, kind: Kind) -> usize {
+    fn next_turn(&self, call_site: CallSite) -> usize {
         let mut turns = self.turns.lock();
         // A random start, so that callers do not all begin with the same instance.
-        let turn = turns.entry(kind).or_insert_with(|| rand::random::<u16>().into());
+        let turn = turns.entry(call_site).or_insert_with(|| rand::random::<u16>().into());
         *turn = turn.wrapping_add(1);
         *turn
     }
@@ -177,7 +177,7 @@ impl Peer {
         self
     }
 
-    /// The base URLs as they were configured, without a slash at the end.
+    /// The base URLs as they were configured, without a trailing slash.
     pub fn base_urls(&self) -> &[String] {
         self.inner.instances.configured_urls()
     }
@@ -187,7 +187,7 @@ impl Peer {
         &self.inner.instances
     }
 
-    /// Checks that an instance of this service answers, ready or not. The error begins with the name of the
+    /// Checks that an instance of this service responds, ready or not. The error begins with the name of the
     /// service.
     pub(crate) async fn reach(&self) -> Result<(), String> {
         let Inner { name, instances, http, .. } = &*self.inner;
@@ -221,16 +221,16 @@ impl Peer {
     #[track_caller]
     fn call(&self, method: Method, path: impl Into<String>) -> Call<'_> {
         let request = Outgoing::new(method, path);
-        Call { peer: &self.inner, kind: Location::caller(), request, timeout: self.inner.timeout }
+        Call { peer: &self.inner, call_site: Location::caller(), request, timeout: self.inner.timeout }
     }
 }
 
-/// A call in preparation.
+/// A request builder for one call to a [`Peer`].
 #[derive(Debug, Clone)]
 #[must_use = "nothing is sent until `.send()`"]
 pub struct Call<'p> {
     peer: &'p Inner,
-    kind: Kind,
+    call_site: CallSite,
     request: Outgoing,
     timeout: Duration,
 }
@@ -243,13 +243,13 @@ impl Call<'_> {
         self
     }
 
-    /// Sends the context of the request that causes this call, as headers.
+    /// Propagates the incoming request's context as headers.
     pub fn context(mut self, context: impl Into<HeaderMap>) -> Self {
         self.request.headers.extend(context.into());
         self
     }
 
-    /// Limits each attempt.
+    /// Sets the timeout for each attempt.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
@@ -265,7 +265,7 @@ impl Call<'_> {
         let mut request = self.request.clone();
         let mut refused = String::new();
         traces::send(&mut request.headers);
-        for instance in instances.in_turn(self.peer.next_turn(self.kind)) {
+        for instance in instances.round_robin(self.peer.next_turn(self.call_site)) {
             match instance.send(http, &request, self.timeout).await {
                 Ok(response) => return classify(peer, &response),
                 Err(NoResponse::NotSent(why)) => refused = why,
@@ -277,22 +277,22 @@ impl Call<'_> {
         Err(CallError::Unreachable { peer, reason: instances.why_none().unwrap_or(refused) })
     }
 
-    /// Sends the request until there is an answer, for at most `limit`. Only for requests that may be
-    /// repeated.
+    /// Retries until the request succeeds or is rejected. No attempt starts after `limit`. Use it only for
+    /// idempotent requests.
     ///
-    /// After a try with an unknown outcome, only a decision of the service about this request ends the doubt.
-    /// A later try that was not executed says nothing about the earlier one.
+    /// Once an attempt has an unknown outcome, only a success or a rejection resolves it. A later attempt
+    /// that was not executed says nothing about the earlier one.
     pub async fn retry_for<T: DeserializeOwned>(&self, limit: Duration) -> Result<Answer<T>, CallError> {
         let mut attempts = Attempts::within(limit);
-        let mut doubt = None;
+        let mut unknown = None;
         loop {
             let error = match self.send().await {
                 result @ (Ok(_) | Err(CallError::Refused { .. })) => return result,
-                Err(error @ CallError::Unknown { .. }) => doubt.insert(error).clone(),
+                Err(error @ CallError::Unknown { .. }) => unknown.insert(error).clone(),
                 Err(error) => error,
             };
             if !attempts.again().await {
-                return Err(doubt.unwrap_or(error));
+                return Err(unknown.unwrap_or(error));
             }
         }
     }
@@ -307,7 +307,7 @@ fn classify<T: DeserializeOwned>(
     let body = response.body().as_ref();
     if status.is_success() {
         let text: &[u8] = if body.is_empty() { b"null" } else { body };
-        // A body that cannot be read leaves open what exactly was done.
+        // Without a readable body, the exact outcome is unknown.
         return serde_json::from_slice(text).map(|body| Answer { status, body }).map_err(|error| {
             CallError::Unknown {
                 peer,

@@ -6,7 +6,7 @@ use anyhow::bail;
 
 use crate::http_client;
 
-/// Pause between two requests.
+/// The polling interval.
 const EVERY: Duration = Duration::from_millis(50);
 
 /// Waits until the service with this base URL is ready. The error says what is missing.
@@ -26,7 +26,7 @@ pub async fn wait(url: &str, within: Duration) -> anyhow::Result<()> {
     }
 }
 
-/// Returns the words of the failed checks in an answer of `/readyz`, or the whole answer if it has none.
+/// Returns the details of the failed checks in a `/readyz` response, or the whole body if there are none.
 fn reason(answer: String) -> String {
     let json: serde_json::Value = serde_json::from_str(&answer).unwrap_or_default();
     let checks = json["checks"].as_object().into_iter().flatten();

@@ -1,13 +1,13 @@
 //! Breakpoints: places at which one chosen request waits until it is released, as in a debugger.
 //!
-//! A controller sends its [`Orders`] under a name to every instance (`PUT /v1/breakpoints/{name}`), and then
+//! A controller sends named settings ([`Orders`]) to every instance (`PUT /v1/breakpoints/{name}`), and then
 //! a request with the header `Breakpoints: <name>`. The request waits at a breakpoint for as long as the
-//! orders list it. The response to the orders says what the waiting request has seen, and since when it
-//! waits. Each [fault point](crate::experiments::faults) is a breakpoint, too. The tests use those.
+//! settings list it. The `PUT` response reports what the waiting request observed, and how long it has
+//! waited. Every [fault point](crate::experiments::faults) is also a breakpoint; the tests use those.
 //!
-//! Orders describe a state, so they can be sent twice. They are valid for [`LEASE`]: a controller that
-//! crashes leaves no request waiting. Like all [faults](crate::experiments::faults), breakpoints exist only
-//! in a process with `--enable-faults`.
+//! Sending the settings is idempotent. They expire after [`LEASE`], so a controller that crashes leaves no
+//! request waiting. Like all [faults](crate::experiments::faults), breakpoints exist only in a process with
+//! `--enable-faults`.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,11 +21,11 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::serving::problem::Problem;
 
-/// The header that names the orders for a request.
+/// The header that names a request's breakpoint settings.
 pub const BREAKPOINTS: &str = "breakpoints";
-/// How long orders are valid if they are not sent again.
+/// How long breakpoint settings last unless they are renewed.
 pub const LEASE: Duration = Duration::from_secs(15);
-/// Names with valid orders in one process.
+/// The most names with unexpired settings in one process.
 const NAMES_MAX: usize = 256;
 
 /// A request's breakpoint settings. The defaults release the request.
@@ -44,7 +44,7 @@ pub struct Orders {
 struct State {
     orders: Orders,
     valid_until: Instant,
-    /// The last breakpoint at which the request has waited, what it had seen, and when.
+    /// The last breakpoint at which the request waited, what it observed, and when.
     reached: Option<(&'static str, Value, Instant)>,
     has_dropped_reply: bool,
 }
@@ -59,16 +59,15 @@ impl State {
     }
 }
 
-/// The orders of one process, by name. Clones share them.
+/// One process's breakpoint settings, by name. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Breakpoints(Arc<Mutex<HashMap<String, watch::Sender<State>>>>);
 
 impl Breakpoints {
-    /// Replaces the orders of a name. Returns what its request has seen, if the request still waits. An
-    /// object also gets the member `waited_us`, with which a controller can put the steps of several
-    /// processes in order without their clocks, and the member `waiting`, which counts the requests that wait
-    /// under this name.
-    pub(crate) fn order(&self, name: String, orders: Orders) -> Result<Option<Value>, Problem> {
+    /// Replaces the settings for `name`. If a request is still waiting, returns what it observed. A JSON
+    /// object gains two fields: `waited_us`, which lets a controller order steps across processes without
+    /// comparing their clocks, and `waiting`, the number of requests waiting under this name.
+    pub(crate) fn configure(&self, name: String, orders: Orders) -> Result<Option<Value>, Problem> {
         let mut names = self.names();
         let valid_until = Instant::now() + LEASE;
         names.retain(|_, state| state.borrow().is_valid());
@@ -94,7 +93,7 @@ impl Breakpoints {
         Ok(None)
     }
 
-    /// Whether valid orders make a request wait.
+    /// Whether any unexpired settings list a breakpoint.
     pub(crate) fn any(&self) -> bool {
         self.names()
             .values()
@@ -111,18 +110,18 @@ impl Breakpoints {
     }
 }
 
-/// A request with the header [`BREAKPOINTS`].
+/// The breakpoint handle of a request that has the [`BREAKPOINTS`] header.
 #[derive(Debug, Clone)]
 pub struct Controlled {
     /// The value of the header, for calls to other services.
     pub name: String,
-    /// `None` if this process has no orders of that name.
+    /// `None` if this process has no settings under that name.
     state: Option<watch::Sender<State>>,
 }
 
 impl Controlled {
-    /// Waits while the orders list this breakpoint. `pause` stops the keep-alive of the lock until its result
-    /// is dropped.
+    /// Waits while the settings list this breakpoint. `pause` returns a guard that suspends the lock's
+    /// keep-alives until dropped.
     pub async fn wait_at<P>(
         &self,
         breakpoint: &'static str,
@@ -153,8 +152,8 @@ impl Controlled {
         }
     }
 
-    /// Whether the reply is lost at this fault point. Only the first one is, so that the retry gets its
-    /// answer.
+    /// Whether the reply is lost at this fault point. Only the first one is, so that the retry gets a
+    /// response.
     pub(crate) fn drops_reply_at(&self, point: &str) -> bool {
         let Some(state) = &self.state else { return false };
         state.send_if_modified(|state| {
@@ -175,15 +174,15 @@ mod tests {
 
     use super::*;
 
-    fn order(breakpoints: &Breakpoints, wait_at: &str, pause: bool) -> Option<Value> {
+    fn configure(breakpoints: &Breakpoints, wait_at: &str, pause: bool) -> Option<Value> {
         let orders = Orders { wait_at: vec![wait_at.to_owned()], pause, drop_reply_at: None };
-        breakpoints.order("ana".to_owned(), orders).expect("the only name")
+        breakpoints.configure("ana".to_owned(), orders).expect("the only name")
     }
 
     #[tokio::test]
     async fn only_the_named_request_waits_and_it_pauses_only_while_the_orders_say_so() {
         let (breakpoints, pauses) = (Breakpoints::default(), Arc::new(()));
-        assert_eq!(order(&breakpoints, "read", false), None);
+        assert_eq!(configure(&breakpoints, "read", false), None);
         let [ana, ben] = ["ana", "ben"].map(|name| breakpoints.find(name.to_owned()));
         assert!(ben.wait_at("read", 1, || ()).now_or_never().is_some());
         assert!(ana.wait_at("lock", 1, || ()).now_or_never().is_some());
@@ -191,18 +190,18 @@ mod tests {
         let mut waiting = pin!(ana.wait_at("read", 7, || pauses.clone()));
         assert!(waiting.as_mut().now_or_never().is_none());
         for pause in [false, true, true, false] {
-            assert_eq!(order(&breakpoints, "read", pause), Some(7.into()));
+            assert_eq!(configure(&breakpoints, "read", pause), Some(7.into()));
             assert!(waiting.as_mut().now_or_never().is_none());
             assert_eq!(Arc::strong_count(&pauses), 1 + usize::from(pause));
         }
-        assert_eq!(order(&breakpoints, "write", false), None);
+        assert_eq!(configure(&breakpoints, "write", false), None);
         assert!(waiting.now_or_never().is_some());
     }
 
     #[tokio::test]
-    async fn a_request_continues_when_its_orders_are_not_renewed() {
+    async fn a_request_continues_when_its_breakpoint_expires() {
         let breakpoints = Breakpoints::default();
-        order(&breakpoints, "read", false);
+        configure(&breakpoints, "read", false);
         let soon = Instant::now() + Duration::from_millis(50);
         breakpoints.names()["ana"].send_modify(|state| state.valid_until = soon);
         let ana = breakpoints.find("ana".to_owned());
@@ -214,7 +213,7 @@ mod tests {
     fn the_number_of_names_is_limited() {
         let breakpoints = Breakpoints::default();
         let accepted =
-            (0..=NAMES_MAX).filter(|n| breakpoints.order(n.to_string(), Orders::default()).is_ok());
+            (0..=NAMES_MAX).filter(|n| breakpoints.configure(n.to_string(), Orders::default()).is_ok());
         assert_eq!(accepted.count(), NAMES_MAX);
     }
 }

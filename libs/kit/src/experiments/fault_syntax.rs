@@ -15,13 +15,13 @@ pub enum Effect {
     /// Wait, then continue.
     #[display("delay={}ms", _0.as_millis())]
     Delay(Duration),
-    /// Stop inside of the critical section. The keep-alive of its lock stops, too.
+    /// Pause inside the critical section, and suspend the lock's keep-alives.
     #[display("pause={}ms", _0.as_millis())]
     Pause(Duration),
-    /// Answer with this status (400 to 599).
+    /// Respond with this status (400 to 599).
     #[display("error={_0}")]
     Error(u16),
-    /// Do the work, and close the connection without an answer.
+    /// Do the work, and close the connection without responding.
     #[display("drop-reply")]
     DropReply,
     /// Abort the process.
@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_fault_reads_back_as_itself() {
+    fn every_fault_round_trips() {
         for text in [
             "inventory.critical-section=delay=500ms",
             "billing.after-capture=drop-reply@50",
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused() {
+    fn a_malformed_fault_is_rejected() {
         for text in [
             "",
             "a",

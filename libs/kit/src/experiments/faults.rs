@@ -7,14 +7,14 @@
 //! | effect | what happens at the point |
 //! |---|---|
 //! | `delay=500ms` | waits |
-//! | `pause=6s` | waits, and first stops what keeps the lock alive ([`Hit::on_pause`]) |
+//! | `pause=6s` | suspends the lock's keep-alives, then waits ([`Hit::on_pause`]) |
 //! | `error=503` | returns a [`Problem`]; at a point `….after-…` it has `"outcome": "unknown"` |
 //! | `drop-reply` | continues, but the response is lost |
 //! | `duplicate` | continues; a point that sends a request sends it twice |
 //! | `exit` | ends the process, as `kill -9` does |
 //!
-//! Whether a fault fires depends on the seed of its rule and on the number of the hit, not on the clock. So
-//! the same seed fires at the same hits again.
+//! Whether a fault fires depends on its rule's seed and the hit count, not on the clock. So the same seed
+//! fires at the same hits again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -115,9 +115,9 @@ impl std::panic::RefUnwindSafe for Faults {}
 /// The header that injects a fault into one request: `Fault: billing.after-capture=drop-reply@50`.
 pub const FAULT: &str = "fault";
 
-/// The fault of one request, and whether the response shall be lost.
+/// One request's injected fault, and whether to drop its response.
 ///
-/// `drop-reply` may fire while the work is in progress. It only sets a mark here. The work continues, and
+/// `drop-reply` may fire while the work is in progress. It only sets a flag here. The work continues, and
 /// [`crate::HttpService`] then closes the connection instead of responding.
 #[derive(Debug, Clone, Default)]
 pub struct RequestFault {
@@ -169,7 +169,7 @@ pub struct Hit<'a, F = fn()> {
 }
 
 impl Faults {
-    /// The points of a process, none of them armed. `/v1/faults` lists them and refuses other names.
+    /// Declares a process's fault points, all disarmed. `/v1/faults` lists them and rejects other names.
     pub fn new(enabled: bool, points: &[&'static str]) -> Self {
         let view = |&point| (point, PointView { point, rule: None, hits: 0, fired: 0 });
         Self {
@@ -179,7 +179,7 @@ impl Faults {
         }
     }
 
-    /// No points.
+    /// Returns a disabled registry without fault points.
     pub fn disabled() -> Self {
         Self::new(false, &[])
     }
@@ -257,7 +257,7 @@ impl Faults {
             let in_scope = rule.scope.is_none() || rule.scope.as_deref() == scope;
             in_scope && fires(rule.seed, hit, rule.percent.0)
         });
-        // The request's own fault comes before the rule of the point.
+        // The request's own fault takes precedence over the point's rule.
         let effect = match (requested, armed) {
             (Some(fault), _) => fault.effect.clone(),
             (None, Some(rule)) => rule.effect.clone(),
@@ -288,7 +288,7 @@ impl<'a, F: FnOnce()> Hit<'a, F> {
         self
     }
 
-    /// Sets what is called before a `pause`, to stop what keeps the lock alive.
+    /// Sets the callback that suspends the lock's keep-alives before a `pause`.
     pub fn on_pause<G: FnOnce()>(self, on_pause: G) -> Hit<'a, G> {
         let Self { faults, point, request, scope, .. } = self;
         Hit { faults, point, request, scope, on_pause: Some(on_pause) }
@@ -342,14 +342,14 @@ impl<'a, F: FnOnce()> Hit<'a, F> {
 /// write a crash report or a core file.
 pub fn kill_this_process() -> ! {
     let _ = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL);
-    // The first process of a container does not receive its own SIGKILL.
+    // PID 1 in a container does not receive its own SIGKILL.
     std::process::exit(128 + 9)
 }
 
 fn injected(point: &str, status: u16) -> Problem {
     let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let mut problem = Problem::new(status, "injected-fault").detail(format!("fault injected at {point}"));
-    // The work before such a point is done. The status alone would say that it is not.
+    // At an `after-` point the work is already done, but the status alone would imply otherwise.
     if point.contains(".after-") {
         problem = problem.with_unknown_outcome();
     }
@@ -386,7 +386,7 @@ async fn arm(
     rule: Result<ApiJson<Rule>, Problem>,
 ) -> Result<Json<FaultsView>, Problem> {
     if !faults.enabled {
-        return Err(disabled()); // before any complaint about the body
+        return Err(disabled()); // takes precedence over an invalid body
     }
     let ApiJson(rule) = rule?;
     faults.arm(&point, rule)?;
@@ -406,7 +406,7 @@ async fn set_breakpoints(
     ApiPath(name): ApiPath<String>,
     ApiJson(orders): ApiJson<Orders>,
 ) -> Result<Json<Option<serde_json::Value>>, Problem> {
-    if faults.enabled { faults.breakpoints.order(name, orders).map(Json) } else { Err(disabled()) }
+    if faults.enabled { faults.breakpoints.configure(name, orders).map(Json) } else { Err(disabled()) }
 }
 
 #[cfg(test)]

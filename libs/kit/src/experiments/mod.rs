@@ -1,4 +1,4 @@
-//! Disturbs a service on purpose: injects faults, and stops a request at a breakpoint.
+//! Fault injection and request breakpoints, for tests and demonstrations.
 
 pub mod breakpoints;
 pub(crate) mod fault_syntax;

@@ -1,4 +1,4 @@
-//! Describes the machine, for reports of measurements.
+//! Describes the machine, for benchmark reports.
 
 use std::fmt;
 
@@ -9,9 +9,9 @@ const UNKNOWN: &str = "unknown";
 /// The machine that a program runs on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Machine {
-    /// The name of the processor.
+    /// The CPU model.
     pub cpu: String,
-    /// Processors that this program may use.
+    /// The number of CPUs available to this process.
     pub cores: usize,
     /// Memory in MiB.
     pub memory_mib: u64,

@@ -1,4 +1,4 @@
-//! Shows what a program does, and where it runs: logs, metrics, traces, the machine and the build.
+//! Observability: logs, metrics, traces, and descriptions of the machine and the build.
 
 pub mod machine;
 pub mod metrics;

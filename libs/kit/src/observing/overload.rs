@@ -1,4 +1,4 @@
-//! What checkout and the front door share when they shed load: the `Retry-After`, and the log.
+//! Load shedding helpers for checkout and the front door: computes `Retry-After`, and logs overloads.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ struct Overload {
 }
 
 impl OverloadClock {
-    /// Notes a rejection, and returns its `Retry-After`.
+    /// Records a rejection, and returns its `Retry-After`.
     pub fn reject(&self) -> Duration {
         let mut overload = self.0.lock();
         let now = Instant::now();

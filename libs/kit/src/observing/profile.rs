@@ -1,4 +1,5 @@
-//! The cargo profile that a program was built with. A speed means little without it, so each report names it.
+//! The cargo profile that a program was built with. A benchmark result means little without it, so each
+//! report names it.
 //!
 //! `debug_assertions` cannot tell two optimised profiles apart. Each service shows its profile at `/healthz`.
 
@@ -6,8 +7,8 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-/// The profile of this program: `debug`, `demo`, `release`, or `unknown` for other settings. Cargo's profile
-/// `dev` is `debug`, as its folder is.
+/// The profile of this program: `debug`, `demo`, `release`, or `unknown` for other settings. Cargo's `dev`
+/// profile is called `debug`, like its output folder.
 pub const NAME: &str = env!("BUILD_PROFILE");
 
 const UNKNOWN: &str = "unknown";
@@ -37,7 +38,7 @@ pub fn cargo(command: &str) -> String {
     }
 }
 
-/// The text comes from another program, and is printed on a terminal.
+/// Validates a profile name, because it comes from another program and is printed to a terminal.
 fn is_name(text: &str) -> bool {
     (1..=NAME_LEN_MAX).contains(&text.len()) && text.chars().all(|c| c.is_alphanumeric() || "-_".contains(c))
 }

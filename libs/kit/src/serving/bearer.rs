@@ -1,4 +1,4 @@
-//! Bearer tokens: sends one, and checks that of a request.
+//! Sends and verifies bearer tokens.
 
 use anyhow::Context as _;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
@@ -19,11 +19,11 @@ pub fn authorization(token: &Secret) -> anyhow::Result<HeaderValue> {
     Ok(value)
 }
 
-/// Whether the request has this token.
+/// Whether the request carries this bearer token. The comparison is constant-time.
 pub fn shows(headers: &HeaderMap, expected: &Secret) -> bool {
     let given = headers.get(header::AUTHORIZATION);
     let given = given.and_then(|value| token(value.as_bytes()));
-    given.is_some_and(|given| same(given, expected.expose().as_bytes()))
+    given.is_some_and(|given| constant_time_eq(given, expected.expose().as_bytes()))
 }
 
 /// Responds 401 and asks for a bearer token (RFC 9110 §15.5.2).
@@ -42,7 +42,7 @@ fn token(value: &[u8]) -> Option<&[u8]> {
 }
 
 /// Compares the hashes, so that the time depends neither on the content nor on the length.
-fn same(given: &[u8], expected: &[u8]) -> bool {
+fn constant_time_eq(given: &[u8], expected: &[u8]) -> bool {
     Sha256::digest(given).ct_eq(&Sha256::digest(expected)).into()
 }
 
@@ -56,7 +56,8 @@ mod tests {
         assert_eq!(token(b"bEARER  abc "), Some(&b"abc"[..]));
         assert_eq!(token(b"Basic abc"), None);
         assert_eq!(token(b"Bear"), None);
-        assert!(same(b"abc", b"abc"));
-        assert!(!same(b"ab", b"abc") && !same(b"", b"abc"));
+        assert!(constant_time_eq(b"abc", b"abc"));
+        assert!(!constant_time_eq(b"ab", b"abc"));
+        assert!(!constant_time_eq(b"", b"abc"));
     }
 }

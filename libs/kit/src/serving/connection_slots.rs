@@ -1,9 +1,9 @@
-//! The connection slots of a port.
+//! Limits a port's connections, evicting idle ones when it is full.
 //!
 //! Each connection costs a file descriptor and some memory, so a port has a limited number of slots. When all
-//! slots are taken, a new connection replaces **the one that has been idle for the longest time**. A
-//! connection with a request in progress is never replaced; if all have one, the new connection waits. So
-//! clients that connect and send nothing only displace each other.
+//! slots are taken, a new connection evicts **the one that has been idle for the longest time**. A connection
+//! with a request in progress is never evicted; if all have one, the new connection waits. So clients that
+//! connect and send nothing only displace each other.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,11 +13,11 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
 
-/// A younger connection is not replaced by one that can wait. In a burst, its request has only not been read
-/// yet. A longer time would let silent connections delay all others.
+/// How long a connection must be idle before [`Slots::wait`] evicts it. During a burst, a new connection's
+/// request may simply not have been read yet. A longer time would let silent connections delay all others.
 const IDLE_MIN: Duration = Duration::from_millis(250);
-/// How often a connection that waits looks for a slot.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+/// How often a waiting connection polls for a slot.
+const POLL_EVERY: Duration = Duration::from_millis(10);
 
 /// The slots of one port. Clones share them.
 #[derive(Clone, Debug)]
@@ -65,7 +65,7 @@ impl Slots {
             if let Some(slot) = self.take_from_idle(IDLE_MIN) {
                 return slot;
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_EVERY).await;
         }
     }
 
@@ -102,7 +102,7 @@ impl Table {
 }
 
 impl Slot {
-    /// A request begins: the slot cannot be lost until [`Self::rest`].
+    /// Marks the connection as busy, so that it cannot be evicted until [`Self::rest`].
     pub fn work(&self) {
         let mut table = self.slots.table();
         if table.idle.remove(&self.idle_key.load(Ordering::Relaxed)).is_some() {
@@ -110,7 +110,7 @@ impl Slot {
         }
     }
 
-    /// The connection is idle again.
+    /// Marks the connection as idle again.
     pub fn rest(&self) {
         let mut table = self.slots.table();
         if self.idle_key.load(Ordering::Relaxed) == BUSY {
@@ -119,7 +119,7 @@ impl Slot {
         }
     }
 
-    /// Waits until the slot is lost to another connection. This one must then be closed.
+    /// Waits until this connection is evicted. The caller must then close it.
     pub async fn lost(&self) {
         self.lost.cancelled().await;
     }
@@ -129,7 +129,7 @@ impl Drop for Slot {
     fn drop(&mut self) {
         let mut table = self.slots.table();
         let key = self.idle_key.load(Ordering::Relaxed);
-        // A lost slot already belongs to another connection.
+        // An evicted connection's slot already belongs to another one.
         if key == BUSY || table.idle.remove(&key).is_some() {
             table.taken -= 1;
         }
@@ -150,12 +150,15 @@ mod tests {
         let [first, second, third] = [(); 3].map(|()| slots.take().expect("a slot is free"));
         first.work();
         let fourth = slots.take().expect("the second is idle for the longest time");
-        assert!(has_lost(&second) && !has_lost(&first) && !has_lost(&third));
+        assert!(has_lost(&second));
+        assert!(!has_lost(&first));
+        assert!(!has_lost(&third));
         drop(second);
 
         first.rest();
         let fifth = slots.take().expect("the third is replaced, because the first was busy just now");
-        assert!(has_lost(&third) && !has_lost(&first));
+        assert!(has_lost(&third));
+        assert!(!has_lost(&first));
         for slot in [&first, &fourth, &fifth] {
             slot.work();
         }
@@ -170,7 +173,8 @@ mod tests {
         // The first connection stays new, however slow the machine is.
         set_arrival(Instant::now() + Duration::from_secs(3600));
         let mut second = Box::pin(slots.wait());
-        assert!(futures::poll!(&mut second).is_pending() && !has_lost(&first));
+        assert!(futures::poll!(&mut second).is_pending());
+        assert!(!has_lost(&first));
         set_arrival(Instant::now());
         let _second = second.await;
         assert!(has_lost(&first), "it has sent nothing");

@@ -3,8 +3,8 @@
 //! Parsing is the validation: the types of the fields cannot hold an invalid value, so a handler needs no
 //! further checks.
 //!
-//! A body over the limit is read to its end (up to 8 MiB) before it is refused. Otherwise the client, which
-//! still sends, would see a reset connection instead of the 413.
+//! A body over the limit is read to its end (up to 8 MiB) before it is rejected. Otherwise the client, which
+//! is still sending, would see a reset connection instead of the 413.
 
 use std::{fmt::Display, str::FromStr, time::Duration};
 
@@ -27,7 +27,7 @@ use crate::serving::problem::{FieldError, Problem};
 pub const BODY_LEN_MAX: usize = 64 * 1024;
 /// Longest body of a route that takes a list, in bytes: see [`crate::HttpService::with_long_bodies`].
 pub const LIST_LEN_MAX: usize = 1024 * 1024;
-/// How much of a longer body is read before it is refused, in bytes.
+/// How much of an oversized body is read before it is rejected, in bytes.
 const DISCARD_LEN_MAX: usize = 8 * 1024 * 1024;
 /// How long a client may take to send its body.
 const BODY_READ_TIMEOUT: Duration = Duration::from_secs(10);
@@ -100,7 +100,7 @@ fn explain(pointer: String, error: &serde_json::Error) -> Problem {
     Problem::invalid_request(vec![FieldError { pointer, reason }])
 }
 
-/// Describes a type of Rust, which serde names in its errors, for a client that knows only JSON.
+/// Describes a Rust type, which serde names in its errors, for a client that knows only JSON.
 fn in_words(expected: &str) -> &str {
     match expected.trim_start_matches("a nonzero ") {
         "u8" => "a whole number up to 255",
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn no_message_names_a_type_of_rust() {
+    fn no_message_names_a_rust_type() {
         for (items, expected) in
             [("[7]", "an object"), ("7", "a list"), (r#"[{"quantity": "1"}]"#, "a whole number up to 255")]
         {
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn the_pointer_names_the_wrong_place() {
+    fn the_pointer_locates_the_invalid_field() {
         for (body, pointer) in [
             (r#"{"buyer": "b", "items": [{"quantity": 1}, {"quantity": 0}]}"#, "/items/1/quantity"),
             (r#"{"buyer": "b", "items": [{"quantity": 1.5}]}"#, "/items/0/quantity"),

@@ -1,4 +1,4 @@
-//! Refuses requests that a foreign web page can send through a browser on this machine or network.
+//! Rejects requests that a malicious web page could send through a browser on this machine or network.
 //!
 //! | attack | stopped by |
 //! |---|---|
@@ -15,7 +15,7 @@ use std::net::IpAddr;
 
 use crate::serving::problem::{self, Problem};
 
-/// It has no address to paste, because a proxy may hide the scheme and the port that the browser uses.
+/// Gives only an example URL, because a proxy may hide the scheme and the port that the browser uses.
 const PUBLIC_URL_ADVICE: &str = "If you use your own tunnel or proxy, restart the server with its URL, as \
     in --public-url https://talk.example. With Docker Compose, set PUBLIC_URL.";
 
@@ -27,7 +27,7 @@ pub struct Hosts {
     #[arg(long, env = "ALLOWED_HOSTS", value_delimiter = ',', value_name = "NAMES", value_parser = read_name)]
     allowed_hosts: Vec<String>,
 
-    /// Whether the service has the flag `--public-url`, which the refusal of an unknown name then advises.
+    /// Whether the service has the flag `--public-url`, which the error for an unknown name then suggests.
     #[arg(skip)]
     offers_public_url: bool,
 
@@ -61,7 +61,7 @@ impl Hosts {
         self
     }
 
-    /// Refuses a request with 400, 403 or 421 if a foreign web page may have sent it.
+    /// Rejects a request with 400, 403 or 421 if another site's page may have sent it.
     pub(crate) fn check(&self, method: &Method, headers: &HeaderMap) -> Result<(), Problem> {
         let mut hosts = headers.get_all(header::HOST).iter();
         let (Some(host), None) = (hosts.next(), hosts.next()) else {
@@ -105,8 +105,8 @@ impl Hosts {
     }
 }
 
-/// Returns the response for a refused request. A person who has opened an unknown name in a browser gets a
-/// sentence, not JSON.
+/// Returns the response for a rejected request. A browser that opens an unknown host name gets plain text
+/// instead of JSON.
 pub(crate) fn refusal(why: Problem, headers: &HeaderMap, path: &str) -> Response {
     let is_page =
         headers.get(header::ACCEPT).is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"));
@@ -116,7 +116,7 @@ pub(crate) fn refusal(why: Problem, headers: &HeaderMap, path: &str) -> Response
     }
 }
 
-/// Refuses a pattern that would match nothing, or everything.
+/// Rejects a pattern that would match nothing, or everything.
 fn read_name(typed: &str) -> Result<String, &'static str> {
     let name = host_of(typed);
     let domain = name.strip_prefix("*.").or_else(|| name.strip_prefix('.'));
@@ -126,8 +126,8 @@ fn read_name(typed: &str) -> Result<String, &'static str> {
     }
 }
 
-/// `*.a.example` matches the names below that domain. `.a.example` also matches the domain itself,
-/// as in Django, which reads the same variable.
+/// `*.a.example` matches all subdomains. `.a.example` also matches the domain itself, as in Django, which
+/// reads the same variable.
 fn matches(allowed: &str, host: &str) -> bool {
     let allowed = allowed.to_ascii_lowercase();
     let host = host.to_ascii_lowercase();
@@ -156,8 +156,8 @@ fn is_cross_site(headers: &HeaderMap, host: &Authority, public_origin: Option<&s
         .get_all("sec-fetch-site")
         .iter()
         .any(|site| site.as_bytes() != b"same-origin" && site.as_bytes() != b"none");
-    // Behind a proxy, `Host` may be the address of this service and `Origin` that of the proxy. The browser
-    // knows better, and no page can set this header.
+    // Behind a proxy, `Host` may be the address of this service and `Origin` that of the proxy. So trust this
+    // header, which only the browser can set.
     let is_same_origin = headers.get("sec-fetch-site").is_some_and(|site| site == "same-origin");
     foreign_site || foreign_origin && !is_same_origin
 }
@@ -168,7 +168,7 @@ mod tests {
 
     use super::*;
 
-    /// The status of the refusal, or 200.
+    /// Returns the rejection's status, or 200.
     fn status(method: Method, headers: &[(&'static str, &'static str)]) -> u16 {
         let hosts = Hosts::default().and("Shop.example:8080");
         let headers = headers

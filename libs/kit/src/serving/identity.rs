@@ -2,7 +2,7 @@
 //!
 //! A caller that [finds instances by DNS](crate::calling::instances) sends its requests to that address.
 //! Later, another program can get the same address. So each process has a random id, each of these requests
-//! names the id that it expects, and any other process refuses the request.
+//! names the id that it expects, and any other process rejects the request.
 //!
 //! A URL in a fixed list can name the wrong service. So a request to such a URL names the service that it
 //! expects.
@@ -24,12 +24,12 @@ pub(crate) const EXPECTED_RUN: HeaderName = HeaderName::from_static("expected-ru
 
 /// The request header with the name of the service for which the request is meant.
 pub(crate) const EXPECTED_SERVICE: HeaderName = HeaderName::from_static("expected-service");
-/// The refusal of a request that is meant for another service.
+/// The problem slug for a request that is meant for another service.
 pub(crate) const WRONG_SERVICE: &str = "wrong-service";
 
 static RUN_ID: LazyLock<u64> = LazyLock::new(rand::random);
 
-/// This end of a connection. Each request from the network has it as an extension.
+/// A connection's local address. Each request from the network has it as an extension.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Local(pub(crate) SocketAddr);
 
@@ -38,7 +38,7 @@ pub(crate) struct Local(pub(crate) SocketAddr);
 pub(crate) struct Identity {
     pub(crate) service: String,
     pub(crate) instance: String,
-    /// New with each start of the process.
+    /// A random id, generated each time the process starts.
     pub(crate) run_id: u64,
     /// Where the instance accepted the connection. Behind a load balancer, the caller has connected to
     /// another address.
@@ -65,7 +65,7 @@ pub(crate) fn route(service: &str, instance: &str) -> MethodRouter {
     })
 }
 
-/// Refuses a request that is meant for another process.
+/// Rejects a request that is meant for another process.
 pub(crate) fn check(headers: &HeaderMap) -> Result<(), Problem> {
     let Some(expected) = headers.get(EXPECTED_RUN) else { return Ok(()) };
     if expected.to_str().is_ok_and(|id| id.parse() == Ok(*RUN_ID)) {
@@ -75,7 +75,7 @@ pub(crate) fn check(headers: &HeaderMap) -> Result<(), Problem> {
         .detail("this request is for a previous instance at this address; nothing was done"))
 }
 
-/// Refuses a request that is meant for another service. The problem has the name of this one.
+/// Rejects a request that is meant for another service. The problem names the actual service.
 pub(crate) fn check_service(headers: &HeaderMap, service: &str) -> Result<(), Problem> {
     if headers.get(EXPECTED_SERVICE).is_none_or(|expected| expected == service) {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Answers requests: from the port, through the layers of a service, to its errors.
+//! The server side of a service: listening, middleware, request parsing and error responses.
 
 pub mod bearer;
 pub mod connection_slots;

@@ -4,7 +4,7 @@
 //! `lines`, `known`. Programs read the slug, people read the detail. The cause (an SQL error, for example) is
 //! logged and never sent.
 //!
-//! [`Problem::decode`] reads the error response of another service, also if it is not a problem but a proxy's
+//! [`Problem::decode`] reads the error response of another service, even if it is not a problem but a proxy's
 //! HTML page.
 
 use std::{borrow::Cow, ops::Deref, time::Duration};
@@ -23,10 +23,11 @@ pub const MEDIA_TYPE: &str = "application/problem+json";
 /// The member that is `true` in a [`Failure::Permanent`].
 pub const PERMANENT: &str = "permanent";
 
-/// The members with which a body begins. A person who reads it in a terminal first learns what has happened.
+/// The members that are serialized first, so that someone reading a body in a terminal sees what happened at
+/// once.
 const FIRST_MEMBERS: [&str; 4] = ["title", "detail", "status", "type"];
 
-/// An error response, to send or received. Boxed, because it is the `Err` of many functions.
+/// An error response, outgoing or received. Boxed, because it is the `Err` of many functions.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Problem(Box<Parts>);
 
@@ -37,13 +38,13 @@ pub struct Parts {
     pub slug: Cow<'static, str>,
     /// The HTTP status.
     pub status: StatusCode,
-    /// The kind in words.
+    /// A human-readable name for the kind.
     pub title: Cow<'static, str>,
     /// What happened, and what the client can do.
     pub detail: Option<String>,
     /// The path of the request. [`crate::HttpService`] adds it.
     pub instance: Option<String>,
-    /// Further members.
+    /// Extension members.
     pub extensions: Map<String, Value>,
     /// When to retry; sent as `Retry-After`.
     pub retry_after: Option<Duration>,
@@ -57,8 +58,8 @@ pub enum Failure {
     Refused,
     /// Not done. A retry after this time may succeed.
     Later(Duration),
-    /// Not done, and no retry succeeds until an operator changes the settings. A client that retries all the
-    /// same should wait for this time.
+    /// Not done, and no retry succeeds until an operator changes the settings. A client that retries anyway
+    /// should wait for this time.
     Permanent(Duration),
     /// Done or not done: send the same request again to find out.
     Unknown,
@@ -112,26 +113,26 @@ impl Problem {
         self
     }
 
-    /// Says what happened.
+    /// Sets the detail, which says what happened.
     pub fn detail(mut self, detail: impl Into<String>) -> Self {
         self.0.detail = Some(detail.into());
         self
     }
 
-    /// Sets a path other than that of the request.
+    /// Overrides the `instance`, which defaults to the request's path.
     pub fn instance(mut self, instance: impl Into<String>) -> Self {
         self.0.instance = Some(instance.into());
         self
     }
 
-    /// Adds a member.
+    /// Adds an extension member.
     pub fn with(mut self, member: &str, value: impl Serialize) -> Self {
         let value = serde_json::to_value(value).expect("members are plain data with string keys");
         self.0.extensions.insert(member.to_owned(), value);
         self
     }
 
-    /// Says when to retry (whole seconds, rounded up).
+    /// Sets `Retry-After` (whole seconds, rounded up).
     pub fn retry_after(mut self, wait: Duration) -> Self {
         self.0.retry_after = Some(wait);
         self
@@ -153,7 +154,7 @@ impl Problem {
         Self::new(StatusCode::NOT_FOUND, "not-found").detail(detail)
     }
 
-    /// 500 `internal`. Log the cause before.
+    /// 500 `internal`. Log the cause first.
     pub fn internal() -> Self {
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal")
             .title("Internal error")
@@ -170,17 +171,17 @@ impl Problem {
         Self::busy("outcome-unknown", Duration::from_secs(1)).with_unknown_outcome()
     }
 
-    /// Says that the request may have been executed, whatever the status is.
+    /// Marks the request as possibly executed, regardless of the status.
     pub fn with_unknown_outcome(self) -> Self {
         self.with("outcome", "unknown")
     }
 
-    /// Returns what this answer means for its request. Only a 4xx, or a 503 with `Retry-After`, promises that
-    /// nothing was done.
+    /// Classifies the request's outcome. Only a 4xx, or a 503 with `Retry-After`, guarantees that nothing was
+    /// done.
     pub fn failure(&self) -> Failure {
         let is_unavailable = self.status == StatusCode::SERVICE_UNAVAILABLE;
         let is_marked_unknown = self.extensions.get("outcome").is_some_and(|outcome| outcome == "unknown");
-        // A service of a version before 0.9 may say so only by its slug.
+        // Before version 0.9, only the slug may indicate an unknown outcome.
         let is_named_unknown = is_unavailable && self.slug.ends_with("-unknown");
         if is_marked_unknown || is_named_unknown {
             return Failure::Unknown;
@@ -199,8 +200,8 @@ impl Problem {
         serde_json::from_value(self.0.extensions.get(name)?.clone()).ok()
     }
 
-    /// Whether the response has named no kind, as the error page of a proxy does. RFC 9457 has the type
-    /// `about:blank` for that.
+    /// Whether the response has no problem type, like a proxy's error page. RFC 9457 uses `about:blank` for
+    /// that.
     pub fn has_no_kind(&self) -> bool {
         matches!(self.slug.as_ref(), "unspecified" | "about:blank")
     }
@@ -234,7 +235,7 @@ impl Problem {
         let title = text("title");
         let detail = text("detail");
         let instance = text("instance");
-        members.remove("status"); // that of the response is used
+        members.remove("status"); // the HTTP status takes precedence
         let mut problem = Self::new(status, slug);
         if let Some(title) = title {
             problem.0.title = Cow::Owned(title);
@@ -308,7 +309,7 @@ impl IntoResponse for Problem {
         let headers = response.headers_mut();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
         if let Some(wait) = self.retry_after {
-            // Rounded up: a client that retries too early is refused again.
+            // Rounded up: a client that retries too early is rejected again.
             let seconds = wait.as_millis().div_ceil(1000).max(1);
             let seconds =
                 HeaderValue::from_str(&seconds.to_string()).expect("digits are a valid header value");
@@ -325,7 +326,7 @@ pub(crate) fn complete(mut response: Response, path: &str) -> Response {
     match response.extensions().get::<Problem>() {
         Some(problem) if problem.instance.is_none() => {
             let body = problem.clone().instance(path).to_body();
-            response.headers_mut().remove(header::CONTENT_LENGTH); // of the shorter text
+            response.headers_mut().remove(header::CONTENT_LENGTH); // the body is about to grow
             *response.body_mut() = Body::from(body);
             response
         }
@@ -342,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn a_problem_reads_back_as_itself() {
+    fn a_problem_round_trips() {
         let sent = Problem::new(StatusCode::CONFLICT, "sold-out")
             .detail("2 wanted, 1 there")
             .instance("/v1/holds/h")
@@ -378,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn each_answer_says_what_has_become_of_its_request() {
+    fn each_error_response_is_classified_by_its_outcome() {
         let wait = Duration::from_secs(7);
         let of = |status| Problem::new(StatusCode::from_u16(status).expect("a status"), "x");
         for (problem, failure) in [

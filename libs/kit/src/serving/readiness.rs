@@ -3,8 +3,9 @@
 //! `/healthz` only says that the process runs. The difference decides what an operator does: a service whose
 //! database is down must not be restarted for it, but should receive no requests.
 //!
-//! A service stays ready if it cannot reach one that it calls, because it can still answer reads and
-//! finish purchases later. But it adds a remark, so that the front door does not call the shop ready.
+//! A service stays ready if it cannot reach one that it calls, because it can still serve reads and finish
+//! purchases later. But it adds a `cannot_reach` field, so that the front door does not report the shop as
+//! ready.
 
 use std::{
     fmt,
@@ -27,15 +28,15 @@ use crate::{Peer, serving::problem::Problem, starting::shutdown};
 
 /// How long one check may take; a slower dependency counts as not ready.
 pub(crate) const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a check may continue after its request has been answered.
+/// The total time limit for a check that continues in the background.
 const LATE_CHECK_MAX: Duration = Duration::from_secs(30);
 const TOO_LATE: &str = "the check timed out";
-/// The reason of an instance that has announced its stop. Its callers read this text.
+/// The reason given by an instance that is shutting down. Callers match on this text.
 pub(crate) const STOPPING: &str = "it is stopping";
 
-/// What an answer of `/readyz` says besides its checks.
+/// The fields that callers read from a health response, besides its checks.
 #[derive(Debug, Default, Deserialize)]
-pub(crate) struct Remarks {
+pub(crate) struct ReadinessDetails {
     pub(crate) service: Option<String>,
     pub(crate) cannot_reach: Option<String>,
 }
@@ -55,22 +56,22 @@ struct Check {
     name: &'static str,
     run: Arc<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>,
     /// The one run that may outlast its request.
-    lasting: Arc<Mutex<Option<AbortOnDropHandle<()>>>>,
+    background_run: Arc<Mutex<Option<AbortOnDropHandle<()>>>>,
 }
 
 impl Check {
     /// Runs the check. If no earlier run is in progress, this one continues when the result is dropped.
     ///
     /// A new connection to a distant database can take longer than a request waits. If each run ended with
-    /// its request, that connection would never be complete. This way, the next run finds it open.
+    /// its request, that connection would never be established. This way, the next run finds it open.
     fn start(&self) -> BoxFuture<'static, Result<(), String>> {
         let checking = (self.run)();
-        let mut lasting = self.lasting.lock();
-        if lasting.as_ref().is_some_and(|run| !run.is_finished()) {
+        let mut background_run = self.background_run.lock();
+        if background_run.as_ref().is_some_and(|run| !run.is_finished()) {
             return checking;
         }
         let (report, result) = oneshot::channel();
-        *lasting = Some(AbortOnDropHandle::new(tokio::spawn(async move {
+        *background_run = Some(AbortOnDropHandle::new(tokio::spawn(async move {
             _ = timeout(LATE_CHECK_MAX, async { report.send(checking.await) }).await;
         })));
         Box::pin(async { result.await.unwrap_or_else(|_| Err(TOO_LATE.to_owned())) })
@@ -89,7 +90,7 @@ impl Checks {
             let checking = check(dependency.clone());
             Box::pin(async move { checking.await.map_err(|error| error.to_string()) })
         };
-        self.required.push(Check { name, run: Arc::new(run), lasting: Arc::default() });
+        self.required.push(Check { name, run: Arc::new(run), background_run: Arc::default() });
     }
 
     /// Runs all checks at the same time. Responds 200, or 503 with the failed ones.

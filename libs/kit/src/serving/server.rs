@@ -1,13 +1,13 @@
 //! Listens on a port, serves requests, and stops.
 //!
-//! This replaces `axum::serve`, which waits forever for clients that do not stop reading. Here a shutdown
-//! accepts no new connections, closes idle ones, and gives requests in progress [`DRAIN`] to finish. Then the
-//! remaining connections are closed.
+//! This replaces `axum::serve`, which waits forever for long-lived responses. Here a shutdown accepts no new
+//! connections, closes idle ones, and gives requests in progress [`DRAIN`] to finish. Then the remaining
+//! connections are closed.
 //!
-//! The number of connections is limited ([`Slots`]), and so is the time of each part: 75 s for the head of a
-//! request, 10 s for its body, and on Linux 30 s for a response that the client does not read.
+//! The number of connections is limited ([`Slots`]), and so is the duration of each phase: 75 s for the head
+//! of a request, 10 s for its body, and on Linux 30 s for a response that the client does not read.
 //!
-//! [`Hosts`] refuses requests that a foreign web page may have sent, before they reach the routes.
+//! [`Hosts`] rejects requests that another site's page may have sent, before they reach the routes.
 //!
 //! HTTP/1.1 only: if a connection is lost, one request is lost, not hundreds.
 
@@ -46,7 +46,7 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
 use crate::{
-    calling::outgoing::Inside,
+    calling::outgoing::LocalRegistration,
     serving::connection_slots::{Slot, Slots},
     serving::hosts::Hosts,
     serving::identity::{self, Local},
@@ -64,10 +64,10 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 #[cfg(target_os = "linux")]
 const UNREAD_MAX: Duration = Duration::from_secs(30);
 
-/// How long a connection without a slot may take to accept its refusal.
+/// The timeout for sending a 503 to an evicted connection.
 const REFUSE_MAX: Duration = Duration::from_secs(1);
 
-/// The other end of a connection. Each request from the network has it as an extension.
+/// A connection's remote address. Each request from the network has it as an extension.
 #[derive(Debug, Clone, Copy)]
 pub struct Remote(pub SocketAddr);
 
@@ -77,7 +77,7 @@ pub fn bind(addr: SocketAddr) -> anyhow::Result<TcpListener> {
     bind_for_flag(addr, "--listen")
 }
 
-/// Does the same as [`bind`], for an address that is set with another flag than `--listen`.
+/// Like [`bind`], for an address that is set by a flag other than `--listen`.
 pub fn bind_for_flag(addr: SocketAddr, flag: &str) -> anyhow::Result<TcpListener> {
     let listener = reserved_port::take(addr).map_or_else(|| listen(addr), TcpListener::from_std);
     listener.map_err(|error| cannot_listen(addr, flag, error))
@@ -106,7 +106,7 @@ pub struct Running {
     /// The address, with the real port if port 0 was requested.
     pub addr: SocketAddr,
     tasks: Vec<JoinHandle<()>>,
-    /// The mutex makes `Running` shareable between threads.
+    /// Cleanup to run after the tasks. The mutex only makes `Running` `Sync`.
     last: Mutex<Vec<BoxFuture<'static, ()>>>,
 }
 
@@ -149,14 +149,14 @@ impl std::fmt::Debug for Running {
 /// Serves requests to `hosts` until `shutdown` is cancelled.
 pub fn serve(listener: TcpListener, router: Router, hosts: Hosts, shutdown: CancellationToken) -> Running {
     let addr = listener.local_addr().expect("a listening socket has an address");
-    let inside = Inside::open(addr, router.clone());
-    let task = tokio::spawn(run(listener, inside, router, hosts.into(), shutdown));
+    let registration = LocalRegistration::open(addr, router.clone());
+    let task = tokio::spawn(run(listener, registration, router, hosts.into(), shutdown));
     Running { addr, tasks: vec![task], last: Mutex::default() }
 }
 
 async fn run(
     listener: TcpListener,
-    inside: Inside,
+    registration: LocalRegistration,
     router: Router,
     hosts: Arc<Hosts>,
     shutdown: CancellationToken,
@@ -168,7 +168,7 @@ async fn run(
             () = shutdown.cancelled() => break,
             accepted = listener.accept() => match accepted {
                 Ok((stream, remote)) => {
-                    // While the port is full, further connections wait in the kernel.
+                    // At the connection limit, further connections wait in the kernel's backlog.
                     let Some(slot) = shutdown.run_until_cancelled(slots.wait()).await else { break };
                     let router = router.clone();
                     let hosts = hosts.clone();
@@ -177,7 +177,7 @@ async fn run(
                     );
                 }
                 Err(error) => {
-                    // Mostly too many open files. An immediate retry would use a whole processor.
+                    // Usually too many open files. Retrying immediately would spin a CPU.
                     tracing::warn!(%error, "cannot accept a connection");
                     tokio::time::sleep(Duration::from_millis(50)).await;
                 }
@@ -187,7 +187,7 @@ async fn run(
     }
     drop(listener);
     let in_progress = async {
-        tokio::join!(inside.drain(), async { while connections.join_next().await.is_some() {} });
+        tokio::join!(registration.drain(), async { while connections.join_next().await.is_some() {} });
     };
     if tokio::time::timeout(DRAIN, in_progress).await.is_err() {
         tracing::info!(connections = connections.len(), "closing connections that did not finish in time");
@@ -213,7 +213,7 @@ async fn serve_connection(
         let slot = slot.clone();
         let was_answered = was_answered.clone();
         move |mut request: Request<Incoming>| {
-            // If there is a body, the request is in progress when the body is complete.
+            // A request with a body counts as in progress only once the body has been read.
             if request.body().is_end_stream() {
                 slot.work();
             }
@@ -236,7 +236,7 @@ async fn serve_connection(
                 };
                 close_if_stopping(&mut response);
                 was_answered.store(true, Relaxed);
-                Ok::<_, Infallible>(response.map(|body| Served { body, slot }))
+                Ok::<_, Infallible>(response.map(|body| ResponseBody { body, slot }))
             }
         }
     });
@@ -248,7 +248,7 @@ async fn serve_connection(
     let result = tokio::select! {
         result = &mut connection => result,
         () = slot.lost() => {
-            // Clients expect the end of a connection that was used and is idle, but not that of a new one.
+            // Clients expect an idle keep-alive connection to be closed, but not a new one.
             if !was_answered.load(Relaxed)
                 && let Some(parts) = connection.into_parts()
             {
@@ -274,8 +274,7 @@ fn close_if_stopping(response: &mut Response) {
     }
 }
 
-/// Answers 503 on a connection that has lost its slot. Its request may have begun in that moment, so the
-/// outcome is unknown.
+/// Sends 503 on an evicted connection. Its request may have started just then, so the outcome is unknown.
 async fn refuse(mut stream: TcpStream) -> io::Result<()> {
     let problem = Problem::outcome_unknown();
     let body = problem.detail("this port has too many connections; send the same request again").to_body();
@@ -301,12 +300,12 @@ fn prepare(stream: &TcpStream) -> io::Result<()> {
 }
 
 /// The body of a response. The connection is busy until the body is sent or dropped.
-struct Served {
+struct ResponseBody {
     body: Body,
     slot: Arc<Slot>,
 }
 
-impl HttpBody for Served {
+impl HttpBody for ResponseBody {
     type Data = Bytes;
     type Error = axum::Error;
 
@@ -326,7 +325,7 @@ impl HttpBody for Served {
     }
 }
 
-impl Drop for Served {
+impl Drop for ResponseBody {
     fn drop(&mut self) {
         self.slot.rest();
     }
@@ -350,7 +349,8 @@ mod tests {
         serve_connection(stream, remote, Router::new(), Arc::default(), CancellationToken::new(), slot).await;
         let mut answer = String::new();
         client.expect("a connection").read_to_string(&mut answer).await.expect("an answer");
-        assert!(answer.starts_with("HTTP/1.1 503") && answer.ends_with('}'), "{answer}");
+        assert!(answer.starts_with("HTTP/1.1 503"), "{answer}");
+        assert!(answer.ends_with('}'), "{answer}");
     }
 
     #[cfg(target_os = "linux")]

@@ -1,9 +1,9 @@
-//! Work that must finish although the client has disconnected, and work without a client.
+//! Tasks that must finish even if the client disconnects, and periodic background jobs.
 //!
-//! hyper drops the future of a request when its client disconnects. A critical section must not end like
-//! that: it would release its lock while its commit may still be on the way to the database, and the next
-//! holder would read old data. So such work runs in its own task, and the process waits for these tasks
-//! before it closes its database.
+//! hyper drops the future of a request when its client disconnects. A critical section must not be cancelled
+//! like that: it would release its lock while its commit may still be on the way to the database, and the
+//! next holder would read stale data. So such work runs in its own task, and the process waits for these
+//! tasks before it closes its database.
 
 use std::time::Duration;
 
@@ -18,21 +18,19 @@ use tracing::Instrument as _;
 pub struct Tasks(TaskTracker);
 
 impl Tasks {
-    /// Starts a task that no client can end.
+    /// Spawns a task that a client's disconnect cannot cancel.
     pub fn spawn<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
         self.0.spawn(work.in_current_span())
     }
 
-    /// Runs `work` to its end, also if the caller is dropped meanwhile.
+    /// Runs `work` to completion, even if the caller is cancelled.
     pub fn finish<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> impl Future<Output = T> {
-        // Boxed here: in an `async fn`, each caller that waits would keep room for a copy of the whole
-        // future.
+        // Boxed here, because an `async fn` would make each caller's future large enough to hold `work`.
         let work = Box::pin(work);
-        // These tasks are never aborted: an error is a panic, which the caller would have had without the
-        // task.
+        // These tasks are never aborted, so an error is a panic. Propagate it to the caller.
         async { self.spawn(work).await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic())) }
     }
 

@@ -9,19 +9,19 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use socket2::{Domain, Socket, Type};
 
-/// The kernel uses ports from 32,768 for outgoing connections. A server that restarts could find such a port
-/// taken.
+/// The first port to use. The range stays below the ephemeral ports (32,768 and up), where a restarting
+/// server could find its port taken.
 const FIRST: u16 = 10_000;
 const BLOCKS: u16 = 220;
 const BLOCK_LEN: u16 = 100;
-/// Blocks that one process keeps. Beyond that, it releases its oldest.
+/// The most blocks that one process reserves. Beyond that, it releases the oldest.
 const RESERVED_MAX: usize = 20;
-/// This machine accepts or refuses a connection at once, unless a firewall drops it.
-const TRIAL_TIMEOUT: Duration = Duration::from_millis(200);
+/// A local connection is accepted or refused at once, unless a firewall drops it.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// The ports of this process. Many tests and load tests run at the same time, and a port that is free now may
-/// be chosen by another one before its server starts. So each process listens on the first port of a block,
-/// and uses the others.
+/// The blocks of ports that this process has reserved. Many tests and load tests run at the same time, and a
+/// port that is free now may be chosen by another one before its server starts. So each process listens on
+/// the first port of a block, and uses the others.
 struct Blocks {
     reserved: VecDeque<TcpListener>,
     unused: Range<u16>,
@@ -64,8 +64,8 @@ impl Blocks {
     }
 }
 
-/// Binds without listening. A process that another thread is starting has a copy of the socket for a moment,
-/// and a copy that listens would keep the server from its port.
+/// Tests a port by binding without listening. A child process that another thread is spawning briefly
+/// inherits the socket, and a listening copy would stop the server from binding.
 fn is_free(port: u16) -> bool {
     !would_share(address(port))
         && Socket::new(Domain::IPV4, Type::STREAM, None).is_ok_and(|socket| {
@@ -84,7 +84,7 @@ fn has_listener(mut addr: SocketAddr) -> bool {
     if addr.ip().is_unspecified() {
         addr.set_ip(if addr.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
     }
-    addr.port() != 0 && TcpStream::connect_timeout(&addr, TRIAL_TIMEOUT).is_ok()
+    addr.port() != 0 && TcpStream::connect_timeout(&addr, PROBE_TIMEOUT).is_ok()
 }
 
 fn address(port: u16) -> SocketAddr {

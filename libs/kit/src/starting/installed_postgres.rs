@@ -1,10 +1,10 @@
-//! Finds the programs of a PostgreSQL server that is installed on this computer.
+//! Finds the binaries of a locally installed PostgreSQL server.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Where packages put a server that is not in the `PATH`: a folder, and how the name of each version in it
-/// begins.
+/// Where packages install a server outside the `PATH`: a folder, and the name prefix of its per-version
+/// subfolders.
 const PACKAGES: [(&str, &str); 6] = [
     ("/usr/lib/postgresql", ""),
     ("/usr", "pgsql-"),
@@ -14,7 +14,8 @@ const PACKAGES: [(&str, &str); 6] = [
     ("/Applications/Postgres.app/Contents/Versions", ""),
 ];
 
-/// Returns the folder with the programs of a server: that of the `PATH`, or else the newest of a package.
+/// Returns the folder with the server's binaries: from the `PATH` if possible, or else the newest packaged
+/// version.
 pub fn installed_postgres() -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let packages = PACKAGES.into_iter().flat_map(|(folder, prefix)| versions(Path::new(folder), prefix));
@@ -32,7 +33,7 @@ fn versions(folder: &Path, prefix: &str) -> Vec<PathBuf> {
     names.iter().rev().map(|name| folder.join(name).join("bin")).collect()
 }
 
-/// A package for clients can have `initdb` without `postgres`.
+/// Whether `bin` has a complete server. A client package can have `initdb` without `postgres`.
 fn has_server(bin: &Path) -> bool {
     bin.is_absolute() && ["initdb", "pg_ctl", "postgres"].iter().all(|program| bin.join(program).is_file())
 }

@@ -1,17 +1,17 @@
-//! The limit of open files. A thousand buyers need two thousand sockets if all services run in one process,
-//! and many shells start programs with a limit of 1,024.
+//! Raises the open file limit. A thousand buyers need two thousand sockets if all services run in one
+//! process, and many shells start programs with a limit of 1,024.
 
 /// The limit to request.
 const NOFILE_WANTED: u64 = 65_536;
-/// Too few for a burst of a thousand buyers if the limit is lower.
+/// The lowest limit that supports a burst of a thousand buyers.
 const NOFILE_ENOUGH: u64 = 8_192;
 
-/// Most connections of one port.
+/// The upper bound for a port's connection limit.
 const CONNECTIONS_MAX: u64 = 16_384;
-/// Fewest connections of one port.
+/// The lower bound for a port's connection limit.
 const CONNECTIONS_MIN: u64 = 64;
 
-/// Returns how many connections one port may have: a quarter of the open files, because there are other
+/// Returns how many connections one port may have: a quarter of the open file limit, because there are other
 /// ports, outgoing connections and files.
 pub fn connections_max() -> usize {
     let files = rlimit::Resource::NOFILE.get_soft().unwrap_or(NOFILE_WANTED);
@@ -19,8 +19,8 @@ pub fn connections_max() -> usize {
     usize::try_from(connections).expect("a small number")
 }
 
-/// Raises the limit of open files as far as the system allows, makes room for them, and warns if that is not
-/// enough.
+/// Raises the open file limit as far as the system allows, and warns if that is too low. On Linux, also
+/// pre-sizes the file descriptor table.
 pub fn raise_nofile() {
     match rlimit::increase_nofile_limit(NOFILE_WANTED) {
         Ok(limit) if limit >= NOFILE_ENOUGH => tracing::debug!(limit, "open files"),
@@ -31,7 +31,7 @@ pub fn raise_nofile() {
     grow_file_table();
 }
 
-/// Linux doubles the table of a process's open files whenever it is full, and each time stops the thread for
+/// Linux doubles a process's file descriptor table whenever it is full, and each time blocks the thread for
 /// 10 ms or more. The buyers of the first burst would arrive far apart (decision 0029). The table never
 /// shrinks, so one high descriptor is enough.
 #[cfg(target_os = "linux")]

@@ -1,4 +1,4 @@
-//! Starts and ends a program: its flags, ports, open files and signals.
+//! Program startup and shutdown: flags, ports, open file limits and signals.
 
 pub mod args;
 pub(crate) mod free_ports;

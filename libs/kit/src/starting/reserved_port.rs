@@ -10,8 +10,8 @@ use std::net::SocketAddr;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::net::{TcpListener, TcpSocket};
 
-/// Connections that wait to be accepted. The system may allow fewer, and delays or resets the others. macOS
-/// allows 128.
+/// The listen backlog. The system may cap it, and then delays or resets further connections. macOS allows
+/// 128.
 const BACKLOG: u32 = 16_384;
 
 /// The socket is `None` when its server has taken it.
@@ -35,7 +35,7 @@ impl ReservedPort {
         Ok(Self(addr))
     }
 
-    /// The port, also if port 0 was requested.
+    /// Returns the actual port, even if port 0 was requested.
     pub fn port(&self) -> u16 {
         self.0.port()
     }
@@ -63,7 +63,7 @@ pub(crate) fn take(addr: SocketAddr) -> Option<std::net::TcpListener> {
     sockets().get_mut(&addr)?.take()
 }
 
-/// Whether only a server of this process may answer at this URL.
+/// Whether this URL's port is reserved, so that only an in-process server may receive its requests.
 pub(crate) fn covers(base_url: &str) -> bool {
     base_url.trim_start_matches("http://").parse().is_ok_and(|addr| sockets().contains_key(&addr))
 }

@@ -1,9 +1,9 @@
-//! Turns signals into a token that all parts of the process watch.
+//! Turns signals into a cancellation token that all parts of the process watch.
 //!
 //! The first Ctrl-C or SIGTERM cancels the token, and the process finishes its requests. A second one ends it
 //! at once.
 //!
-//! With `--stop-delay-ms`, SIGTERM first only announces the stop. The process still serves, but it is not
+//! With `--stop-delay-ms`, SIGTERM first only announces the shutdown. The process still serves, but it is not
 //! ready, and it closes each connection after the next response. So its callers move to other instances
 //! before the port closes.
 
@@ -48,7 +48,7 @@ pub fn on_signal() -> anyhow::Result<CancellationToken> {
     watch_signals(Duration::ZERO)
 }
 
-/// Whether the delay before the stop has begun.
+/// Whether SIGTERM has started the shutdown delay.
 pub(crate) fn is_announced() -> bool {
     IS_ANNOUNCED.load(Relaxed)
 }

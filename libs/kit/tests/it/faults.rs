@@ -1,4 +1,4 @@
-//! Faults over HTTP.
+//! Tests fault injection over HTTP.
 
 use std::sync::{
     Arc,
@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 use service_kit::{Faults, Problem, RequestFault};
 use testkit::http_client;
 
-use crate::support::{Demo, service, start_with};
+use crate::support::{TestService, service, start_with};
 
 /// A service that counts its work and reaches a fault point after it.
-fn demo(enabled: bool) -> (Demo, Arc<AtomicU32>) {
+fn demo(enabled: bool) -> (TestService, Arc<AtomicU32>) {
     let faults = Faults::new(enabled, &["demo.after-work"]);
     let done = Arc::new(AtomicU32::new(0));
     let work = {
@@ -28,17 +28,18 @@ fn demo(enabled: bool) -> (Demo, Arc<AtomicU32>) {
 }
 
 #[tokio::test]
-async fn a_dropped_reply_is_no_status_but_a_broken_connection_and_the_work_is_done() {
+async fn a_dropped_reply_breaks_the_connection_after_the_work_is_done() {
     let (demo, done) = demo(true);
     let request =
         http_client().post(format!("{}/work", demo.url)).header("fault", "demo.after-work=drop-reply");
     let error = request.send().await.expect_err("no answer");
-    assert!(error.is_request() && !error.is_connect(), "{error:?}");
+    assert!(error.is_request(), "{error:?}");
+    assert!(!error.is_connect(), "{error:?}");
     assert_eq!(done.load(SeqCst), 1);
 }
 
 #[tokio::test]
-async fn the_board_arms_shows_and_disarms_a_point() {
+async fn the_api_arms_shows_and_disarms_a_point() {
     let (demo, _) = demo(true);
     let http = http_client();
     let point = format!("{}/v1/faults/demo.after-work", demo.url);
@@ -49,17 +50,17 @@ async fn the_board_arms_shows_and_disarms_a_point() {
     assert_eq!(response.status(), 503);
     assert!(response.headers().contains_key("retry-after"));
 
-    let board: Value =
+    let listing: Value =
         http.get(format!("{}/v1/faults", demo.url)).send().await.unwrap().json().await.unwrap();
     let expected = json!({ "point": "demo.after-work", "rule": rule, "hits": 1, "fired": 1 });
-    assert_eq!(board, json!({ "enabled": true, "points": [expected] }));
+    assert_eq!(listing, json!({ "enabled": true, "points": [expected] }));
 
     assert_eq!(http.delete(&point).send().await.unwrap().status(), 204);
     assert_eq!(http.post(format!("{}/work", demo.url)).send().await.unwrap().status(), 200);
 }
 
 #[tokio::test]
-async fn the_board_refuses_what_it_does_not_know() {
+async fn the_api_rejects_unknown_points_and_invalid_rules() {
     let (demo, _) = demo(true);
     let put = async |point: &str, rule: Value| {
         let response =

@@ -1,4 +1,4 @@
-//! Which instance of a fixed list gets a call.
+//! Tests load balancing and failover across a fixed list of instances.
 
 use std::time::{Duration, Instant};
 
@@ -12,19 +12,19 @@ use testkit::DEADLINE;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::support::{both_ways, client_without_timeout, service, start_with};
+use crate::support::{client_without_timeout, local_and_network_urls, service, start_with};
 
-/// No test ends by this timeout.
+/// A timeout that no test reaches.
 const NEVER: Duration = Duration::from_secs(3600);
 
 #[derive(Clone, Copy, PartialEq)]
 enum Mode {
-    Well,
+    Healthy,
     Unready(&'static str),
     Frozen,
 }
 
-/// Instances that answer each call with their position in the list.
+/// Instances that respond to each call with their position in the list.
 struct Service {
     modes: Vec<watch::Sender<Mode>>,
     urls: Vec<String>,
@@ -70,7 +70,7 @@ async fn check_until(peer: &Peer, expected: &[Status]) {
     .await;
 }
 
-/// Repeats the steps if a stall made them so slow that a request for an identity may have timed out.
+/// Repeats the steps if a stall made them so slow that an identity check may have timed out.
 async fn repeat_if_late<T>(steps: impl AsyncFn() -> T) -> T {
     /// How long a peer waits for `/healthz`.
     const IDENTITY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -98,7 +98,7 @@ async fn shares(peer: &Peer) -> Vec<usize> {
 #[tokio::test]
 async fn each_kind_of_call_is_spread_evenly_over_any_number_of_instances() {
     for count in 1..=6 {
-        let service = Service::start(&vec![Mode::Well; count]);
+        let service = Service::start(&vec![Mode::Healthy; count]);
         let (peer, mut calls) = (service.peer(), vec![[0; 2]; count]);
         for id in 0..10 * count {
             calls[peer.post(format!("/holds/{id}")).send::<usize>().await.unwrap().body][0] += 1;
@@ -111,15 +111,16 @@ async fn each_kind_of_call_is_spread_evenly_over_any_number_of_instances() {
 #[tokio::test]
 async fn the_healthiest_instances_share_the_calls_also_if_none_is_ready() {
     use Status::{Serving, Stopping, Unready};
-    let (well, sick, stopping) = (Mode::Well, Mode::Unready("database"), Mode::Unready("it is stopping"));
-    let service = Service::start(&[well; 3]);
+    let (healthy, unready, stopping) =
+        (Mode::Healthy, Mode::Unready("database"), Mode::Unready("it is stopping"));
+    let service = Service::start(&[healthy; 3]);
     let peer = service.peer();
     for (modes, expected, calls) in [
-        ([well, sick, well], [Serving, Unready, Serving], [3, 0, 3]),
-        ([well, sick, stopping], [Serving, Unready, Stopping], [6, 0, 0]),
-        ([sick, sick, stopping], [Unready, Unready, Stopping], [0, 0, 6]),
-        ([sick; 3], [Unready; 3], [2; 3]),
-        ([well; 3], [Serving; 3], [2; 3]),
+        ([healthy, unready, healthy], [Serving, Unready, Serving], [3, 0, 3]),
+        ([healthy, unready, stopping], [Serving, Unready, Stopping], [6, 0, 0]),
+        ([unready, unready, stopping], [Unready, Unready, Stopping], [0, 0, 6]),
+        ([unready; 3], [Unready; 3], [2; 3]),
+        ([healthy; 3], [Serving; 3], [2; 3]),
     ] {
         service.modes.iter().zip(modes).for_each(|(instance, mode)| _ = instance.send_replace(mode));
         check_until(&peer, &expected).await;
@@ -130,7 +131,7 @@ async fn the_healthiest_instances_share_the_calls_also_if_none_is_ready() {
 #[tokio::test]
 async fn a_call_stops_waiting_for_a_frozen_instance_only_if_another_one_answers() {
     let (all_frozen, one_frozen) =
-        (Service::start(&[Mode::Frozen; 2]), Service::start(&[Mode::Well, Mode::Frozen]));
+        (Service::start(&[Mode::Frozen; 2]), Service::start(&[Mode::Healthy, Mode::Frozen]));
     let without_choice = async {
         let peer = all_frozen.peer();
         let thaw = async {
@@ -138,7 +139,7 @@ async fn a_call_stops_waiting_for_a_frozen_instance_only_if_another_one_answers(
                 check_until(&peer, &[Status::Silent; 2]).await;
             }
             tokio::task::yield_now().await;
-            all_frozen.modes.iter().for_each(|instance| _ = instance.send_replace(Mode::Well));
+            all_frozen.modes.iter().for_each(|instance| _ = instance.send_replace(Mode::Healthy));
         };
         tokio::join!(call(&peer), thaw).0.unwrap();
     };
@@ -151,7 +152,7 @@ async fn a_call_stops_waiting_for_a_frozen_instance_only_if_another_one_answers(
         assert!(matches!(error, CallError::Unknown { .. }), "{error}");
         assert_eq!(statuses(&peer)[1], Status::Silent);
 
-        one_frozen.modes[1].send_replace(Mode::Well);
+        one_frozen.modes[1].send_replace(Mode::Healthy);
         testkit::eventually(DEADLINE, "its return", async || (shares(&peer).await == [3, 3]).then_some(()))
             .await;
     };
@@ -164,7 +165,7 @@ async fn a_url_of_another_service_gets_no_work_and_is_named_by_the_caller() {
     let work = |answer: usize| Router::new().route("/work", put(async move || Json(answer)));
     let (right, wrong) =
         (start_with(work(0), service()), start_with(work(1), HttpService::new("other", "other-1")));
-    for wrong_url in both_ways(&wrong) {
+    for wrong_url in local_and_network_urls(&wrong) {
         let peer_of = |urls: &[String]| {
             Peer::checked_by_caller(&client_without_timeout(), "demo", urls, NEVER).unwrap().only_to("demo")
         };
@@ -173,20 +174,21 @@ async fn a_url_of_another_service_gets_no_work_and_is_named_by_the_caller() {
         let first_shares = repeat_if_late(async || shares(&peer_of(&urls)).await).await;
         assert_eq!(first_shares, [6, 0], "from the first call on");
 
-        let remark = async |url: &str| testkit::send(http_client().get(format!("{url}/readyz"))).await.text;
-        let (peer, caller, first_remark) = repeat_if_late(async || {
+        let readiness =
+            async |url: &str| testkit::send(http_client().get(format!("{url}/readyz"))).await.text;
+        let (peer, caller, first_readiness) = repeat_if_late(async || {
             let peer = peer_of(&urls);
             let caller =
                 start_with(Router::new(), HttpService::new("caller", "caller-1").calls(peer.clone()));
-            let first_remark = remark(&caller.url).await;
-            (peer, caller, first_remark)
+            let first_readiness = readiness(&caller.url).await;
+            (peer, caller, first_readiness)
         })
         .await;
-        assert!(first_remark.contains(&why), "before any check");
+        assert!(first_readiness.contains(&why), "before any check");
         assert_eq!(shares(&peer).await, [6, 0]);
         check_until(&peer, &[Status::Serving, Status::Unreachable]).await;
-        let later_remark = repeat_if_late(async || remark(&caller.url).await).await;
-        assert!(later_remark.contains(&why), "after a check");
+        let later_readiness = repeat_if_late(async || readiness(&caller.url).await).await;
+        assert!(later_readiness.contains(&why), "after a check");
 
         let alone = call(&peer_of(&[wrong_url])).await.unwrap_err();
         assert!(matches!(&alone, CallError::Unreachable { reason, .. } if reason.contains(&why)), "{alone}");
@@ -212,7 +214,7 @@ async fn a_proxy_that_answers_a_check_itself_does_not_make_its_url_wrong() {
         let urls = [0, 1].map(behind_proxy);
         let peer = Peer::checked_by_caller(&http_client(), "demo", &urls, NEVER).unwrap().only_to("demo");
         let checked = if status.is_success() { Status::Serving } else { Status::Unready };
-        // The first call asks /healthz, so each of the two paths is asked last once.
+        // Only the first call probes /healthz, so two passes make each path the latest probe once.
         for _ in 0..2 {
             check_until(&peer, &[checked; 2]).await;
             assert_eq!(shares(&peer).await, [3, 3], "{path}: {body}");

@@ -1,5 +1,5 @@
-//! The kit over real sockets: a service of a few routes, and the clients that call it.
-#![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
+//! Integration tests for `service-kit`: a small service and its clients, over real sockets.
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod faults;
 mod instances;

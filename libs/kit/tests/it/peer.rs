@@ -1,4 +1,4 @@
-//! Done, refused, busy, unknown.
+//! Tests how `Peer` classifies and retries calls: done, rejected, busy or unknown.
 
 use std::{
     sync::{
@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use service_kit::{CallError, Peer, Problem, RequestFault, http_client};
 use testkit::DEADLINE;
 
-use crate::support::{both_ways, client_without_timeout, nobody, start};
+use crate::support::{client_without_timeout, local_and_network_urls, start, unreachable_url};
 
 fn peer(urls: &[&str]) -> Peer {
     let urls: Vec<String> = urls.iter().map(|url| (*url).to_owned()).collect();
@@ -27,15 +27,15 @@ fn peer(urls: &[&str]) -> Peer {
 #[tokio::test]
 async fn an_instance_that_refuses_connections_is_passed_over() {
     let demo = start(Router::new().route("/", get(|| async { Json(7) })));
-    let peer = peer(&[&nobody(), &demo.url, &nobody()]);
+    let peer = peer(&[&unreachable_url(), &demo.url, &unreachable_url()]);
     for _ in 0..6 {
         assert_eq!(peer.get("/").send::<u8>().await.unwrap().body, 7);
     }
 }
 
 #[tokio::test]
-async fn where_nobody_listens_nothing_happened() {
-    let error = peer(&[&nobody()]).get("/").send::<Value>().await.unwrap_err();
+async fn a_refused_connection_is_reported_as_unreachable() {
+    let error = peer(&[&unreachable_url()]).get("/").send::<Value>().await.unwrap_err();
     assert!(matches!(error, CallError::Unreachable { .. }), "{error}");
 }
 
@@ -43,15 +43,16 @@ async fn where_nobody_listens_nothing_happened() {
 async fn a_4xx_is_a_refusal_with_the_peers_own_problem() {
     let sold_out = || async { Problem::new(StatusCode::CONFLICT, "sold-out").with("lines", [1]) };
     let demo = start(Router::new().route("/", get(sold_out)));
-    for url in both_ways(&demo) {
+    for url in local_and_network_urls(&demo) {
         let error = peer(&[&url]).get("/").send::<Value>().await.unwrap_err();
         let CallError::Refused { problem, .. } = error else { panic!("{error}") };
-        assert_eq!((problem.slug.as_ref(), problem.member::<Vec<u8>>("lines")), ("sold-out", Some(vec![1])));
+        assert_eq!(problem.slug, "sold-out");
+        assert_eq!(problem.member::<Vec<u8>>("lines"), Some(vec![1]));
     }
 }
 
 #[tokio::test]
-async fn a_late_answer_is_unknown_and_its_request_ends() {
+async fn a_timeout_is_an_unknown_outcome_and_cancels_the_request() {
     let requests = Arc::new(());
     let late = {
         let requests = requests.clone();
@@ -62,7 +63,7 @@ async fn a_late_answer_is_unknown_and_its_request_ends() {
     };
     let demo = start(Router::new().route("/", get(late)));
     let idle = Arc::strong_count(&requests);
-    for url in both_ways(&demo) {
+    for url in local_and_network_urls(&demo) {
         let peer = peer(&[&url]);
         let error = peer.get("/").timeout(Duration::from_millis(100)).send::<()>().await.unwrap_err();
         assert!(matches!(error, CallError::Unknown { .. }), "{error}");
@@ -80,7 +81,7 @@ async fn a_503_with_retry_after_is_busy_and_without_it_unknown() {
             .route("/busy", get(|| async { Problem::busy("lock-wait-timeout", Duration::from_secs(1)) }))
             .route("/odd", get(|| async { StatusCode::SERVICE_UNAVAILABLE })),
     );
-    for url in both_ways(&demo) {
+    for url in local_and_network_urls(&demo) {
         let peer = peer(&[&url]);
         let busy = peer.get("/busy").send::<()>().await.unwrap_err();
         assert!(matches!(busy, CallError::Busy { .. }), "{busy}");
@@ -91,7 +92,7 @@ async fn a_503_with_retry_after_is_busy_and_without_it_unknown() {
 
 #[tokio::test]
 async fn a_call_is_repeated_until_there_is_an_answer() {
-    // The first attempt is executed but loses its response, the second one is refused as "busy".
+    // The first attempt is executed but loses its response, the second one is rejected as "busy".
     let attempts = Arc::new(AtomicU32::new(0));
     let work = {
         let attempts = attempts.clone();
@@ -105,7 +106,7 @@ async fn a_call_is_repeated_until_there_is_an_answer() {
         }
     };
     let demo = start(Router::new().route("/work/1", put(work)));
-    for (url, attempts_so_far) in both_ways(&demo).iter().zip([3, 6]) {
+    for (url, attempts_so_far) in local_and_network_urls(&demo).iter().zip([3, 6]) {
         let peer = peer(&[url]);
         let call = peer.put("/work/1").json(&json!({ "n": 1 }));
         assert_eq!(call.retry_for::<Value>(DEADLINE).await.unwrap().body, json!({ "n": 1 }));
@@ -114,7 +115,7 @@ async fn a_call_is_repeated_until_there_is_an_answer() {
 }
 
 #[tokio::test]
-async fn a_busy_service_does_not_say_that_an_earlier_try_has_done_nothing() {
+async fn a_busy_response_does_not_resolve_an_earlier_unknown_outcome() {
     let attempts = Arc::new(AtomicU32::new(0));
     let work = move |fault: RequestFault| async move {
         if attempts.fetch_add(1, SeqCst) > 0 {
@@ -124,7 +125,7 @@ async fn a_busy_service_does_not_say_that_an_earlier_try_has_done_nothing() {
         Ok(())
     };
     let demo = start(Router::new().route("/work/1", put(work)));
-    let peer = peer(&[&both_ways(&demo)[0]]);
+    let peer = peer(&[&local_and_network_urls(&demo)[0]]);
     let error = peer.put("/work/1").retry_for::<Value>(Duration::from_millis(500)).await.unwrap_err();
     assert!(matches!(error, CallError::Unknown { .. }), "{error}");
 }
@@ -136,16 +137,16 @@ async fn the_context_travels_with_the_call() {
     let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     let context =
         HeaderMap::from_iter([(HeaderName::from_static("traceparent"), HeaderValue::from_static(trace))]);
-    for url in both_ways(&demo) {
-        let seen = peer(&[&url]).get("/").context(context.clone()).send::<String>().await.unwrap().body;
-        assert_eq!(seen, trace);
+    for url in local_and_network_urls(&demo) {
+        let reply = peer(&[&url]).get("/").context(context.clone()).send::<String>().await.unwrap().body;
+        assert_eq!(reply, trace);
     }
 }
 
 #[tokio::test]
-async fn an_empty_answer_reads_as_nothing() {
+async fn an_empty_body_parses_as_unit() {
     let demo = start(Router::new().route("/", put(|| async { StatusCode::NO_CONTENT })));
-    for url in both_ways(&demo) {
+    for url in local_and_network_urls(&demo) {
         assert_eq!(peer(&[&url]).put("/").send::<()>().await.unwrap().status, 204);
     }
 }
@@ -157,7 +158,7 @@ async fn a_thousand_calls_at_once_are_all_answered() {
         start(Router::new().route("/", get(|| async { Json(1) }))),
         start(Router::new().route("/", get(|| async { Json(1) }))),
     );
-    for (one, two) in both_ways(&one).iter().zip(&both_ways(&two)) {
+    for (one, two) in local_and_network_urls(&one).iter().zip(&local_and_network_urls(&two)) {
         // This also tests the pool and the shared lookups of the usual client.
         let peer = Peer::new(&http_client(), "demo", &[one.clone(), two.clone()], DEADLINE).unwrap();
         let calls = (0..1000).map(|_| async { peer.get("/").send::<u8>().await });

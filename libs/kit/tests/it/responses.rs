@@ -1,4 +1,4 @@
-//! Every error response is a problem.
+//! Tests the responses that every service shares: problems for all errors, health checks and metrics.
 
 use axum::{
     Router,
@@ -13,7 +13,7 @@ use testkit::http_client;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::support::{Demo, service, start, start_with};
+use crate::support::{TestService, service, start, start_with};
 
 #[derive(Deserialize)]
 struct Order {
@@ -27,7 +27,7 @@ struct Page {
     limit: Option<u8>,
 }
 
-fn demo() -> Demo {
+fn demo() -> TestService {
     start(
         Router::new()
             .route("/orders", post(async |ApiJson(_): ApiJson<Order>| "made"))
@@ -37,14 +37,20 @@ fn demo() -> Demo {
     )
 }
 
-struct Seen {
+struct Reply {
     status: StatusCode,
     slug: String,
     body: Value,
     headers: reqwest::header::HeaderMap,
 }
 
-async fn ask(demo: &Demo, method: Method, path: &str, headers: &[(&str, &str)], body: Option<&str>) -> Seen {
+async fn ask(
+    demo: &TestService,
+    method: Method,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: Option<&str>,
+) -> Reply {
     let mut request = http_client().request(method, format!("{}{path}", demo.url));
     for (name, value) in headers {
         request = request.header(*name, *value);
@@ -56,7 +62,7 @@ async fn ask(demo: &Demo, method: Method, path: &str, headers: &[(&str, &str)], 
     let (status, headers) = (response.status(), response.headers().clone());
     let body: Value = serde_json::from_slice(&response.bytes().await.unwrap()).unwrap_or_default();
     let slug = body["type"].as_str().unwrap_or_default().trim_start_matches("/problems/").to_owned();
-    Seen { status, slug, body, headers }
+    Reply { status, slug, body, headers }
 }
 
 #[tokio::test]
@@ -66,7 +72,7 @@ async fn every_refusal_is_a_problem_with_its_status_and_slug() {
     let mega = format!("{{\"quantity\": 1, \"pad\": \"{}\"}}", "x".repeat(1 << 20));
     let post = Method::POST;
     let get = Method::GET;
-    let table: Vec<(&str, Seen, u16, &str)> = vec![
+    let table: Vec<(&str, Reply, u16, &str)> = vec![
         ("unknown path", ask(&demo, get.clone(), "/nowhere", &[], None).await, 404, "not-found"),
         ("wrong method", ask(&demo, get.clone(), "/orders", &[], None).await, 405, "method-not-allowed"),
         (
@@ -98,42 +104,42 @@ async fn every_refusal_is_a_problem_with_its_status_and_slug() {
         ("query", ask(&demo, get.clone(), "/pages?limit=300", &[], None).await, 400, "invalid-request"),
         ("panic", ask(&demo, get, "/panic", &[], None).await, 500, "internal"),
     ];
-    for (what, seen, status, slug) in table {
-        assert_eq!((seen.status.as_u16(), seen.slug.as_str()), (status, slug), "{what}: {}", seen.body);
-        assert_eq!(seen.headers["content-type"], "application/problem+json", "{what}");
-        assert_eq!(seen.body["status"], status, "{what}");
-        assert!(seen.body["title"].is_string(), "{what}");
-        assert!(seen.body["instance"].as_str().is_some_and(|path| path.starts_with('/')), "{what}");
+    for (what, reply, status, slug) in table {
+        assert_eq!((reply.status.as_u16(), reply.slug.as_str()), (status, slug), "{what}: {}", reply.body);
+        assert_eq!(reply.headers["content-type"], "application/problem+json", "{what}");
+        assert_eq!(reply.body["status"], status, "{what}");
+        assert!(reply.body["title"].is_string(), "{what}");
+        assert!(reply.body["instance"].as_str().is_some_and(|path| path.starts_with('/')), "{what}");
     }
 }
 
 #[tokio::test]
-async fn what_a_foreign_web_page_may_have_sent_never_reaches_the_routes() {
+async fn cross_site_and_dns_rebinding_requests_never_reach_the_routes() {
     let demo = demo();
     for (method, header, value, status, slug) in [
         (Method::GET, "host", "rebound.example", 421, "unknown-host"),
         (Method::POST, "origin", "http://evil.example", 403, "cross-site-request"),
         (Method::POST, "sec-fetch-site", "cross-site", 403, "cross-site-request"),
     ] {
-        let seen = ask(&demo, method, "/panic", &[(header, value)], None).await;
-        assert_eq!((seen.status.as_u16(), seen.slug.as_str()), (status, slug), "{header}: {value}");
-        assert_eq!(seen.body["instance"], "/panic");
+        let reply = ask(&demo, method, "/panic", &[(header, value)], None).await;
+        assert_eq!((reply.status.as_u16(), reply.slug.as_str()), (status, slug), "{header}: {value}");
+        assert_eq!(reply.body["instance"], "/panic");
     }
 }
 
 #[tokio::test]
-async fn a_wrong_method_is_told_the_right_ones() {
-    let seen = ask(&demo(), Method::GET, "/orders", &[], None).await;
-    assert_eq!(seen.headers["allow"], "POST");
+async fn a_405_lists_the_allowed_methods() {
+    let reply = ask(&demo(), Method::GET, "/orders", &[], None).await;
+    assert_eq!(reply.headers["allow"], "POST");
 }
 
 #[tokio::test]
 async fn pointers_name_parameters_too() {
     let demo = demo();
-    let seen = ask(&demo, Method::GET, "/pages?limit=300", &[], None).await;
-    assert_eq!(seen.body["errors"][0]["pointer"], "/limit", "{}", seen.body);
-    let seen = ask(&demo, Method::GET, "/orders/first", &[], None).await;
-    assert_eq!(seen.body["errors"][0]["pointer"], "/id", "{}", seen.body);
+    let reply = ask(&demo, Method::GET, "/pages?limit=300", &[], None).await;
+    assert_eq!(reply.body["errors"][0]["pointer"], "/limit", "{}", reply.body);
+    let reply = ask(&demo, Method::GET, "/orders/first", &[], None).await;
+    assert_eq!(reply.body["errors"][0]["pointer"], "/id", "{}", reply.body);
 }
 
 #[tokio::test]
@@ -153,14 +159,14 @@ async fn a_service_shows_its_health_metrics_and_openapi() {
 async fn a_service_without_its_database_lives_but_is_not_ready() {
     let demo = start_with(Router::new(), service().ready_if("database", (), |()| async { Err("gone") }));
     assert_eq!(ask(&demo, Method::GET, "/healthz", &[], None).await.status, 200);
-    let seen = ask(&demo, Method::GET, "/readyz", &[], None).await;
-    assert_eq!((seen.status.as_u16(), seen.slug.as_str()), (503, "not-ready"));
-    assert_eq!(seen.headers["retry-after"], "1");
-    assert_eq!(seen.body["checks"]["database"]["detail"], "gone");
+    let reply = ask(&demo, Method::GET, "/readyz", &[], None).await;
+    assert_eq!((reply.status.as_u16(), reply.slug.as_str()), (503, "not-ready"));
+    assert_eq!(reply.headers["retry-after"], "1");
+    assert_eq!(reply.body["checks"]["database"]["detail"], "gone");
 }
 
 #[tokio::test]
-async fn a_body_that_does_not_arrive_is_no_request_in_progress() {
+async fn a_stalled_body_does_not_count_against_the_concurrency_limit() {
     let orders = Router::new().route("/orders", post(async |_: Bytes| "made"));
     let demo = start_with(orders, service().in_flight_max(1));
     let address = demo.url.trim_start_matches("http://");

@@ -1,4 +1,4 @@
-//! How a service ends.
+//! Tests graceful shutdown, and the error for an address in use.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,11 +7,11 @@ use service_kit::{NoResponse, Outgoing, bind, http_client, server::DRAIN};
 use testkit::DEADLINE;
 use tokio::{sync::Notify, time::Instant};
 
-use crate::support::{Demo, both_ways, client_without_timeout, start};
+use crate::support::{TestService, client_without_timeout, local_and_network_urls, start};
 
-/// Stops a service, and returns how long its timers have delayed the end. The clock is paused meanwhile, so
+/// Stops a service, and returns how long its timers delayed the shutdown. The clock is paused meanwhile, so
 /// the speed of the machine does not count.
-async fn time_to_end(mut demo: Demo) -> Duration {
+async fn time_to_shut_down(mut demo: TestService) -> Duration {
     tokio::time::pause();
     let started = Instant::now();
     demo.shutdown.cancel();
@@ -22,7 +22,7 @@ async fn time_to_end(mut demo: Demo) -> Duration {
 }
 
 #[tokio::test]
-async fn a_taken_address_is_named() {
+async fn a_bind_error_names_the_address() {
     let demo = start(Router::new());
     let addr = demo.running.as_ref().unwrap().addr;
     let error = bind(addr).expect_err("taken").to_string();
@@ -33,7 +33,7 @@ async fn a_taken_address_is_named() {
 }
 
 #[tokio::test]
-async fn requests_in_flight_are_answered_before_the_end() {
+async fn shutdown_drains_in_flight_requests() {
     let (entered, go_on) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let slow = {
         let (entered, go_on) = (entered.clone(), go_on.clone());
@@ -45,7 +45,7 @@ async fn requests_in_flight_are_answered_before_the_end() {
     };
     for way in [0, 1] {
         let mut demo = start(Router::new().route("/slow", get(slow.clone())));
-        let url = both_ways(&demo)[way].clone();
+        let url = local_and_network_urls(&demo)[way].clone();
         let ask = async |path| Outgoing::get(path).send(&client_without_timeout(), &url, DEADLINE).await;
         let end = async {
             entered.notified().await;
@@ -68,16 +68,16 @@ async fn a_stream_that_never_ends_is_cut_within_five_seconds() {
         || async { Body::from_stream(futures::stream::pending::<Result<&'static [u8], std::io::Error>>()) };
     let demo = start(Router::new().route("/stream", get(endless)));
     let response = http_client().get(format!("{}/stream", demo.url)).send().await.unwrap();
-    let time = time_to_end(demo).await;
+    let time = time_to_shut_down(demo).await;
     assert!(time >= DRAIN && time < Duration::from_secs(5), "{time:?}");
     response.bytes().await.expect_err("cut in the middle");
 }
 
 #[tokio::test]
-async fn an_idle_connection_does_not_hold_up_the_end() {
+async fn an_idle_connection_does_not_delay_shutdown() {
     let demo = start(Router::new().route("/", get(|| async { "hello" })));
     let http = http_client();
     http.get(&demo.url).send().await.unwrap().text().await.unwrap(); // now idle in the client's pool
-    let time = time_to_end(demo).await;
+    let time = time_to_shut_down(demo).await;
     assert!(time < DRAIN / 2, "{time:?}");
 }

@@ -1,4 +1,4 @@
-//! A service on port 0.
+//! Starts a test service on a free port.
 
 use axum::Router;
 use service_kit::{Faults, Hosts, HttpService, Running, bind, serve};
@@ -9,20 +9,20 @@ use utoipa::OpenApi;
 #[openapi(info(title = "demo", version = "1"))]
 struct Doc;
 
-/// Stops when dropped.
-pub(crate) struct Demo {
+/// A running service, which stops when dropped.
+pub(crate) struct TestService {
     pub(crate) url: String,
     pub(crate) shutdown: CancellationToken,
     pub(crate) running: Option<Running>,
 }
 
-impl Drop for Demo {
+impl Drop for TestService {
     fn drop(&mut self) {
         self.shutdown.cancel();
     }
 }
 
-pub(crate) fn start(routes: Router) -> Demo {
+pub(crate) fn start(routes: Router) -> TestService {
     start_with(routes, service().faults(Faults::new(true, &["demo.after-work"])))
 }
 
@@ -30,12 +30,12 @@ pub(crate) fn service() -> HttpService {
     HttpService::new("demo", "demo-1")
 }
 
-pub(crate) fn start_with(routes: Router, service: HttpService) -> Demo {
+pub(crate) fn start_with(routes: Router, service: HttpService) -> TestService {
     let shutdown = CancellationToken::new();
     let listener = bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let router = service.router((routes, Doc::openapi()));
     let running = serve(listener, router, Hosts::default(), shutdown.clone());
-    Demo { url: format!("http://{}", running.addr), shutdown, running: Some(running) }
+    TestService { url: format!("http://{}", running.addr), shutdown, running: Some(running) }
 }
 
 /// Returns a client without a timeout. The usual one gives up on a new connection after a second, and a stall
@@ -45,12 +45,12 @@ pub(crate) fn client_without_timeout() -> reqwest::Client {
 }
 
 /// An address that refuses connections.
-pub(crate) fn nobody() -> String {
+pub(crate) fn unreachable_url() -> String {
     format!("http://127.0.0.1:{}", testkit::free_ports(1)[0])
 }
 
 /// The URLs of a service: requests to the first one stay inside this process, those to the second one use the
 /// network.
-pub(crate) fn both_ways(demo: &Demo) -> [String; 2] {
+pub(crate) fn local_and_network_urls(demo: &TestService) -> [String; 2] {
     [demo.url.clone(), demo.url.replace("127.0.0.1", "localhost")]
 }

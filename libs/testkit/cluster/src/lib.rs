@@ -3,7 +3,7 @@
 //! A [`LockCluster`] runs inside the test's process: real nodes, with ports on the loopback and files in a
 //! temporary folder.
 //!
-//! A test names a node by its place, from 0. The node at place 0 has the id 1.
+//! Tests address a node by its zero-based index. The node at index 0 has id 1.
 
 use std::time::Duration;
 
@@ -22,9 +22,9 @@ pub struct LockCluster {
     /// `None` while a node is stopped.
     nodes: Vec<Option<Node>>,
     configs: Vec<NodeConfig>,
-    /// The nodes at the first places found the cluster. The others are guests.
+    /// The number of nodes that bootstrap the cluster. The remaining ones are guests, which can join later.
     founders: usize,
-    /// For the nodes that are started from now on.
+    /// Applies to nodes that start from now on.
     timing: Timing,
     _dir: TempDir,
 }
@@ -95,7 +95,7 @@ impl LockCluster {
         self.nodes[at].take().expect("the node runs").shutdown().await;
     }
 
-    /// Stops all nodes that run.
+    /// Stops all running nodes.
     pub async fn stop_all(&mut self) {
         join_all(self.nodes.iter_mut().filter_map(Option::take).map(Node::shutdown)).await;
     }
@@ -111,7 +111,7 @@ impl LockCluster {
         std::fs::remove_dir_all(&self.configs[at].data_dir).expect("the node had a folder");
     }
 
-    /// Waits until all running nodes name the same leader, and that leader runs. Returns its place.
+    /// Waits until all running nodes agree on a running leader, and returns its index.
     pub async fn leader(&self) -> usize {
         eventually(DEADLINE, "one leader that all nodes know", async || {
             let mut named = self.nodes.iter().flatten().map(|node| node.service().status().leader);
@@ -122,7 +122,7 @@ impl LockCluster {
         .await
     }
 
-    /// Waits for a leader, and returns the place of another node that runs.
+    /// Waits for a leader, and returns the index of another running node.
     pub async fn follower(&self) -> usize {
         let leader = self.leader().await;
         (0..self.nodes.len()).find(|&at| at != leader && self.runs(at)).expect("more than one node")
@@ -133,7 +133,7 @@ impl LockCluster {
         self.nodes[at].is_some()
     }
 
-    /// Returns a node that runs.
+    /// Returns a running node.
     pub fn node(&self, at: usize) -> &Node {
         self.nodes[at].as_ref().expect("the node runs")
     }
@@ -143,7 +143,7 @@ impl LockCluster {
         self.configs[at].me().expect("a node is among its members")
     }
 
-    /// Returns the URL of a node for clients.
+    /// Returns a node's client URL.
     pub fn url(&self, at: usize) -> String {
         self.member(at).client_url()
     }

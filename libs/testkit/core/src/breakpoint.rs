@@ -14,9 +14,8 @@ use tokio::task::JoinHandle;
 
 use crate::DEADLINE;
 
-/// How often the instances get the orders again. This renews their lease, and the answer says how many
-/// requests wait.
-const ORDER_EVERY: Duration = Duration::from_millis(50);
+/// How often the settings are resent. This renews their lease, and the response counts the waiting requests.
+const RENEW_EVERY: Duration = Duration::from_millis(50);
 
 /// A place at which each request with its [header](Self::header) waits. Dropping it releases the requests.
 #[derive(Debug)]
@@ -78,21 +77,21 @@ impl Breakpoint {
         let name = uuid::Uuid::new_v4().to_string();
         let urls: Vec<_> = urls.iter().map(|url| format!("{url}/v1/breakpoints/{name}")).collect();
         let orders = Orders { wait_at: vec![point.to_owned()], pause, drop_reply_at: None };
-        let (count, waiting) = watch::channel(order(&http, &urls, &orders).await);
+        let (count, waiting) = watch::channel(configure(&http, &urls, &orders).await);
         let (release, mut released) = oneshot::channel();
-        // One task sends all orders, so that a renewal cannot overtake the release.
+        // One task sends all updates, so that a renewal cannot overtake the release.
         let task = tokio::spawn(async move {
-            while tokio::time::timeout(ORDER_EVERY, &mut released).await.is_err() {
-                count.send_replace(order(&http, &urls, &orders).await);
+            while tokio::time::timeout(RENEW_EVERY, &mut released).await.is_err() {
+                count.send_replace(configure(&http, &urls, &orders).await);
             }
-            order(&http, &urls, &Orders::default()).await;
+            configure(&http, &urls, &Orders::default()).await;
         });
         Self { point: point.to_owned(), name, waiting, release, task }
     }
 }
 
-/// Sends the orders to each instance. Returns how many requests wait in all of them.
-async fn order(http: &reqwest::Client, urls: &[String], orders: &Orders) -> u64 {
+/// Sends the settings to each instance. Returns the total number of waiting requests.
+async fn configure(http: &reqwest::Client, urls: &[String], orders: &Orders) -> u64 {
     let mut waiting = 0;
     for url in urls {
         let answer = http.put(url).json(orders).send().await.and_then(reqwest::Response::error_for_status);

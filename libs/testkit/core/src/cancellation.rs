@@ -1,4 +1,4 @@
-//! Cancels futures.
+//! Cancels a future at a chosen await point, to test cancellation safety.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;

@@ -8,7 +8,7 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 /// Where programs are installed, and where they may put temporary files.
-const OF_THE_MACHINE: [&str; 2] = ["PATH", "TMPDIR"];
+const ALWAYS_INHERITED: [&str; 2] = ["PATH", "TMPDIR"];
 
 /// Returns a command whose environment has only `PATH` and `TMPDIR`.
 pub fn command(program: impl AsRef<OsStr>) -> tokio::process::Command {
@@ -19,7 +19,7 @@ pub fn command(program: impl AsRef<OsStr>) -> tokio::process::Command {
 pub fn blocking_command(program: impl AsRef<OsStr>) -> std::process::Command {
     #[expect(clippy::disallowed_methods, reason = "this is its replacement")]
     let mut command = std::process::Command::new(program);
-    command.env_clear().envs(inherited(&OF_THE_MACHINE));
+    command.env_clear().envs(inherited(&ALWAYS_INHERITED));
     command
 }
 
@@ -31,8 +31,8 @@ pub fn inherited(names: &[&'static str]) -> Vec<(&'static str, OsString)> {
 /// Returns the path of a program of this workspace. Only the integration tests of a package with a program
 /// can call it.
 ///
-/// Cargo tells such a test where its package's programs are, and puts all programs into one folder. It
-/// promises nothing about the place of the test itself.
+/// Cargo tells such a test where its package's programs are, and puts all programs into one folder. It makes
+/// no guarantee about the test binary's own location.
 ///
 /// # Panics
 /// If it was not built. A test does not build it, because this could build many crates again with other

@@ -1,4 +1,4 @@
-//! Compares the errors in an OpenAPI document with those that a service can answer.
+//! Compares the errors in an OpenAPI document with those that a service can return.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use service_kit::Problem;
 /// The errors that every service has.
 const COMMON: [(u16, &str); 2] = [(400, "invalid-request"), (503, "outcome-unknown")];
 
-/// Checks that a document names exactly the errors that a service can answer.
+/// Checks that a document names exactly the errors that a service can return.
 ///
 /// `answered` has one of each of the service's own errors. `elsewhere` has the status and the slug of those
 /// that come from other parts, for example from another service.
@@ -25,7 +25,7 @@ pub fn check_documented(
     assert_eq!(documented_problems(openapi), answered);
 }
 
-/// Returns each status of an error together with its slugs.
+/// Returns the status and slug of every documented error.
 ///
 /// A description looks like "`sold-out` with `lines`". The word after "with" is a field, and a word with
 /// capital letters is a header. All other words in backticks are slugs.

@@ -10,7 +10,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(5);
 /// The longest pause between two checks.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
-/// Calls `look` until it finds something, and returns it.
+/// Polls `check` until it returns `Some`, and returns that value.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")] async fn main() {
@@ -21,21 +21,21 @@ const PAUSE_MAX: Duration = Duration::from_millis(100);
 ///
 /// # Panics
 /// If nothing was found within the time. The message contains `what`.
-pub async fn eventually<T>(within: Duration, what: &str, look: impl AsyncFnMut() -> Option<T>) -> T {
-    match found_within(within, look).await {
+pub async fn eventually<T>(within: Duration, what: &str, check: impl AsyncFnMut() -> Option<T>) -> T {
+    match found_within(within, check).await {
         Some(found) => found,
         None => panic!("timed out after {within:?} waiting for: {what}"),
     }
 }
 
-/// Calls `look` until it finds something. Returns `None` if the time is over.
-pub async fn found_within<T>(within: Duration, mut look: impl AsyncFnMut() -> Option<T>) -> Option<T> {
+/// Like [`eventually()`], but returns `None` on timeout.
+pub async fn found_within<T>(within: Duration, mut check: impl AsyncFnMut() -> Option<T>) -> Option<T> {
     let started = Instant::now();
     let mut pause = PAUSE_MIN;
     loop {
-        // `look` itself may hang.
+        // `check` itself may hang.
         let left = within.saturating_sub(started.elapsed());
-        match tokio::time::timeout(left, look()).await {
+        match tokio::time::timeout(left, check()).await {
             Ok(Some(found)) => return Some(found),
             Ok(None) if started.elapsed() < within => {}
             Ok(None) | Err(_) => return None,
@@ -45,7 +45,7 @@ pub async fn found_within<T>(within: Duration, mut look: impl AsyncFnMut() -> Op
     }
 }
 
-/// Waits until `GET <base_url>/readyz` answers 200.
+/// Waits until `GET <base_url>/readyz` returns 200.
 ///
 /// # Panics
 /// If it does not within the time.

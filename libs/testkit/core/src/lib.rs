@@ -5,7 +5,7 @@
 //! * [`send`] sends a request once, and returns its [`Reply`].
 //! * [`StallWatch`] measures whether the machine has stalled. Only then does [`send_retrying`] repeat a
 //!   request, [`repeat_until`] a scenario, and [`Retries`] anything else.
-//! * [`retry_provoked`] repeats a request after an answer that the test itself has provoked.
+//! * [`retry_provoked`] repeats a request after a response that the test itself has provoked.
 //! * [`Breakpoint`] holds requests, so that a test chooses their order.
 //! * [`free_ports`] finds ports for programs.
 //! * [`check_documented`] compares the errors in an OpenAPI document with the real ones.
@@ -62,8 +62,8 @@ pub use stalls::without_stall;
 pub use tools::{Tool, python};
 pub use wall_clock::WallClock;
 
-/// Raises the limit of open files for tests that use a database or a port. A shell of macOS allows 256, and
-/// the tests that run at the same time share them.
+/// Raises the open file limit for tests that use a database or a port. A macOS shell allows only 256, shared
+/// by all concurrent tests.
 pub fn allow_many_files() {
     static RAISED: std::sync::Once = std::sync::Once::new();
     RAISED.call_once(service_kit::limits::raise_nofile);

@@ -24,7 +24,7 @@ pub struct LockServer {
 }
 
 impl LockServer {
-    /// The token with which the start asks a Consul that has access rules.
+    /// The token that the readiness check sends, for a Consul with ACLs enabled.
     pub const CONSUL_TOKEN: &str = "known-to-this-test";
 
     /// Starts `redis`, `etcd` or `consul`. Returns `None` if it is not installed, or too old.
@@ -86,7 +86,7 @@ impl LockServer {
         self.program.pause().await;
     }
 
-    /// Continues a paused server.
+    /// Resumes a paused server.
     pub async fn resume(&self) {
         self.program.resume().await;
     }
@@ -123,7 +123,7 @@ impl LockServer {
         .await;
     }
 
-    /// Sends a command as a line, and returns the first line of the answer.
+    /// Sends an inline command, and returns the first line of the response.
     async fn tell_redis(&self, command: &str) -> Option<String> {
         let mut connection = TcpStream::connect(("127.0.0.1", self.ports[0])).await.ok()?;
         connection.write_all(format!("{command}\r\n").as_bytes()).await.ok()?;

@@ -1,4 +1,4 @@
-//! Outputs that fail, and programs that run with them.
+//! Failing outputs (closed or full pipes, a full disk), for testing how programs handle them.
 
 use std::fs::File;
 use std::io::PipeWriter;
@@ -23,12 +23,12 @@ pub async fn full_pipe() -> (pipe::Receiver, OwnedFd) {
     (reader, writer.into_blocking_fd().expect("a pipe"))
 }
 
-/// Returns a file that accepts no byte. Only Linux has one.
+/// Opens `/dev/full`, where every write fails. Linux only.
 pub fn full_disk() -> File {
     File::options().write(true).open("/dev/full").expect("Linux has /dev/full")
 }
 
-/// Waits for the end of a program, after a signal such as `TERM` if one is given.
+/// Waits for a program to exit, after sending a signal such as `TERM` if one is given.
 pub async fn end_of(program: Child, signal: Option<&str>) -> Output {
     if let Some(signal) = signal {
         crate::signal(program.id().expect("the program runs"), signal);

@@ -74,12 +74,12 @@ impl Program {
         self.child.id()
     }
 
-    /// Kills the program with SIGKILL, and waits for its end.
+    /// Kills the program with SIGKILL, and waits for it to exit.
     pub async fn kill(&mut self) {
         self.child.kill().await.unwrap_or_else(|error| panic!("cannot kill {}: {error}", self.name));
     }
 
-    /// Sends SIGTERM, and waits for the end.
+    /// Sends SIGTERM, and waits for the program to exit.
     ///
     /// # Panics
     /// If it does not end in time.
@@ -88,7 +88,7 @@ impl Program {
         self.wait(within).await
     }
 
-    /// Sends SIGINT, like Ctrl-C, and waits for the end.
+    /// Sends SIGINT, like Ctrl-C, and waits for the program to exit.
     ///
     /// # Panics
     /// If it does not end in time.
@@ -106,7 +106,7 @@ impl Program {
         crate::eventually(DEADLINE, &format!("{} to stop", self.name), has_stopped).await;
     }
 
-    /// Continues a paused program.
+    /// Resumes a paused program.
     pub async fn resume(&self) {
         self.signal("CONT");
     }

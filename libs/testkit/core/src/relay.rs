@@ -1,4 +1,4 @@
-//! A proxy in front of a server, which can close or forget its connections.
+//! A TCP proxy that can close or black-hole its connections.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use tokio::sync::watch;
 pub enum Cut {
     /// Closes both ends.
     Close,
-    /// Passes nothing on, and does not tell the client, as a firewall does.
+    /// Silently stops forwarding, as a firewall does.
     Forget,
 }
 
@@ -57,7 +57,7 @@ impl Relay {
         self.accepted.load(Relaxed)
     }
 
-    /// Passes new connections to another server.
+    /// Forwards new connections to another server.
     pub fn lead_to(&self, server: SocketAddr) {
         self.server.send_replace(server);
     }

@@ -1,10 +1,10 @@
-//! [`Reply`]: the answer of a service to a test's request.
+//! [`Reply`]: an HTTP response, with assertion helpers.
 
 use reqwest::RequestBuilder;
 use reqwest::header::HeaderMap;
 use serde_json::Value;
 
-/// An answer, read to its end.
+/// A fully read response.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Reply {
     /// The HTTP status.
@@ -17,7 +17,7 @@ pub struct Reply {
     pub body: Value,
 }
 
-/// Sends a request whose answer must come.
+/// Sends a request, and panics if no response arrives.
 pub async fn send(request: RequestBuilder) -> Reply {
     Reply::to(request).await.expect("an answer")
 }
@@ -46,7 +46,7 @@ impl Reply {
         (200..300).contains(&self.status)
     }
 
-    /// Whether this repeats the answer to an earlier request with the same key.
+    /// Whether this replays the stored response for an idempotency key.
     pub fn replayed(&self) -> bool {
         self.header("idempotent-replayed") == Some("true")
     }
@@ -58,12 +58,12 @@ impl Reply {
         id.as_str().unwrap_or_else(|| panic!("no id in {self:?}")).to_owned()
     }
 
-    /// Returns the status of a payment or a purchase, such as `captured`, or an empty text.
+    /// Returns the status of a payment or a purchase, such as `captured`, or an empty string.
     pub fn state(&self) -> &str {
         self.body["status"].as_str().unwrap_or_default()
     }
 
-    /// Returns the slug of a problem, such as `sold-out`, or an empty text.
+    /// Returns the slug of a problem, such as `sold-out`, or an empty string.
     pub fn slug(&self) -> &str {
         self.body["type"].as_str().and_then(|kind| kind.strip_prefix("/problems/")).unwrap_or_default()
     }
@@ -73,7 +73,7 @@ impl Reply {
         (self.status, self.slug())
     }
 
-    /// Fails unless the answer has this status.
+    /// Fails unless the response has this status.
     #[track_caller]
     pub fn is(self, status: u16) -> Self {
         assert_eq!(self.status, status, "{}", self.text);
@@ -98,8 +98,8 @@ impl Reply {
     }
 }
 
-/// Returns a client for plain HTTP. Unlike that of the services, it has no limit of one second to connect,
-/// which a stall of the machine would exceed.
+/// Returns a plain HTTP client. Unlike the services' client, it has no one-second connect timeout, which a
+/// machine stall could exceed.
 pub fn http_client() -> reqwest::Client {
     reqwest::Client::builder()
         .no_proxy()

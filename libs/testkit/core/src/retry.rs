@@ -1,10 +1,10 @@
-//! Repeats a request or a scenario, but only with an excuse. Otherwise a shop that hangs now and then would
-//! pass. There are two excuses:
+//! Retries a request or a scenario. Blind retries would hide a shop that hangs intermittently, so only two
+//! reasons are allowed:
 //!
-//! * **The machine has stalled**, and [`StallWatch`] has measured that. A slow answer is not enough. Each
-//!   such repeat prints a line with `REPEATED`, also if the test passes.
-//! * **The test has provoked the answer**, for example with a very short time limit. These repeats are
-//!   expected, so they appear only in the test's own output.
+//! * **The machine stalled**, as measured by [`StallWatch`]. A slow response is not enough. Each such retry
+//!   prints a `REPEATED` line, even if the test passes.
+//! * **The test provoked the response**, for example with a very short timeout. These retries are expected,
+//!   so they appear only in the test's captured output.
 
 use std::time::{Duration, Instant};
 
@@ -12,38 +12,38 @@ use reqwest::RequestBuilder;
 
 use crate::{DEADLINE, Reply, StallWatch, send};
 
-/// On a machine that stalls all the time, a lasting error must still show.
-const TRIES_MAX: u32 = 5;
-/// What the header `Retry-After` says in the shop's refusals.
+/// Ensures that a persistent error still fails the test on a machine that stalls constantly.
+const ATTEMPTS_MAX: u32 = 5;
+/// The usual `Retry-After` in the shop's rejections.
 pub const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// The shortest time limit of a service: that for a new connection.
+/// A service's shortest timeout, which is its connect timeout.
 const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
-/// Decides whether a failed try may be repeated.
+/// Decides whether a failed attempt may be retried.
 pub struct Retries {
     watch: StallWatch,
     pause: Duration,
-    tries: u32,
+    attempts: u32,
 }
 
 impl Retries {
-    /// Call this just before the first try.
+    /// Call this just before the first attempt.
     pub fn start() -> Self {
-        Self { watch: StallWatch::start(), pause: RETRY_AFTER, tries: 1 }
+        Self { watch: StallWatch::start(), pause: RETRY_AFTER, attempts: 1 }
     }
 
-    /// Whether a stall excuses the try that has just failed. If so, prints the `failure`, and gives the shop
-    /// a moment to recover.
+    /// Whether a stall justifies retrying the attempt that just failed. If so, prints the `failure`, and
+    /// gives the shop a moment to recover.
     pub async fn excuses(&mut self, failure: &str) -> bool {
-        if self.tries == TRIES_MAX {
-            eprintln!("not repeated, because all {TRIES_MAX} attempts failed: {failure}");
+        if self.attempts == ATTEMPTS_MAX {
+            eprintln!("not repeated, because all {ATTEMPTS_MAX} attempts failed: {failure}");
             return false;
         }
         if !self.watch.excuses(failure) {
             return false;
         }
         tokio::time::sleep(self.pause).await;
-        self.tries += 1;
+        self.attempts += 1;
         self.watch.restart();
         true
     }
@@ -59,19 +59,20 @@ impl Retries {
     }
 }
 
-/// Runs a scenario whose premise a stall can make false, such as "two buyers meet at the last seat".
+/// Runs a scenario with a precondition (`premise`) that a stall can break, such as "two buyers meet at the
+/// last seat".
 ///
-/// `scenario` first asserts the promises that hold in any case. Then it returns `None` if its premise was
-/// false, and runs again if the machine has stalled.
+/// `scenario` first asserts the invariants that must always hold. It returns `None` if its precondition was
+/// not met, and is then rerun if the machine stalled.
 ///
 /// # Panics
-/// If the premise was false without a stall, or in each of five tries.
+/// If the premise was false without a stall, or in each of five attempts.
 pub async fn repeat_until<T>(premise: &str, scenario: impl AsyncFnMut() -> Option<T>) -> T {
     Retries::start().repeat_until(premise, scenario).await
 }
 
-/// Sends a request to a service of the shop. Repeats it if a stall has made one of that service's servers
-/// late. The request keeps its id or key, so another try is safe.
+/// Sends a request to a shop service, and retries if a stall made one of its dependencies time out. The
+/// request keeps its id or key, so retrying is safe.
 pub async fn send_retrying(request: RequestBuilder) -> Reply {
     send_with_retries(request, was_a_server_late).await
 }
@@ -109,7 +110,7 @@ fn was_a_server_late(reply: &Reply, took: Duration) -> bool {
             took >= TIMEOUT_MIN && reply.body["permanent"] != true
         }
         (503, "lock-cluster-unavailable" | "instances-unavailable") => true,
-        // A quicker refusal has another cause, such as a conflict that the service must retry itself.
+        // A quicker rejection has another cause, such as a conflict that the service must retry itself.
         (503, "database-busy" | "contended" | "checkout-unavailable" | "inventory-unavailable") => {
             took >= TIMEOUT_MIN
         }
@@ -134,7 +135,7 @@ mod tests {
 
     /// Runs a scenario that misses its premise this often. Returns the number of its runs.
     async fn runs(stall: Option<Duration>, misses: u32) -> u32 {
-        let retries = Retries { watch: StallWatch::finding(stall), pause: Duration::ZERO, tries: 1 };
+        let retries = Retries { watch: StallWatch::finding(stall), pause: Duration::ZERO, attempts: 1 };
         let mut runs = 0;
         let scenario = async || {
             runs += 1;
@@ -144,9 +145,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_first_result_ends_the_tries() {
+    async fn retries_stop_at_the_first_result() {
         assert_eq!(runs(None, 0).await, 1);
-        for misses in 0..TRIES_MAX {
+        for misses in 0..ATTEMPTS_MAX {
             assert_eq!(runs(STALL, misses).await, misses + 1);
         }
     }
@@ -160,6 +161,6 @@ mod tests {
     #[tokio::test]
     #[should_panic(expected = "missed its premise: buyers meet")]
     async fn a_premise_that_is_never_true_fails_the_test_despite_stalls() {
-        runs(STALL, TRIES_MAX).await;
+        runs(STALL, ATTEMPTS_MAX).await;
     }
 }

@@ -1,10 +1,9 @@
-//! Reports a test that cannot run on this machine. Rust's test runner would count it as passed, without a
-//! word.
+//! Reports a test that cannot run on this machine. Rust's test runner would silently count it as passed.
 
 use std::io::Write as _;
 
-/// With the value 1, a test fails instead of being skipped. It is not `CI`, because the CI of other people
-/// sets that, too.
+/// With the value 1, a test fails instead of being skipped. It is not `CI`, because other people's CI systems
+/// set that, too.
 const NO_SKIPS: &str = "LAST_TICKET_NO_SKIPS";
 
 /// Reports that the test is skipped because a program is not installed. `needs` names it, and says how to get

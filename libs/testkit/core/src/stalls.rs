@@ -1,10 +1,10 @@
 //! Measures whether the machine has stalled, as a shared, swapping or overloaded one does.
 //!
-//! After a stall, a correct shop may hold an election, or answer 503. A shop that hangs looks the same, so a
+//! After a stall, a correct shop may hold an election, or return 503. A shop that hangs looks the same, so a
 //! test needs evidence that does not come from the shop.
 //!
-//! One thread of the test's process repeats a *probe*. It needs what a member of the lock cluster needs to
-//! answer its leader: a timer, some turns on a processor, and a write to the disk. A late probe is a stall.
+//! A watchdog thread repeats a *probe*, which needs what a lock cluster member needs to respond to its
+//! leader: a timer, CPU time and a disk write. A late probe indicates a stall.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -16,18 +16,18 @@ use parking_lot::Mutex;
 use crate::skip::announce;
 
 const PROBE_EVERY: Duration = Duration::from_millis(100);
-/// How often a probe waits for a processor. The kernel prefers a thread that has slept, so the first turn
-/// comes soon even while the threads of a shop starve.
-const TURNS: u32 = 10;
-/// A longer time between two probes is a stall. It is half of the time after which an election begins,
-/// because an answer to the leader can wait for two writes.
+/// How many times a probe yields the CPU. The scheduler favours a thread that has slept, so the first time
+/// slice comes quickly even while the shop's threads starve.
+const YIELDS: u32 = 10;
+/// A longer gap between two probes is a stall. It is half the election timeout, because a response to the
+/// leader can wait for two writes.
 const GAP_MAX: Duration = Duration::from_millis(500);
 /// How long the shop may need to recover from a stall: two elections, and then a health check.
 const RECOVERY: Duration = Duration::from_secs(5);
 
 static PROBES: LazyLock<Arc<Mutex<Probes>>> = LazyLock::new(start_probing);
 
-/// Tells whether a stall can have disturbed what a test has done since [`StallWatch::start`].
+/// Detects whether a machine stall may have affected the test since [`StallWatch::start`].
 pub struct StallWatch {
     since: Instant,
     stalled_before: Duration,
@@ -56,11 +56,11 @@ impl StallWatch {
         self.last_stall().is_some()
     }
 
-    /// The same, for a caller that repeats something in that case. Prints the `failure` and the decision.
+    /// Like [`Self::has_seen_a_stall`], for deciding on a retry. Prints the `failure` and the decision.
     pub fn excuses(&self, failure: &str) -> bool {
         let stall = self.last_stall();
         match stall {
-            // The stalls in the tests of this crate are invented.
+            // This crate's own tests only simulate stalls.
             Some(_) if cfg!(test) => {}
             Some(length) => announce("REPEATED", &format!("after a stall of {length:.1?}: {failure}")),
             None => eprintln!("not repeated, because the machine has not stalled: {failure}"),
@@ -88,7 +88,7 @@ pub async fn without_stall<T>(mut scenario: impl AsyncFnMut() -> T) -> T {
     .await
 }
 
-/// Begins to measure, so that the first [`StallWatch`] also knows of a stall just before its start.
+/// Starts the watchdog, so that the first [`StallWatch`] also knows of a stall just before its start.
 pub(crate) fn measure() {
     LazyLock::force(&PROBES);
 }
@@ -135,7 +135,8 @@ impl Probes {
     }
 }
 
-/// The thread runs until the process ends. A busy runtime does not delay it.
+/// Spawns the watchdog, which runs until the process ends. It is a thread so that a busy runtime cannot delay
+/// it.
 fn start_probing() -> Arc<Mutex<Probes>> {
     let probes = Arc::new(Mutex::new(Probes::new(Instant::now())));
     let results = Arc::clone(&probes);
@@ -152,10 +153,10 @@ fn start_probing() -> Arc<Mutex<Probes>> {
 
 fn probe(file: &mut File) {
     std::thread::sleep(PROBE_EVERY);
-    for _ in 0..TURNS {
+    for _ in 0..YIELDS {
         std::thread::yield_now();
     }
-    // An error must not end the thread, because missing probes would excuse everything.
+    // An error must not end the thread, because missing probes would look like an endless stall.
     _ = file.write_all(b".");
     _ = file.sync_data();
 }
@@ -187,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_wait_of_the_test_is_no_stall_while_the_probes_are_in_time() {
+    fn a_long_wait_is_not_a_stall_if_the_probes_are_on_time() {
         for gap in 100..=500 {
             assert_eq!(stall_ms((0..=30_000).step_by(gap), 0, 30_000), None, "{gap}");
         }

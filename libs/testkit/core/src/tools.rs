@@ -16,7 +16,7 @@ pub struct Tool {
     program: &'static str,
     /// Makes the program print its version.
     argument: &'static str,
-    /// The first two numbers of the oldest and of the newest version that the tests accept.
+    /// The oldest and newest accepted versions, as major and minor numbers.
     oldest: Version,
     newest: Option<Version>,
     /// How to install it.
@@ -30,7 +30,7 @@ impl Tool {
     pub const BASH: Self = Self::new("bash", "--version", [3, 2], "apt-get install bash");
     pub const CONSUL: Self =
         Self::new("consul", "version", [1, 8], "see https://developer.hashicorp.com/consul/install");
-    /// 7.76 has added `--fail-with-body`.
+    /// 7.76 added `--fail-with-body`.
     pub const CURL: Self = Self::new("curl", "--version", [7, 76], "apt-get install curl");
     pub const ETCD: Self = Self::new("etcd", "--version", [3, 5], "see https://etcd.io/docs/latest/install/");
     /// Our runner follows k6 1.2, so a newer one can differ, too.
@@ -41,10 +41,10 @@ impl Tool {
     pub const NODE: Self = Self::new("node", "--version", [18, 0], "see https://nodejs.org");
     pub const OPENSSL: Self = Self::new("openssl", "version", [1, 1], "apt-get install openssl");
     pub const PGBOUNCER: Self = Self::new("pgbouncer", "--version", [1, 12], "apt-get install pgbouncer");
-    /// 14 has added values of `target_session_attrs` that the tests try.
+    /// 14 added values of `target_session_attrs` that the tests try.
     pub const POSTGRES: Self = Self::new("postgres", "--version", [14, 0], "apt-get install postgresql");
     pub const PYTHON: Self = Self::new("python3", "--version", [3, 8], "apt-get install python3");
-    /// 6.0 has added TLS and users.
+    /// 6.0 added TLS and users.
     pub const REDIS: Self = Self::new("redis-server", "--version", [6, 0], "apt-get install redis-server");
 }
 
@@ -103,7 +103,7 @@ impl Tool {
             "postgres" => [service_kit::installed_postgres().map(|bin| bin.join("postgres")), None],
             // The `PATH` of an ordinary user lacks this folder on Debian.
             "pgbouncer" => [in_path, Some("/usr/sbin/pgbouncer".into())],
-            // That of a Linux distribution is optimised, and starts faster than one that a version manager
+            // A Linux distribution's Python is optimised, and starts faster than one that a version manager
             // has compiled.
             "python3" if cfg!(target_os = "linux") => [Some("/usr/bin/python3".into()), in_path],
             _ => [in_path, None],
@@ -111,7 +111,7 @@ impl Tool {
         places.into_iter().flatten().collect()
     }
 
-    /// Asks each file only once.
+    /// Returns the version of the program at `path`, caching the result.
     fn version_of(self, path: &PathBuf) -> Option<Version> {
         static KNOWN: Mutex<BTreeMap<PathBuf, Option<Version>>> = Mutex::new(BTreeMap::new());
         *KNOWN.lock().entry(path.clone()).or_insert_with(|| {

@@ -26,7 +26,7 @@ impl WallClock {
         Some(clock)
     }
 
-    /// The environment variables of a program that shall use this clock.
+    /// Returns the environment variables that make a program use this clock.
     pub fn environment(&self) -> Vec<(String, String)> {
         let text = |path: &Path| path.display().to_string();
         [
@@ -45,7 +45,7 @@ impl WallClock {
     /// # Panics
     /// If the file cannot be written.
     pub fn set(&self, offset_s: i64) {
-        // Replaced in one step, because a half-written file would be another offset.
+        // Replace the file atomically, because a partial write would read as a different offset.
         let new = self.file.with_extension("new");
         fs::write(&new, format!("{offset_s:+}\n")).expect("the offset can be written");
         fs::rename(new, &self.file).expect("the offset can be replaced");

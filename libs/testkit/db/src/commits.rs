@@ -1,4 +1,4 @@
-//! Commits without an answer, as after a crash of the database server.
+//! Simulates unacknowledged commits, as after a database crash.
 
 /// Makes a PostgreSQL server close each connection that commits a change of `table`. The client does not know
 /// then whether the commit succeeded. [`mend_commits`] ends this.

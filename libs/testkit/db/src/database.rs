@@ -102,7 +102,7 @@ fn sqlite_url(dir: &tempfile::TempDir, name: &str) -> String {
 /// this process starts. Returns `None` if the test is skipped.
 ///
 /// # Panics
-/// If the variable is set, and its server does not answer.
+/// If the variable is set, and its server does not respond.
 pub async fn postgres() -> Option<TestDb> {
     postgres_on(false).await
 }

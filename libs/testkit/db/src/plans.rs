@@ -1,7 +1,7 @@
-//! The plan that PostgreSQL keeps for a prepared statement.
+//! Inspects the plan that PostgreSQL caches for a prepared statement.
 
-/// Returns the statement that explains the prepared statement whose text begins with `$1`. Both must run in
-/// its session.
+/// A query that builds an `explain` for the prepared statement whose text begins with `$1`. Run both in the
+/// session that prepared it.
 pub const EXPLAIN_PREPARED: &str = "
     select format('explain execute %I(%s)', name, array_to_string(array_fill('null'::text, array[cardinality(parameter_types)]), ','))
     from pg_prepared_statements where starts_with(statement, $1)";

@@ -22,7 +22,7 @@ impl TestDb {
             .await;
         let since =
             self.wait_for("select now()::text where current_setting('transaction_read_only') = 'on'").await;
-        // A transaction that has begun before can still write.
+        // A transaction that began earlier can still write.
         let older = format!(
             "select from pg_stat_activity where backend_type = 'client backend' and xact_start < '{since}'"
         );
@@ -43,7 +43,7 @@ impl TestDb {
         self.wait_for("select '' where pg_is_in_recovery()").await;
     }
 
-    /// Repeats a query in new sessions until it returns a text.
+    /// Repeats a query in new sessions until it returns a row.
     async fn wait_for(&self, sql: &str) -> String {
         eventually(DEADLINE, sql, async || {
             let mut admin = self.on_server().admin().await.ok()?;

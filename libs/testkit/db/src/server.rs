@@ -5,7 +5,7 @@
 //! until the process ends.
 //!
 //! PostgreSQL refuses to run as root, so root starts it as the user `postgres`. The server must end with its
-//! test, also if the test is killed. So a shell starts the server and waits on a pipe from the test process.
+//! test, even if the test is killed. So a shell starts the server and waits on a pipe from the test process.
 //! When that process ends, the kernel closes the pipe, and the shell stops the server.
 
 use std::{
@@ -166,7 +166,7 @@ impl OwnServer {
         let port = free_ports(1)[0];
         let mut watcher = spawn_watched(&bin, &data, dir.path(), port, user)?;
         let input = Mutex::new(watcher.stdin.take());
-        // From here on, dropping `server` stops it, also if it does not become ready.
+        // From here on, dropping `server` stops it, even if it does not become ready.
         let server = Self { url: format!("postgres://postgres@127.0.0.1:{port}"), watcher, input, dir };
         let admin_url = format!("{}/postgres", server.url);
         eventually(DEADLINE, "PostgreSQL to take connections", async || {
@@ -242,7 +242,7 @@ fn spawn_watched(
         "listen_addresses=127.0.0.1".to_owned(),
         format!("max_connections={CONNECTIONS_MAX}"),
         "shared_buffers=64MB".to_owned(),
-        // Commits still survive the end of the server, but not that of the machine.
+        // Commits still survive a server crash, but not a machine crash.
         "fsync=off".to_owned(),
         "full_page_writes=off".to_owned(),
     ];
@@ -255,7 +255,7 @@ fn spawn_watched(
 }
 
 /// Returns the URL of a server on which the tests may create databases. Other projects use
-/// `TEST_DATABASE_URL`, so this variable has our name.
+/// `TEST_DATABASE_URL`, so this variable has our prefix.
 pub(crate) fn given_url() -> Option<String> {
     std::env::var("LAST_TICKET_TEST_DATABASE_URL").ok().filter(|url| !url.is_empty())
 }

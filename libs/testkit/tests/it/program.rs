@@ -43,7 +43,7 @@ async fn a_dropped_program_is_killed() {
     let proc = format!("/proc/{}/stat", program.pid().unwrap());
     drop(program);
     testkit::eventually(DEADLINE, "the process to be gone", async || {
-        // `Z`: the process was killed, but its parent has not noticed it yet.
+        // `Z` (zombie): the process was killed, but not yet reaped.
         let stat = std::fs::read_to_string(&proc).unwrap_or_default();
         (stat.is_empty() || stat.contains(") Z ")).then_some(())
     })

@@ -1,11 +1,11 @@
-//! A tool counts only if its version is suitable.
+//! Tests the version checks for external tools.
 
 use std::path::PathBuf;
 
 use tempfile::TempDir;
 use testkit::Tool;
 
-/// Returns a program that runs this line of the shell.
+/// Returns a program that runs this shell command.
 fn program(folder: &TempDir, name: &str, line: &str) -> PathBuf {
     // A shell writes the file: one that this process has open for writing cannot be started.
     let write = r#"printf '#!/bin/sh\n%s\n' "$1" >"$0" && chmod +x "$0""#;

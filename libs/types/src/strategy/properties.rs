@@ -12,7 +12,7 @@ pub struct Properties {
     pub check: Check,
     pub oversells: Oversells,
     pub menu: MenuPlace,
-    /// A few English words. The menus of the page show them behind the name.
+    /// A short English description, which the page's menus show after the name.
     pub summary: &'static str,
 }
 
@@ -30,11 +30,11 @@ pub enum Lock {
     Etcd,
     /// A key in Consul, bound to a session.
     Consul,
-    /// A transaction of PostgreSQL that begins with `select … for update`.
+    /// A PostgreSQL transaction that begins with `select … for update`.
     Row,
-    /// A transaction of PostgreSQL that begins with `pg_advisory_xact_lock`.
+    /// A PostgreSQL transaction that begins with `pg_advisory_xact_lock`.
     Advisory,
-    /// A transaction of PostgreSQL that takes no lock before it reads.
+    /// A PostgreSQL transaction that takes no lock before it reads.
     Transaction(Isolation),
 }
 
@@ -49,12 +49,12 @@ pub enum Scope {
     WholeShop,
 }
 
-/// What PostgreSQL does about transactions that run at the same time.
+/// A PostgreSQL transaction isolation level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Isolation {
     /// The default level: a write may overwrite what another transaction wrote after the read.
     ReadCommitted,
-    /// PostgreSQL refuses such a write, and the section begins again.
+    /// PostgreSQL rejects such a write, and the critical section is retried.
     Serializable,
 }
 
@@ -71,7 +71,7 @@ impl Isolation {
 /// What the write at the end of the section checks. Inventory's `store/section.rs` has the SQL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Check {
-    /// The write trusts the read.
+    /// The write is unconditional.
     Nothing,
     /// The row still has the version that was read. If not, the request reads again.
     Version,
@@ -104,11 +104,11 @@ pub enum MenuPlace {
     /// The usual choices.
     Top,
     Middle,
-    /// The mistakes with the lock cluster.
+    /// Deliberate misuses of the lock cluster.
     Bottom,
 }
 
-/// A server without which a strategy is not available.
+/// An external server that a strategy requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Server {
     LockCluster,

@@ -1,4 +1,4 @@
-//! A card gateway in memory that treats keys and errors as Stripe documents for its API v1.
+//! An in-memory payment gateway that handles idempotency keys and errors as Stripe documents for its API v1.
 //!
 //! The sources are docs.stripe.com/api/idempotent_requests, /error-low-level and /refunds. A test chooses the
 //! [`Behavior`] of the next call, and when slow work ends, time passes and webhooks arrive.
@@ -12,19 +12,19 @@ const KEY_LIFETIME_MINUTES: u32 = 24 * 60;
 pub(super) enum Behavior {
     /// The call does not arrive.
     Unreachable,
-    /// An error such as 429 or 401, which comes before the look at the key and is not saved.
+    /// An error such as 429 or 401. It occurs before the key lookup, and is not stored.
     Rejects,
-    /// An error 400. Most of those also come before the look at the key.
+    /// A 400 error. Most of these also occur before the key lookup.
     FindsInvalid,
     LosesReply,
     #[default]
     Works,
     /// The caller gets a timeout, and the key is in use until the work ends.
     IsSlow,
-    /// A declined card, or a refused refund.
+    /// A declined card, or a rejected refund.
     Refuses,
     FailsWithoutEffect,
-    /// Answers 500, and completes the work later.
+    /// Returns 500, and completes the work later.
     FailsAndCompletes,
 }
 
@@ -42,7 +42,7 @@ impl Call {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Reply {
-    /// With the id of the charge.
+    /// Success, with the charge id.
     Done(String),
     CardDeclined,
     RefundRefused,
@@ -54,7 +54,7 @@ pub(super) enum Reply {
     Timeout,
 }
 
-/// The first field is the id of the purchase, which the shop has sent as metadata.
+/// A notification to the shop. The first field is the purchase id, which the shop sent as metadata.
 #[derive(Clone, Debug)]
 pub(super) enum Webhook {
     Charged(String, String),
@@ -75,13 +75,13 @@ struct Key {
 
 #[derive(Default)]
 pub(super) struct Gateway {
-    /// Applies to one call.
+    /// The behavior of the next call only.
     pub(super) next: Behavior,
     pub(super) charges: Vec<Charge>,
-    /// Those that the shop has not confirmed yet.
+    /// The webhooks that the shop has not acknowledged yet.
     pub(super) webhooks: VecDeque<Webhook>,
     keys: BTreeMap<String, Key>,
-    /// The key, the purchase and the call of the work that ends later.
+    /// The calls that complete later, each with its key and purchase id.
     unfinished: Vec<(String, String, Call)>,
 }
 
@@ -134,7 +134,7 @@ impl Gateway {
         }
     }
 
-    /// Ends the slow calls and those that have answered 500. A saved 500 remains the answer for its key.
+    /// Completes the unfinished calls. A key that returned 500 keeps replaying that 500.
     pub(super) fn finish_work(&mut self) {
         for (key, purchase, call) in std::mem::take(&mut self.unfinished) {
             let reply = self.execute(&purchase, &call);
@@ -144,7 +144,7 @@ impl Gateway {
         }
     }
 
-    /// The bank sends each accepted refund back. Their keys still answer with success.
+    /// Makes the bank reverse every accepted refund. Their keys still replay success.
     pub(super) fn fail_refunds(&mut self) {
         for charge in self.charges.iter_mut().filter(|charge| charge.is_refunded) {
             charge.is_refunded = false;
@@ -173,8 +173,8 @@ fn a_key_keeps_its_parameters_and_its_first_answer_for_a_day() {
     use Reply::*;
     let done = |number: u8| Done(format!("charge-{number}"));
     let charge = |card: &str| Call::Charge { card: card.into(), amount: "100".into() };
-    // The first answer, that of a retry at once, that of a retry after the work has ended, and the charges
-    // until then.
+    // Each row has three replies (the first, an immediate retry's, and a retry's after the work finishes),
+    // and the number of charges by then.
     for (behavior, replies, charges) in [
         (Works, [done(0), done(0), done(0)], 1),
         (Unreachable, [Timeout, done(0), done(0)], 1),

@@ -1,8 +1,8 @@
-//! Runs two programs on PostgreSQL in each order of their steps.
+//! Runs two programs on PostgreSQL in every interleaving of their steps.
 //!
-//! A program calls [`Session::turn`] before each step that the other one can notice. A step begins when the
-//! one before it has ended, or waits for a lock of the other program. So the speed of the machine cannot
-//! change an order.
+//! A program calls [`Session::turn`] before each step that the other can observe. A step starts once the
+//! previous one has finished or is blocked on the other program's lock, so interleavings do not depend on
+//! timing.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashSet};
@@ -15,38 +15,36 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 /// After this time, PostgreSQL is asked whether a step waits for a lock.
-const ASK_AFTER: Duration = Duration::from_millis(1);
+const LOCK_CHECK_AFTER: Duration = Duration::from_millis(1);
 
 /// The columns of a row that are not null, as text.
 pub(super) type Row = BTreeMap<String, String>;
 
-/// A database with a connection for each of the two programs, and one that reads its content.
-pub(super) struct Stage {
+/// A database with a connection for each of the two programs, and one for an observer.
+pub(super) struct Harness {
     observer: PgConnection,
-    /// With their process ids.
+    /// Each program's connection and backend process id.
     connections: [(PgConnection, i32); 2],
 }
 
-/// The orders that are still to be tried. An order says whose turn it is, each time that both programs can
-/// continue.
-pub(super) struct Orders {
-    beginnings: Vec<Vec<usize>>,
+/// A depth-first search over interleavings. Each one lists which program runs whenever both can continue.
+pub(super) struct Interleavings {
+    prefixes: Vec<Vec<usize>>,
     pub(super) current: Vec<usize>,
     /// A query for the content of the tables.
     content: &'static str,
-    /// Orders that lead to the same content and the same results so far also continue alike, so one of them
-    /// is enough.
-    situations: HashSet<String>,
+    /// Visited states (table contents and results so far), used to prune equivalent interleavings.
+    visited: HashSet<String>,
 }
 
-impl Orders {
+impl Interleavings {
     pub(super) fn new(content: &'static str) -> Self {
-        Self { beginnings: vec![Vec::new()], current: Vec::new(), content, situations: HashSet::new() }
+        Self { prefixes: vec![Vec::new()], current: Vec::new(), content, visited: HashSet::new() }
     }
 
-    /// Returns whether an order is left.
+    /// Moves to the next interleaving. Returns `false` if none is left.
     pub(super) fn advance(&mut self) -> bool {
-        self.beginnings.pop().map(|beginning| self.current = beginning).is_some()
+        self.prefixes.pop().map(|prefix| self.current = prefix).is_some()
     }
 }
 
@@ -90,7 +88,7 @@ impl Session<'_> {
         }
     }
 
-    /// Records something that the program has learned, and on which its next steps can depend.
+    /// Records a result that can affect the program's next steps, as part of its state.
     pub(super) fn note(&self, result: impl std::fmt::Debug) {
         if let Some(progress) = self.progress {
             progress.results.borrow_mut().push_str(&format!("{result:?} "));
@@ -113,7 +111,7 @@ impl Session<'_> {
                 let value: Option<String> = found.try_get_unchecked(column.ordinal())?;
                 row.extend(value.map(|value| (column.name().to_owned(), value)));
             }
-            // Ids are random, so they would make each situation a new one.
+            // Skip the random ids, which would make every state look new.
             self.note(row.iter().filter(|(name, _)| *name != "id").collect::<Vec<_>>());
             rows.push(row);
         }
@@ -121,7 +119,7 @@ impl Session<'_> {
     }
 }
 
-impl Stage {
+impl Harness {
     pub(super) async fn new(db: &TestDb) -> Self {
         db.administer(&["create database {db}"]).await;
         let connect = async || {
@@ -136,15 +134,15 @@ impl Stage {
         Self { observer: connect().await.0, connections: [connect().await, connect().await] }
     }
 
-    /// Returns the session of a program that runs before or after the two.
+    /// Returns an unscheduled session, for setup and checks.
     pub(super) fn alone(&mut self) -> Session<'_> {
         Session { connection: &mut self.observer, progress: None }
     }
 
-    /// Runs the programs 0 and 1 in the current order, and adds the orders that branch off from it.
+    /// Runs programs 0 and 1 in the current interleaving, and queues those that branch off from it.
     pub(super) async fn together<T>(
         &mut self,
-        orders: &mut Orders,
+        interleavings: &mut Interleavings,
         program: impl AsyncFn(usize, Session<'_>) -> T,
     ) -> [T; 2] {
         let progress: [Progress; 2] = Default::default();
@@ -154,21 +152,26 @@ impl Stage {
             result
         };
         let [(first, first_pid), (second, second_pid)] = &mut self.connections;
-        let direct = direct(&mut self.observer, orders, &progress, [*first_pid, *second_pid]);
-        let all = async { tokio::join!(run(0, first), run(1, second), direct) };
+        let schedule = schedule(&mut self.observer, interleavings, &progress, [*first_pid, *second_pid]);
+        let all = async { tokio::join!(run(0, first), run(1, second), schedule) };
         let (first, second, ()) = timeout(DEADLINE, all).await.expect("both programs end");
         [first, second]
     }
 }
 
-/// Gives out the turns until both programs have ended.
-async fn direct(observer: &mut PgConnection, orders: &mut Orders, progress: &[Progress; 2], pids: [i32; 2]) {
+/// Schedules one step at a time until both programs have finished.
+async fn schedule(
+    observer: &mut PgConnection,
+    interleavings: &mut Interleavings,
+    progress: &[Progress; 2],
+    pids: [i32; 2],
+) {
     let (mut choices, mut is_new, mut next) = (0, true, 0);
     loop {
-        // The last step comes first, because its end can free the other program.
+        // Wait for the latest step first, because finishing it can unblock the other program.
         for who in [next, 1 - next] {
             while progress[who].phase.get() == Phase::InStep {
-                let is_slow = timeout(ASK_AFTER, progress[who].has_changed.notified()).await.is_err();
+                let is_slow = timeout(LOCK_CHECK_AFTER, progress[who].has_changed.notified()).await.is_err();
                 if is_slow && waits_for_lock(observer, pids[who]).await {
                     break;
                 }
@@ -177,17 +180,18 @@ async fn direct(observer: &mut PgConnection, orders: &mut Orders, progress: &[Pr
         next = match [0, 1].map(|who| progress[who].phase.get()) {
             [Phase::Ended, Phase::Ended] => return,
             [Phase::BeforeStep, Phase::BeforeStep] => {
-                if is_new && choices == orders.current.len() {
-                    let content = Session { connection: observer, progress: None }.read(orders.content).await;
+                if is_new && choices == interleavings.current.len() {
+                    let content =
+                        Session { connection: observer, progress: None }.read(interleavings.content).await;
                     let results = progress.each_ref().map(|progress| progress.results.borrow().clone());
-                    is_new = orders.situations.insert(format!("{:?} {results:?}", content.unwrap()));
+                    is_new = interleavings.visited.insert(format!("{:?} {results:?}", content.unwrap()));
                     if is_new {
-                        orders.beginnings.push([&orders.current[..], &[1]].concat());
-                        orders.current.push(0);
+                        interleavings.prefixes.push([&interleavings.current[..], &[1]].concat());
+                        interleavings.current.push(0);
                     }
                 }
                 choices += 1;
-                orders.current.get(choices - 1).copied().unwrap_or(0)
+                interleavings.current.get(choices - 1).copied().unwrap_or(0)
             }
             [Phase::BeforeStep, _] => 0,
             [_, Phase::BeforeStep] => 1,

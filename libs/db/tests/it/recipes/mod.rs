@@ -1,10 +1,10 @@
-//! People copy the SQL of the manual, so all of it runs on PostgreSQL, with two programs in each order of
-//! their steps.
+//! Tests the manual's SQL, which people copy. All of it runs on PostgreSQL, in every interleaving of two
+//! clients.
 //!
-//! `pages.rs` finds the SQL, and `interleavings.rs` tries the orders. `shop.rs` is the manual's shop as a reader
-//! would write it, and `scenarios.rs` has what happens to that shop and what must hold afterwards. `money.rs`
-//! does the same for the faults of the card gateway in `gateway.rs`. `snippet.rs` judges the SQL of the other
-//! pages.
+//! `pages.rs` extracts the SQL, and `interleavings.rs` enumerates the interleavings. `shop.rs` is the
+//! manual's shop as a reader would write it, and `scenarios.rs` has its scenarios and invariants. `money.rs`
+//! tests the shop against faults of the payment gateway in `gateway.rs`. `snippet.rs` verifies the SQL on the
+//! other pages.
 
 mod gateway;
 mod interleavings;
@@ -19,65 +19,65 @@ mod tables;
 use std::collections::BTreeSet;
 
 use futures::StreamExt as _;
-use interleavings::Stage;
+use interleavings::Harness;
 use money::{AfterError, CASES};
 use pages::Recipes;
-use scenarios::{STORIES, Story};
-use shop::Way;
+use scenarios::{SCENARIOS, Scenario};
+use shop::Technique;
 
 const WITHOUT_VERSION: &str =
     "update event set available = available - 1 where event_id = $event_id and available >= 1";
 
-/// Without `THOROUGH`, this tries one pair of ways for each story, and another pair for the next story.
+/// Without `THOROUGH`, each scenario tries only one pair of techniques, chosen in rotation.
 #[thorough::only]
 #[tokio::test]
-async fn seats_tickets_and_money_stay_right_whichever_two_recipes_meet() {
-    // A story mostly waits for its database, so several run at once, each in its own one.
-    const STORIES_AT_ONCE: usize = 4;
+async fn the_invariants_hold_when_any_two_recipes_run_concurrently() {
+    // A scenario mostly waits for PostgreSQL, so several run at once, each in its own database.
+    const SCENARIOS_AT_ONCE: usize = 4;
     if testkit::postgres().await.is_none() {
         return;
     }
-    let judge = async |(number, story): (usize, &Story)| {
+    let verify = async |(number, scenario): (usize, &Scenario)| {
         let db = testkit::postgres().await.expect("another database");
-        let (mut stage, recipes) = (Stage::new(&db).await, pages::recipes());
-        tables::create_tables(&mut stage, &recipes).await;
-        let pairs = story.pairs_of_ways();
+        let (mut harness, recipes) = (Harness::new(&db).await, pages::recipes());
+        tables::create_tables(&mut harness, &recipes).await;
+        let pairs = scenario.technique_pairs();
         let sample = number % pairs.len();
         let mut tried = 0;
-        for &ways in if thorough::enabled!() { &pairs[..] } else { &pairs[sample..=sample] } {
-            let result = story.judge(&mut stage, &recipes, ways).await;
-            tried += result.unwrap_or_else(|why| panic!("{}, with {ways:?}: {why}", story.name));
+        for &techniques in if thorough::enabled!() { &pairs[..] } else { &pairs[sample..=sample] } {
+            let result = scenario.verify(&mut harness, &recipes, techniques).await;
+            tried += result.unwrap_or_else(|why| panic!("{}, with {techniques:?}: {why}", scenario.name));
         }
-        println!("{}: {tried} orders", story.name);
+        println!("{}: {tried} orders", scenario.name);
     };
-    futures::stream::iter(STORIES.iter().enumerate()).for_each_concurrent(STORIES_AT_ONCE, &judge).await;
+    futures::stream::iter(SCENARIOS.iter().enumerate()).for_each_concurrent(SCENARIOS_AT_ONCE, &verify).await;
 }
 
 #[thorough::only]
 #[tokio::test]
-async fn the_job_ends_what_a_crash_at_any_step_has_left() {
+async fn the_job_recovers_from_a_crash_at_any_step() {
     let Some(db) = testkit::postgres().await else { return };
-    let (mut stage, recipes) = (Stage::new(&db).await, pages::recipes());
-    tables::create_tables(&mut stage, &recipes).await;
-    let crashes = scenarios::crash_at_each_step(&mut stage, &recipes).await.unwrap();
+    let (mut harness, recipes) = (Harness::new(&db).await, pages::recipes());
+    tables::create_tables(&mut harness, &recipes).await;
+    let crashes = scenarios::crash_at_each_step(&mut harness, &recipes).await.unwrap();
     assert!(crashes > 30, "{crashes}");
 }
 
-/// Each row takes one rule out of one block. It names the story that must then fail, and a word of the
-/// finding.
+/// Mutation test: each row removes one safeguard from a SQL block, and names the scenario that must fail and
+/// an expected error substring.
 #[thorough::only]
 #[tokio::test]
 async fn the_shop_fails_without_any_one_of_its_rules() {
-    use Way::*;
+    use Technique::*;
     let Some(db) = testkit::postgres().await else { return };
-    let mut stage = Stage::new(&db).await;
+    let mut harness = Harness::new(&db).await;
     let (relative, absolute) = ("available = available", "available = $available_read");
     let (version, rising) = (", version = version + 1", "by ascending event_id");
     let free_seats = "seat from free_seat where event_id = $event_id order by seat limit $quantity";
     let counted_seat = "count(*) + 1 as seat from ticket where event_id = $event_id";
     let plain = [Plain; 2];
     #[rustfmt::skip]
-    let removals = [
+    let mutations = [
         ("tables", "purchase,\n  primary key (event_id, seat),", "purchase,", "a careless sale", plain, "oversold"),
         ("tables", ", foreign key (event_id, seat) references seat\n);\ncreate index", "); create index", "a careless sale", plain, "oversold"),
         ("tables", " check (available >= 0)", "", "an update without its condition", plain, "negative"),
@@ -111,10 +111,10 @@ async fn the_shop_fails_without_any_one_of_its_rules() {
         ("token-write", " and fencing_token = $token", "", "two seats", [TokenFirst; 2], "outdated"),
     ];
     let mut findings = Vec::new();
-    for (block, rule, instead, story, ways, finding) in removals {
-        let recipes = changed(block, rule, instead);
-        tables::create_tables(&mut stage, &recipes).await;
-        let result = Story::named(story).judge(&mut stage, &recipes, ways).await;
+    for (block, rule, instead, scenario, techniques, finding) in mutations {
+        let recipes = mutated(block, rule, instead);
+        tables::create_tables(&mut harness, &recipes).await;
+        let result = Scenario::named(scenario).verify(&mut harness, &recipes, techniques).await;
         if !result.as_ref().is_err_and(|why| why.contains(finding)) {
             findings.push(format!("{block} without `{rule}`: {result:?}"));
         }
@@ -123,7 +123,7 @@ async fn the_shop_fails_without_any_one_of_its_rules() {
 }
 
 /// Returns the manual's blocks with one rule replaced.
-fn changed(block: &str, rule: &str, instead: &str) -> Recipes {
+fn mutated(block: &str, rule: &str, instead: &str) -> Recipes {
     let mut recipes = pages::recipes();
     assert_eq!(recipes[block].matches(rule).count(), 1, "{block}: {rule}");
     recipes.insert(block.into(), recipes[block].replace(rule, instead));
@@ -131,19 +131,19 @@ fn changed(block: &str, rule: &str, instead: &str) -> Recipes {
 }
 
 #[tokio::test]
-async fn each_purchase_ends_with_tickets_with_its_money_or_in_the_list() {
+async fn each_purchase_ends_with_tickets_or_no_net_charge_or_a_manual_review() {
     let Some(db) = testkit::postgres().await else { return };
-    let (mut stage, recipes) = (Stage::new(&db).await, pages::recipes());
-    tables::create_tables(&mut stage, &recipes).await;
-    tables::watch_statuses(&mut stage).await;
+    let (mut harness, recipes) = (Harness::new(&db).await, pages::recipes());
+    tables::create_tables(&mut harness, &recipes).await;
+    tables::watch_statuses(&mut harness).await;
     for (name, events, status) in CASES {
-        let result = money::judge(&mut stage, &recipes, AfterError::ChangesNothing, events).await;
+        let result = money::verify(&mut harness, &recipes, AfterError::ChangesNothing, events).await;
         assert_eq!(result, Ok(vec![status.to_string()]), "{name}");
     }
     let mut statuses = BTreeSet::new();
     for seed in 0..if thorough::enabled!() { 200 } else { 4 } {
         let events = money::generate(seed);
-        let result = money::judge(&mut stage, &recipes, AfterError::ChangesNothing, &events).await;
+        let result = money::verify(&mut harness, &recipes, AfterError::ChangesNothing, &events).await;
         statuses.extend(result.unwrap_or_else(|why| panic!("seed {seed}: {why}, after {events:#?}")));
     }
     if thorough::enabled!() {
@@ -153,18 +153,18 @@ async fn each_purchase_ends_with_tickets_with_its_money_or_in_the_list() {
     }
 }
 
-/// Each row takes one rule out of one block, and names the case that must then fail, and a word of the
-/// finding.
+/// Mutation test: each row removes one safeguard from a SQL block, and names the case that must fail and a
+/// substring of its result.
 #[tokio::test]
 async fn the_money_is_wrong_without_any_one_of_its_rules() {
     let Some(db) = testkit::postgres().await else { return };
-    let mut stage = Stage::new(&db).await;
-    tables::create_tables(&mut stage, &pages::recipes()).await;
+    let mut harness = Harness::new(&db).await;
+    tables::create_tables(&mut harness, &pages::recipes()).await;
     let (in_time, new_hour) = (" and now() < retry_until", ", retry_until = now() + interval '1 hour'");
     let keeps_first = "do nothing";
     let overwrites = |column: &str| format!("(buyer, purchase_key) do update set {column} = ${column}");
     #[rustfmt::skip]
-    let removals: [(_, _, &str, _, _); _] = [
+    let mutations: [(_, _, &str, _, _); _] = [
         ("save", keeps_first, &overwrites("card"), "a retry with another card", "reserved"),
         ("save", keeps_first, &overwrites("amount"), "a retry with another card", "reserved"),
         ("pay", in_time, "", "a forgotten key", "2 charges"),
@@ -189,30 +189,31 @@ async fn the_money_is_wrong_without_any_one_of_its_rules() {
         ("list", "'reserved', ", "", "a charge that fails for good", "is reserved"),
         ("list", ", 'cancelled'", "", "a refused refund", "1 kept"),
     ];
-    let mut wrong_shops = Vec::from(removals.map(|(block, rule, instead, case, finding)| {
-        (changed(block, rule, instead), AfterError::ChangesNothing, case, finding)
+    let mut wrong_shops = Vec::from(mutations.map(|(block, rule, instead, case, finding)| {
+        (mutated(block, rule, instead), AfterError::ChangesNothing, case, finding)
     }));
     for case in ["a retry while the key is in use", "an error that is not saved"] {
         wrong_shops.push((pages::recipes(), AfterError::Declines, case, "declined"));
     }
     for (row, (recipes, after_error, case, finding)) in wrong_shops.into_iter().enumerate() {
         let (_, events, status) = CASES.iter().find(|(name, ..)| *name == case).expect(case);
-        let result = money::judge(&mut stage, &recipes, after_error, events).await;
+        let result = money::verify(&mut harness, &recipes, after_error, events).await;
         let found = result.map_or_else(|why| why, |statuses| statuses.concat());
-        assert!(found != *status && found.contains(finding), "row {row}, {case}: {found}");
+        assert_ne!(found, *status, "row {row}, {case}: {found}");
+        assert!(found.contains(finding), "row {row}, {case}: {found}");
     }
 }
 
 #[tokio::test]
-async fn each_snippet_sells_each_seat_once_also_beside_each_other_one() {
+async fn each_pair_of_snippets_sells_each_seat_once() {
     let Some(db) = testkit::postgres().await else { return };
-    let (mut stage, snippets) = (Stage::new(&db).await, pages::snippets());
+    let (mut harness, snippets) = (Harness::new(&db).await, pages::snippets());
     assert!(snippets.len() >= 3, "{snippets:#?}");
     let mut findings = Vec::new();
     for (sql, files) in &snippets {
         for other in snippets.keys().map(String::as_str).chain([WITHOUT_VERSION]) {
             if sql.contains("coupon") == other.contains("coupon")
-                && let Err(why) = snippet::judge(&mut stage, [sql, other]).await
+                && let Err(why) = snippet::verify(&mut harness, [sql, other]).await
             {
                 findings.push(format!("{files:?}\n{sql}\nbeside {other}\n{why}"));
             }
@@ -224,7 +225,7 @@ async fn each_snippet_sells_each_seat_once_also_beside_each_other_one() {
 #[tokio::test]
 async fn the_race_of_the_readme_oversells_and_the_short_answer_does_not() {
     let Some(db) = testkit::postgres().await else { return };
-    let mut stage = Stage::new(&db).await;
+    let mut harness = Harness::new(&db).await;
     let recipes = pages::recipes();
     let short = format!("{}{}", recipes["short-constraints"], recipes["short-sale"]);
     let without_condition = short.replace(" and available >= 1", "");
@@ -237,7 +238,7 @@ async fn the_race_of_the_readme_oversells_and_the_short_answer_does_not() {
         (&short.replace("unique ", ""), Some("sent twice: too many")),
         (&recipes["race"], Some("one seat: too many")),
     ] {
-        match (snippet::judge(&mut stage, [sql, sql]).await, finding) {
+        match (snippet::verify(&mut harness, [sql, sql]).await, finding) {
             (Ok(()), None) => {}
             (Err(why), Some(finding)) if why.contains(finding) => {}
             other => panic!("{sql}: {other:?}"),
@@ -245,13 +246,14 @@ async fn the_race_of_the_readme_oversells_and_the_short_answer_does_not() {
     }
 }
 
-/// Each combination of these parts of a write. It is right if it names its row, and notices an outdated read.
-/// Beside a writer that raises no version, only a relative update with its condition is right.
+/// Tries every combination of these clauses. A write is correct if it targets its row and detects a stale
+/// read. Against a writer that does not increment the version, only a relative update with a stock condition
+/// is correct.
 #[thorough::only]
 #[tokio::test]
 async fn generated_writes_get_the_right_verdict() {
     let Some(db) = testkit::postgres().await else { return };
-    let mut stage = Stage::new(&db).await;
+    let mut harness = Harness::new(&db).await;
     let conditions =
         ["event_id = $event_id", "available >= 1", "version = $version_read", "fencing_token <= $token"];
     for old_value in ["available", "$available_read"] {
@@ -267,7 +269,7 @@ async fn generated_writes_get_the_right_verdict() {
             let [has_id, has_stock, has_version, _] = has;
             let is_relative = has_stock && old_value == "available";
             for (other, is_right) in [(&*sql, has_version || is_relative), (WITHOUT_VERSION, is_relative)] {
-                let verdict = snippet::judge(&mut stage, [&sql, other]).await;
+                let verdict = snippet::verify(&mut harness, [&sql, other]).await;
                 assert_eq!(verdict.is_ok(), has_id && is_right, "{sql}, beside {other}: {verdict:?}");
             }
         }
@@ -277,7 +279,7 @@ async fn generated_writes_get_the_right_verdict() {
 #[tokio::test]
 async fn the_mistakes_that_the_manual_warns_of_are_found() {
     let Some(db) = testkit::postgres().await else { return };
-    let mut stage = Stage::new(&db).await;
+    let mut harness = Harness::new(&db).await;
     let insert = "insert into ticket (event_id, buyer) select $event_id, $buyer
         where (select count(*) from ticket where event_id = $event_id) < $capacity";
     let lock = "select capacity from event where event_id = $event_id for update";
@@ -307,7 +309,7 @@ async fn the_mistakes_that_the_manual_warns_of_are_found() {
         ),
     ] {
         let sql = &pages::snippets_in(page)[0];
-        let why = snippet::judge(&mut stage, [sql, sql]).await.expect_err(page);
+        let why = snippet::verify(&mut harness, [sql, sql]).await.expect_err(page);
         assert!(why.contains(finding), "{page}: {why}");
     }
 }

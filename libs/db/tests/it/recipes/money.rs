@@ -1,6 +1,5 @@
-//! Sequences of crashes, retries, cancellations and faults of the gateway, and the promise that must hold
-//! after each of them: a purchase ends with its tickets, without the buyer's money, or in the list for a
-//! person.
+//! Runs sequences of crashes, retries, cancellations and gateway faults, and checks this invariant: every
+//! purchase ends with tickets, with no money kept, or on the list for manual review.
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
@@ -9,7 +8,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use Event::*;
 
 use super::gateway::Behavior::{self, *};
-use super::interleavings::Stage;
+use super::interleavings::Harness;
 use super::pages::Recipes;
 use super::payment::Payment;
 use super::scenarios::{UNKNOWN_CARD, order};
@@ -27,17 +26,17 @@ pub(super) enum Event {
     Next(Behavior),
     /// The next request, job or webhook crashes after this many steps.
     CrashAfter(usize),
-    /// A purchase is paused before its call to the gateway, or after it. If it is paid, its cancellation is
-    /// paused there.
+    /// Pauses a purchase just before its gateway call; the next variant pauses just after it. If the purchase
+    /// is already paid, its cancellation is paused instead.
     PauseBeforeCall(Order),
     PauseAfterCall(Order),
     Resume,
     Job,
-    Person,
+    Operator,
     Minutes(u32),
     GatewayFinishes,
     RefundsFail,
-    /// The newest webhook arrives, and will arrive again.
+    /// Delivers the newest webhook without acknowledging it, so that it arrives again.
     EarlyWebhook,
     Webhooks,
 }
@@ -45,7 +44,8 @@ pub(super) enum Event {
 const ANA: Order = order("ana", &[(1, 1)]);
 const OTHER_CARD: Order = Order { card: "amex", amount: 120, ..ANA };
 
-/// The name, the events, and Ana's status after them. A star means that she is in the list.
+/// Each case's name, events and resulting status for Ana. A star means that her purchase is listed for manual
+/// review.
 #[rustfmt::skip]
 pub(super) const CASES: &[(&str, &[Event], &str)] = &[
     ("a retry with another card", &[Next(LosesReply), Buy(ANA), Buy(OTHER_CARD)], "paid"),
@@ -59,18 +59,18 @@ pub(super) const CASES: &[(&str, &[Event], &str)] = &[
     ("a 400 beside a paused try", &[PauseBeforeCall(ANA), Next(FindsInvalid), Buy(ANA), Resume], "paid"),
     ("a late 400", &[Next(FindsInvalid), PauseAfterCall(ANA), Next(LosesReply), Buy(ANA), Resume, Job], "paid"),
     ("a charge that fails for good", &[Next(FailsWithoutEffect), Buy(ANA), Job, Cancel(ANA), Minutes(61)], "reserved*"),
-    ("a person frees the seat", &[Next(FailsWithoutEffect), Buy(ANA), Minutes(61), Person], "declined"),
+    ("a person frees the seat", &[Next(FailsWithoutEffect), Buy(ANA), Minutes(61), Operator], "declined"),
     ("a charge succeeds after its error", &[Next(FailsAndCompletes), Buy(ANA), GatewayFinishes, Webhooks], "paid"),
-    ("a charge succeeds after the person", &[Next(FailsAndCompletes), Buy(ANA), Minutes(61), Person, GatewayFinishes, Webhooks], "manual_refund*"),
+    ("a charge succeeds after the person", &[Next(FailsAndCompletes), Buy(ANA), Minutes(61), Operator, GatewayFinishes, Webhooks], "manual_refund*"),
     ("a forgotten key", &[Next(LosesReply), Buy(ANA), Minutes(DAY), Buy(ANA), Job], "reserved*"),
     ("a late retry of a saved purchase", &[CrashAfter(2), Buy(ANA), Minutes(DAY), Buy(ANA)], "paid"),
     ("a late cancellation", &[Buy(ANA), Minutes(DAY), Next(Unreachable), Cancel(ANA), Job], "refunded"),
     ("a late webhook of the charge", &[Buy(ANA), Cancel(ANA), Webhooks], "refunded"),
     ("a refused refund", &[Buy(ANA), Next(Refuses), Cancel(ANA), Job, Minutes(61), Job], "cancelled*"),
-    ("a refund that is in the list", &[Buy(ANA), Next(Unreachable), Cancel(ANA), Minutes(61), Job, Person], "closed"),
+    ("a refund that is in the list", &[Buy(ANA), Next(Unreachable), Cancel(ANA), Minutes(61), Job, Operator], "closed"),
     ("a refund fails later", &[Buy(ANA), Cancel(ANA), Minutes(20 * DAY), RefundsFail, Webhooks], "manual_refund*"),
     ("a refund fails before it is saved", &[Buy(ANA), PauseAfterCall(ANA), RefundsFail, Webhooks, Resume], "manual_refund*"),
-    ("a webhook comes twice", &[Buy(ANA), Cancel(ANA), RefundsFail, EarlyWebhook, Person, Webhooks], "closed"),
+    ("a webhook comes twice", &[Buy(ANA), Cancel(ANA), RefundsFail, EarlyWebhook, Operator, Webhooks], "closed"),
 ];
 
 pub(super) fn generate(seed: u64) -> Vec<Event> {
@@ -78,7 +78,7 @@ pub(super) fn generate(seed: u64) -> Vec<Event> {
     #[rustfmt::skip]
     const FAULTS: [Behavior; 8] = [Unreachable, Rejects, FindsInvalid, LosesReply, IsSlow, Refuses, FailsWithoutEffect, FailsAndCompletes];
     let random = &mut StdRng::seed_from_u64(seed);
-    // A single buyer gets further in the life of a purchase, and several compete for the seats.
+    // A single buyer gets further in a purchase's lifecycle, and several compete for the seats.
     let buyers = &BUYERS[..*[1, 1, 2, 3].choose(random).unwrap()];
     let mut events = Vec::new();
     for _ in 0..20 {
@@ -90,7 +90,7 @@ pub(super) fn generate(seed: u64) -> Vec<Event> {
         #[rustfmt::skip]
         let choices = [
             Buy(order), Buy(order), Buy(order), Buy(order), Cancel(order), Cancel(order), Cancel(order),
-            PauseBeforeCall(order), PauseAfterCall(order), Resume, Job, Person, Person, Minutes(minutes), Minutes(minutes),
+            PauseBeforeCall(order), PauseAfterCall(order), Resume, Job, Operator, Operator, Minutes(minutes), Minutes(minutes),
             GatewayFinishes, RefundsFail, EarlyWebhook, Webhooks,
         ];
         events.push(*choices.choose(random).unwrap());
@@ -98,36 +98,37 @@ pub(super) fn generate(seed: u64) -> Vec<Event> {
     events
 }
 
-/// A program that has not read "after any other error, change nothing" declines the purchase.
+/// How the shop handles an ambiguous gateway error. `Declines` ignores the manual's rule "after any other
+/// error, change nothing".
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum AfterError {
     ChangesNothing,
     Declines,
 }
 
-/// Returns the statuses right after the events, or the promise that is broken in the end.
-pub(super) async fn judge(
-    stage: &mut Stage,
+/// Returns the statuses right after the events, or the invariant that is violated after recovery.
+pub(super) async fn verify(
+    harness: &mut Harness,
     recipes: &Recipes,
     after_error: AfterError,
     events: &[Event],
 ) -> Result<Vec<String>, String> {
     let world = World::default();
-    open_events(stage, recipes, SEATS).await;
-    let mut run = Run { stage, recipes, world: &world, after_error, paused: Vec::new(), crash_after: None };
+    open_events(harness, recipes, SEATS).await;
+    let mut run = Run { harness, recipes, world: &world, after_error, paused: Vec::new(), crash_after: None };
     run.play(events).await?;
     let statuses = run.statuses().await;
 
-    // 1. The faults end, and an hour passes. Only the purchases in the list may be unfinished.
+    // 1. The faults end, and an hour passes. Only the purchases listed for review may be unfinished.
     run.crash_after = None;
     run.play(&[Next(Works), Resume, GatewayFinishes, Job, Webhooks, Minutes(61)]).await?;
-    run.check_promise().await?;
+    run.check_invariant().await?;
     let needs_manual_refund = run.statuses().await.iter().any(|status| status == "manual_refund*");
 
-    // 2. The person can finish all of them.
-    run.play(&[Person]).await?;
-    run.check_promise().await?;
-    if needs_manual_refund && !events.iter().any(|event| matches!(event, Person | RefundsFail)) {
+    // 2. The operator can resolve all of those.
+    run.play(&[Operator]).await?;
+    run.check_invariant().await?;
+    if needs_manual_refund && !events.iter().any(|event| matches!(event, Operator | RefundsFail)) {
         return Err("the shop has declined a card that was charged".into());
     }
     match run.statuses().await.into_iter().find(|status| status.ends_with('*')) {
@@ -137,11 +138,11 @@ pub(super) async fn judge(
 }
 
 struct Run<'a> {
-    stage: &'a mut Stage,
+    harness: &'a mut Harness,
     recipes: &'a Recipes,
     world: &'a World,
     after_error: AfterError,
-    /// With the minutes for which each has been paused.
+    /// The paused payments, each with its pause so far in minutes.
     paused: Vec<(Payment, u32)>,
     crash_after: Option<usize>,
 }
@@ -164,21 +165,21 @@ impl Run<'_> {
     async fn pass(&mut self, minutes: u32) {
         self.world.gateway.borrow_mut().pass(minutes);
         let sql = format!("update purchase set retry_until = retry_until - interval '{minutes} minutes'");
-        self.stage.alone().write(&sql).await.unwrap();
+        self.harness.alone().write(&sql).await.unwrap();
         // The manual's limit: no request stays paused for a day.
         self.paused.iter_mut().for_each(|(_, paused)| *paused += minutes);
         self.paused.retain(|(_, paused)| *paused < DAY - 60);
     }
 
     async fn act(&mut self, event: Event) -> Result<(), String> {
-        let mut program = Program::new(self.stage.alone(), self.recipes, self.world);
+        let mut program = Program::new(self.harness.alone(), self.recipes, self.world);
         program.declines_after_any_error = self.after_error == AfterError::Declines;
         program.steps_until_crash = self.crash_after.take().unwrap_or(usize::MAX);
         let result = match event {
             Buy(order) => program.buy(order).await,
             Cancel(order) => program.cancel(order).await,
             Job => program.run_job().await,
-            Person => program.work_through_list().await,
+            Operator => program.work_through_list().await,
             EarlyWebhook | Webhooks => deliver(&mut program, event).await,
             _ => pause_or_resume(&mut program, &mut self.paused, event).await,
         };
@@ -191,16 +192,17 @@ impl Run<'_> {
         }
     }
 
-    /// Returns the status of each purchase by its buyer, with a star if it is in the list.
+    /// Returns each purchase's status, sorted by buyer, with a star if it is listed for review.
     async fn statuses(&mut self) -> Vec<String> {
-        let list = Program::new(self.stage.alone(), self.recipes, self.world).rows_of("list").await.unwrap();
-        let all = self.stage.alone().read("select id, status from purchase order by buyer").await.unwrap();
+        let list =
+            Program::new(self.harness.alone(), self.recipes, self.world).rows_of("list").await.unwrap();
+        let all = self.harness.alone().read("select id, status from purchase order by buyer").await.unwrap();
         let star = |id: &str| if list.iter().any(|listed| listed["id"] == id) { "*" } else { "" };
         all.iter().map(|purchase| format!("{}{}", purchase["status"], star(&purchase["id"]))).collect()
     }
 
-    async fn check_promise(&mut self) -> Result<(), String> {
-        let mut purchases = check_seats(self.stage, SEATS, true).await?;
+    async fn check_invariant(&mut self) -> Result<(), String> {
+        let mut purchases = check_seats(self.harness, SEATS, true).await?;
         purchases.sort_by(|a, b| a["buyer"].cmp(&b["buyer"]));
         for (purchase, status) in purchases.iter().zip(self.statuses().await) {
             let (gateway, id) = (self.world.gateway.borrow(), &purchase["id"]);
@@ -210,7 +212,7 @@ impl Run<'_> {
                 listed if listed.ends_with('*') => by_hand == 0,
                 "paid" => kept == 1 && by_hand == 0,
                 "new" | "refused" | "declined" | "refunded" => kept == 0 && by_hand == 0,
-                // The gateway may have completed a refund after the person's, as the manual warns.
+                // The gateway may have completed a refund after the operator's, as the manual warns.
                 "closed" => charges == 1 && by_hand == 1,
                 _ => false,
             };

@@ -1,4 +1,4 @@
-//! Finds the SQL that people copy.
+//! Extracts the SQL from the documentation.
 //!
 //! A block that is marked `sql recipe=NAME` has its own tests. Each other `sql` block, and each write between
 //! backticks, is a *snippet* that must be right by itself. A block that sells nothing is marked `sql skip=`
@@ -18,7 +18,7 @@ const PLACES: [&str; 6] = [
     "lock-cluster/node/examples",
 ];
 
-/// The blocks of the shop by their names, with their comments.
+/// The shop's SQL blocks by name, including their comments.
 pub(super) type Recipes = BTreeMap<String, String>;
 
 pub(super) fn recipes() -> Recipes {
@@ -32,7 +32,7 @@ pub(super) fn recipes() -> Recipes {
     recipes
 }
 
-/// Returns the changes that the manual's table of statuses allows, such as `new>reserved`.
+/// Returns the status transitions that the manual's table allows, such as `new>reserved`.
 pub(super) fn changes_of_status() -> Vec<String> {
     let (_, page) = pages().into_iter().find(|(path, _)| path.ends_with("sql-shop.md")).unwrap();
     let (_, table) = page.split_once("| can become |\n").unwrap();
@@ -80,7 +80,7 @@ fn prose_of(file: &Path) -> String {
     }
 }
 
-/// Returns each in one line, without comments.
+/// Returns each snippet as one line, without comments.
 pub(super) fn snippets_in(markdown: &str) -> Vec<String> {
     let mut snippets = Vec::new();
     for (index, part) in markdown.split("```").enumerate() {
@@ -102,8 +102,8 @@ pub(super) fn statements(sql: &str) -> Vec<String> {
     one_line(sql).split(';').map(str::trim).filter(|it| !it.is_empty()).map(Into::into).collect()
 }
 
-/// A lone comparison of tokens counts, too: it cannot run, and it would be copied without the rest of its
-/// rule.
+/// Whether inline code is a write. A bare token comparison counts so that it fails the test: it cannot run,
+/// and readers would copy it without the rest of its rule.
 fn is_write(code: &str) -> bool {
     code.starts_with("update ") && code.contains(" set ")
         || code.starts_with("insert into ")

@@ -1,11 +1,11 @@
 //! The steps of the manual's shop that move money: the payment, the refund, the job, the webhook and the
-//! person's work.
+//! manual review.
 
 use super::gateway::{Call, Reply, Webhook};
 use super::interleavings::Row;
 use super::shop::{Program, Stop};
 
-/// A call that a request has read from the database. The request can be paused before it sends the call, and
+/// A gateway call, prepared from the purchase's row. The request can be paused before it sends the call, and
 /// after it.
 pub(super) struct Payment {
     id: String,
@@ -14,7 +14,7 @@ pub(super) struct Payment {
 }
 
 impl Program<'_> {
-    /// Step 3, or the refund, of the current purchase.
+    /// Runs step 3 (the payment) or the refund for the current purchase.
     pub(super) async fn move_money(&mut self, block: &str) -> Result<(), Stop> {
         match self.prepare(block).await? {
             Some(payment) => self.complete(payment).await,
@@ -44,7 +44,7 @@ impl Program<'_> {
         Ok(Some(Payment { id: self.id(), call, reply: None }))
     }
 
-    /// Calls the gateway, unless that is done.
+    /// Calls the gateway, unless this payment already has a reply.
     pub(super) async fn send(&mut self, payment: &mut Payment) -> Result<Reply, Stop> {
         let Payment { id, call, reply } = payment;
         if reply.is_none() {
@@ -110,7 +110,7 @@ impl Program<'_> {
         }
     }
 
-    /// Follows the manual's table for each purchase of the list.
+    /// Resolves each purchase that is listed for review, as the manual tells an operator to.
     pub(super) async fn work_through_list(&mut self) -> Result<(), Stop> {
         for purchase in self.rows_of("list").await? {
             let id = &purchase["id"];

@@ -11,16 +11,16 @@ use super::gateway::Gateway;
 use super::interleavings::{Row, Session, error_code, with_values};
 use super::pages::{Recipes, statements};
 
-/// What a program adds to step 2.
+/// The concurrency control that a program adds to step 2.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Way {
+pub(super) enum Technique {
     Plain,
-    /// Leaves the version out, as a program does that knows of no distributed lock.
+    /// Does not increment the version, like a program that is unaware of the distributed lock.
     WithoutVersion,
     RowLock,
     Serializable,
-    /// A distributed lock. Nothing keeps its holders apart here, because each of them can be paused until it
-    /// loses the lock.
+    /// A distributed lock with a version check. The test provides no mutual exclusion, because any holder can
+    /// be paused until its lock expires.
     Version,
     TokenFirst,
 }
@@ -28,9 +28,9 @@ pub(super) enum Way {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Order {
     pub(super) buyer: &'static str,
-    /// Events and their quantities, as the buyer has listed them.
+    /// Events and their quantities, in the buyer's order.
     pub(super) cart: &'static [(i64, i64)],
-    /// The gateway declines the card `declined`, and answers 400 for the card `unknown`.
+    /// The gateway declines the card `declined`, and returns 400 for the card `unknown`.
     pub(super) card: &'static str,
     pub(super) amount: i64,
 }
@@ -45,7 +45,7 @@ impl Order {
     }
 }
 
-/// Why a request has ended without an answer.
+/// Why a request ended without a response.
 #[derive(Debug)]
 pub(super) enum Stop {
     /// The manual tells the buyer or the program to try again.
@@ -58,9 +58,9 @@ pub(super) enum Stop {
 #[derive(Default)]
 pub(super) struct World {
     pub(super) gateway: RefCell<Gateway>,
-    /// The ids of the purchases whose money a person has returned.
+    /// The ids of the purchases that an operator refunded manually.
     pub(super) returned_by_hand: RefCell<Vec<String>>,
-    /// The cart of each purchase, in the order in which its buyer has listed it.
+    /// The cart of each purchase, in the order in which its buyer listed it.
     carts: RefCell<BTreeMap<String, &'static [(i64, i64)]>>,
     /// Each status that a buyer has received.
     pub(super) answers: RefCell<Vec<(Order, String)>>,
@@ -73,11 +73,12 @@ pub(super) struct Program<'a> {
     recipes: &'a Recipes,
     pub(super) world: &'a World,
     values: Row,
-    pub(super) way: Way,
+    pub(super) technique: Technique,
     /// Whether the other program works on the same purchase. If not, it cannot notice the steps that touch
     /// only that row.
     pub(super) shares_purchase: bool,
-    /// Whether the manual promises that the stock is still as it was read, beside that other program.
+    /// Whether the manual guarantees that the stock read is still current at the write, given the other
+    /// program.
     pub(super) trusts_read: bool,
     pub(super) meets_careless_writer: bool,
     pub(super) declines_after_any_error: bool,
@@ -86,13 +87,13 @@ pub(super) struct Program<'a> {
 
 impl<'a> Program<'a> {
     pub(super) fn new(session: Session<'a>, recipes: &'a Recipes, world: &'a World) -> Self {
-        let (way, values, steps_until_crash) = (Way::Plain, Row::new(), usize::MAX);
+        let (technique, values, steps_until_crash) = (Technique::Plain, Row::new(), usize::MAX);
         Self {
             session,
             recipes,
             world,
             values,
-            way,
+            technique,
             shares_purchase: false,
             trusts_read: true,
             meets_careless_writer: false,
@@ -105,7 +106,7 @@ impl<'a> Program<'a> {
         self.set("event_id", event);
         self.set("first", 1);
         self.set("last", capacity);
-        // The last statement only renews the statistics.
+        // The last statement only refreshes the planner's statistics.
         let ([open], [add @ .., _]) = (self.block("open"), self.block::<6>("add"));
         self.run(&format!("{open}; {}", add.join("; "))).await.map(drop)
     }
@@ -145,13 +146,13 @@ impl<'a> Program<'a> {
         let [mut begin, reserve, mut update, select, insert, delete, _] = self.block("take");
         let mut cart: Vec<_> =
             self.events("take", order.cart).into_iter().map(|item| (item, Row::new())).collect();
-        let has_lock = matches!(self.way, Way::Version | Way::TokenFirst);
-        match self.way {
-            Way::Plain | Way::RowLock => {}
-            Way::WithoutVersion => update = update.replace(", version = version + 1", ""),
-            Way::Serializable => [begin] = self.block("serializable"),
-            Way::Version => [update] = self.block("version-write"),
-            Way::TokenFirst => [update] = self.block("token-write"),
+        let has_lock = matches!(self.technique, Technique::Version | Technique::TokenFirst);
+        match self.technique {
+            Technique::Plain | Technique::RowLock => {}
+            Technique::WithoutVersion => update = update.replace(", version = version + 1", ""),
+            Technique::Serializable => [begin] = self.block("serializable"),
+            Technique::Version => [update] = self.block("version-write"),
+            Technique::TokenFirst => [update] = self.block("token-write"),
         }
         if has_lock {
             self.step(true).await?;
@@ -172,9 +173,9 @@ impl<'a> Program<'a> {
         for (item, mut stock) in cart {
             self.choose(item);
             let [for_update] = self.block("row");
-            if self.way == Way::RowLock {
+            if self.technique == Technique::RowLock {
                 stock = self.read(&for_update).await?;
-            } else if self.way == Way::Serializable {
+            } else if self.technique == Technique::Serializable {
                 stock = self.read(&for_update.replace(" for update", "")).await?;
             }
             if self.update_event(&update, &stock).await? == 0 {
@@ -194,7 +195,7 @@ impl<'a> Program<'a> {
 
     async fn read_under_lock(&mut self, item: (i64, i64)) -> Result<Row, Stop> {
         self.choose(item);
-        if self.way == Way::Version {
+        if self.technique == Technique::Version {
             let [read] = self.block("version-read");
             return self.read(&read).await;
         }
@@ -236,7 +237,7 @@ impl<'a> Program<'a> {
         self.session.write(&sql).await.map(drop).map_err(|error| stop(&sql, &error))
     }
 
-    /// Makes this the purchase of the next steps. Returns `false` if the buyer has none with this cart.
+    /// Selects the buyer's purchase for the next steps. Returns `false` if the buyer has none with this cart.
     async fn find(&mut self, order: Order) -> Result<bool, Stop> {
         let (buyer, cart) = (order.buyer, order.cart_as_json());
         let found = self
@@ -268,21 +269,20 @@ impl<'a> Program<'a> {
         Ok(())
     }
 
-    /// Ends the transaction that a request without an answer has left open.
+    /// Rolls back the transaction that an aborted request left open.
     pub(super) async fn roll_back(&mut self) {
         self.session.write("rollback").await.unwrap();
     }
 
-    /// Begins a transaction with a change of the status. Rolls back and returns `false` if no row has
-    /// changed.
+    /// Begins a transaction with a status change. Rolls back and returns `false` if no row changed.
     async fn begin(&mut self, begin: &str, change_status: &str) -> Result<bool, Stop> {
         // A serializable transaction reads the data as of this moment, so its next steps depend on the
         // commits so far.
-        if self.way == Way::Serializable && !self.shares_purchase {
+        if self.technique == Technique::Serializable && !self.shares_purchase {
             self.step(true).await?;
         }
         let rows = self.run(&format!("{begin}; {change_status}")).await?;
-        self.session.note((self.way == Way::Serializable).then(|| self.world.commits.get()));
+        self.session.note((self.technique == Technique::Serializable).then(|| self.world.commits.get()));
         if rows == 0 {
             self.roll_back().await;
         }
@@ -305,7 +305,7 @@ impl<'a> Program<'a> {
         self.run(update).await
     }
 
-    /// The program has decided by this stock, so no other write may have come between the read and its own.
+    /// Fails if another write changed the stock between this program's read and its write.
     async fn check_read(&mut self, stock: &Row, quantity: i64) -> Result<(), Stop> {
         let Some(read) = stock.get("available").filter(|_| self.trusts_read) else { return Ok(()) };
         let sql = format!("select from event where event_id = $event_id and available + {quantity} = {read}");
@@ -330,7 +330,7 @@ impl<'a> Program<'a> {
         Ok(self.read_all(statement).await?.into_iter().next().unwrap_or_default())
     }
 
-    /// Reads columns that never change, so the other program needs no turn before it.
+    /// Reads columns that never change, so this is not a scheduling point.
     pub(super) async fn read_constants(&mut self, statement: &str) -> Result<Row, Stop> {
         self.step(false).await?;
         let sql = with_values(statement, &self.values);
@@ -343,7 +343,7 @@ impl<'a> Program<'a> {
         self.session.read(&sql).await.map_err(|error| stop(&sql, &error))
     }
 
-    /// Waits for the turn of a statement, and returns it with its values.
+    /// Waits until the statement is scheduled, and returns it with its parameters substituted.
     async fn before(&mut self, statement: &str) -> Result<String, Stop> {
         let touches_seats = statement.contains("$event_id") || matches!(statement, "commit" | "rollback");
         self.step(touches_seats || self.shares_purchase).await?;
@@ -395,8 +395,8 @@ impl<'a> Program<'a> {
     }
 }
 
-/// The isolation level can refuse a sale, and so can the key of the tickets if a careless writer has taken
-/// the seat.
+/// Classifies an error. A serialization failure is retryable, and so is a unique violation, which occurs if a
+/// careless writer took the seat.
 fn stop(sql: &str, error: &sqlx::Error) -> Stop {
     match error_code(error).as_str() {
         "40001" | "23505" => Stop::TryAgain,

@@ -1,10 +1,10 @@
-//! Judges a snippet: Ana and Ben run its statements in each order, and later buyers find out what is left.
+//! Verifies a snippet: Ana and Ben run it in every interleaving, and later buyers check which seats are left.
 //!
-//! No lock keeps the two apart, because a holder can lose its lock at any moment. A `select` of the column
+//! There is no mutual exclusion, because a holder can lose its lock at any moment. A `select` of the column
 //! `x` sets the parameter `x_read`. A buyer stops if a read finds no free seat, if a write changes no row, or
-//! if a constraint or the isolation level refuses a statement.
+//! if a constraint or the isolation level rejects a statement.
 
-use super::interleavings::{Orders, Row, Session, Stage, error_code, with_values};
+use super::interleavings::{Harness, Interleavings, Row, Session, error_code, with_values};
 use super::pages::statements;
 
 /// The tables that snippets may use. `stock` has the names of the example shops.
@@ -17,7 +17,7 @@ const TABLES: &str = "
         purchase_key text);
     create table coupon (code bigint, used boolean default false)";
 
-/// The read of a snippet that shows only its write.
+/// The implied read for a snippet that shows only its write.
 const READ: &str = "select available, version from event where event_id = $event_id";
 
 const CONTENT: &str = "select array(select e::text from event e order by 1) as events,
@@ -27,14 +27,13 @@ const CONTENT: &str = "select array(select e::text from event e order by 1) as e
 /// Serialization failure, unique violation and check violation.
 const REFUSALS: [&str; 3] = ["40001", "23505", "23514"];
 
-/// Ana wants a seat of the event 1.
+/// A race between Ana, who wants a seat at event 1, and a second buyer.
 struct Case {
     name: &'static str,
     capacity: i64,
     /// The name and the event of the second buyer.
     second: (&'static str, i64),
-    /// The seats that these two get, and whether one more buyer then gets one of the event 1 and of the
-    /// event 2.
+    /// The expected sales: to these two together, then to one more buyer at event 1, and to one at event 2.
     sales: [usize; 3],
 }
 
@@ -44,12 +43,17 @@ const TWO_SEATS: Case = Case { name: "two seats", capacity: 2, second: ("ben", 1
 const RETRY: Case =
     Case { name: "one purchase, sent twice", capacity: 2, second: ("ana", 1), sales: [1, 1, 1] };
 
-/// Returns the first case and order in which it is wrong that Ana runs the first snippet, and Ben the second.
-pub(super) async fn judge(stage: &mut Stage, snippets: [&str; 2]) -> Result<(), String> {
+/// Runs the first snippet as Ana and the second as Ben. The error names the first failing case and
+/// interleaving.
+pub(super) async fn verify(harness: &mut Harness, snippets: [&str; 2]) -> Result<(), String> {
     let is_setup = |statement: &String| statement.starts_with("create") || statement.starts_with("alter");
     let mut setup = vec![TABLES.to_owned()];
     setup.extend(statements(snippets[0]).into_iter().filter(is_setup));
-    stage.alone().write(&setup.join("; ")).await.map_err(|error| format!("cannot run its setup: {error}"))?;
+    harness
+        .alone()
+        .write(&setup.join("; "))
+        .await
+        .map_err(|error| format!("cannot run its setup: {error}"))?;
     let steps = snippets.map(|sql| {
         let all = statements(sql);
         steps_of(&all.iter().filter(|it| !is_setup(it)).map(String::as_str).collect::<Vec<_>>())
@@ -59,14 +63,14 @@ pub(super) async fn judge(stage: &mut Stage, snippets: [&str; 2]) -> Result<(), 
     cases.extend((!snippets[0].contains("coupon")).then_some(TWO_SEATS));
     cases.extend(snippets.iter().all(|sql| sql.contains("$key") || sql.contains(":key")).then_some(RETRY));
     for case in cases {
-        let mut orders = Orders::new(CONTENT);
-        while orders.advance() {
-            let sales = sell(stage, &case, &steps, &mut orders).await?;
+        let mut interleavings = Interleavings::new(CONTENT);
+        while interleavings.advance() {
+            let sales = sell(harness, &case, &steps, &mut interleavings).await?;
             if sales != case.sales {
                 let what = if sales > case.sales { "too many" } else { "too few" };
                 return Err(format!(
                     "{}: {what} sales, {sales:?}, in the order {:?}",
-                    case.name, orders.current
+                    case.name, interleavings.current
                 ));
             }
         }
@@ -75,26 +79,26 @@ pub(super) async fn judge(stage: &mut Stage, snippets: [&str; 2]) -> Result<(), 
 }
 
 async fn sell(
-    stage: &mut Stage,
+    harness: &mut Harness,
     case: &Case,
     steps: &[Vec<String>; 2],
-    orders: &mut Orders,
+    interleavings: &mut Interleavings,
 ) -> Result<[usize; 3], String> {
     let Case { capacity, second: (name, event), .. } = *case;
     let restock = format!(
         "delete from ticket; delete from event; delete from coupon; insert into coupon values (1), (2);
         insert into event values (1, {capacity}, {capacity}), (2, {capacity}, {capacity})"
     );
-    stage.alone().write(&restock).await.unwrap();
+    harness.alone().write(&restock).await.unwrap();
     let ana = Buyer { name: "ana", event: 1, capacity, seat: 1, token: 7, steps: &steps[0] };
     let buyers = [ana, Buyer { name, event, seat: capacity, token: 8, steps: &steps[1], ..ana }];
-    let has_seat = stage.together(orders, async |who, session| buyers[who].buy(session).await).await;
+    let has_seat = harness.together(interleavings, async |who, session| buyers[who].buy(session).await).await;
 
-    // A buyer who was refused tries again, with a new lock.
+    // A rejected buyer retries with a new fencing token.
     let mut token = 8;
     let mut alone = async |buyer: Buyer<'_>| {
         token += 1;
-        Buyer { token, ..buyer }.buy(stage.alone()).await.map(usize::from)
+        Buyer { token, ..buyer }.buy(harness.alone()).await.map(usize::from)
     };
     let mut sold = 0;
     for (buyer, has_seat) in buyers.into_iter().zip(has_seat) {

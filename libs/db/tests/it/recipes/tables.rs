@@ -3,11 +3,11 @@
 
 use std::collections::HashSet;
 
-use super::interleavings::{Row, Stage};
+use super::interleavings::{Harness, Row};
 use super::pages::{Recipes, changes_of_status};
 use super::shop::{Program, World};
 
-/// The shop does not need this. It tells the test that a paused holder has written after its successor.
+/// A test-only trigger that detects a paused holder writing after its successor.
 const WATCH_TOKENS: &str = "
     create function watch() returns trigger language plpgsql as $$ begin
         if new.fencing_token < old.fencing_token then raise 'an older token was accepted'; end if;
@@ -15,13 +15,13 @@ const WATCH_TOKENS: &str = "
     end $$;
     create trigger watch before update on event for each row execute function watch()";
 
-pub(super) async fn create_tables(stage: &mut Stage, recipes: &Recipes) {
+pub(super) async fn create_tables(harness: &mut Harness, recipes: &Recipes) {
     let drop = "drop table if exists ticket, free_seat, seat, purchase, event; drop function if exists watch";
-    stage.alone().write(&format!("{drop}; {}; {WATCH_TOKENS}", recipes["tables"])).await.unwrap();
+    harness.alone().write(&format!("{drop}; {}; {WATCH_TOKENS}", recipes["tables"])).await.unwrap();
 }
 
-/// Lets each change of a status fail that the manual's table does not list.
-pub(super) async fn watch_statuses(stage: &mut Stage) {
+/// Installs a trigger that rejects any status transition missing from the manual's table.
+pub(super) async fn watch_statuses(harness: &mut Harness) {
     let allowed = changes_of_status().join("', '");
     let sql = format!(
         "create function unlisted() returns trigger language plpgsql as $$ begin
@@ -30,23 +30,23 @@ pub(super) async fn watch_statuses(stage: &mut Stage) {
         create trigger unlisted before update of status on purchase for each row
         when (old.status || '>' || new.status not in ('{allowed}')) execute function unlisted()"
     );
-    stage.alone().write(&sql).await.unwrap();
+    harness.alone().write(&sql).await.unwrap();
 }
 
 /// Empties the tables, and opens the events 1 and 2.
-pub(super) async fn open_events(stage: &mut Stage, recipes: &Recipes, seats: i64) {
+pub(super) async fn open_events(harness: &mut Harness, recipes: &Recipes, seats: i64) {
     let empty =
         ["ticket", "purchase", "free_seat", "seat", "event"].map(|table| format!("delete from {table};"));
-    stage.alone().write(&empty.concat()).await.unwrap();
+    harness.alone().write(&empty.concat()).await.unwrap();
     for event in [1, 2] {
-        Program::new(stage.alone(), recipes, &World::default()).open(event, seats).await.unwrap();
+        Program::new(harness.alone(), recipes, &World::default()).open(event, seats).await.unwrap();
     }
 }
 
 /// Checks that the counters, the free seats and the tickets agree. Returns the buyers' purchases, sorted by
 /// status.
 pub(super) async fn check_seats(
-    stage: &mut Stage,
+    harness: &mut Harness,
     seats: i64,
     trusts_counter: bool,
 ) -> Result<Vec<Row>, String> {
@@ -56,7 +56,7 @@ pub(super) async fn check_seats(
     const PURCHASES: &str = "select id, buyer, cart, status, (select jsonb_object_agg(event_id, count) from
             (select event_id, count(*) from ticket where purchase_id = id group by 1) t) as tickets
         from purchase order by status";
-    for event in stage.alone().read(EVENTS).await.unwrap() {
+    for event in harness.alone().read(EVENTS).await.unwrap() {
         let [available, sold, free] =
             ["available", "sold", "free"].map(|name| event[name].parse::<i64>().unwrap());
         if sold > seats {
@@ -69,7 +69,7 @@ pub(super) async fn check_seats(
             return Err(format!("the free seats disagree with the tickets: {event:?}"));
         }
     }
-    let mut purchases = stage.alone().read(PURCHASES).await.unwrap();
+    let mut purchases = harness.alone().read(PURCHASES).await.unwrap();
     if purchases.iter().map(|it| &it["buyer"]).collect::<HashSet<_>>().len() < purchases.len() {
         return Err("one key has two purchases".into());
     }

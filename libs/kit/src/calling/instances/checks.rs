@@ -1,4 +1,4 @@
-//! Asks the instances of a service whether they are ready, the same way for a fixed list and for DNS.
+//! Health checks for a service's instances, whether they come from a fixed list or from DNS.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,28 +10,28 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::identity_check::{service_in, why_wrong};
-use super::instance::Known;
+use super::instance::KnownInstances;
 use super::{Instance, Status};
 use crate::calling::outgoing::{NoResponse, Outgoing};
 use crate::input::without_password;
 use crate::serving::problem::Problem;
 use crate::serving::readiness::{CHECK_TIMEOUT, STOPPING};
 
-/// The pause between the checks of a serving instance.
+/// The check interval for a serving instance.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The pause for any other instance. It is short, because an experiment that follows a fault may need both
-/// instances.
-const PAUSE_WHILE_SICK: Duration = Duration::from_millis(200);
-/// Longer than an instance waits for its dependencies. So one whose database hangs is unready, and not
-/// silent.
+/// The check interval for any other instance. It is short, because an experiment that follows a fault may
+/// need both instances.
+const PAUSE_WHILE_UNHEALTHY: Duration = Duration::from_millis(200);
+/// Longer than an instance's own dependency timeout, so that one whose database hangs counts as unready
+/// rather than silent.
 const TIMEOUT: Duration = CHECK_TIMEOUT.saturating_add(Duration::from_millis(500));
 
-/// Shorter than the checks of its callers wait for this instance itself.
+/// The `/healthz` timeout. It must be shorter than our own callers' health check timeout.
 const REACH_WITHIN: Duration = Duration::from_secs(1);
 
-/// Runs until it is dropped. The sick instances have their own loop, so that they do not delay the checks of
-/// the others.
-pub(super) async fn run(known: watch::Receiver<Known>, http: reqwest::Client) {
+/// Checks the instances until dropped. Unhealthy ones have their own loop, so that they do not delay the
+/// others' checks.
+pub(super) async fn run(known: watch::Receiver<KnownInstances>, http: reqwest::Client) {
     let repeat = async |pause, is_serving| {
         loop {
             sleep(pause).await;
@@ -39,10 +39,10 @@ pub(super) async fn run(known: watch::Receiver<Known>, http: reqwest::Client) {
             check_where(&all, &http, move |status| (status == Status::Serving) == is_serving).await;
         }
     };
-    tokio::join!(repeat(PAUSE, true), repeat(PAUSE_WHILE_SICK, false));
+    tokio::join!(repeat(PAUSE, true), repeat(PAUSE_WHILE_UNHEALTHY, false));
 }
 
-/// Checks the instances whose status is wanted, and ends the requests that wait for a lost one.
+/// Checks the instances whose status matches, and aborts in-flight requests to those that are lost.
 pub(super) async fn check_where(
     all: &[Arc<Instance>],
     http: &reqwest::Client,
@@ -51,22 +51,22 @@ pub(super) async fn check_where(
     let wanted: Vec<_> = all.iter().filter(|instance| is_wanted(instance.status())).collect();
     join_all(wanted.iter().map(|instance| check(instance, http))).await;
     report_wrong_urls(all);
-    // Without a better instance, waiting is still the best chance of a request.
+    // Without a healthier instance to fail over to, a request's best chance is to keep waiting.
     if all.iter().any(|instance| instance.status() < Status::Unreachable) {
         for instance in wanted.iter().filter(|instance| instance.is_lost()) {
-            instance.give_up_requests();
+            instance.abort_requests();
         }
     }
 }
 
 pub(super) async fn check(instance: &Instance, http: &reqwest::Client) {
-    let answer = instance.ask(http, &Outgoing::get("/readyz"), TIMEOUT).await;
+    let answer = instance.send_unchecked(http, &Outgoing::get("/readyz"), TIMEOUT).await;
     instance.note_found(answer.as_ref().ok().and_then(service_in));
     match answer {
         Ok(response) => instance.change_health(|health| {
             let (status, reason) = read(&response);
             health.note_check(status, reason);
-            health.remarks = serde_json::from_slice(response.body()).unwrap_or_default();
+            health.details = serde_json::from_slice(response.body()).unwrap_or_default();
         }),
         Err(error) => instance.change_health(|health| health.note_missed_check(&error)),
     }
@@ -90,7 +90,7 @@ fn report_wrong_urls(all: &[Arc<Instance>]) {
     }
 }
 
-/// Asks `/healthz`, which depends on no further service.
+/// Checks that the instance is reachable, using `/healthz`, which has no dependencies.
 pub(super) async fn reach(instance: &Instance, service: &str, http: &reqwest::Client) -> Result<(), String> {
     let why = match Outgoing::get("/healthz").send(http, instance.url(), REACH_WITHIN).await {
         Ok(response) => match why_wrong(service, service_in(&response).as_deref()) {
@@ -111,6 +111,6 @@ fn read(response: &Response<Bytes>) -> (Status, Option<String>) {
     let problem = Problem::decode(response.status(), response.headers(), response.body());
     let reason = problem.detail.clone().filter(|detail| !detail.is_empty());
     let reason = reason.unwrap_or_else(|| format!("it returned {}", response.status()));
-    let has_no_other_trouble = reason.strip_prefix("not ready: ") == Some(STOPPING);
-    (if has_no_other_trouble { Status::Stopping } else { Status::Unready }, Some(reason))
+    let is_only_stopping = reason.strip_prefix("not ready: ") == Some(STOPPING);
+    (if is_only_stopping { Status::Stopping } else { Status::Unready }, Some(reason))
 }

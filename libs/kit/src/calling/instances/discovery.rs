@@ -1,11 +1,10 @@
-//! [`Search`]: keeps the list of the instances that are behind a DNS name.
+//! [`Discovery`]: DNS service discovery, which keeps the list of a service's instances up to date.
 //!
-//! Three loops run side by side, so that a slow one does not delay the others. The first looks the name up.
-//! The second asks the addresses of the name for new instances. The third confirms that each known instance
-//! is still at its own address.
+//! Three loops run concurrently, so that a slow one does not delay the others. The first resolves the name.
+//! The second probes the resolved addresses for new instances. The third confirms that each known instance is
+//! still at its own address.
 //!
-//! Only the third loop removes instances. So a DNS answer that is old, or a DNS server that is down, loses
-//! none.
+//! Only the third loop removes instances, so a stale DNS record or a DNS outage removes none.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,31 +16,32 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
 use super::checks;
-use super::dns_name::{Name, NotFound};
-use super::instance::{Instance, Known};
+use super::dns_name::{DnsName, NotFound};
+use super::instance::{Instance, KnownInstances};
 use crate::serving::identity::Identity;
 
-/// Instances of one service. Further ones get no requests.
+/// The most instances per service. Further ones get no requests.
 pub(super) const INSTANCES_MAX: usize = 32;
 /// How often each loop runs.
 const EVERY: Duration = Duration::from_secs(1);
-/// Connections in each round to an address that may be a load balancer. Each can lead to another instance.
+/// Probes per round to an unknown address. It may be a load balancer, so each probe can reach a different
+/// instance.
 const SAMPLES: usize = 4;
 /// An instance is forgotten if it misses this many rounds in a row. They take longer than
 /// [`DRAIN`](crate::serving::server::DRAIN), so an instance that stops can finish its requests.
 pub(super) const MISSES_MAX: u32 = 6;
 
-/// The search for the instances of one service.
-pub(super) struct Search {
-    name: Name,
-    /// From the last lookup that has succeeded.
+/// The discovery state for one service.
+pub(super) struct Discovery {
+    name: DnsName,
+    /// From the last successful lookup.
     addresses: Mutex<Vec<SocketAddr>>,
     addresses_changed: Notify,
-    known: watch::Sender<Known>,
+    known: watch::Sender<KnownInstances>,
 }
 
-impl Search {
-    pub(super) fn new(name: Name) -> Self {
+impl Discovery {
+    pub(super) fn new(name: DnsName) -> Self {
         Self {
             name,
             addresses: Mutex::default(),
@@ -50,7 +50,7 @@ impl Search {
         }
     }
 
-    pub(super) fn subscribe(&self) -> watch::Receiver<Known> {
+    pub(super) fn subscribe(&self) -> watch::Receiver<KnownInstances> {
         self.known.subscribe()
     }
 
@@ -79,7 +79,7 @@ impl Search {
     pub(super) fn note_lookup(&self, lookup: Result<Vec<SocketAddr>, String>) {
         let mut found = match lookup {
             Ok(found) => found,
-            Err(why) => return self.note_trouble(why),
+            Err(why) => return self.note_error(why),
         };
         found.sort();
         // An instance can have one address for IPv4 and one for IPv6.
@@ -91,23 +91,23 @@ impl Search {
         }
     }
 
-    /// Asks each address of the name, except for those of known instances.
+    /// Probes each resolved address that does not belong to a known instance.
     pub(super) async fn find_new(&self) {
         let mut addresses = self.addresses.lock().clone();
         addresses.retain(|address| !self.known.borrow().has(|known| known.address == *address));
         let samples = addresses.repeat(SAMPLES);
         let results = join_all(samples.into_iter().map(|address| self.find_at(address))).await;
         if let Some(error) = results.into_iter().find_map(Result::err) {
-            self.note_trouble(error.to_string());
+            self.note_error(error.to_string());
         }
     }
 
     async fn find_at(&self, address: SocketAddr) -> Result<(), NotFound> {
-        let identity = self.name.ask(address).await?;
+        let identity = self.name.identify(address).await?;
         if self.known.borrow().has(|known| known.is_same_instance(&identity)) {
             return Ok(());
         }
-        // Requests will not pass the load balancer, so the instance's own address must work from here.
+        // Requests will bypass the load balancer, so the instance's own address must work from here.
         if identity.address != address {
             self.name.confirm(&identity).await?;
         }
@@ -117,7 +117,7 @@ impl Search {
         Ok(())
     }
 
-    /// Returns nothing if another sample has added the instance meanwhile, or if the list is full.
+    /// Adds an instance. Returns `None` if a concurrent probe already added it, or if the list is full.
     pub(super) fn add(&self, identity: &Identity) -> Option<Arc<Instance>> {
         let service = self.name.service;
         let address = identity.address;
@@ -125,14 +125,14 @@ impl Search {
             return None;
         }
         if self.known.borrow().instances.len() >= INSTANCES_MAX {
-            self.note_trouble(format!("only {INSTANCES_MAX} instances of a service get requests"));
+            self.note_error(format!("only {INSTANCES_MAX} instances of a service get requests"));
             return None;
         }
         tracing::info!(service, name = identity.instance, %address, "found an instance");
         let instance = Arc::new(Instance::found(identity.clone(), self.known.borrow().caller.clone()));
         self.known.send_modify(|known| {
             known.instances.push(instance.clone());
-            // The length puts inventory-9 before inventory-10.
+            // Sorting by length first puts inventory-9 before inventory-10.
             known.instances.sort_by_key(|instance| instance.name().map(|name| (name.len(), name.to_owned())));
         });
         Some(instance)
@@ -149,7 +149,7 @@ impl Search {
         match self.name.confirm(expected).await {
             Ok(_) => instance.note_presence(),
             Err(why @ NotFound::Foreign(..)) => self.forget(instance, &why),
-            Err(why @ NotFound::NoAnswer(..)) => {
+            Err(why @ NotFound::NoResponse(..)) => {
                 if instance.note_miss() >= MISSES_MAX {
                     self.forget(instance, &why);
                 }
@@ -162,17 +162,17 @@ impl Search {
         tracing::info!(service = self.name.service, name, %why, "an instance has gone");
         self.known.send_modify(|known| {
             known.instances.retain(|other| !Arc::ptr_eq(other, instance));
-            // If this was the last instance, an older trouble would be shown as the reason.
-            known.trouble = Some(why.to_string());
+            // Otherwise, if this was the last instance, an older error would be reported as the reason.
+            known.last_error = Some(why.to_string());
         });
         instance.forgotten.cancel();
     }
 
-    /// Logs a trouble once, and not again in each round.
-    fn note_trouble(&self, why: String) {
-        if self.known.borrow().trouble.as_ref() != Some(&why) {
+    /// Records an error, and logs it unless it repeats the previous one.
+    fn note_error(&self, why: String) {
+        if self.known.borrow().last_error.as_ref() != Some(&why) {
             tracing::info!(service = self.name.service, why, "service discovery may miss an instance");
-            self.known.send_modify(|known| known.trouble = Some(why));
+            self.known.send_modify(|known| known.last_error = Some(why));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! [`Name`]: the DNS name of a service, and the questions that the search sends to its addresses.
+//! [`DnsName`]: resolves a service's DNS name, and identifies the instance at each address.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -11,29 +11,29 @@ use crate::calling::http_client::{causes, http_client_builder};
 use crate::serving::identity::{self, Identity};
 
 const PREFIX: &str = "dns+";
-/// The address of a pod that has gone does not refuse a connection: it does not answer at all.
+/// Needed because a deleted pod's address drops packets instead of refusing the connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Longest answer to `GET /instance`, in bytes.
-const ANSWER_LEN_MAX: u64 = 4096;
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Longest response to `GET /instance`, in bytes.
+const RESPONSE_LEN_MAX: u64 = 4096;
 
-/// Whether this URL asks for a search by DNS.
+/// Whether this URL selects DNS service discovery.
 pub fn is_dns_url(url: &str) -> bool {
     url.trim().to_ascii_lowercase().starts_with(PREFIX)
 }
 
-/// Why an address has not led to an instance.
+/// Why no instance was found at an address.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NotFound {
     #[error("{0} is not responding: {1}")]
-    NoAnswer(SocketAddr, String),
-    /// Another program, another service or another shop has answered.
+    NoResponse(SocketAddr, String),
+    /// Another program, another service or another shop responded.
     #[error("{0} {1}")]
     Foreign(SocketAddr, String),
 }
 
-/// The name behind which the instances of a service are.
-pub(super) struct Name {
+/// The DNS name and port of a service.
+pub(super) struct DnsName {
     pub(super) service: &'static str,
     host: String,
     port: u16,
@@ -41,8 +41,8 @@ pub(super) struct Name {
     pub(super) http: reqwest::Client,
 }
 
-impl Name {
-    /// Reads `dns+http://NAME:PORT`.
+impl DnsName {
+    /// Parses `dns+http://NAME:PORT`.
     pub(super) fn parse(service: &'static str, url: &str) -> anyhow::Result<Self> {
         let Some((host, port)) = host_and_port(url) else {
             bail!(
@@ -54,38 +54,38 @@ impl Name {
             .redirect(reqwest::redirect::Policy::none())
             .pool_max_idle_per_host(0)
             .connect_timeout(CONNECT_TIMEOUT)
-            .timeout(ANSWER_TIMEOUT)
+            .timeout(RESPONSE_TIMEOUT)
             .build()?;
         Ok(Self { service, host, port, http })
     }
 
-    /// Returns the addresses that the system's resolver has for the name.
+    /// Resolves the name with the system resolver.
     pub(super) async fn look_up(&self) -> Result<Vec<SocketAddr>, String> {
         let addresses = tokio::net::lookup_host(format!("{}:{}", self.host, self.port)).await;
         addresses.map(Iterator::collect).map_err(|error| format!("cannot resolve {}: {error}", self.host))
     }
 
     /// Asks which instance of the service is at this address.
-    pub(super) async fn ask(&self, address: SocketAddr) -> Result<Identity, NotFound> {
-        let no_answer = |error: reqwest::Error| NotFound::NoAnswer(address, causes(&error.without_url()));
+    pub(super) async fn identify(&self, address: SocketAddr) -> Result<Identity, NotFound> {
+        let no_response = |error: reqwest::Error| NotFound::NoResponse(address, causes(&error.without_url()));
         let foreign = |what: String| NotFound::Foreign(address, what);
         let not_ours = || foreign(format!("is not {}, or too old for a dns+http:// URL", self.service));
 
-        // An old DNS answer can lead to an instance of another shop. That one refuses this host name.
+        // A stale DNS record can lead to another shop's instance, which rejects this host name.
         let request = self.http.get(format!("http://{address}{}", identity::PATH));
-        let response = request.header(header::HOST, &self.host).send().await.map_err(no_answer)?;
+        let response = request.header(header::HOST, &self.host).send().await.map_err(no_response)?;
         let status = response.status();
         if status == StatusCode::MISDIRECTED_REQUEST {
             return Err(foreign(format!("does not have {} in its --allowed-hosts", self.host)));
         }
-        // An instance whose port is full answers 503.
+        // An instance at its connection limit returns 503.
         if status.is_server_error() {
-            return Err(NotFound::NoAnswer(address, status.to_string()));
+            return Err(NotFound::NoResponse(address, status.to_string()));
         }
-        if response.content_length().is_none_or(|len| len > ANSWER_LEN_MAX) {
+        if response.content_length().is_none_or(|len| len > RESPONSE_LEN_MAX) {
             return Err(not_ours());
         }
-        let body = response.bytes().await.map_err(no_answer)?;
+        let body = response.bytes().await.map_err(no_response)?;
         let identity: Identity = serde_json::from_slice(&body).map_err(|_| not_ours())?;
         if identity.service != self.service {
             return Err(foreign(format!("is {:?}, not {}", identity.service, self.service)));
@@ -93,9 +93,9 @@ impl Name {
         Ok(identity)
     }
 
-    /// Asks whether this instance is at its own address.
+    /// Verifies that this instance responds at the address that it advertises.
     pub(super) async fn confirm(&self, expected: &Identity) -> Result<Identity, NotFound> {
-        let identity = self.ask(expected.address).await?;
+        let identity = self.identify(expected.address).await?;
         if !identity.is_same_instance(expected) {
             return Err(NotFound::Foreign(expected.address, "belongs to another instance".to_owned()));
         }

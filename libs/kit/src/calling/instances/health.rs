@@ -1,16 +1,16 @@
-//! [`Health`]: what a caller knows about one instance, and the rules that change it. It reads no clock and
-//! sends nothing.
+//! [`Health`]: the state machine for a caller's view of one instance. It has no clock or I/O.
 //!
-//! A *check* is a `GET /readyz`. Any request can show that an instance is sick, but only a check shows that
-//! it is well again.
+//! A *check* is a `GET /readyz`. Any request can mark an instance unhealthy, but only a check can mark it
+//! healthy again.
 
 use std::time::{Duration, Instant};
 
 use crate::calling::outgoing::NoResponse;
-use crate::serving::readiness::Remarks;
+use crate::serving::readiness::ReadinessDetails;
 
-/// Longer than [`DRAIN`](crate::serving::server::DRAIN), so an instance that has closed its port can still
-/// finish its requests.
+/// How long an instance must be unresponsive to count as lost. It exceeds
+/// [`DRAIN`](crate::serving::server::DRAIN), so an instance that has closed its port can still finish its
+/// requests.
 const LOST_AFTER: Duration = Duration::from_secs(5);
 /// One missed check proves little: the caller itself may have been paused.
 const LOST_AFTER_CHECKS: u32 = 2;
@@ -20,16 +20,16 @@ const LOST_AFTER_CHECKS: u32 = 2;
 pub enum Status {
     /// It was ready at the last check. An instance of a fixed list begins with this status.
     Serving,
-    /// It still serves requests, but has announced its stop.
+    /// It still serves requests, but has announced its shutdown.
     Stopping,
-    /// It answers, but is not ready. For example, it has lost its database.
+    /// It responds, but is not ready. For example, it has lost its database.
     Unready,
     /// It was found by DNS, and has not been ready yet.
     Starting,
-    /// It has not accepted a connection, has closed that of a check, or is another service.
+    /// It did not accept a connection, dropped a health check's connection, or is another service.
     Unreachable,
-    /// It answers nothing, like a paused process. That is the worst, because a request learns it only by
-    /// waiting.
+    /// It does not respond, like a paused process. This ranks last, because a request only finds out by
+    /// timing out.
     Silent,
 }
 
@@ -39,22 +39,28 @@ pub(super) struct Health {
     pub(super) status: Status,
     /// Why the instance is not serving.
     pub(super) reason: Option<String>,
-    /// From the last check that was answered.
-    pub(super) remarks: Remarks,
+    /// From the last check that got a response.
+    pub(super) details: ReadinessDetails,
     /// When the last response came, to a check or to any other request.
-    answered_at: Instant,
+    responded_at: Instant,
     /// Checks without a response since then.
     missed_checks: u32,
 }
 
 impl Health {
     pub(super) fn new(status: Status, now: Instant) -> Self {
-        Self { status, reason: None, remarks: Remarks::default(), answered_at: now, missed_checks: 0 }
+        Self {
+            status,
+            reason: None,
+            details: ReadinessDetails::default(),
+            responded_at: now,
+            missed_checks: 0,
+        }
     }
 
     /// Records a response to any request.
     pub(super) fn note_response(&mut self, now: Instant) {
-        self.answered_at = now;
+        self.responded_at = now;
         self.missed_checks = 0;
     }
 
@@ -62,16 +68,16 @@ impl Health {
     pub(super) fn note_failure(&mut self, error: &NoResponse, sent_at: Instant) {
         match error {
             NoResponse::NotSent(why) => self.set(Status::Unreachable, why),
-            NoResponse::Timeout if self.answered_at <= sent_at => {
+            NoResponse::Timeout if self.responded_at <= sent_at => {
                 self.set(Status::Silent, "it did not respond in time");
             }
-            // The trouble is with this one request, such as a slow card, a long queue for a lock, or a lost
+            // Only this request is affected, for example by a slow card, a long queue for a lock, or a lost
             // reply.
             NoResponse::Timeout | NoResponse::Lost(_) => {}
         }
     }
 
-    /// Records what the response to a check says.
+    /// Records the result of a check that got a response.
     pub(super) fn note_check(&mut self, status: Status, reason: Option<String>) {
         let is_still_starting = (self.status, status) == (Status::Starting, Status::Unready);
         if !is_still_starting {
@@ -89,9 +95,9 @@ impl Health {
         }
     }
 
-    /// Whether the instance has answered nothing for so long that requests should stop waiting for it.
+    /// Whether the instance has been unresponsive for so long that requests should stop waiting for it.
     pub(super) fn is_lost(&self, now: Instant) -> bool {
-        self.missed_checks >= LOST_AFTER_CHECKS && now - self.answered_at >= LOST_AFTER
+        self.missed_checks >= LOST_AFTER_CHECKS && now - self.responded_at >= LOST_AFTER
     }
 
     fn set(&mut self, status: Status, reason: &str) {
@@ -121,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_request_or_a_lost_reply_is_not_a_sick_instance() {
+    fn a_slow_request_or_a_lost_reply_leaves_the_instance_healthy() {
         let (mut health, at) = serving();
         health.note_response(at(2));
         health.note_failure(&NoResponse::Timeout, at(1));

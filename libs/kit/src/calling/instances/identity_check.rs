@@ -1,18 +1,18 @@
-//! The rule that calls a URL wrong: another of our services has named itself there.
+//! Detects a misconfigured URL, at which another of our services responds.
 //!
-//! Our services name themselves at `/healthz` and `/readyz`, and when they refuse a request that is meant for
-//! another service. Any other answer proves nothing. It may come from a proxy in front of the right service,
-//! or from a user's own version of it.
+//! Our services identify themselves at `/healthz` and `/readyz`, and when they reject a request that is meant
+//! for another service. Any other response proves nothing. It may come from a proxy in front of the right
+//! service, or from a user's own version of it.
 
 use bytes::Bytes;
 use http::Response;
 
 use crate::serving::identity::WRONG_SERVICE;
 use crate::serving::problem::Problem;
-use crate::serving::readiness::Remarks;
+use crate::serving::readiness::ReadinessDetails;
 use crate::serving::service::layers::SERVED_BY;
 
-/// Returns the name that one of our services has put into this answer.
+/// Returns the service name in a response, if it came from one of our services.
 pub(super) fn service_in(response: &Response<Bytes>) -> Option<String> {
     // Other programs have a field `service`, too.
     let is_ours = response.headers().contains_key(SERVED_BY)
@@ -20,7 +20,7 @@ pub(super) fn service_in(response: &Response<Bytes>) -> Option<String> {
     if !is_ours {
         return None;
     }
-    serde_json::from_slice::<Remarks>(response.body()).ok()?.service
+    serde_json::from_slice::<ReadinessDetails>(response.body()).ok()?.service
 }
 
 /// Returns why a URL for the `expected` service is wrong, if another one was found there.

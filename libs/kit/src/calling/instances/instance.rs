@@ -27,16 +27,17 @@ pub struct Instance {
     caller: Caller,
     /// Missing for an instance of a fixed list.
     pub(super) identity: Option<Identity>,
-    /// The service that a URL of a fixed list must lead to. The search by DNS finds no other programs.
+    /// The service that a URL of a fixed list must lead to. Unset with DNS discovery, which verifies the
+    /// service itself.
     pub(super) expected: OnceLock<&'static str>,
-    /// The service that has named itself at the last check. A single URL may get no checks.
+    /// The service that identified itself at the last check. A peer with a single URL may never be checked.
     found: Mutex<Option<String>>,
-    /// Whether the log has said that the URL is wrong.
+    /// Whether the wrong URL has been logged.
     is_reported: AtomicBool,
     health: Mutex<Health>,
-    /// Wakes the requests that wait for a response.
-    given_up: Notify,
-    /// Rounds in a row in which the search by DNS has not found the instance at its address.
+    /// Notified to abort the in-flight requests.
+    aborted: Notify,
+    /// Consecutive discovery rounds in which the instance was not found at its address.
     misses: AtomicU32,
     pub(super) forgotten: CancellationToken,
 }
@@ -59,13 +60,13 @@ impl Instance {
             found: Mutex::default(),
             is_reported: AtomicBool::new(false),
             health: Health::new(status, Instant::now()).into(),
-            given_up: Notify::new(),
+            aborted: Notify::new(),
             misses: AtomicU32::new(0),
             forgotten: CancellationToken::new(),
         }
     }
 
-    /// Returns the base URL, without a slash at the end.
+    /// Returns the base URL, without a trailing slash.
     pub fn url(&self) -> &str {
         &self.url
     }
@@ -75,7 +76,7 @@ impl Instance {
         self.identity.as_ref().map(|identity| identity.instance.as_str())
     }
 
-    /// Returns what the last check or request has shown.
+    /// Returns the health status as of the last check or request.
     pub fn status(&self) -> Status {
         if self.why_wrong().is_some() { Status::Unreachable } else { self.health.lock().status }
     }
@@ -87,12 +88,12 @@ impl Instance {
 
     /// Returns why an instance that is ready cannot do the work of `service`, as of its last check.
     pub fn hindrance(&self, service: &str) -> Option<String> {
-        let cannot_reach = self.health.lock().remarks.cannot_reach.clone();
+        let cannot_reach = self.health.lock().details.cannot_reach.clone();
         why_wrong(service, self.found.lock().as_deref())
             .or(cannot_reach.map(|peer| format!("it cannot reach {peer}")))
     }
 
-    /// Returns why the URL is wrong, if the last check has found another of our services there.
+    /// Returns why the URL is wrong, if the last check found another of our services there.
     pub fn why_wrong(&self) -> Option<String> {
         why_wrong(self.expected.get()?, self.found.lock().as_deref())
     }
@@ -104,7 +105,7 @@ impl Instance {
         *self.found.lock() = service;
     }
 
-    /// Logs a wrong URL once, and again after it has been right.
+    /// Logs a wrong URL, but only once until the URL is correct again.
     pub(super) fn report(&self, why_wrong: Option<&str>) {
         if let (Some(why), Some(expected)) = (why_wrong, self.expected.get())
             && !self.is_reported.swap(true, Relaxed)
@@ -137,9 +138,9 @@ impl Instance {
         self.health.lock().is_lost(Instant::now())
     }
 
-    /// Ends the requests that wait for a response now. Their outcome is unknown.
-    pub(super) fn give_up_requests(&self) {
-        self.given_up.notify_waiters();
+    /// Aborts the requests that are currently in flight. Their outcome is unknown.
+    pub(super) fn abort_requests(&self) {
+        self.aborted.notify_waiters();
     }
 
     /// Records that the instance is still at its address.
@@ -147,13 +148,13 @@ impl Instance {
         self.misses.store(0, Relaxed);
     }
 
-    /// Records that the search has not found the instance. Returns how often that has happened in a row.
+    /// Records that discovery did not find the instance. Returns the number of consecutive misses.
     pub(super) fn note_miss(&self) -> u32 {
         self.misses.fetch_add(1, Relaxed) + 1
     }
 
-    /// Sends a request, and reads the whole response. Notes what that shows about the health of the instance.
-    /// A wrong URL gets nothing.
+    /// Sends a request, reads the whole response, and updates the instance's health. Sends nothing to a URL
+    /// that is known to be wrong.
     pub async fn send(
         &self,
         http: &reqwest::Client,
@@ -162,7 +163,7 @@ impl Instance {
     ) -> Result<Response<Bytes>, NoResponse> {
         match self.why_wrong() {
             Some(why) => Err(self.not_sent(&why)),
-            None => self.ask(http, request, limit).await,
+            None => self.send_unchecked(http, request, limit).await,
         }
     }
 
@@ -170,9 +171,9 @@ impl Instance {
         NoResponse::NotSent(format!("{}: {why}", input::without_password(&self.url)))
     }
 
-    /// Sends a request also to a wrong URL. A check does that, because the right service may have that port
-    /// by now.
-    pub(super) async fn ask(
+    /// Sends a request even to a wrong URL. Health checks need this, because the right service may own the
+    /// port by now.
+    pub(super) async fn send_unchecked(
         &self,
         http: &reqwest::Client,
         request: &Outgoing,
@@ -182,13 +183,13 @@ impl Instance {
         let result = tokio::select! {
             biased;
             result = self.send_within(http, request, limit) => result,
-            () = self.given_up.notified() => Err(
+            () = self.aborted.notified() => Err(
                 NoResponse::Lost("the instance has stopped responding".to_owned())
             ),
         };
         match &result {
             Ok(_) => {
-                // An overloaded instance can miss the search, and must not be forgotten while it answers
+                // An overloaded instance can miss discovery probes, but must stay listed while it serves
                 // requests.
                 self.note_presence();
                 self.change_health(|health| health.note_response(Instant::now()));
@@ -214,7 +215,8 @@ impl Instance {
         }
     }
 
-    /// Names the service in the request, so that another one refuses it also between two checks.
+    /// Names the expected service in a header, so that any other service rejects the request even between
+    /// checks.
     async fn send_to_service(
         &self,
         http: &reqwest::Client,
@@ -258,16 +260,16 @@ impl Instance {
 
 /// The instances of a service that are known now.
 #[derive(Debug, Default)]
-pub(super) struct Known {
+pub(super) struct KnownInstances {
     pub(super) instances: Vec<Arc<Instance>>,
-    /// The last thing that has gone wrong.
-    pub(super) trouble: Option<String>,
+    /// The most recent discovery error.
+    pub(super) last_error: Option<String>,
     pub(super) caller: Caller,
 }
 
-impl Known {
+impl KnownInstances {
     pub(super) fn has_result(&self) -> bool {
-        !self.instances.is_empty() || self.trouble.is_some()
+        !self.instances.is_empty() || self.last_error.is_some()
     }
 
     pub(super) fn has(&self, is_wanted: impl Fn(&Identity) -> bool) -> bool {

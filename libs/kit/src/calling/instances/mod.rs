@@ -5,7 +5,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `dns_name.rs` | looks the name up, and asks an address which instance is there |
+//! | `dns_name.rs` | resolves the name, and asks an address which instance is there |
 //! | `discovery.rs` | adds new instances, and forgets those that have gone |
 //! | `checks.rs` | asks each instance whether it is ready |
 //! | `health.rs` | decides what checks and requests say about an instance |
@@ -32,23 +32,23 @@ use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, watch};
 use tokio_util::task::AbortOnDropHandle;
 
-use self::discovery::Search;
-use self::dns_name::Name;
+use self::discovery::Discovery;
+use self::dns_name::DnsName;
 pub use self::dns_name::is_dns_url;
 pub use self::health::Status;
 pub use self::instance::Instance;
-use self::instance::{Caller, Known};
+use self::instance::{Caller, KnownInstances};
 use crate::input;
 
-/// How long a request waits for the first search, right after the start of the process.
-const FIRST_SEARCH_WITHIN: Duration = Duration::from_secs(3);
+/// How long a request waits for the first discovery result after startup.
+const FIRST_DISCOVERY_WITHIN: Duration = Duration::from_secs(3);
 
-/// The instances of one service. Dropping it ends the search and the checks.
+/// The instances of one service. Dropping it stops discovery and health checks.
 #[derive(Debug)]
 pub struct Instances {
     urls: Vec<String>,
-    known: watch::Receiver<Known>,
-    search: Option<AbortOnDropHandle<()>>,
+    known: watch::Receiver<KnownInstances>,
+    discovery: Option<AbortOnDropHandle<()>>,
     checks: OnceLock<AbortOnDropHandle<()>>,
     identified: OnceCell<()>,
 }
@@ -64,14 +64,14 @@ impl Instances {
             urls.len() == 1,
             "a dns+http:// URL finds all instances of {service}, so it must be the only URL"
         );
-        let search = Search::new(Name::parse(service, &urls[0])?);
+        let discovery = Discovery::new(DnsName::parse(service, &urls[0])?);
         let runtime = Handle::try_current().context("a dns+http:// URL needs a Tokio runtime")?;
-        let known = search.subscribe();
-        let task = AbortOnDropHandle::new(runtime.spawn(search.run()));
+        let known = discovery.subscribe();
+        let task = AbortOnDropHandle::new(runtime.spawn(discovery.run()));
         Ok(Self {
             urls: vec![urls[0].trim().trim_end_matches('/').to_owned()],
             known,
-            search: Some(task),
+            discovery: Some(task),
             checks: OnceLock::new(),
             identified: OnceCell::new(),
         })
@@ -86,8 +86,8 @@ impl Instances {
         }
         let caller = Caller::default();
         let instances = urls.iter().map(|url| Arc::new(Instance::fixed(url, caller.clone()))).collect();
-        let (_, known) = watch::channel(Known { instances, trouble: None, caller });
-        Ok(Self { urls, known, search: None, checks: OnceLock::new(), identified: OnceCell::new() })
+        let (_, known) = watch::channel(KnownInstances { instances, last_error: None, caller });
+        Ok(Self { urls, known, discovery: None, checks: OnceLock::new(), identified: OnceCell::new() })
     }
 
     /// Sets the name of the calling instance, under which health changes are logged.
@@ -108,9 +108,10 @@ impl Instances {
         checks::check_where(&self.list(), http, |_| true).await;
     }
 
-    /// Keeps work away from the URLs of a fixed list that lead to another service than `service`.
+    /// Marks the URLs of a fixed list as belonging to `service`. Those that lead to another service get no
+    /// work.
     pub(crate) fn expect(&self, service: &'static str) {
-        if self.search.is_none() {
+        if self.discovery.is_none() {
             for instance in self.list() {
                 instance.expected.get_or_init(|| service);
             }
@@ -123,7 +124,7 @@ impl Instances {
         let identify = async || {
             let all = self.list();
             if all.len() > 1 && all[0].expected.get().is_some() {
-                // Boxed, or each request would keep room for it.
+                // Boxed to keep every request's future small.
                 Box::pin(checks::identify(&all, http)).await;
             }
         };
@@ -157,22 +158,22 @@ impl Instances {
     /// Returns the reason if no instance is known.
     pub fn why_none(&self) -> Option<String> {
         let known = self.known.borrow();
-        let why = known.trouble.as_deref().unwrap_or("no instance has been found yet");
+        let why = known.last_error.as_deref().unwrap_or("no instance has been found yet");
         known.instances.is_empty().then(|| why.to_owned())
     }
 
-    /// Waits until the search has a result, so that a process can serve its very first request.
+    /// Waits briefly for the first DNS discovery result, so that a process can serve its very first request.
     pub async fn wait_for_search(&self) {
         if self.known.borrow().has_result() {
             return;
         }
         let mut known = self.known.clone();
-        _ = tokio::time::timeout(FIRST_SEARCH_WITHIN, known.wait_for(Known::has_result)).await;
+        _ = tokio::time::timeout(FIRST_DISCOVERY_WITHIN, known.wait_for(KnownInstances::has_result)).await;
     }
 
-    /// Returns the instances in the order in which call number `turn` tries them. Those with the best status
-    /// take turns at being the first. The others stay in the list, because one of them may be back.
-    pub(crate) fn in_turn(&self, turn: usize) -> Vec<Arc<Instance>> {
+    /// Returns the instances in the order in which call number `turn` tries them. The healthiest come first,
+    /// in round-robin order. The others follow as fallbacks, because they may have recovered.
+    pub(crate) fn round_robin(&self, turn: usize) -> Vec<Arc<Instance>> {
         let mut ranked: Vec<_> =
             self.list().into_iter().map(|instance| (instance.status(), instance)).collect();
         ranked.sort_by_key(|(status, _)| *status);

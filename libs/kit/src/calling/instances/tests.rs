@@ -1,5 +1,5 @@
-//! The search with real servers. The tests supply the DNS answers and run each round themselves, so none
-//! waits for a timer.
+//! Tests discovery against real servers. The tests supply the DNS answers and run each round themselves, so
+//! none waits for a timer.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -42,7 +42,7 @@ fn listener() -> TcpListener {
     bind(([127, 0, 0, 1], testkit::free_ports(1)[0]).into()).unwrap()
 }
 
-/// Passes each connection on to the next of these addresses, as a Service of Kubernetes does.
+/// Forwards each connection to the next of these addresses, like a Kubernetes Service.
 fn load_balancer(targets: Vec<SocketAddr>) -> SocketAddr {
     let listener = listener();
     let address = listener.local_addr().unwrap();
@@ -58,30 +58,30 @@ fn load_balancer(targets: Vec<SocketAddr>) -> SocketAddr {
 }
 
 struct Caller {
-    search: Search,
+    discovery: Discovery,
     instances: Instances,
 }
 
 impl Caller {
     fn with_dns_answer(addresses: &[SocketAddr]) -> Self {
-        let search = Search::new(Name::parse("demo", &format!("dns+http://{HOST}:1")).unwrap());
-        search.note_lookup(Ok(addresses.to_vec()));
+        let discovery = Discovery::new(DnsName::parse("demo", &format!("dns+http://{HOST}:1")).unwrap());
+        discovery.note_lookup(Ok(addresses.to_vec()));
         Self {
             instances: Instances {
                 urls: Vec::new(),
-                known: search.subscribe(),
-                search: None,
+                known: discovery.subscribe(),
+                discovery: None,
                 identified: tokio::sync::OnceCell::new(),
                 checks: OnceLock::new(),
             },
-            search,
+            discovery,
         }
     }
 
-    async fn search_until(&self, what: &str, is_done: impl Fn() -> bool) {
+    async fn discover_until(&self, what: &str, is_done: impl Fn() -> bool) {
         testkit::eventually(DEADLINE, what, async || {
-            self.search.find_new().await;
-            self.search.confirm_known().await;
+            self.discovery.find_new().await;
+            self.discovery.confirm_known().await;
             self.instances.check(&http_client()).await;
             is_done().then_some(())
         })
@@ -90,12 +90,12 @@ impl Caller {
 
     async fn expect(&self, statuses: &[Status]) {
         let has_them = || self.instances.list().iter().map(|it| it.status()).eq(statuses.iter().copied());
-        self.search_until(&format!("{statuses:?}"), has_them).await;
+        self.discover_until(&format!("{statuses:?}"), has_them).await;
     }
 
     /// The names of the instances that get the next calls.
     fn first_choices(&self, calls: usize) -> Vec<String> {
-        let first = |turn| self.instances.in_turn(turn)[0].name().unwrap().to_owned();
+        let first = |turn| self.instances.round_robin(turn)[0].name().unwrap().to_owned();
         (0..calls).map(first).collect()
     }
 }
@@ -109,7 +109,7 @@ async fn one_address_leads_to_all_instances_behind_it_also_while_dns_is_down() {
     let names = ["demo-7", "demo-8", "demo-9", "demo-10", "demo-11", "demo-12"];
     let addresses = names.map(|name| Server::demo(name).0.addr);
     let caller = Caller::with_dns_answer(&[load_balancer(addresses.to_vec())]);
-    caller.search.note_lookup(Err("DNS is down".into()));
+    caller.discovery.note_lookup(Err("DNS is down".into()));
     caller.expect(&[Status::Serving; 6]).await;
     assert_eq!(caller.first_choices(6), names);
     assert_eq!(caller.instances.list()[0].url(), format!("http://{}", addresses[0]));
@@ -120,7 +120,7 @@ async fn an_instance_stays_known_while_it_answers_whatever_dns_says() {
     let [a, b, c] = ["a", "b", "c"].map(Server::demo);
     let caller = Caller::with_dns_answer(&[a.0.addr, b.0.addr, c.0.addr]);
     caller.expect(&[Status::Serving; 3]).await;
-    caller.search.note_lookup(Ok(vec![b.0.addr]));
+    caller.discovery.note_lookup(Ok(vec![b.0.addr]));
     // After a stall, the instance may have missed a round already. The count below must begin at 0.
     caller.instances.list()[1].note_presence();
 
@@ -130,7 +130,7 @@ async fn an_instance_stays_known_while_it_answers_whatever_dns_says() {
     assert_eq!(caller.first_choices(4), ["a", "c", "a", "c"], "one refusal is enough to skip it");
     for _ in 0..MISSES_MAX {
         assert_eq!(caller.instances.list().len(), 3);
-        caller.search.confirm_known().await;
+        caller.discovery.confirm_known().await;
     }
     assert_eq!(caller.instances.list().len(), 2);
 }
@@ -153,10 +153,10 @@ async fn an_instance_gets_requests_only_while_it_is_ready() {
 }
 
 #[tokio::test]
-async fn an_old_trouble_does_not_explain_a_new_outage() {
+async fn a_stale_error_is_not_reported_for_a_new_outage() {
     let server = Server::demo("a");
     let caller = Caller::with_dns_answer(&[server.0.addr]);
-    caller.search.note_lookup(Err("DNS is down".into()));
+    caller.discovery.note_lookup(Err("DNS is down".into()));
     caller.expect(&[Status::Serving]).await;
     server.stop().await;
     caller.expect(&[]).await;
@@ -165,20 +165,20 @@ async fn an_old_trouble_does_not_explain_a_new_outage() {
 }
 
 #[tokio::test]
-async fn another_service_or_another_shop_is_no_instance_and_the_reason_is_named() {
+async fn another_service_or_shop_is_ignored_with_a_reason() {
     for (service, host, reason) in [
         ("billing", HOST, "is \"billing\", not demo"),
         ("demo", "demo.other.test", "does not have demo.shop.test in its --allowed-hosts"),
     ] {
         let caller = Caller::with_dns_answer(&[Server::start(HttpService::new(service, "a"), host).0.addr]);
-        caller.search_until(reason, || caller.instances.why_none().unwrap().ends_with(reason)).await;
+        caller.discover_until(reason, || caller.instances.why_none().unwrap().ends_with(reason)).await;
     }
 }
 
 #[tokio::test]
 async fn the_next_owner_of_an_address_executes_no_request_for_the_previous_one() {
     let caller = Caller::with_dns_answer(&[]);
-    let previous = caller.search.add(&earlier_process(0, Server::demo("a").0.addr)).unwrap();
+    let previous = caller.discovery.add(&earlier_process(0, Server::demo("a").0.addr)).unwrap();
     let result = previous.send(&http_client(), &Outgoing::get("/healthz"), DEADLINE).await;
     assert!(matches!(result, Err(NoResponse::NotSent(_))), "{result:?}");
     caller.expect(&[]).await;
@@ -187,7 +187,7 @@ async fn the_next_owner_of_an_address_executes_no_request_for_the_previous_one()
 #[tokio::test]
 async fn a_request_to_an_instance_that_vanishes_ends_with_an_unknown_outcome() {
     let (caller, listener) = (Caller::with_dns_answer(&[]), listener());
-    let instance = caller.search.add(&earlier_process(0, listener.local_addr().unwrap())).unwrap();
+    let instance = caller.discovery.add(&earlier_process(0, listener.local_addr().unwrap())).unwrap();
     let request = tokio::spawn(async move {
         instance.send(&http_client_builder().build().unwrap(), &Outgoing::get("/"), DEADLINE).await
     });
@@ -201,14 +201,15 @@ async fn a_request_to_an_instance_that_vanishes_ends_with_an_unknown_outcome() {
 #[tokio::test]
 async fn the_number_of_instances_has_a_limit() {
     let (caller, address) = (Caller::with_dns_answer(&[]), listener().local_addr().unwrap());
-    let added = (0..100).filter_map(|run_id| caller.search.add(&earlier_process(run_id, address)));
+    let added = (0..100).filter_map(|run_id| caller.discovery.add(&earlier_process(run_id, address)));
     assert_eq!(added.count(), INSTANCES_MAX);
 }
 
 #[tokio::test]
 async fn a_dns_url_is_a_name_and_a_port_and_stands_alone() {
     for good in ["dns+http://demo:1", " DNS+HTTP://Demo:1/ ", "dns+http://demo", "dns+http://[::1]:1"] {
-        assert!(is_dns_url(good) && Name::parse("demo", good).is_ok(), "{good}");
+        assert!(is_dns_url(good), "{good}");
+        assert!(DnsName::parse("demo", good).is_ok(), "{good}");
     }
     for bad in [
         "dns+",
@@ -219,6 +220,7 @@ async fn a_dns_url_is_a_name_and_a_port_and_stands_alone() {
     ] {
         let urls: Vec<_> = bad.split(',').map(str::to_owned).collect();
         let error = Instances::new("demo", &urls).unwrap_err().to_string();
-        assert!(error.contains("dns+http://") && !error.contains("secret"), "{error}");
+        assert!(error.contains("dns+http://"), "{error}");
+        assert!(!error.contains("secret"), "{error}");
     }
 }

@@ -1,4 +1,4 @@
-//! The two text formats of metrics, and the choice between them by the header `Accept`.
+//! Content negotiation between the two text formats of `/metrics`.
 //!
 //! Prometheus asks for OpenMetrics, which our library writes. Browsers and `promtool` read only the older
 //! format. Both have the same series.
@@ -34,7 +34,7 @@ impl Format {
         }
     }
 
-    /// Converts a text in OpenMetrics into this format.
+    /// Converts OpenMetrics text into this format.
     pub(crate) fn convert(self, open_metrics: String) -> String {
         match self {
             Self::OpenMetrics => open_metrics,
@@ -50,8 +50,8 @@ fn with_weight(range: &str) -> (&str, f32) {
     (name, parts.find_map(|part| part.strip_prefix("q=")?.parse().ok()).unwrap_or(1.0))
 }
 
-/// The older format has no line for the end. It describes a counter under the name of its series, with
-/// `_total`.
+/// Converts to the older format, which has no `# EOF` line, and includes `_total` in a counter's `HELP` and
+/// `TYPE` lines.
 fn to_plain(open_metrics: &str) -> String {
     let counter = |line| str::strip_prefix(line, "# TYPE ")?.strip_suffix(" counter");
     let counters: HashSet<_> = open_metrics.lines().filter_map(counter).collect();

@@ -60,7 +60,7 @@ struct RouteLabels {
 }
 
 impl Metrics {
-    /// An empty registry with the HTTP series in it.
+    /// Creates a registry with the metrics that every service has.
     pub fn new(service: &str, instance: &str) -> Self {
         let labels = [("service", service), ("instance", instance)];
         let labels: InstanceLabels = labels.map(|(name, value)| (name.into(), value.to_owned().into()));
@@ -103,7 +103,7 @@ impl Metrics {
         add(&mut self.registry.lock());
     }
 
-    /// Returns the text that Prometheus scrapes: the samples of this moment, and then the registry.
+    /// Returns the text that Prometheus scrapes: freshly read samples, and then the registry.
     pub(crate) async fn scrape(&self) -> String {
         let Some(read_samples) = &self.read_samples else { return self.encode() };
         let samples = Samples(read_samples().await);
@@ -114,7 +114,7 @@ impl Metrics {
         body + self.encode().as_str()
     }
 
-    /// Returns the registry in the format OpenMetrics.
+    /// Encodes the registry as OpenMetrics text.
     pub fn encode(&self) -> String {
         let registry = self.registry.lock();
         let mut body = String::new();
@@ -137,8 +137,7 @@ impl Metrics {
 }
 
 impl RequestLabels {
-    /// Methods that HTTP does not define count as one: otherwise a client could fill the memory with new
-    /// ones.
+    /// Unusual methods share one label, or a client could exhaust memory by inventing new ones.
     fn new(method: &str, route: &str, status: u16) -> Self {
         let known = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"].contains(&method);
         let method = if known { method } else { "other" }.to_owned();
@@ -152,7 +151,8 @@ impl fmt::Debug for Metrics {
     }
 }
 
-/// The instances of one process share their log, so they report the same number.
+/// Exports the number of dropped log lines. Instances in one process share a log, so they report the same
+/// value.
 #[derive(Debug)]
 struct DroppedLines;
 
@@ -180,7 +180,9 @@ mod tests {
             metrics.observe(method, "/", 405, Duration::ZERO);
         }
         let text = metrics.encode();
-        assert!(text.contains("method=\"GET\"") && text.contains("method=\"other\""), "{text}");
-        assert!(!text.contains("A1") && !text.contains("A2"), "{text}");
+        assert!(text.contains("method=\"GET\""), "{text}");
+        assert!(text.contains("method=\"other\""), "{text}");
+        assert!(!text.contains("A1"), "{text}");
+        assert!(!text.contains("A2"), "{text}");
     }
 }

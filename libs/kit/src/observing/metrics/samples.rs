@@ -9,7 +9,7 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
 
-/// One series of a gauge, with its value. In a list, the samples with the same name must follow each other.
+/// One series of a gauge, with its value. In a list, the samples with the same name must be adjacent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sample {
     /// The name of the gauge.

@@ -1,21 +1,22 @@
-//! Reads `RUST_LOG`, which says what is logged.
+//! Builds the log filter from `RUST_LOG`.
 //!
 //! The value is a list. An entry is a general level (`info`), or a module with its own level (`guard=debug`).
-//! Many programs read this variable, so a shell may have it for another one. That must not hide our warnings:
-//! only a general level replaces the program's default, and a value that cannot be used is reported.
+//! Many programs read this variable, so it may have been set for another one. That must not hide our
+//! warnings: only a general level replaces the program's default, and a value that cannot be used is
+//! reported.
 
 use tracing_subscriber::filter::{LevelFilter, Targets};
 
 const LEVELS: &str = "off, error, warn, info, debug and trace";
 
-/// What is logged, and the warning about a value that does not do what its author has probably meant.
+/// The log filter, and a warning if `RUST_LOG` probably does not do what was intended.
 pub(super) struct Chosen {
     pub(super) filter: Targets,
     pub(super) warning: Option<String>,
 }
 
-/// `dependencies` has the levels at which our libraries are quiet. They apply unless `value` names the
-/// library, or has the general level `debug` or `trace`.
+/// Combines `value` with the `default` filter. `dependencies` has the levels that keep our libraries quiet.
+/// They apply unless `value` names the library, or has the general level `debug` or `trace`.
 pub(super) fn choose(value: &str, default: &str, dependencies: &str) -> Chosen {
     let default: Targets = default.parse().expect("the default filters can be read");
     // The library would read an empty entry, as in `warn,`, as the level `error`.
@@ -33,7 +34,7 @@ pub(super) fn choose(value: &str, default: &str, dependencies: &str) -> Chosen {
             return Chosen { filter: default, warning: Some(warning) };
         }
     };
-    // The most specific entry wins, so we must not add one for a part of a named module.
+    // The most specific entry wins, so we must not add one for a submodule of a named module.
     let is_unnamed = |module: &str| !named.iter().any(|(name, _)| module.starts_with(name));
     match named.default_level() {
         Some(LevelFilter::DEBUG | LevelFilter::TRACE) => return Chosen { filter: named, warning: None },

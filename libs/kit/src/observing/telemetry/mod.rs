@@ -19,14 +19,14 @@ use self::rate_limit::RateLimiter;
 pub use self::targets::{CONTEXT, LOCK_ERRORS, PURCHASES};
 use crate::{LogFormat, TelemetryArgs, input::with_scheme, observing::traces};
 
-/// What a service logs without `RUST_LOG`. openraft warns thirty times per second that a member is down; the
-/// lock node logs that once, so openraft's own messages are left out. So are those about refused and
-/// abandoned requests, whose callers get an answer. At `info`, raft_log writes a line for each flush.
+/// A service's log filter without `RUST_LOG`. openraft warns thirty times per second that a member is down;
+/// the lock node logs that once, so openraft's own messages are left out. So are those about rejected and
+/// abandoned requests, whose callers get a response. At `info`, raft_log writes a line for each flush.
 pub const DEFAULT_FILTER: &str = "info,openraft=warn,openraft::core=error,openraft::replication=error,\
     openraft::engine::handler::replication_handler=error,openraft::raft::api::management=off,\
     openraft::raft::responder=error,chunked_wal=warn,raft_log=warn,sqlx=warn,hyper=warn,goose=warn";
-/// What a program logs that people run on a terminal. goose warns of each request without a response, and its
-/// main module of each missed threshold. The result of the load test names both.
+/// The default filter for command-line tools. It hides goose's warnings about failed requests and missed
+/// thresholds, because the load test's result reports both.
 pub const QUIET_FILTER: &str = "warn,openraft=off,goose=off,goose::=warn,goose::goose=error";
 /// What the one-process shop logs in addition: purchases, cluster events and lock sessions.
 const SHOP_EVENTS: &str = "last_ticket::purchases=info,lock_node::cluster=info,lock_client::session=info";
@@ -38,17 +38,17 @@ pub fn init(args: &TelemetryArgs) {
     init_with(args, DEFAULT_FILTER);
 }
 
-/// The same for a program that people run on a terminal.
+/// Like [`init`], with the quieter filter for command-line tools.
 pub fn init_quiet(args: &TelemetryArgs) {
     init_with(args, QUIET_FILTER);
 }
 
-/// The same for the one-process shop, which also shows its purchases and its cluster's events.
+/// Like [`init_quiet`], for the one-process shop, which also shows its purchases and its cluster's events.
 pub fn init_shop(args: &TelemetryArgs) {
     init_with(args, &format!("{QUIET_FILTER},{SHOP_EVENTS}"));
 }
 
-/// The same for a program that logs only what `RUST_LOG` names.
+/// Like [`init`], for a program that logs only what `RUST_LOG` names.
 pub fn init_silent(args: &TelemetryArgs) {
     init_with(args, "off");
 }
@@ -62,7 +62,7 @@ fn init_with(args: &TelemetryArgs, default_filter: &str) {
     let registry = tracing_subscriber::registry();
     let result = match traces_url(&args.otlp_endpoint, |name| std::env::var(name).unwrap_or_default()) {
         None => registry.with(filter).with(logs(args.log_format, &limiter)).try_init(),
-        // Each with its own filter: the export needs spans that are not in the logs.
+        // Each layer has its own filter: the export needs spans that are not in the logs.
         Some(url) => registry
             .with(logs(args.log_format, &limiter).with_filter(filter))
             .with(traces::layer(url))
@@ -86,7 +86,7 @@ pub fn report_omitted() {
     }
 }
 
-/// Returns where traces are sent, by the flag and by the variables that OpenTelemetry defines.
+/// Returns the trace export URL, based on the flag and OpenTelemetry's standard variables.
 fn traces_url(collector: &str, variable: impl Fn(&str) -> String) -> Option<String> {
     let exporters = variable("OTEL_TRACES_EXPORTER").to_lowercase();
     let is_off = variable("OTEL_SDK_DISABLED").trim().eq_ignore_ascii_case("true")
@@ -117,7 +117,7 @@ where
         .boxed()
 }
 
-/// Follows <https://no-color.org>, and the name of a terminal that has no escape sequences.
+/// Honours `NO_COLOR` (<https://no-color.org>) and `TERM=dumb`.
 fn allows_colors(variable: impl Fn(&str) -> String) -> bool {
     variable("NO_COLOR").is_empty() && variable("TERM") != "dumb"
 }

@@ -1,7 +1,7 @@
-//! Limits the log lines that each request can cause, so that a crowd does not flood the log.
+//! Rate-limits per-request log lines, so that heavy traffic does not flood the log.
 //!
-//! Each instance has a token bucket for each [`Kind`] of line. Omitted lines keep the bucket empty, so a
-//! crowd causes a few lines and then only a periodic count.
+//! Each instance has a token bucket for each [`Kind`] of line. Omitted lines keep the bucket empty, so
+//! sustained load causes a few lines and then only a periodic count.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -72,7 +72,7 @@ impl RateLimiter {
         is_allowed
     }
 
-    /// Blocks its thread until the process ends.
+    /// Reports the omitted lines periodically. Never returns.
     pub(super) fn report_forever(&self) {
         loop {
             std::thread::sleep(REPORT_EVERY);
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_crowd_gets_a_few_lines_and_a_count_and_the_bucket_refills_afterwards() {
+    fn a_burst_logs_a_few_lines_and_a_count_and_the_bucket_refills_afterwards() {
         let limiter = RateLimiter::new(Targets::new());
         let start = Instant::now();
         let allows =

@@ -1,4 +1,4 @@
-//! Finds out why the collector has not accepted spans.
+//! Diagnoses a failed trace export.
 //!
 //! OpenTelemetry's sender says "network error" for each failure without an HTTP response. So this module
 //! sends an export without spans to the same URL, and describes the error of that request.
@@ -14,7 +14,7 @@ const WITHIN: Duration = Duration::from_secs(1);
 const GRPC_PORT: u16 = 4317;
 const HTTP_PORT: u16 = 4318;
 
-/// Returns the cause of an export that has failed with `error`, and the remedy if it is known.
+/// Returns the cause of an export that failed with `error`, and the remedy if it is known.
 pub(super) async fn find(http: &reqwest::Client, url: &str, error: String) -> String {
     let probe = http.post(url).json(&serde_json::json!({ "resourceSpans": [] })).timeout(WITHIN);
     let cause = match probe.send().await {

@@ -47,9 +47,9 @@ pub const TRACEPARENT: &str = "traceparent";
 /// request, which the logs leave out.
 const EXPORTED: &str = "info,openraft=off,guard=debug,inventory=debug,lock_node::service=debug,\
     last_ticket::purchases=off,lock_node::cluster=off,lock_client::session=off";
-/// How long the collector may take to accept some spans.
+/// The timeout for exporting one batch of spans.
 const EXPORT_MAX: Duration = Duration::from_secs(5);
-/// How long the end of the program may be delayed.
+/// How long the final flush may delay the program's exit.
 const FLUSH_MAX: Duration = Duration::from_secs(2);
 const SERVICE_NAME: &str = "service.name";
 
@@ -62,7 +62,7 @@ where
 {
     let exporter =
         Exporter { url, http: http_client(), runtime: Handle::current(), is_failing: AtomicBool::new(false) };
-    // The default configuration has read OTEL_TRACES_SAMPLER and its argument.
+    // The default configuration reads OTEL_TRACES_SAMPLER and its argument.
     let sampler = Sampler(Config::default().sampler);
     let provider = SdkTracerProvider::builder().with_sampler(sampler).with_batch_exporter(exporter).build();
     let tracer = PROVIDER.get_or_init(|| provider).tracer("service-kit");
@@ -147,7 +147,7 @@ pub(crate) fn begin_if_missing(headers: &mut HeaderMap) {
     }
 }
 
-/// Does what [`join`] does for a request.
+/// Calls [`join`] for an incoming request's span.
 pub(crate) fn receive(span: &Span, service: &'static str, path: &str, headers: &HeaderMap) {
     if !is_exported() {
         return;
@@ -187,7 +187,7 @@ impl ShouldSample for Sampler {
         let caller = context.map(|context| context.span().span_context().clone());
         let is_of_interest = match caller.filter(|caller| caller.is_valid()) {
             Some(_) => true,
-            // A trace begins with a request that writes. Health checks and open pages would hide the
+            // Only a write request starts a trace. Health checks and polling pages would drown out the
             // purchases.
             None => attributes.iter().any(|field| {
                 field.key.as_str() == "http.method" && !matches!(&*field.value.as_str(), "GET" | "HEAD")

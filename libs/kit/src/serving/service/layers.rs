@@ -36,7 +36,7 @@ use crate::{
 /// Names the instance that sent the response, so that clients can see the load balancing.
 pub(crate) const SERVED_BY: HeaderName = HeaderName::from_static("served-by");
 
-/// What the layers need to know of a service.
+/// The per-service settings of the layers.
 pub(super) struct Layers {
     pub(super) service: &'static str,
     pub(super) instance: Arc<str>,
@@ -73,8 +73,8 @@ impl Layers {
             .layer(from_fn_with_state((service, long_bodies), admit))
             .layer(HandleErrorLayer::new(shed))
             .load_shed()
-            // `concurrency_limit` would count each route by itself. A permit ends with the handler, not with
-            // the body, so an event stream does not count.
+            // `concurrency_limit` would limit each route separately. A permit is released when the handler
+            // returns, not when the body ends, so an event stream does not count.
             .layer(GlobalConcurrencyLimitLayer::new(in_flight_max))
             .layer(served_by)
             .map_request(begin_trace)
@@ -115,8 +115,8 @@ pub(super) fn complete_problem(request: &mut Request) -> impl FnOnce(Response) -
     move |response| problem::complete(response, uri.path())
 }
 
-/// Refuses a request that is meant for another service. Reads the whole body, within its limits of size and
-/// time.
+/// Rejects a request that is meant for another service. Buffers the whole body, within its size and time
+/// limits.
 async fn admit(
     State((service, long_bodies)): State<(&'static str, &'static [&'static str])>,
     mut request: Request,
@@ -151,7 +151,7 @@ fn begin_trace(mut request: Request) -> Request {
 fn span(service: &'static str, instance: &str, request: &Request) -> Span {
     let route = route(request);
     let trace_id = traces::trace_id_in(request.headers());
-    // Each further field costs time in each request. A log that has only warnings gets those that name the
+    // Every field adds cost to each request. If only warnings are logged, record just those that identify the
     // request.
     if !traces::is_exported() && !tracing::enabled!(Level::INFO) {
         return tracing::error_span!(
@@ -192,7 +192,7 @@ fn log(response: &Response, took: Duration, span: &Span) {
     span.record("duration_ms", took.as_micros() as f64 / 1000.0);
     let slug = response.extensions().get::<Problem>().map(|problem| problem.slug.as_ref());
     match status {
-        // A busy service responds with 503. Every other 5xx is a defect.
+        // A busy service responds with 503. Every other 5xx is a bug.
         StatusCode::SERVICE_UNAVAILABLE => tracing::debug!(problem = slug, "answered"),
         _ if status.is_server_error() => tracing::warn!(status = status.as_u16(), problem = slug, "answered"),
         _ => tracing::debug!(problem = slug, "answered"),
@@ -210,7 +210,7 @@ fn count(metrics: Arc<Metrics>, request: &Request) -> impl FnOnce(Response) -> R
     let method = request.method().clone();
     let route = route(request).to_owned();
     metrics.in_flight.inc();
-    let in_flight = Decrement(metrics.clone());
+    let in_flight = InFlightGuard(metrics.clone());
     move |response| {
         metrics.observe(method.as_str(), &route, response.status().as_u16(), started.elapsed());
         drop(in_flight);
@@ -218,10 +218,10 @@ fn count(metrics: Arc<Metrics>, request: &Request) -> impl FnOnce(Response) -> R
     }
 }
 
-/// Counts down also if the client disconnects and the handler is dropped.
-struct Decrement(Arc<Metrics>);
+/// Decrements the in-flight gauge on drop, which also covers a client that disconnects.
+struct InFlightGuard(Arc<Metrics>);
 
-impl Drop for Decrement {
+impl Drop for InFlightGuard {
     fn drop(&mut self) {
         self.0.in_flight.dec();
     }

@@ -4,7 +4,8 @@
 //! `/v1/faults`, and problems for unknown paths and methods. Every request to the service's own routes passes
 //! the tower layers of `service/layers.rs`.
 //!
-//! Health and metrics are outside of the limit: an overloaded service must still be able to report its state.
+//! Health and metrics bypass the concurrency limit: an overloaded service must still be able to report its
+//! state.
 
 mod around;
 pub(crate) mod layers;
@@ -35,12 +36,12 @@ use crate::{
     serving::readiness::Checks,
 };
 
-/// A service instance under construction.
+/// A builder for a service instance's router.
 #[derive(Debug)]
 pub struct HttpService {
     name: &'static str,
     instance: String,
-    /// To register more metrics than those of HTTP.
+    /// The instance's metrics, for registering the service's own.
     pub metrics: Metrics,
     faults: Option<Faults>,
     checks: Checks,
@@ -89,7 +90,7 @@ impl HttpService {
         self
     }
 
-    /// Names a service that this one calls. `/readyz` remarks if it cannot be reached, and still says
+    /// Declares a service that this one calls. If it is unreachable, `/readyz` reports that but still returns
     /// "ready".
     pub fn calls(mut self, peer: crate::Peer) -> Self {
         self.checks.peers.push(peer);
@@ -126,7 +127,7 @@ impl HttpService {
         self
     }
 
-    /// Completes the service's own routes.
+    /// Builds the router: the service's own routes behind the middleware, plus the common endpoints.
     pub fn router(self, (routes, openapi): (Router, OpenApi)) -> Router {
         let Self { name, instance, metrics, faults, checks, in_flight_max, long_bodies, docs } = self;
         let layers = Layers {
@@ -145,7 +146,7 @@ impl HttpService {
             "profile": profile::NAME,
         });
         let openapi: Bytes = with_descriptions(openapi).to_json().expect("a document of plain data").into();
-        let beside = Router::new()
+        let operational = Router::new()
             .route("/healthz", get(move || async move { Json(alive) }))
             .route(identity::PATH, identity::route(name, &instance))
             .route("/readyz", get(move || async move { checks.run(name).await }))
@@ -159,7 +160,7 @@ impl HttpService {
             .layer(around(complete_problem))
             .layer(layers::served_by(&instance));
         let routes = routes.fallback(move |request| unknown_path(request, docs));
-        layers.apply_to(routes.method_not_allowed_fallback(method_not_allowed)).merge(beside)
+        layers.apply_to(routes.method_not_allowed_fallback(method_not_allowed)).merge(operational)
     }
 }
 
@@ -221,7 +222,8 @@ mod tests {
         assert_eq!(second.headers()[header::RETRY_AFTER], "1");
         let other_route = ask("/nowhere").await.expect("infallible");
         assert_eq!(other_route.status(), StatusCode::SERVICE_UNAVAILABLE, "all routes share the limit");
-        assert_eq!((metrics.in_flight.get(), metrics.refused.get()), (1, 2));
+        assert_eq!(metrics.in_flight.get(), 1);
+        assert_eq!(metrics.refused.get(), 2);
         let text = metrics.encode();
         assert!(text.contains(r#"route="/slow",status="503"} 1"#), "{text}");
         assert_eq!(ask("/healthz").await.expect("infallible").status(), StatusCode::OK);
