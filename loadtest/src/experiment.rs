@@ -29,7 +29,7 @@ pub enum Experiment {
 }
 
 impl Experiment {
-    /// Returns the name for people.
+    /// Returns the human-readable title.
     pub fn title(self) -> &'static str {
         match self {
             Self::LastTickets => "The last tickets",
@@ -73,8 +73,8 @@ impl Experiment {
         self.service() == "inventory"
     }
 
-    /// Whether the experiment stops a part of the shop at a chosen step. It then needs no luck, and its
-    /// buyers wait on purpose.
+    /// Whether the experiment pauses or partitions part of the shop at a chosen step. It then does not depend
+    /// on chance, and its buyers are delayed on purpose.
     pub(crate) fn is_staged(self) -> bool {
         matches!(self, Self::PausedHolder | Self::LeaderFails)
     }
@@ -92,7 +92,7 @@ impl Experiment {
         }
     }
 
-    /// Returns what competes in a burst.
+    /// Returns which requests race in this experiment's bursts.
     pub(crate) fn race(self) -> Race {
         match self {
             Self::LastTickets | Self::PausedHolder | Self::LeaderFails | Self::Traffic => Race::Buyers,

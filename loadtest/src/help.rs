@@ -1,4 +1,4 @@
-//! The layout of `-h` and `--help`, and our texts for the flags of goose.
+//! The layout of `-h` and `--help`, and our help texts for goose's flags.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, CommandFactory as _};
@@ -131,7 +131,7 @@ pub(crate) const HELP: Help = Help {
     ],
 };
 
-/// Flags of goose whose own line is wrong for a sale, or says too little.
+/// Replacements for goose help texts that are wrong or too terse for a sale.
 const GOOSE_TEXTS: [(&str, &str); 12] = [
     ("host", "The same as --target"),
     ("users", "Concurrent users [default: 50]"),
@@ -155,15 +155,15 @@ const GOOSE_TEXTS: [(&str, &str); 12] = [
     ("dashboard_port", "Dashboard port [default: 5118]"),
 ];
 
-/// Replaces clap's advice for an unknown flag of `run`, which is to pass it as the name of the script.
-pub(crate) fn explain_flag_of_k6(error: &mut clap::Error) {
+/// Replaces clap's tip for an unknown `run` flag, which would suggest passing it as the script name.
+pub(crate) fn explain_unknown_k6_flag(error: &mut clap::Error) {
     if error.kind() == ErrorKind::UnknownArgument {
         let advice = "not all k6 flags are supported. `loadtest run --help` lists those that are";
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![advice.into()]));
     }
 }
 
-/// Returns the command line as the help describes it.
+/// Returns the command definition used for help output, with goose's flags reworded or hidden.
 pub(crate) fn command() -> Command {
     Args::command().mut_subcommand("sale", |mut sale| {
         for (id, text) in GOOSE_TEXTS {
@@ -171,7 +171,7 @@ pub(crate) fn command() -> Command {
         }
         sale.mut_args(|arg| match arg.get_id().as_str() {
             "dashboard" | "dashboard_port" => arg,
-            // The end of the help names these.
+            // The help's footer lists these.
             id if id.starts_with("dashboard") => arg.hide(true),
             "no_gzip" | "sticky_follow" | "accept_invalid_certs" => arg.hide(true),
             "no_threshold_abort" | "threshold_abort_delay" => arg.hide(true),

@@ -1,4 +1,4 @@
-//! The program `loadtest`.
+//! The `loadtest` binary: parses the command line, runs a subcommand, and sets the exit status.
 
 mod help;
 mod race_tips;
@@ -13,7 +13,7 @@ use kit_output::{Output, errln};
 use loadtest::cli::{Args, Command};
 use service_kit::{args, limits, shutdown, telemetry};
 
-/// The exit status if nothing could be measured.
+/// The exit status after a usage error, an environment error or an interruption.
 const EXIT_USAGE: u8 = 3;
 
 /// Set in the process that [`describe_goose`] starts.
@@ -35,7 +35,7 @@ fn main() -> ExitCode {
         },
         Err(mut error) => {
             if is_like_k6 {
-                help::explain_flag_of_k6(&mut error);
+                help::explain_unknown_k6_flag(&mut error);
             } else if arguments.get(1).is_some_and(|command| command == "race") {
                 race_tips::add_to(&mut error);
             }
@@ -52,7 +52,7 @@ fn run(args: Args) -> anyhow::Result<u8> {
         Command::Run(args) => loadtest::run::run(args),
         Command::Race(args) => until_signal(loadtest::race::run(&args)),
         Command::Compare(args) => {
-            // goose forgets Ctrl-C whenever it starts an attack, and each round is one.
+            // goose clears a pending Ctrl-C whenever it starts an attack, and each round is a new attack.
             goose_k6::keep_ctrl_c_from_goose();
             until_signal(loadtest::compare::run(&args))
         }
@@ -74,8 +74,8 @@ fn run(args: Args) -> anyhow::Result<u8> {
     }
 }
 
-/// Runs `sale --list` and similar options in another process, and passes its output on. goose prints these
-/// texts itself and then exits, so this process could not handle an output that fails.
+/// Runs `sale --list` and similar options in a child process, and forwards its output. goose prints these
+/// texts itself and then exits, which would leave us no way to handle a write error.
 fn describe_goose() -> anyhow::Result<u8> {
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut command = process::Command::new(env::current_exe()?);

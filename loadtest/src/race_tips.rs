@@ -1,5 +1,5 @@
-//! What to use instead of a flag that `loadtest race` does not have. People paste whole curl commands, for
-//! which clap's own tips mislead: it suggests a flag with a similar name, or passing the word as a URL.
+//! Suggests alternatives to flags that `loadtest race` does not support. People paste whole curl commands,
+//! and clap's own tips would mislead them by suggesting a similar flag, or passing the word as a URL.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 

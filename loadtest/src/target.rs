@@ -1,8 +1,8 @@
-//! The shop that is measured: a running one, or the program `last-ticket` beside this program, started for
-//! the measurement.
+//! The shop under test: either a running one, or a temporary one started from the `last-ticket` binary next
+//! to this program.
 //!
-//! A shop that is started here has free ports and its own data. It is killed when its [`Target`] is dropped,
-//! and when this program ends in any way. After `kill -9`, its temporary folder remains.
+//! A temporary shop uses free ports and its own data. It is killed when its [`Target`] is dropped, or when
+//! this program exits for any reason. After `kill -9`, its temporary folder remains.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -19,7 +19,7 @@ use tokio::process::{Child, Command};
 
 use crate::cli::ShopArgs;
 
-/// The flags for the ports of `last-ticket`, and how many ports each one needs.
+/// `last-ticket`'s port flags, and how many ports each one takes.
 const PORTS: [(&str, usize); 7] = [
     ("--port", 1),
     ("--checkout-ports", 2),
@@ -46,25 +46,26 @@ const NOT_INHERITED: [&str; 12] = [
     "STRATEGY",
 ];
 
-/// Variables with which a new shop writes to other servers. The shell may have them for another project.
+/// Inherited variables that make a temporary shop write to external servers. They may be set for another
+/// project, so we print them.
 const INHERITED_SERVERS: [&str; 4] = ["REDIS_URL", "ETCD_URLS", "CONSUL_URL", "OTEL_EXPORTER_OTLP_ENDPOINT"];
 
-/// A shop to measure.
+/// The shop under test.
 #[derive(Debug)]
 pub struct Target {
-    /// Its client.
+    /// The HTTP client for the shop.
     pub shop: Shop,
-    /// Its description for reports.
+    /// A description for reports, such as "a new shop on SQLite".
     pub name: String,
     started: Option<(Child, Tether, TempDir)>,
     has_token: bool,
 }
 
 impl Target {
-    /// Connects to the running shop that the flags name. Without one, starts the program beside this one.
+    /// Connects to `--target`, or else starts the `last-ticket` binary next to this program.
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     pub async fn open(args: &ShopArgs) -> anyhow::Result<Self> {
-        if let Some(url) = given(&args.target) {
+        if let Some(url) = non_blank(&args.target) {
             anyhow::ensure!(
                 args.lock_pass_on.is_none(),
                 "--lock-pass-on-ms cannot change a running shop: start that shop with this flag"
@@ -97,7 +98,7 @@ impl Target {
         for name in NOT_INHERITED {
             command.env_remove(name);
         }
-        // A variable, because a version without this setting would refuse the flag.
+        // Use an environment variable, because an older version would reject the unknown flag.
         command.envs(args.lock_pass_on.map(|time| ("LOCK_PASS_ON_MS", time.as_millis().to_string())));
         let ports = service_kit::free_ports(PORTS.iter().map(|(_, count)| count).sum())?;
         let mut free = ports.iter().map(u16::to_string);
@@ -105,13 +106,12 @@ impl Target {
             command.args([flag, &free.by_ref().take(count).collect::<Vec<_>>().join(",")]);
         }
         let servers = servers(args)?;
-        name_inherited_servers(&servers);
+        announce_inherited_servers(&servers);
         let advice = advice_on_flags(&servers);
-        // Otherwise an error of the shop would blame variables that the user has never set.
+        // Otherwise the shop's errors would blame variables that the user never set.
         let passed_on: Vec<_> = servers.iter().map(|(name, _)| *name).chain(["LOCK_PASS_ON_MS"]).collect();
         command.env("LAST_TICKET_FROM_FLAGS", passed_on.join(","));
-        // Variables, because other users of this machine can read a command line, and a URL may contain a
-        // password.
+        // Pass URLs in the environment: they may contain passwords, and other users can read a command line.
         command.envs(servers).env("RUST_LOG", "error").stdout(Stdio::piped());
         let tether = Tether::new().context("cannot start /bin/sh, which stops the shop afterwards")?;
         let mut process =
@@ -125,10 +125,10 @@ impl Target {
                 break url.to_owned();
             }
         };
-        // Read on: an earlier release would fail if its output were closed.
+        // Keep draining stdout, because an older release fails if it is closed.
         tokio::spawn(async move { while let Ok(Some(_)) = lines.next_line().await {} });
-        let database = if given(&args.database_url).is_some() { "PostgreSQL" } else { "SQLite" };
-        let passing = match args.lock_pass_on.map(|time| time.as_millis()) {
+        let database = if non_blank(&args.database_url).is_some() { "PostgreSQL" } else { "SQLite" };
+        let handoff = match args.lock_pass_on.map(|time| time.as_millis()) {
             None => String::new(),
             Some(0) => " without local handoff".to_owned(),
             Some(ms) => format!(" with a {ms} ms local handoff window"),
@@ -136,7 +136,7 @@ impl Target {
         Self::connect(
             args,
             &url,
-            format!("a new shop on {database}{passing}"),
+            format!("a new shop on {database}{handoff}"),
             Some((process, tether, files)),
         )
     }
@@ -146,8 +146,8 @@ impl Target {
         self.started.is_some()
     }
 
-    /// Returns the URL of the shop, unless its requests have a token or a password.
-    pub(crate) fn open_url(&self) -> Option<&str> {
+    /// Returns the shop's URL, or `None` if our requests carry a token or password.
+    pub(crate) fn url_if_unauthenticated(&self) -> Option<&str> {
         Some(self.shop.base()).filter(|url| !self.has_token && without_password(url) == *url)
     }
 
@@ -156,7 +156,7 @@ impl Target {
         service_kit::profile::of_service(self.shop.http(), self.shop.base()).await
     }
 
-    /// Returns the most memory that a started shop has had in RAM, in megabytes. Only Linux reports it.
+    /// Returns a temporary shop's peak resident memory in megabytes. Linux only.
     pub(crate) fn peak_memory_mb(&self) -> Option<f64> {
         let process = self.started.as_ref()?.0.id()?;
         let status = std::fs::read_to_string(format!("/proc/{process}/status")).ok()?;
@@ -177,10 +177,10 @@ impl Target {
     }
 }
 
-/// Returns the variables that name the servers of a new shop.
+/// Returns the environment variables that point a temporary shop at its database and lock servers.
 fn servers(args: &ShopArgs) -> anyhow::Result<Vec<(&'static str, String)>> {
     let mut variables = Vec::new();
-    if let Some(server) = given(&args.database_url) {
+    if let Some(server) = non_blank(&args.database_url) {
         let server = with_scheme("postgres", server);
         anyhow::ensure!(
             server.starts_with("postgres"),
@@ -190,20 +190,20 @@ fn servers(args: &ShopArgs) -> anyhow::Result<Vec<(&'static str, String)>> {
         let name = format!("loadtest_{}", RunId::fresh());
         variables.push(("DATABASE_URL", per_service_url(&server, &name)));
     }
-    variables.extend(given(&args.redis_url).map(|url| ("REDIS_URL", with_scheme("redis", url))));
-    variables.extend(given(&args.consul_url).map(|url| ("CONSUL_URL", with_scheme("http", url))));
-    if let Some(urls) = given(&args.etcd_urls) {
+    variables.extend(non_blank(&args.redis_url).map(|url| ("REDIS_URL", with_scheme("redis", url))));
+    variables.extend(non_blank(&args.consul_url).map(|url| ("CONSUL_URL", with_scheme("http", url))));
+    if let Some(urls) = non_blank(&args.etcd_urls) {
         let urls: Vec<_> = urls.split(',').map(|url| with_scheme("http", url)).collect();
         variables.push(("ETCD_URLS", urls.join(",")));
     }
     Ok(variables)
 }
 
-/// Names the flags that can keep a new shop from starting, as the end of an error.
+/// Returns a suffix for a startup error, which lists the flags that may have caused it.
 fn advice_on_flags(servers: &[(&str, String)]) -> String {
     let sentences = servers.iter().map(|(variable, url)| {
         let flag = variable.to_lowercase().replace('_', "-");
-        // A suggested command has this in place of a password.
+        // The user probably pasted a suggested command with its redacted password.
         if url.contains("***") {
             format!(". In --{flag}, replace *** with the password")
         } else {
@@ -213,12 +213,12 @@ fn advice_on_flags(servers: &[(&str, String)]) -> String {
     sentences.collect()
 }
 
-/// Says which servers come from the shell and not from a flag, once for all shops of this run.
-fn name_inherited_servers(of_flags: &[(&str, String)]) {
-    static SAID: Once = Once::new();
-    SAID.call_once(|| {
-        for name in INHERITED_SERVERS.into_iter().filter(|name| of_flags.iter().all(|set| set.0 != *name)) {
-            if let Some(url) = given(&std::env::var(name).ok()) {
+/// Prints the servers that come from the environment instead of a flag, once per process.
+fn announce_inherited_servers(from_flags: &[(&str, String)]) {
+    static ANNOUNCED: Once = Once::new();
+    ANNOUNCED.call_once(|| {
+        for name in INHERITED_SERVERS.into_iter().filter(|name| from_flags.iter().all(|set| set.0 != *name)) {
+            if let Some(url) = non_blank(&std::env::var(name).ok()) {
                 errln!(
                     "the new shop uses the server of the environment variable {name}: {}",
                     without_password(url)
@@ -228,8 +228,8 @@ fn name_inherited_servers(of_flags: &[(&str, String)]) {
     });
 }
 
-/// An empty variable counts as one that is not set.
-fn given(url: &Option<String>) -> Option<&str> {
+/// Treats a blank value as unset.
+fn non_blank(url: &Option<String>) -> Option<&str> {
     url.as_deref().filter(|url| !url.trim().is_empty())
 }
 
@@ -242,10 +242,8 @@ mod tests {
         for server in ["postgres://me@db?sslmode=require", "me@db/?sslmode=require"] {
             let args = ShopArgs { database_url: Some(server.to_owned()), ..service_kit::args::defaults() };
             let url = servers(&args).unwrap().remove(0).1;
-            assert!(
-                url.starts_with("postgres://me@db/loadtest_") && url.ends_with("?sslmode=require"),
-                "{url}"
-            );
+            assert!(url.starts_with("postgres://me@db/loadtest_"), "{url}");
+            assert!(url.ends_with("?sslmode=require"), "{url}");
         }
     }
 }

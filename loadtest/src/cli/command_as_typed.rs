@@ -1,7 +1,7 @@
-//! [`Typed`]: the flags of a command line as the user has typed them.
+//! [`Typed`]: the command-line flags as the user typed them.
 //!
-//! An ending suggests the next command, which is usually the same one with one flag changed. [`CommandLine`]
-//! writes it so that it can be pasted into a shell. Reports show it, too, so it has no secret.
+//! A run's summary suggests a follow-up command, usually the same one with one flag changed. [`CommandLine`]
+//! formats it for pasting into a shell. It also appears in reports, so secrets are redacted.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use service_kit::profile;
 use super::Args;
 
 /// The flags that choose the shop.
-const OF_SHOP: [&str; 8] = [
+const SHOP_FLAGS: [&str; 8] = [
     "target",
     "host",
     "presenter-token-file",
@@ -26,36 +26,35 @@ const OF_SHOP: [&str; 8] = [
     "lock-pass-on-ms",
 ];
 
-/// A script that starts this program can put the words for its own start into this variable. The one of
-/// Compose does.
+/// A wrapper script, such as the one for Compose, sets this variable to the command that invokes it.
 const STARTED_AS: &str = "LOADTEST_STARTED_AS";
 
-/// The flags of the command line, without those that come from variables.
+/// The flags that were typed on the command line, excluding defaults and environment variables.
 #[derive(Debug, Clone, Default)]
 pub struct Typed {
     /// The id of each flag, and its value.
     flags: Vec<(String, String)>,
 }
 
-/// A command of this program.
+/// A builder for a suggested `loadtest` invocation.
 #[derive(Debug, Clone)]
 pub(crate) struct CommandLine {
     command: &'static str,
     /// The long name of each flag, and its value if it takes one.
     flags: Vec<(String, Option<String>)>,
-    /// The folder with the reports of this run.
+    /// The current run's report folder.
     reports: PathBuf,
 }
 
 impl Typed {
-    /// Returns the line of this command, such as `sale`, with the typed flags.
-    pub(crate) fn line_of(&self, command: &'static str) -> CommandLine {
+    /// Builds an invocation of a subcommand, such as `sale`, from the typed flags.
+    pub(crate) fn command_line(&self, command: &'static str) -> CommandLine {
         let program = Args::command();
         let known: Vec<_> =
             program.find_subcommand(command).into_iter().flat_map(Command::get_arguments).collect();
         let flags = self.flags.iter().filter_map(|(id, value)| {
             let flag = known.iter().find(|flag| flag.get_id() == id)?;
-            let value = flag.get_action().takes_values().then(|| without_page(id, value));
+            let value = flag.get_action().takes_values().then(|| strip_link_secret(id, value));
             Some((flag.get_long()?.to_owned(), value))
         });
         let line = CommandLine { command, flags: flags.collect(), reports: PathBuf::new() };
@@ -83,12 +82,13 @@ impl CommandLine {
         self.flags.iter().flat_map(|(_, value)| value).any(|value| without_password(value) != *value)
     }
 
-    /// Notes the folder that has the reports of this run, which may come from a variable.
+    /// Records the current run's report folder, which may come from an environment variable instead of a
+    /// flag.
     pub(crate) fn with_reports_in(self, folder: &Path) -> Self {
         Self { reports: folder.to_owned(), ..self }
     }
 
-    /// Lets the command write its reports into a folder that does not exist yet, inside that of this run.
+    /// Points `--out` at an unused subfolder of the current run's report folder.
     pub(crate) fn in_new_folder(self, name: &str) -> Self {
         let mut folder = self.reports.join(name);
         let mut number = 1;
@@ -99,8 +99,8 @@ impl CommandLine {
         self.with("out", folder.display())
     }
 
-    /// Lets the command start its own shop in place of the running one. Returns `None` if it already does, or
-    /// if a variable names a shop, as under Compose.
+    /// Removes `--target`, so that the command starts its own shop. Returns `None` if there is no such flag,
+    /// or if `LOADTEST_TARGET` would still select a running shop, as under Compose.
     pub(crate) fn for_own_shop(self) -> Option<Self> {
         let has_variable = env::var_os("LOADTEST_TARGET").is_some_and(|url| !url.is_empty());
         (self.has("target") && !has_variable).then(|| self.without(&["target"]))
@@ -111,9 +111,9 @@ impl CommandLine {
         self.for_same_shop_with(&[])
     }
 
-    /// Keeps the flags that choose the shop, and these.
+    /// Keeps only the flags that choose the shop, plus `names`.
     pub(crate) fn for_same_shop_with(mut self, names: &[&str]) -> Self {
-        self.flags.retain(|(flag, _)| OF_SHOP.contains(&flag.as_str()) || names.contains(&flag.as_str()));
+        self.flags.retain(|(flag, _)| SHOP_FLAGS.contains(&flag.as_str()) || names.contains(&flag.as_str()));
         self
     }
 
@@ -154,12 +154,12 @@ impl fmt::Display for CommandLine {
 }
 
 /// Reduces a shop's address from a browser to its base URL, because a presenter's link contains a secret.
-fn without_page(flag_id: &str, value: &str) -> String {
+fn strip_link_secret(flag_id: &str, value: &str) -> String {
     let is_link = matches!(flag_id, "target" | "host") && value.contains(['#', '?']);
     shop_url(value).ok().filter(|_| is_link).unwrap_or_else(|| value.to_owned())
 }
 
-/// Returns the words with which the user has started this program.
+/// Returns the command that the user ran to start this program, without its arguments.
 fn program() -> String {
     const NAME: &str = "loadtest";
     if let Ok(words) = env::var(STARTED_AS) {
@@ -174,9 +174,9 @@ fn program() -> String {
     quoted(started.as_deref().unwrap_or(NAME))
 }
 
-/// Returns a text as one word for a shell.
+/// Quotes `text` as a single shell word, if necessary.
 pub(crate) fn quoted(text: &str) -> String {
-    let is_plain = |sign: char| sign.is_alphanumeric() || "/._-:,%@+".contains(sign);
+    let is_plain = |c: char| c.is_alphanumeric() || "/._-:,%@+".contains(c);
     if !text.is_empty() && text.chars().all(is_plain) {
         return text.to_owned();
     }
@@ -201,7 +201,7 @@ impl clap::FromArgMatches for Typed {
     }
 }
 
-/// It adds no flag.
+/// Defines no flags; it only inspects the parent command's matches.
 impl clap::Args for Typed {
     fn augment_args(command: Command) -> Command {
         command
@@ -220,7 +220,7 @@ mod tests {
     fn a_suggested_command_keeps_the_typed_flags_quotes_them_and_has_no_secret() {
         let words = "sale -u3 --strategy=none --threshold p95<9 --details --threshold it's --notes=-x \
                      --dashboard-auth-token hunter2 --target http://me:hunter2@shop/#token=hunter2";
-        let line = testkit::parse_flags::<SaleArgs>(words.split(' ')).typed.line_of("sale");
+        let line = testkit::parse_flags::<SaleArgs>(words.split(' ')).typed.command_line("sale");
         let flags = |line: super::CommandLine| line.to_string().split_once(" sale ").unwrap().1.to_owned();
         assert_eq!(
             flags(line.clone().with("strategy", "raft")),

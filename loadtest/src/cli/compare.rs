@@ -238,7 +238,7 @@ pub struct CompareArgs {
 }
 
 impl CompareArgs {
-    /// Returns the fault of `--widen-ms`.
+    /// Returns the delay fault that implements `--widen-ms`.
     pub(crate) fn widening(&self) -> Option<FaultSpec> {
         let effect = Effect::Delay(Duration::from_millis(self.widen_ms));
         if self.widen_ms == 0 {
@@ -247,7 +247,7 @@ impl CompareArgs {
         Some(FaultSpec { point: "inventory.critical-section".to_owned(), effect, percent: 100 })
     }
 
-    /// Returns the charge strategy of all sides that do not compare it.
+    /// Returns the charge strategy for experiments that do not vary it.
     pub(crate) fn charge_strategy(&self) -> ChargeStrategy {
         let needs_cluster = self.experiments != [Experiment::LastTickets]
             || self

@@ -1,12 +1,12 @@
-//! [`Given`]: tells the value of a flag from its default. A script of a sale replaces only the default.
+//! [`Given`]: distinguishes explicit flag values from defaults. A sale's script overrides only defaults.
 //!
-//! A value from a variable counts as given. `Typed` has another job: it keeps only the words of the command
-//! line, to suggest the next command.
+//! A value from an environment variable counts as explicit. In contrast, `Typed` keeps only what was on the
+//! command line, to suggest a follow-up command.
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, Error};
 
-/// Which flags come from the command line or from a variable.
+/// Which flags were set explicitly, on the command line or in the environment.
 #[derive(Debug, Clone, Copy, Default)]
 #[non_exhaustive]
 pub struct Given {
@@ -29,7 +29,7 @@ impl clap::FromArgMatches for Given {
     }
 }
 
-/// It adds no flag.
+/// Defines no flags; it only inspects the parent command's matches.
 impl clap::Args for Given {
     fn augment_args(command: Command) -> Command {
         command

@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn every_flag_has_an_environment_variable() {
-        // The options of goose have none.
+        // `sale` is exempt, because goose's options have no environment variables.
         let sale = clap::Command::new("sale");
         testkit::check_flags(Args::command().mut_subcommand("sale", |_| sale));
     }
@@ -112,7 +112,9 @@ mod tests {
         let Command::Compare(args) = testkit::parse_flags::<Args>(["loadtest", "compare"]).command else {
             panic!("compare");
         };
-        assert_eq!((args.capacity, args.buyers, args.rounds), (100, 1000, 5));
+        assert_eq!(args.capacity, 100);
+        assert_eq!(args.buyers, 1000);
+        assert_eq!(args.rounds, 5);
         let names: Vec<_> = args.strategies.iter().map(|s| s.name()).collect();
         assert_eq!(names, ["none", "process", "raft-unfenced", "raft", "atomic", "optimistic"]);
         assert_eq!(args.widen_ms, 0);
@@ -123,8 +125,11 @@ mod tests {
     #[test]
     fn a_quick_comparison_has_all_experiments_at_their_full_size() {
         let args = testkit::parse_flags::<CompareArgs>(["compare", "--quick"]);
-        assert_eq!((args.experiments.len(), args.strategies.len()), (6, 3));
-        assert_eq!((args.capacity, args.buyers, args.rounds), (100, 1000, 1));
+        assert_eq!(args.experiments.len(), 6);
+        assert_eq!(args.strategies.len(), 3);
+        assert_eq!(args.capacity, 100);
+        assert_eq!(args.buyers, 1000);
+        assert_eq!(args.rounds, 1);
         assert_eq!(testkit::parse_flags::<CompareArgs>(["compare", "--quick", "--rounds=3"]).rounds, 3);
     }
 
@@ -139,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_comparison_of_chosen_strategies_has_its_details() {
+    fn the_strategies_flag_implies_details() {
         let flags = ["--seed=1", "--quick", "--details", "--strategies=raft"];
         assert_eq!(
             flags.map(|flag| testkit::parse_flags::<CompareArgs>(["compare", flag]).details),
@@ -151,7 +156,8 @@ mod tests {
     fn a_sale_takes_the_options_of_goose() {
         let args = ["loadtest", "sale", "-u", "20", "--run-time", "1m", "--report-file", "sale.html"];
         let Command::Sale(args) = testkit::parse_flags::<Args>(args).command else { panic!("sale") };
-        assert_eq!((args.goose.users, args.goose.report_file), (Some(20), vec!["sale.html".to_owned()]));
+        assert_eq!(args.goose.users, Some(20));
+        assert_eq!(args.goose.report_file, vec!["sale.html".to_owned()]);
     }
 
     #[test]
@@ -197,7 +203,8 @@ mod tests {
             "--max-p99-ms=1m30s",
         ]);
         assert_eq!(args.strategies, [Strategy::None, Strategy::Raft]);
-        assert_eq!((args.widen_ms, args.max_p99_ms), (1500, Some(90_000.0)));
+        assert_eq!(args.widen_ms, 1500);
+        assert_eq!(args.max_p99_ms, Some(90_000.0));
         assert_eq!(
             testkit::parse_flags::<ThroughputArgs>(["throughput", "--seconds=500ms"]).time.as_millis(),
             500
@@ -206,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_values_are_refused() {
+    fn invalid_values_are_rejected() {
         for bad in
             [["--buyers", "0"], ["--rounds", "0"], ["--capacity", "1000001"], ["--strategies", "mutex"]]
         {

@@ -1,4 +1,4 @@
-//! Parses the values of flags and scripts as people type them. Each error says which forms are accepted.
+//! Lenient parsers for values in flags and scripts. Each error says which forms are accepted.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -46,7 +46,7 @@ pub(crate) fn experiments(text: &str) -> Result<Vec<Experiment>, String> {
     Ok(experiments)
 }
 
-/// Parses comma-separated buyers per second, and sorts them.
+/// Parses comma-separated arrival rates in buyers per second, then sorts and deduplicates them.
 pub(crate) fn rates(text: &str) -> Result<Vec<u32>, String> {
     let rates = text.split(',').map(|rate| rate.trim().parse().ok().filter(|rate| (1..=1000).contains(rate)));
     let rates: Option<BTreeSet<u32>> = rates.collect();
@@ -54,7 +54,7 @@ pub(crate) fn rates(text: &str) -> Result<Vec<u32>, String> {
     rates.ok_or_else(|| "expected up to 10 whole numbers from 1 to 1000, such as 1,10,1000".to_owned())
 }
 
-/// Parses a whole share in percent, with or without its sign.
+/// Parses a whole percentage, with or without `%`.
 pub(crate) fn percent(text: &str) -> Result<u32, String> {
     let number = text.trim().trim_end_matches('%').trim_end();
     let percent = number.parse().ok().filter(|percent| *percent <= 100);
@@ -88,7 +88,7 @@ pub(crate) fn measuring_time(text: &str) -> Result<Duration, String> {
     Ok(time)
 }
 
-/// Parses the steps of `--test-plan`. The parser of goose knows only whole seconds.
+/// Parses the steps of `--test-plan`. goose's own parser accepts only whole seconds.
 pub(crate) fn test_plan(text: &str) -> Result<TestPlan, String> {
     let step = |step: &str| {
         let parts = step.split_once(',').and_then(|(users, time)| Some((users.trim().parse().ok()?, time)));

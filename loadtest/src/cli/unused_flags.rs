@@ -1,7 +1,7 @@
-//! Finds the flags of `loadtest compare` that none of the chosen experiments uses.
+//! Finds the flags of `loadtest compare` that none of the selected experiments uses.
 //!
-//! Such a flag would let the user believe in a run that has not happened. Variables do not count: a shell or
-//! a container has them for all its runs.
+//! Silently ignoring such a flag would mislead the user about what was tested. Environment variables are
+//! exempt, because a shell or container sets them for all its runs.
 
 use anyhow::bail;
 
@@ -22,13 +22,15 @@ const USED_BY: [(&str, &[Experiment]); 9] = [
 ];
 
 impl CompareArgs {
-    /// Refuses a flag that mixes up `traffic` and the other experiments. Returns a warning for any other
-    /// unused flag: scripts pass one set of flags to each of the six experiments, whose table names their
-    /// true sizes.
+    /// Returns a warning for each unused flag. Fails instead if that flag is only for `traffic`, or if only
+    /// `traffic` runs.
+    ///
+    /// Otherwise a warning is enough: scripts pass the same flags to each of the six experiments, and the
+    /// result table shows the sizes that were used.
     pub(crate) fn check_unused_flags(&self) -> anyhow::Result<Vec<String>> {
-        let mut line = self.typed.line_of("compare");
+        let mut line = self.typed.command_line("compare");
         if self.rounds == 1 {
-            // Each experiment has at least this one.
+            // Every experiment runs at least one round, so `--rounds 1` is never misleading.
             line = line.without(&["rounds"]);
         }
         let mut warnings = Vec::new();
@@ -58,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flag_is_used_or_named() {
+    fn an_unused_flag_causes_a_warning_or_an_error() {
         for flags in [
             "--experiments traffic --capacity 100 --rates 1 --widen-ms 5 --rounds 1 --quick --seed 2",
             "--experiments all,traffic --buyers 5 --rates 1 --rounds 2 --events 2 --strategies none",

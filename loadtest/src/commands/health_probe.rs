@@ -1,4 +1,4 @@
-//! Looks for faults and missing instances before and after a run against the shop.
+//! Probes the shop for injected faults and unreachable instances, before and after a run.
 
 use anyhow::anyhow;
 use kit_output::errln;
@@ -7,24 +7,24 @@ use crate::measurements::surroundings::Surroundings;
 use crate::report::wrap;
 use crate::target::Target;
 
-/// Returns the result of `run`, and adds what the shop reports to `seen`. A run that an error ends has no
-/// story, so its error names the faults.
+/// Awaits `run` between two probes, and adds their findings to `seen`. A failed run prints no explanation, so
+/// the findings are appended to its error.
 pub(super) async fn watch<T>(
     target: &Target,
     seen: &mut Surroundings,
     run: impl AsyncFnOnce(&Surroundings) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let known = seen.faults.clone();
-    seen.look_at(target).await;
-    // Now the user can still stop the run.
-    for fault in seen.general_faults().filter(|fault| !known.contains(fault)) {
+    seen.probe(target).await;
+    // Warn up front, while the user can still cancel the run.
+    for fault in seen.unscoped_faults().filter(|fault| !known.contains(fault)) {
         errln!("{}", wrap(&format!("loadtest: a fault is on: {fault}"), 2).trim_end());
     }
     let result = run(seen).await;
-    seen.look_at(target).await;
+    seen.probe(target).await;
     match result {
-        Err(error) if !seen.is_calm() => {
-            let sentences = wrap(&seen.in_words().join(" "), 0);
+        Err(error) if !seen.is_undisturbed() => {
+            let sentences = wrap(&seen.describe().join(" "), 0);
             Err(anyhow!("{error:#}\n{}", sentences.trim_end()))
         }
         result => result,

@@ -1,4 +1,4 @@
-//! `loadtest run`: runs a k6 script, and ends as k6 does.
+//! `loadtest run`: runs a k6 script, with k6's summary and exit status.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
@@ -17,7 +17,7 @@ use tokio::runtime::Builder;
 use crate::drive_goose::output_filter::OutputFilter;
 use crate::evaluation::conclusion::{Check, Conclusion};
 use crate::evaluation::k6_outcome;
-use crate::measurements::stats::Figures;
+use crate::measurements::stats::RunStats;
 use crate::report::goose_files::GooseReports;
 use crate::report::reserved_files::{self, Format, ReportFile, ReservedFiles};
 
@@ -27,12 +27,12 @@ pub fn run(mut args: RunArgs) -> anyhow::Result<u8> {
     goose_k6::keep_ctrl_c_from_goose();
     let interrupted = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM] {
-        // The second signal does not wait for `teardown`.
+        // A second signal exits immediately, without waiting for `teardown`.
         flag::register_conditional_shutdown(signal, Exit::Interrupted as i32, Arc::clone(&interrupted))?;
         flag::register(signal, Arc::clone(&interrupted))?;
     }
     kit_output::watch_signals()?;
-    name_inherited_url(&args);
+    announce_inherited_url(&args);
 
     let mut goose = GooseConfiguration::default();
     goose.report_file = std::mem::take(&mut args.report_file);
@@ -55,17 +55,17 @@ pub fn run(mut args: RunArgs) -> anyhow::Result<u8> {
     {
         bail!("an output and a report would both write to {}: give each its own file", path.display());
     }
-    // A script that does not exist is a typing error, which must not destroy a report.
+    // A missing script is probably a typo, which must not destroy an existing report.
     if args.script != Path::new("-") && !args.script.exists() {
         files.clear();
     }
     let (outcome, reserved) = run_script(args, &interrupted, files)?;
     let status = outcome.failure.as_ref().map_or(0, |failure| failure.exit as u8);
     let conclusion = conclude(&outcome, status);
-    // If the files are not reserved, they cannot be written, and the failure says so.
+    // Reserving the files failed, and that error has already been printed.
     let Some(mut reserved) = reserved else { return Ok(status) };
     let written = report(outcome, &script, &conclusion, &reports, &mut reserved);
-    reserved.settle_error(written)?;
+    reserved.record_error(written)?;
     Ok(status)
 }
 
@@ -81,7 +81,7 @@ fn run_script(
     let begin = move |opened: &[PathBuf]| {
         for file in &mut files {
             for path in opened {
-                file.keep_if_it_is(path);
+                file.preserve_if_baseline(path);
             }
         }
         let reserved = ReservedFiles::reserve(files, Exit::Other as u8);
@@ -90,7 +90,7 @@ fn run_script(
         let _ = sender.send(reserved);
         Ok(())
     };
-    // A program may read the JSON that `handleSummary` writes to the standard output.
+    // Hide goose's output, because another program may parse the JSON that `handleSummary` prints.
     let filter = OutputFilter::hide_all()?;
     let outcome = goose_k6::run_with(args, None, interrupted, begin);
     drop(filter);
@@ -101,26 +101,27 @@ fn run_script(
     Ok((outcome, receiver.try_recv().ok()))
 }
 
-/// k6 passes a test whose iterations have thrown exceptions, or whose `handleSummary` has not written its
-/// files. The exit status follows k6, and the result says what has happened. k6's summary has no place for
-/// that, so it is printed here.
+/// Builds the conclusion, and prints any problems that k6's summary has no place for.
+///
+/// k6 passes a test even if iterations threw exceptions or `handleSummary` failed to write its files. The
+/// exit status follows k6, but the conclusion records these problems.
 fn conclude(outcome: &Outcome, status: u8) -> Conclusion {
     let thrown = outcome.thrown_iterations;
     let all = plural(outcome.iterations, "iteration");
-    let mut doubts = Vec::new();
+    let mut problems = Vec::new();
     if thrown > 0 {
-        doubts.push(Check::doubt("iterations", format!("{thrown} of {all} ended with an exception")));
+        problems.push(Check::unfinished("iterations", format!("{thrown} of {all} ended with an exception")));
     }
     if outcome.abandoned_requests > 0 {
         let requests = plural(outcome.abandoned_requests, "request");
         let why = format!("The metrics omit {requests} whose iteration ended before the response came");
-        doubts.push(Check::doubt("requests", why));
+        problems.push(Check::unfinished("requests", why));
     }
     if let Some(why) = &outcome.missing_files {
-        doubts.push(Check::doubt("handleSummary", why.clone()));
+        problems.push(Check::unfinished("handleSummary", why.clone()));
     }
-    let sentences: String = doubts.iter().map(|doubt| format!("{}. ", doubt.observed)).collect();
-    let mut conclusion = Conclusion::of_script(status, [doubts, k6_outcome::checks(outcome)].concat());
+    let sentences: String = problems.iter().map(|unfinished| format!("{}. ", unfinished.observed)).collect();
+    let mut conclusion = Conclusion::of_script(status, [problems, k6_outcome::checks(outcome)].concat());
     conclusion.reason.insert_str(0, &sentences);
     if !sentences.is_empty() {
         errln!("{}", conclusion.result());
@@ -136,28 +137,28 @@ fn report(
     reports: &GooseReports,
     reserved: &mut ReservedFiles,
 ) -> anyhow::Result<()> {
-    let figures = outcome.recording.as_ref().map(|recording| Figures {
+    let stats = outcome.recording.as_ref().map(|recording| RunStats {
         title: format!("The k6 script {script}"),
         settings: format!("The script ran {}.", plural(outcome.iterations, "iteration")),
-        ..Figures::of_script(recording)
+        ..RunStats::of_script(recording)
     });
-    let mut contents = reports.render(conclusion, figures.as_ref())?;
+    let mut contents = reports.render(conclusion, stats.as_ref())?;
     contents.push(outcome.export.map(|export| reserved_files::with_result(export, conclusion)));
     reserved.write(conclusion, contents)
 }
 
-/// Takes `--summary-export` out of the flags, because the export gets the conclusion.
+/// Removes `--summary-export` from `args`, so that we can write the file with the conclusion added.
 fn take_export(args: &mut RunArgs) -> Option<ReportFile> {
     let path = args.summary_export.take()?;
     let path = if path == Path::new("stdout") { "/dev/stdout".into() } else { path };
     let file = ReportFile::export(path, Format::Json);
-    // `--no-summary` creates no export, but it must not leave that of an earlier run either.
+    // `--no-summary` creates no export, but must not leave a stale one either.
     let has_old_export = file.path.exists() && !file.is_stream();
     if args.has_summary() || has_old_export { Some(file) } else { None }
 }
 
-/// Most scripts send their load to `BASE_URL`, and the shell may have this variable for another project.
-fn name_inherited_url(args: &RunArgs) {
+/// Prints an inherited `BASE_URL`. Most scripts send their load there, and it may be set for another project.
+fn announce_inherited_url(args: &RunArgs) {
     let has_flag = args.env.iter().any(|pair| pair.split('=').next() == Some("BASE_URL"));
     let url = std::env::var("BASE_URL").unwrap_or_default();
     if args.include_system_env_vars && !has_flag && !url.is_empty() {

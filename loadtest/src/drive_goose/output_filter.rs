@@ -1,11 +1,11 @@
-//! Keeps goose's own lines from the outputs of the program.
+//! Filters goose's messages out of the program's output.
 //!
-//! goose prints "1000 users launched." whatever its options say, and it panics if an output is closed. While
-//! an [`OutputFilter`] exists, both outputs of the whole process are pipes, and threads pass the wanted lines
-//! on to [`kit_output`].
+//! goose prints "1000 users launched." regardless of its options, and panics if an output stream is closed.
+//! While an [`OutputFilter`] exists, the whole process's stdout and stderr are redirected to pipes, and
+//! threads forward the wanted lines to [`kit_output`].
 //!
-//! One line needs an answer. If a browser shows goose's dashboard at the end of a run, goose waits for
-//! Ctrl-C. But the audit and the reports must follow, so the filter ends this wait.
+//! The filter also reacts to one line. If the dashboard is open in a browser when a run ends, goose waits for
+//! Ctrl-C. The audit and reports still have to follow, so the filter ends that wait.
 
 use std::io::{self, BufRead as _, BufReader};
 use std::os::fd::{BorrowedFd, OwnedFd};
@@ -16,22 +16,23 @@ use std::thread::{self, JoinHandle};
 use kit_output::Stream;
 use rustix::stdio::{dup2_stderr, dup2_stdout, stderr, stdout};
 
-/// How goose's line begins when it waits for its dashboard.
+/// The prefix of the line that goose prints when it starts waiting for Ctrl-C.
 const WAITS_FOR_DASHBOARD: &str = "Run finished.";
 
-/// Restores the outputs when it is dropped. Start no program meanwhile: it would keep the pipes open.
+/// Restores stdout and stderr on drop. Do not spawn a process while it exists, because the child would keep
+/// the pipes open.
 pub(crate) struct OutputFilter {
     outputs: Option<[Pipe; 2]>,
     has_ended_wait: Arc<AtomicBool>,
 }
 
 impl OutputFilter {
-    /// Discards all lines of the standard output.
+    /// Discards everything on stdout.
     pub(crate) fn hide_all() -> io::Result<Self> {
         Self::show_only(|_| None)
     }
 
-    /// Prints only what `wanted` returns for a line of the standard output.
+    /// Maps each stdout line through `wanted`, which returns `None` to drop it.
     pub(crate) fn show_only(
         mut wanted: impl FnMut(&str) -> Option<String> + Send + 'static,
     ) -> io::Result<Self> {
@@ -55,17 +56,17 @@ impl OutputFilter {
 impl Drop for OutputFilter {
     fn drop(&mut self) {
         drop(self.outputs.take());
-        // The killswitch would otherwise mean that the user has cut the run short.
+        // Otherwise the killswitch would look as if the user had interrupted the run.
         if self.has_ended_wait.load(Relaxed) {
             goose::reset_killswitch();
         }
     }
 }
 
-/// Makes an output of the process a copy of this descriptor.
+/// Points stdout or stderr at the given descriptor (`dup2`).
 type Redirect = fn(&OwnedFd) -> rustix::io::Result<()>;
 
-/// One output that is replaced by a pipe.
+/// An output stream that is redirected to a pipe.
 struct Pipe {
     original: OwnedFd,
     redirect: Redirect,
@@ -95,7 +96,7 @@ impl Pipe {
 
 impl Drop for Pipe {
     fn drop(&mut self) {
-        // This closes the pipe, which ends the thread after its last line.
+        // Restoring the descriptor closes the pipe, so the thread exits after its last line.
         if (self.redirect)(&self.original).is_ok()
             && let Some(thread) = self.thread.take()
         {

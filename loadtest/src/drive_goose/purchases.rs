@@ -1,7 +1,7 @@
-//! [`Purchases`]: sends a purchase as a user of goose, and keeps its answer for the judge.
+//! [`Purchases`]: sends purchases through goose users, and records the responses for the verdict.
 //!
-//! goose would count "sold out" as an error, because it sees only the status. So a request is first sent
-//! without being counted. goose counts it after this module has read the answer.
+//! goose sees only the status code, so it would count "sold out" as an error. Each request is therefore sent
+//! with metrics disabled, and reported to goose after this module has classified the response.
 
 use std::sync::{Mutex, MutexGuard, Once, OnceLock};
 use std::time::{Duration, Instant};
@@ -14,17 +14,17 @@ use goose::prelude::*;
 use kit_output::errln;
 use ticketing_types::ProblemKind;
 
-/// The purchases of one run of goose. All its users share this.
+/// The purchases of one goose run, shared by all its users.
 pub(crate) struct Purchases {
     pub(super) shop: Shop,
     timeout: Duration,
     first_sent: OnceLock<Instant>,
-    says_shop_is_down: Once,
+    shop_down_warning: Once,
     sent: Mutex<Burst>,
     keep: fn(&mut Burst, Record),
 }
 
-/// A purchase that has its answer, and that goose has not counted yet.
+/// A finished request that is not yet in goose's metrics.
 struct Uncounted {
     metric: GooseRequestMetric,
     latency: Duration,
@@ -37,18 +37,18 @@ impl Purchases {
             shop: shop.clone(),
             timeout,
             first_sent: OnceLock::new(),
-            says_shop_is_down: Once::new(),
+            shop_down_warning: Once::new(),
             sent: Mutex::default(),
             keep: Burst::add,
         }
     }
 
-    /// Keeps only the times of each "sold out", for a run that can last for days.
-    pub(crate) fn brief(self) -> Self {
+    /// Stores only the timings of "sold out" responses, to save memory in runs that can last for days.
+    pub(crate) fn compact(self) -> Self {
         Self { keep: Burst::add_briefly, ..self }
     }
 
-    /// Sends an order once, as this user of goose, and records the answer.
+    /// Sends an order once, and records the response.
     pub(crate) async fn send(
         &self,
         user: &mut GooseUser,
@@ -65,7 +65,7 @@ impl Purchases {
         user: &mut GooseUser,
         order: &Order,
     ) -> Result<[Answer; 2], Box<TransactionError>> {
-        // A user of goose sends one request at a time, so a copy of it sends the second one.
+        // A goose user sends one request at a time, so a clone sends the second.
         let mut copy = user.clone();
         let (first, second) =
             tokio::join!(self.send_and_record(user, order, 0), self.send_and_record(&mut copy, order, 1));
@@ -80,7 +80,7 @@ impl Purchases {
         order: &Order,
         attempt: u32,
     ) -> Result<Uncounted, Box<TransactionError>> {
-        // The client of goose would follow redirects and the proxy variables of the environment.
+        // goose's own client would follow redirects and use the proxy environment variables.
         user.client = self.shop.http().clone();
         let request = GooseRequest::builder()
             .method(GooseMethod::Post)
@@ -91,7 +91,7 @@ impl Purchases {
         let first_sent = self.start_clock(sent);
         let GooseResponse { request: metric, response, .. } = send_uncounted(user, request).await?;
         if user.throttle.is_some() {
-            // The request has first waited for its turn.
+            // Exclude the time spent waiting for the throttle.
             sent = Instant::now() - Duration::from_micros(metric.response_time_micros());
         }
         let answer = Answer::read(response).await;
@@ -100,14 +100,14 @@ impl Purchases {
         let record = Record::new(order, attempt, since_first, latency, answer.clone());
         (self.keep)(&mut self.so_far(), record);
         if answer.slug.as_deref() == Some("connection-refused") {
-            self.says_shop_is_down.call_once(|| {
+            self.shop_down_warning.call_once(|| {
                 errln!("the shop refuses connections; the run waits a few minutes for its restart");
             });
         }
         Ok(Uncounted { metric, latency, answer })
     }
 
-    /// Sets the moment from which the times of all records count, unless it is set. Returns that moment.
+    /// Sets the time origin for all records, unless it is already set, and returns it.
     pub(super) fn start_clock(&self, start: Instant) -> Instant {
         *self.first_sent.get_or_init(|| start)
     }
@@ -117,19 +117,19 @@ impl Purchases {
         self.first_sent.get().map(Instant::elapsed)
     }
 
-    /// Returns all requests.
+    /// Takes all recorded requests.
     pub(crate) fn finish(&self) -> Burst {
         std::mem::take(&mut self.so_far())
     }
 
-    /// Returns the requests so far. Both lists are in the order of their answers.
+    /// Locks the requests recorded so far. `records` and `sold_out` are each in response order.
     pub(crate) fn so_far(&self) -> MutexGuard<'_, Burst> {
         self.sent.lock().expect("no user panics while it holds the list")
     }
 }
 
-/// Lets goose send a request without counting it. goose would judge it by its status alone, and a later
-/// correction leaves the error in its list and in its logs.
+/// Sends a request with goose's metrics disabled. goose would classify it by status alone, and correcting
+/// that later would still leave the error in its error list and logs.
 async fn send_uncounted(
     user: &mut GooseUser,
     request: GooseRequest<'_>,
@@ -142,21 +142,22 @@ async fn send_uncounted(
     response
 }
 
-/// Whether an answer is a new ticket, and not the stored answer to an earlier click.
+/// Whether a response is a new ticket, rather than the replay of an earlier one.
 pub(crate) fn is_sale(answer: &Answer) -> bool {
     answer.is_completed() && !answer.replayed
 }
 
-/// "Sold out" serves a buyer, so it is not an error. "202, not finished" is one. "In progress" is the right
-/// answer to a second click, because the first click gets the outcome.
+/// Whether a response counts as an error. "Sold out" does not, because it is a final outcome, but 202
+/// (unfinished) does. "In progress" is the correct response to a second click, because the first gets the
+/// outcome.
 pub(crate) fn is_error(answer: &Answer) -> bool {
     !answer.is_final() && answer.problem_kind() != Some(ProblemKind::PurchaseInProgress)
 }
 
-/// Lets goose count a purchase, and returns its answer.
+/// Adds a purchase to goose's metrics and request log, and returns its response.
 async fn count(user: &mut GooseUser, sent: Uncounted) -> Result<Answer, Box<TransactionError>> {
     let Uncounted { mut metric, latency, answer } = sent;
-    // In the logs, a custom request would have no URL, headers or body. So they get the real one.
+    // A custom request would be logged without URL, headers or body, so log the real one below instead.
     let log = user.config.request_log.take();
     let status = Some(metric.status_code);
     let counted =
@@ -166,7 +167,7 @@ async fn count(user: &mut GooseUser, sent: Uncounted) -> Result<Answer, Box<Tran
     metric.success = true;
     metric.error = String::new();
     if is_error(&answer) {
-        // This always returns an error, to end the transaction. A buyer may retry instead.
+        // `set_failure` always returns `Err` to end the transaction. Ignore it, because the buyer may retry.
         let _ = user.set_failure(&answer.label(), &mut metric, None, None);
     }
     if let Some(logger) = user.logger.as_ref()

@@ -5,7 +5,7 @@ use goose::client::GooseClientBuilder;
 use goose::config::GooseConfiguration;
 use goose::prelude::*;
 
-/// Runs goose. A missed threshold is not an error: the metrics name it.
+/// Runs goose. A missed threshold is reported in the metrics, not as an error.
 pub(crate) async fn run(mut config: GooseConfiguration, scenario: Scenario) -> anyhow::Result<GooseMetrics> {
     // goose opens its telnet controller by default. The WebSocket controller already needs `--websocket`.
     let needs_controller = config.no_autostart && !config.websocket;
@@ -25,7 +25,7 @@ pub(crate) async fn run(mut config: GooseConfiguration, scenario: Scenario) -> a
     }
 }
 
-/// Returns the reason of an error, which goose's own messages leave out.
+/// Converts a goose error, adding the details that goose's own message omits.
 pub(crate) fn explain(error: GooseError) -> anyhow::Error {
     match error {
         GooseError::InvalidOption { detail, .. }
@@ -39,7 +39,7 @@ pub(crate) fn explain(error: GooseError) -> anyhow::Error {
     .context("goose")
 }
 
-/// goose names the fields of its configuration, and people know the flags: `configuration.run_time` is
+/// Replaces goose's field names with the flags that users know: `configuration.run_time` becomes
 /// `--run-time`.
 fn with_flags(message: &str) -> String {
     let parts = message.split('`').map(|part| match part.strip_prefix("configuration.") {

@@ -1,8 +1,8 @@
-//! Reports to goose how long the transaction "buy a ticket" took.
+//! Reports the duration of the "buy a ticket" transaction to goose.
 //!
-//! goose would time the whole function of a user. But the buyer of a last seat first waits for a rival, and
-//! that wait would look like a slow shop. So goose's own timing is switched off, and it gets the time of the
-//! purchase from here.
+//! goose would time the whole transaction function. But the buyer of a last seat first waits for a rival,
+//! which would look like a slow shop. So goose's own timing is disabled, and this module reports only the
+//! purchase time.
 
 use std::time::Instant;
 
@@ -11,10 +11,10 @@ use goose::metrics::{GooseMetric, TransactionMetric};
 use goose::prelude::*;
 use serde_json::json;
 
-/// The name of the one transaction of a sale.
+/// The name of a sale's only transaction.
 pub(crate) const TRANSACTION: &str = "buy a ticket";
 
-/// Reports a transaction that has begun at this moment, and ends now.
+/// Reports a transaction that ran from `began` until now.
 pub(crate) fn report(user: &GooseUser, began: Instant) {
     let took = began.elapsed();
     // goose has no public constructor for this type.
@@ -29,7 +29,7 @@ pub(crate) fn report(user: &GooseUser, began: Instant) {
         "user": user.weighted_users_index,
     });
     let metric: TransactionMetric = serde_json::from_value(fields).expect("these are the fields of goose");
-    // A channel is closed only if goose has ended, and then no figure is needed.
+    // Sending fails only after goose has stopped, when the metric is no longer needed.
     if let Some(logger) = user.logger.as_ref()
         && user.config.transaction_log.is_some()
     {

@@ -1,8 +1,8 @@
-//! [`Facts`]: what has happened in a run apart from its damage, and the sentences about it. Pure.
+//! [`Caveats`]: the unserved buyers, injected faults and untested cases that qualify a run's verdict.
 //!
-//! A verdict does not say that half of the buyers were turned away, or that a fault was on. So `sale`,
-//! `compare` and its experiment `traffic` each fill this one record. Their stories take every sentence about
-//! buyers, faults and gaps from it, and ask it whether a further run can be suggested.
+//! A verdict alone does not reveal that half the buyers were rejected, or that a fault was active. So `sale`
+//! and `compare` both fill in this record. It provides their explanations' sentences on these topics, and
+//! decides which follow-up command can help.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use buyers::{Account, RoundReport};
 use ticketing_types::{ProblemKind, plural};
 
-use super::suggested_command::Next;
+use super::suggested_command::SuggestedCommand;
 use crate::cli::quoted;
 use crate::measurements::surroundings::Surroundings;
 
@@ -19,33 +19,33 @@ pub(crate) const LAST_SEAT: &str = "the last seat";
 pub(crate) const DOUBLE_CHARGES: &str = "double charges";
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Facts {
-    /// The buyers of all sides and rounds.
+pub(crate) struct Caveats {
+    /// Buyer outcomes over all sides and rounds.
     pub(crate) buyers: Account,
-    /// Unserved buyers who have a ticket that they do not know of. There can be more.
+    /// A lower bound on the unserved buyers whose purchase completed without their knowledge.
     pub(crate) completed_later: i64,
     pub(crate) surroundings: Surroundings,
-    /// The scenarios in which retries with a fresh key have made extra charges by accident, and how many.
+    /// Unintended extra charges from retries with a fresh payment key, per scenario.
     pub(crate) charged_by_retries: Vec<(String, i64)>,
-    /// What the run has not tested, such as [`LAST_SEAT`].
+    /// What the run did not test, such as [`LAST_SEAT`].
     pub(crate) untested: Vec<String>,
     pub(crate) is_debug_build: bool,
-    /// Whether the run itself slows each sale down, with `--widen-ms`.
-    pub(crate) has_own_delay: bool,
+    /// Whether the run itself delays each sale with `--widen-ms`.
+    pub(crate) has_injected_delay: bool,
 }
 
-/// What has kept a run from going as planned, as far as the facts show it.
+/// The apparent reason why a run did not go as planned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Trouble {
-    /// A fault was on that does not belong to the run.
+pub(crate) enum Disruption {
+    /// A fault was active that this run did not inject.
     Fault,
-    /// A part of the shop has not answered. Another load would not help.
+    /// Part of the shop did not respond, so a different load would not help.
     Outage,
-    /// The shop has worked, but could not serve so many buyers.
+    /// The shop was healthy, but could not serve this many buyers.
     Overload,
 }
 
-/// Why a request failed. It says only what the response proves.
+/// Why a request failed, based only on its response.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Cause {
     Busy,
@@ -57,36 +57,36 @@ enum Cause {
     Other(String),
 }
 
-impl Facts {
+impl Caveats {
     pub(crate) fn add_buyers_of(&mut self, round: &RoundReport) {
         self.buyers.add(&round.account);
         self.completed_later += round.completed_later();
     }
 
-    pub(crate) fn trouble(&self) -> Option<Trouble> {
-        if self.surroundings.general_faults().next().is_some() {
-            return Some(Trouble::Fault);
+    pub(crate) fn disruption(&self) -> Option<Disruption> {
+        if self.surroundings.unscoped_faults().next().is_some() {
+            return Some(Disruption::Fault);
         }
-        if !self.surroundings.is_calm() {
-            return Some(Trouble::Outage);
+        if !self.surroundings.is_undisturbed() {
+            return Some(Disruption::Outage);
         }
         let causes = causes(&self.buyers.unserved);
         let is_slow = |(cause, _): &(Cause, u64)| matches!(cause, Cause::Busy | Cause::Unfinished);
         let is_mostly_slow = is_slow(causes.first()?);
-        // An outage also fills the queues. So for a shop that others can disturb, one other error is enough
-        // to leave the machine unblamed.
+        // An outage also fills the queues. So on a shared shop, which others can disturb, any other kind of
+        // error rules out a diagnosis of overload.
         let is_overload = is_mostly_slow && (self.surroundings.is_own_shop || causes.iter().all(is_slow));
-        Some(if is_overload { Trouble::Overload } else { Trouble::Outage })
+        Some(if is_overload { Disruption::Overload } else { Disruption::Outage })
     }
 
-    /// Returns what a reader must know before she trusts the counts. A smooth run has nothing.
+    /// Returns the warnings to read before trusting the counts. An undisturbed run has none.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let mut warnings = self.surroundings.in_words();
+        let mut warnings = self.surroundings.describe();
         if self.buyers.not_served() > 0 {
-            warnings.push(self.unserved_in_words());
+            warnings.push(self.describe_unserved());
         }
         if self.buyers.served_after_retry() > 0 {
-            warnings.push(self.retries_in_words());
+            warnings.push(self.describe_retries());
         }
         for (scenario, count) in &self.charged_by_retries {
             warnings.push(format!(
@@ -98,8 +98,8 @@ impl Facts {
         warnings
     }
 
-    /// Accounts for each buyer: `Of 66 buyers, 3 got a ticket, 5 got "sold out" and 58 were not served`.
-    pub(crate) fn buyers_in_words(&self) -> String {
+    /// Summarizes buyer outcomes: `Of 66 buyers, 3 got a ticket, 5 got "sold out" and 58 were not served`.
+    pub(crate) fn describe_buyers(&self) -> String {
         let Account { with_ticket, sold_out, refused, .. } = &self.buyers;
         let mut parts = vec![format!("{with_ticket} got a ticket")];
         if *sold_out > 0 {
@@ -115,16 +115,18 @@ impl Facts {
         format!("Of {}, {}", plural(self.buyers.buyers(), "buyer"), list(&parts))
     }
 
-    fn unserved_in_words(&self) -> String {
-        let causes = causes_in_words(&self.buyers.unserved);
-        let mut text = format!("{}, because {causes}.", self.buyers_in_words());
+    fn describe_unserved(&self) -> String {
+        let causes = describe_causes(&self.buyers.unserved);
+        let mut text = format!("{}, because {causes}.", self.describe_buyers());
         if self.completed_later > 0 {
             text +=
                 &format!(" The shop completed at least {} of their purchases later.", self.completed_later);
         }
-        match self.trouble() {
-            Some(Trouble::Overload) => text += &format!(" {}", self.too_slow()),
-            Some(Trouble::Outage) if self.surroundings.is_calm() && !self.surroundings.is_own_shop => {
+        match self.disruption() {
+            Some(Disruption::Overload) => text += &format!(" {}", self.too_slow()),
+            Some(Disruption::Outage)
+                if self.surroundings.is_undisturbed() && !self.surroundings.is_own_shop =>
+            {
                 text += " The shop's log may say why.";
             }
             _ => {}
@@ -132,16 +134,16 @@ impl Facts {
         text
     }
 
-    fn retries_in_words(&self) -> String {
+    fn describe_retries(&self) -> String {
         let retried = self.buyers.served_after_retry();
         let served = plural(self.buyers.served(), "served buyer");
-        format!("Of {served}, {retried} had to retry, because {}.", causes_in_words(&self.buyers.retried))
+        format!("Of {served}, {retried} had to retry, because {}.", describe_causes(&self.buyers.retried))
     }
 
     /// Says that the machine was too slow, and what to change.
     pub(crate) fn too_slow(&self) -> String {
         match self {
-            Self { has_own_delay: true, .. } => {
+            Self { has_injected_delay: true, .. } => {
                 "The machine was too slow, or the delay too long: close other programs, or lower --widen-ms."
             }
             Self { is_debug_build: true, .. } => {
@@ -152,13 +154,17 @@ impl Facts {
         .to_owned()
     }
 
-    /// Returns the next command. After trouble, only one that removes the trouble can keep its promise.
-    pub(crate) fn next(&self, with_less_load: Option<Next>, usual: Option<Next>) -> Option<Next> {
-        match self.trouble() {
+    /// Chooses the follow-up command. After a disruption, only a command that removes its cause is useful.
+    pub(crate) fn next(
+        &self,
+        with_less_load: Option<SuggestedCommand>,
+        usual: Option<SuggestedCommand>,
+    ) -> Option<SuggestedCommand> {
+        match self.disruption() {
             None => usual,
-            Some(Trouble::Overload) => with_less_load,
-            Some(Trouble::Fault) => self.surroundings.switch_off(),
-            Some(Trouble::Outage) => None,
+            Some(Disruption::Overload) => with_less_load,
+            Some(Disruption::Fault) => self.surroundings.switch_off(),
+            Some(Disruption::Outage) => None,
         }
     }
 }
@@ -172,7 +178,7 @@ pub(crate) fn list(parts: &[String]) -> String {
     }
 }
 
-/// Groups the numbers of buyers by cause, the most frequent first.
+/// Sums the buyer counts by cause, most frequent first.
 fn causes(by_label: &BTreeMap<String, u64>) -> Vec<(Cause, u64)> {
     let mut counts = BTreeMap::new();
     for (label, count) in by_label {
@@ -183,16 +189,16 @@ fn causes(by_label: &BTreeMap<String, u64>) -> Vec<(Cause, u64)> {
     causes
 }
 
-fn causes_in_words(by_label: &BTreeMap<String, u64>) -> String {
+fn describe_causes(by_label: &BTreeMap<String, u64>) -> String {
     let causes = match &causes(by_label)[..] {
-        [(only, _)] => vec![only.in_words()],
-        several => several.iter().map(|(cause, n)| format!("{} ({n})", cause.in_words())).collect(),
+        [(only, _)] => vec![only.describe()],
+        several => several.iter().map(|(cause, n)| format!("{} ({n})", cause.describe())).collect(),
     };
     causes.join(", or ")
 }
 
 impl Cause {
-    /// Reads a label such as `503 overloaded`.
+    /// Classifies a response label such as `503 overloaded`.
     fn of(label: &str) -> Self {
         use ProblemKind::{
             Busy, Contended, LockUnavailable, LockWaitTimeout, Overloaded, PurchaseInProgress,
@@ -208,7 +214,7 @@ impl Cause {
         }
     }
 
-    fn in_words(&self) -> String {
+    fn describe(&self) -> String {
         match self {
             Self::Busy => "the shop was too busy".to_owned(),
             Self::Unfinished => "their purchase was still in progress".to_owned(),
@@ -221,7 +227,7 @@ impl Cause {
 }
 
 impl Surroundings {
-    pub(crate) fn in_words(&self) -> Vec<String> {
+    pub(crate) fn describe(&self) -> Vec<String> {
         let mut sentences = Vec::new();
         let faults: Vec<_> = self.faults.iter().map(ToString::to_string).collect();
         if !faults.is_empty() {
@@ -239,13 +245,13 @@ impl Surroundings {
         sentences
     }
 
-    fn switch_off(&self) -> Option<Next> {
-        let shop = self.open_url.as_ref()?;
+    fn switch_off(&self) -> Option<SuggestedCommand> {
+        let shop = self.url_if_unauthenticated.as_ref()?;
         let mut urls: Vec<_> =
-            self.general_faults().map(|it| quoted(&format!("{shop}/v1/faults/{}", it.point))).collect();
+            self.unscoped_faults().map(|it| quoted(&format!("{shop}/v1/faults/{}", it.point))).collect();
         urls.dedup();
         let faults = if urls.len() == 1 { "fault" } else { "faults" };
-        Some(Next {
+        Some(SuggestedCommand {
             purpose: format!("To switch the {faults} off, before you repeat the run"),
             command: format!("curl -X DELETE {}", urls.join(" ")),
         })

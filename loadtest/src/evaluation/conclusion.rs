@@ -1,21 +1,21 @@
-//! [`Conclusion`]: the one result of a run of `sale`, `run` or `compare`.
+//! [`Conclusion`]: the overall result of `sale`, `run` or `compare`.
 //!
-//! A command judges each threshold and each promise of the shop as a [`Check`], and makes one conclusion from
-//! them. The exit status, the terminal and every report only show this value, so they cannot disagree.
-//! `report` has its texts, and `story` the sentences that come first.
+//! A command evaluates each threshold and audit as a [`Check`], and combines the checks into one conclusion.
+//! The exit status, terminal output and reports all derive from it, so they cannot disagree. `report` renders
+//! it.
 
 use buyers::{StrategyReport, StrategyVerdict, judge};
 use chrono::{DateTime, SubsecRound as _, Utc};
 use serde::{Deserialize, Serialize};
 use ticketing_types::plural;
 
-use super::caveats::Facts;
-use super::explanation::Story;
+use super::caveats::Caveats;
+use super::explanation::Explanation;
 
 /// The exit status if evidence is missing.
 pub(crate) const EXIT_UNKNOWN: u8 = 2;
 
-/// The exit status of `sale` and `compare` if the run has not reached its end.
+/// The exit status of `sale` and `compare` if the run did not finish.
 pub(crate) const EXIT_INCOMPLETE: u8 = 3;
 
 /// The exit status of `sale` and `compare` if a threshold was missed.
@@ -33,18 +33,18 @@ pub(crate) struct Conclusion {
     pub(crate) date: DateTime<Utc>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) checks: Vec<Check>,
-    /// Only `sale` and the experiments of `compare` have one, if they have counted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) story: Option<Story>,
+    /// Present only for `sale` and `compare` runs that got as far as the audit.
+    #[serde(rename = "story", default, skip_serializing_if = "Option::is_none")]
+    pub(crate) explanation: Option<Explanation>,
 }
 
-/// One condition, and what the run has shown about it.
+/// One evaluated condition.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Check {
     pub(crate) kind: Kind,
     pub(crate) rule: String,
     pub(crate) verdict: State,
-    /// The measured value with its unit, or the reason of the verdict.
+    /// The measured value with its unit, or the reason for the verdict.
     pub(crate) observed: String,
     pub(crate) value: Option<f64>,
 }
@@ -52,27 +52,28 @@ pub(crate) struct Check {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Kind {
-    /// A limit that the user has set.
+    /// A user-defined limit.
     Threshold,
-    /// What a strategy promises, as the audit has found it.
+    /// A strategy's guarantees, as verified by the audit.
     Audit,
-    /// The run must reach its end.
+    /// Whether the run, or a part of it, finished.
     Run,
 }
 
-/// The verdict on a check, or on a whole run. The first three prevent the exit status 0.
+/// The verdict on a check or a whole run. For `sale` and `compare`, the first three mean a non-zero exit
+/// status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum State {
     Fail,
     /// The evidence is missing.
     Unknown,
-    /// The run has not reached its end.
+    /// The run did not finish.
     Incomplete,
     Pass,
-    /// A race has done damage where no protection was promised.
+    /// A race caused damage that the strategy does not claim to prevent.
     Damage,
-    /// Nothing went wrong, but the run gave no opportunity for that.
+    /// Nothing went wrong, but the run did not exercise the condition.
     Untested,
     /// The shop cannot run this.
     Skipped,
@@ -118,13 +119,13 @@ impl Check {
         Self { kind: Kind::Audit, rule, verdict, observed, value: None }
     }
 
-    /// Says that a part of a script has not run to its end.
-    pub(crate) fn doubt(part: &str, observed: String) -> Self {
+    /// Records that part of a script did not finish, which makes its result unknown.
+    pub(crate) fn unfinished(part: &str, observed: String) -> Self {
         let rule = format!("end of {part}");
         Self { kind: Kind::Run, rule, verdict: State::Unknown, observed, value: None }
     }
 
-    /// Says why the run has not ended regularly.
+    /// Records why the run ended abnormally.
     pub(crate) fn end(verdict: State, why: &str) -> Self {
         let rule = "end of the run".to_owned();
         Self { kind: Kind::Run, rule, verdict, observed: why.to_owned(), value: None }
@@ -132,7 +133,7 @@ impl Check {
 }
 
 impl Conclusion {
-    /// Concludes a run against the shop. `checks` has the verdicts of `sides`, too.
+    /// Concludes a run against the shop. `checks` must already include the verdicts of `sides`.
     pub(crate) fn of_shop(sides: &[StrategyReport], checks: Vec<Check>) -> Self {
         let any = |state| checks.iter().any(|check| check.verdict == state);
         let (status, verdict) = match judge::exit_status(sides, any(State::Fail)) {
@@ -156,17 +157,17 @@ impl Conclusion {
         Self { reason: reason.to_owned(), ..Self::new(verdict, Some(status), checks) }
     }
 
-    /// Adds the story of the shop, and lets the reason name what the verdict does not cover.
-    pub(crate) fn with_story(self, mut story: Story, facts: &Facts) -> Self {
-        // The story does not know the thresholds, and must not sound like a pass if one was missed.
+    /// Attaches the explanation, and adds unserved buyers and untested cases to `reason`.
+    pub(crate) fn with_explanation(self, mut explanation: Explanation, caveats: &Caveats) -> Self {
+        // The explanation ignores thresholds, but must not read like a pass if one was missed.
         let has_damage = self.checks.iter().any(|it| it.kind == Kind::Audit && it.verdict == State::Damage);
         if self.exit_status == Some(EXIT_THRESHOLD) && !has_damage {
-            story.happened += " But the run missed a threshold.";
+            explanation.happened += " But the run missed a threshold.";
         }
-        Self { reason: self.reason_with_gaps(facts), story: Some(story), ..self }
+        Self { reason: self.reason_with_gaps(caveats), explanation: Some(explanation), ..self }
     }
 
-    fn reason_with_gaps(&self, Facts { buyers, untested, .. }: &Facts) -> String {
+    fn reason_with_gaps(&self, Caveats { buyers, untested, .. }: &Caveats) -> String {
         let mut sentences = Vec::new();
         if buyers.not_served() > 0 && !self.verdict.is_problem() {
             sentences.push(format!("Not served: {} of {} buyers.", buyers.not_served(), buyers.buyers()));
@@ -175,7 +176,7 @@ impl Conclusion {
         if !untested.is_empty() && !has_run_nothing {
             sentences.push(format!("Not tested: {}.", untested.join("; ")));
         }
-        // The reason of these verdicts only repeats their name.
+        // For these verdicts the generic reason adds nothing, so it is only a fallback.
         let is_obvious = matches!(self.verdict, State::Pass | State::Untested | State::Unknown);
         if sentences.is_empty() || !is_obvious {
             sentences.insert(0, self.reason.clone());
@@ -183,14 +184,14 @@ impl Conclusion {
         sentences.join(" ")
     }
 
-    /// Concludes a k6 script, whose exit status follows the rules of k6.
+    /// Concludes a k6 script run. `status` is k6's exit status.
     pub(crate) fn of_script(status: u8, checks: Vec<Check>) -> Self {
-        // A run that was interrupted misses thresholds for that reason.
+        // Search backwards: an interruption is the last check, and may be why thresholds were missed.
         let problem = checks.iter().rev().map(|check| check.verdict).find(|verdict| verdict.is_problem());
         Self::new(problem.unwrap_or_else(|| best(&checks, Kind::Threshold)), Some(status), checks)
     }
 
-    /// Concludes a run that has no figures, or none yet.
+    /// Concludes a run that failed without results, or is still in progress.
     pub(crate) fn incomplete(exit_status: Option<u8>, why: &str) -> Self {
         let conclusion = Self::new(State::Incomplete, exit_status, vec![Check::end(State::Incomplete, why)]);
         Self { reason: NOT_ENDED.to_owned(), ..conclusion }
@@ -203,7 +204,7 @@ impl Conclusion {
             reason: tally(&checks),
             date: Utc::now().trunc_subsecs(0),
             checks,
-            story: None,
+            explanation: None,
         }
     }
 
@@ -212,7 +213,7 @@ impl Conclusion {
     }
 }
 
-/// Returns the verdict on a run without problems. It passes only if one of its main checks has passed.
+/// Returns the verdict on a run without problems. It passes only if a check of kind `main` passed.
 fn best(checks: &[Check], main: Kind) -> State {
     let verdicts: Vec<_> = checks.iter().filter(|it| it.kind == main).map(|it| it.verdict).collect();
     let found = [State::Pass, State::Damage].into_iter().find(|it| verdicts.contains(it));

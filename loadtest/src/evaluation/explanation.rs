@@ -1,58 +1,63 @@
-//! [`Story`]: what a run against the shop has shown, in sentences for a reader who does not know the project.
+//! [`Explanation`]: a run's result in prose, for a reader who does not know the project.
 //!
-//! The terminal and the reports begin with it. `sale` and `compare` each write the sentences about their
-//! damage, and `facts` those that they share.
+//! The terminal summary and the reports begin with it. `sale` and `compare` each describe their own damage,
+//! and `caveats` provides the sentences that they share.
 
 use buyers::{RoundReport, judge};
 use serde::{Deserialize, Serialize};
 use ticketing_types::audit::Verdict;
 
-use super::caveats::Facts;
-use super::suggested_command::Next;
+use super::caveats::Caveats;
+use super::suggested_command::SuggestedCommand;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Story {
+pub(crate) struct Explanation {
     /// For example: "Without a lock, the shop sold 571 tickets for 500 seats."
     pub(crate) happened: String,
-    /// What has disturbed the run. Each element begins a new line.
+    /// What disturbed the run. Each element starts a new line.
     #[serde(default)]
     pub(crate) warnings: Vec<String>,
-    /// The reasons of the verdict, the most important first. Each element begins a new line.
+    /// The reasons for the verdict, most important first. Each element starts a new line.
     pub(crate) why: Vec<String>,
-    /// What the run has not tested.
+    /// What the run did not test.
     #[serde(default)]
     pub(crate) untested: Vec<String>,
-    /// Its texts are empty if no command would help. Programs that read the JSON expect an object.
-    next: Next,
+    /// Has empty strings if no command would help. Not an `Option`, because JSON consumers expect an object.
+    next: SuggestedCommand,
 }
 
-impl Story {
-    pub(crate) fn new(happened: String, facts: &Facts, why: Vec<String>, next: Option<Next>) -> Self {
+impl Explanation {
+    pub(crate) fn new(
+        happened: String,
+        caveats: &Caveats,
+        why: Vec<String>,
+        next: Option<SuggestedCommand>,
+    ) -> Self {
         Self {
             happened,
-            warnings: facts.warnings(),
+            warnings: caveats.warnings(),
             why,
-            untested: facts.untested.clone(),
+            untested: caveats.untested.clone(),
             next: next.unwrap_or_default(),
         }
     }
 
-    pub(crate) fn next(&self) -> Option<&Next> {
+    pub(crate) fn next(&self) -> Option<&SuggestedCommand> {
         Some(&self.next).filter(|next| !next.command.is_empty())
     }
 }
 
-/// Says why a round lacks evidence. One cause spoils many checks, so this takes the one that is closest to
-/// the cause.
+/// Returns why a round lacks evidence. One problem can make many checks unknown, so this picks the check
+/// closest to the root cause.
 pub(crate) fn why_unknown(round: &RoundReport) -> Option<String> {
     const CLOSEST_FIRST: [&str; 4] = [judge::RETRIES, judge::SERVED, judge::RACE, judge::ELECTION];
     let closest = CLOSEST_FIRST.iter().filter_map(|name| round.checks.get(*name));
     let check = closest.chain(round.checks.values()).find(|check| check.verdict == Verdict::Unknown)?;
-    Some(briefly(&check.detail))
+    Some(truncate_reason(&check.detail))
 }
 
-/// Shortens the reason of a verdict, which can list many records.
-pub(crate) fn briefly(reason: &str) -> String {
+/// Truncates a verdict's reason, which can list many records.
+pub(crate) fn truncate_reason(reason: &str) -> String {
     const LENGTH_MAX: usize = 200;
     console::truncate_str(reason.trim_end_matches('.'), LENGTH_MAX, "… (--details has the rest)").into_owned()
 }

@@ -1,16 +1,16 @@
-//! Turns the outcome of a k6 script into checks. The crate `goose-k6` has compared its thresholds.
+//! Converts a k6 script's outcome into checks. `goose-k6` has already evaluated the thresholds.
 
 use goose_k6::{Exit, Outcome};
 
 use super::conclusion::{Check, State};
 
-/// Returns a check for each threshold of a script, and last one for a failure that these do not explain.
+/// Returns one check per threshold, followed by one for any failure that the thresholds do not explain.
 pub(crate) fn checks(outcome: &Outcome) -> Vec<Check> {
     let thresholds = outcome.thresholds.iter().map(|it| {
         let verdict = match (it.is_met, it.value) {
             (false, _) => State::Fail,
             (true, Some(_)) => State::Pass,
-            // k6 accepts this, but it proves nothing.
+            // k6 passes a threshold without a measured value, but that proves nothing.
             (true, None) => State::Untested,
         };
         Check::threshold(it.rule.clone(), verdict, it.observed.clone(), it.value)

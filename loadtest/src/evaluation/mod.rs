@@ -1,8 +1,8 @@
-//! Turns the measurements of a run into its verdict and its exit status.
+//! Turns a run's measurements into a verdict and an exit status.
 //!
-//! `threshold` judges the limits of a sale, and `comparison` the experiments and `--max-p99-ms`. Their checks
-//! become one `conclusion`, which a `story` explains in plain words, from the `facts` of the run. Whether the
-//! shop has kept its promises in a single round is decided earlier, by [`buyers::judge`].
+//! `threshold` evaluates a sale's thresholds, and `comparison` the experiments and `--max-p99-ms`. Their
+//! checks are combined into one `conclusion`. An `explanation` describes it in prose, including the run's
+//! `caveats`. Whether a single round met its strategy's guarantees is decided earlier, by [`buyers::judge`].
 
 pub(crate) mod caveats;
 pub(crate) mod comparison;

@@ -1,8 +1,8 @@
-//! Conditions on the result of `loadtest sale`, from its script and from `--threshold`.
+//! Parses and evaluates the thresholds of `loadtest sale`, from its script and from `--threshold`.
 //!
-//! Each is a name, an operator and a number, with or without spaces. goose judges the errors and the
-//! latency of all responses. The audit's counts, the rate and the time to a ticket are judged here. Each
-//! threshold becomes one check of the conclusion.
+//! Each is a name, an operator and a number, with or without spaces. goose evaluates the error rate and
+//! overall latency. This module evaluates audit counts, the request rate and the time to a ticket. Each
+//! threshold becomes one check in the conclusion.
 
 mod ticket_time;
 
@@ -17,9 +17,9 @@ use ticketing_types::audit::Verdict;
 use self::ticket_time::TicketTime;
 use super::conclusion::{Check, State};
 use crate::cli::parse;
-use crate::measurements::stats::{Figures, rate};
+use crate::measurements::stats::{RunStats, rate};
 
-/// The numbers of the audit that a threshold can name.
+/// An audit count that a threshold can use: its name and accessor.
 type Count = (&'static str, fn(&RoundReport) -> i64);
 const COUNTS: [Count; 4] = [
     ("oversold", |report| report.oversold),
@@ -34,14 +34,14 @@ const NO_REQUEST: &str = "no such request was counted";
 #[derive(Debug, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) enum Threshold {
-    /// A rule on a count of the audit.
+    /// A rule on an audit count.
     Count(Count, Operator, i64),
-    /// A rule on the requests per second, of one kind or of all. goose would count only the time in which the
-    /// number of users is steady, and so judge another rate than the one that the reports show.
+    /// A rule on requests per second, overall or for one request. goose would measure only the steady-state
+    /// period, and so evaluate a different rate than the reports show.
     Rate { shown: String, operator: Operator, limit: f64, request: Option<String> },
     /// A rule on the latency of the responses with a ticket.
     TicketTime(TicketTime),
-    /// A rule on latencies or errors: in the words of goose, and as the reports show it.
+    /// A latency or error rule that goose evaluates. `rule` is in goose's syntax; `shown` is for reports.
     Goose { rule: String, shown: String },
 }
 
@@ -91,7 +91,7 @@ impl Threshold {
             "errors" if is_zero => "error-rate",
             name => statistic_name(name),
         };
-        // goose has no `==`. No measurement is negative, so at 0 another operator means the same.
+        // goose has no `==` or `!=`. Measurements are never negative, so for 0, `<=` and `>` are equivalent.
         let symbol = match operator.symbol {
             "=" | "==" | "===" if is_zero => "<=",
             "!=" if is_zero => ">",
@@ -110,20 +110,20 @@ impl Threshold {
         Some(Self::Goose { rule, shown })
     }
 
-    /// Returns the rule if goose judges it.
-    pub(crate) fn rule_of_goose(&self) -> Option<String> {
+    /// Returns the rule in goose's syntax, if goose evaluates it.
+    pub(crate) fn goose_rule(&self) -> Option<String> {
         match self {
             Self::Goose { rule, .. } => Some(rule.clone()),
             Self::Count(..) | Self::Rate { .. } | Self::TicketTime(_) => None,
         }
     }
 
-    /// Judges the threshold by the results of goose, or by the audit. Without its number, it is unknown.
+    /// Evaluates the threshold. The verdict is unknown if its value was not measured.
     pub(crate) fn check(
         &self,
-        of_goose: &[ThresholdResult],
+        goose_results: &[ThresholdResult],
         report: &RoundReport,
-        figures: &Figures,
+        stats: &RunStats,
     ) -> Check {
         let verdict = |holds| if holds { State::Pass } else { State::Fail };
         let unknown = |rule, why: &str| Check::threshold(rule, State::Unknown, why.to_owned(), None);
@@ -135,7 +135,7 @@ impl Threshold {
                     return unknown(rule, "the audit could not count");
                 }
                 let holds = operator.holds(count, *limit as f64);
-                if let Some(why) = why_untested(name, figures)
+                if let Some(why) = why_untested(name, stats)
                     && holds
                     && count == 0.0
                 {
@@ -145,8 +145,8 @@ impl Threshold {
             }
             Self::Rate { shown, operator, limit, request } => {
                 let requests = match request {
-                    Some(key) => figures.kinds.iter().find(|it| format!("{} {}", it.method, it.name) == *key),
-                    None if figures.total.count > 0 => Some(&figures.total),
+                    Some(key) => stats.kinds.iter().find(|it| format!("{} {}", it.method, it.name) == *key),
+                    None if stats.total.count > 0 => Some(&stats.total),
                     None => None,
                 };
                 let Some(per_s) = requests.map(|requests| requests.per_s) else {
@@ -156,23 +156,24 @@ impl Threshold {
                 Check::threshold(shown.clone(), verdict(operator.holds(per_s, *limit)), observed, Some(per_s))
             }
             Self::TicketTime(threshold) => {
-                threshold.check(&figures.ticket_latencies_ms, report.completed_later() as usize)
+                threshold.check(&stats.ticket_latencies_ms, report.completed_later() as usize)
             }
             Self::Goose { rule, shown } => {
-                let Some(result) = of_goose.iter().find(|result| result.rule == *rule) else {
+                let Some(result) = goose_results.iter().find(|result| result.rule == *rule) else {
                     return unknown(shown.clone(), "goose did not evaluate it");
                 };
                 if result.value.is_none() {
                     return unknown(shown.clone(), NO_REQUEST);
                 }
-                if rule.starts_with("error") && figures.prevented > 0 && result.value > Some(0.0) {
+                if rule.starts_with("error") && stats.prevented > 0 && result.value > Some(0.0) {
                     return unknown(shown.clone(), "--co-mitigation added requests that were not sent");
                 }
                 // goose rounds one error in 100,000 requests to 0%.
                 let is_rounded = result.observed == "0%" && result.value > Some(0.0);
                 let observed = if is_rounded { "above 0%" } else { &result.observed };
-                // The ending has other times beside this one: those of the tickets, and those of "sold out".
-                let of_what = match figures.total.statuses.get(&0) {
+                // State the scope, because the summary also shows separate latencies for tickets and "sold
+                // out".
+                let of_what = match stats.total.statuses.get(&0) {
                     _ if rule.starts_with("error") => "of the requests".to_owned(),
                     Some(failed) => {
                         format!("for all requests, including {} without a response", failed.count)
@@ -185,13 +186,13 @@ impl Threshold {
         }
     }
 
-    /// Corrects the check of a sale that was stopped before its end. A verdict stays only if the rest of the
-    /// sale could not have changed it.
+    /// Adjusts a check for a sale that was stopped early. A pass or fail stands only if the rest of the sale
+    /// could not have changed it.
     pub(crate) fn when_cut_short(&self, check: Check) -> Check {
         let is_settled = match self {
-            // A count only grows, so it stays above a limit that it has passed.
+            // Counts only grow, so one that exceeds its limit stays above it.
             Self::Count(_, _, limit) => check.value > Some(*limit as f64),
-            // So does the longest time, and an error does not go away.
+            // The maximum latency also only grows, and an error rate never returns to zero.
             Self::Goose { rule, .. } => {
                 let rule = rule.replace(' ', "");
                 let forbids_errors = rule.trim_end_matches(['0', '.', '%']) == "error-rate<=";
@@ -217,17 +218,17 @@ fn statistic_name(name: &str) -> &str {
     }
 }
 
-/// Returns why a count of 0 proves nothing: the sale has given this damage no chance.
-fn why_untested(name: &str, figures: &Figures) -> Option<&'static str> {
-    match (name, figures.tickets?) {
+/// Returns why a count of 0 proves nothing, if the sale never had the contention to cause this damage.
+fn why_untested(name: &str, stats: &RunStats) -> Option<&'static str> {
+    match (name, stats.tickets?) {
         ("oversold", tickets) if tickets.contested == 0 => Some("no buyers competed for a last seat"),
         ("double_charged", tickets) if tickets.double_clicks == 0 => Some("no double click tested it"),
         _ => None,
     }
 }
 
-/// Whether the audit knows a count. `undersold` belongs to the promise I10, which needs more records than the
-/// others.
+/// Whether the audit determined this count. `undersold` also depends on invariant I10, which needs more
+/// records than the others.
 fn is_counted(name: &str, report: &RoundReport) -> bool {
     let knows_refusals = report.checks.get("I10").is_some_and(|check| check.verdict != Verdict::Unknown);
     report.is_counted() && (name != "undersold" || knows_refusals)
@@ -258,7 +259,7 @@ mod tests {
             ("median < 1.5 s", "p50 < 1.5s"),
             ("error-rate==0 for POST /v1/purchases", "error-rate <= 0 for POST /v1/purchases"),
         ] {
-            assert_eq!(Threshold::parse(typed).expect(typed).rule_of_goose().expect(typed), rule);
+            assert_eq!(Threshold::parse(typed).expect(typed).goose_rule().expect(typed), rule);
         }
         for wrong in ["sold <> 0", "sold == 1,000", "p95", "error-rate < 1s", "error-rate == 5", "errors < 5"]
         {

@@ -1,4 +1,4 @@
-//! The cargo profiles of the programs in a measurement. Each report with speeds names them.
+//! The Cargo build profiles of the shop and the load test. Every report with timings states them.
 
 use std::fmt;
 
@@ -8,20 +8,20 @@ use service_kit::profile;
 /// The profiles that the shop and the load test were built with, such as `debug`, `demo` or `release`.
 #[derive(Debug, Clone, Serialize)]
 pub struct Profiles {
-    /// That of the shop, or `unknown` if the shop does not name it.
+    /// The shop's profile, or `unknown` if it does not report one.
     pub shop: String,
-    /// That of this program.
+    /// This program's profile.
     pub loadtest: &'static str,
 }
 
 impl Profiles {
-    /// Adds the profile of this program to that of a shop.
+    /// Pairs a shop's profile with this program's.
     pub fn with_shop(shop: String) -> Self {
         Self { shop, loadtest: profile::NAME }
     }
 
-    /// Whether the shop is so much slower than a release that its times would mislead.
-    pub(crate) fn is_slow_shop(&self) -> bool {
+    /// Whether the shop is a debug build, whose timings would mislead.
+    pub(crate) fn is_debug_shop(&self) -> bool {
         self.shop == "debug"
     }
 }

@@ -1,4 +1,4 @@
-//! The result of a comparison, as `report.json` has it.
+//! The results of `loadtest compare`, as serialized in `report.json`.
 
 use buyers::failover::Failover;
 use buyers::{RoundReport, StrategyReport, judge};
@@ -16,21 +16,21 @@ use crate::experiment::Experiment;
 /// The content of `report.json`.
 #[derive(Debug, Clone, Serialize)]
 pub struct Comparison {
-    /// The version of this program, and the profile of its build.
+    /// This program's version and build profile.
     pub version: String,
-    /// The profiles of both programs. Figures of a debug build say nothing about speed.
+    /// Both programs' build profiles. A debug build's timings are not representative.
     pub profiles: Profiles,
-    /// The machine.
+    /// The machine that ran the load test.
     pub machine: Machine,
-    /// The settings of the rounds, and the shop, in a sentence.
+    /// A prose description of the round settings and the shop.
     pub settings: String,
-    /// What was wrong with a running shop, apart from the experiments.
+    /// Faults and outages on the shop that the experiments did not cause.
     pub surroundings: Surroundings,
     /// The experiments that were run.
     pub experiments: Vec<ExperimentReport>,
-    /// The sides of the experiment "the last tickets": one per strategy.
+    /// The sides of the `last-tickets` experiment, one per strategy.
     pub strategies: Vec<StrategyReport>,
-    /// The sales in the first round of each strategy.
+    /// Each strategy's sales in the first round of `last-tickets`.
     pub timelines: Vec<Timeline>,
 }
 
@@ -39,19 +39,18 @@ pub struct Comparison {
 pub struct ExperimentReport {
     /// The experiment.
     pub name: Experiment,
-    /// What happens in it, in a few words.
+    /// A short label, such as "50 buyers click twice".
     pub scenario: String,
     /// The one thing that differs between its sides.
     pub differs: &'static str,
     /// The settings that its sides share.
     pub same: String,
-    /// Its sides.
+    /// The result of each side (variant).
     pub sides: Vec<SideReport>,
-    /// The cut, the election and the sales, if the experiment has cut off the lock's leader.
+    /// The times of the partition, the election and the sales, if the experiment partitioned the leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failover: Option<Failover>,
-    /// The oversold events at each rate, in the experiment `traffic`. Each of its sides has one round for
-    /// each rate.
+    /// The results per arrival rate, for `traffic` only. Its sides have one round per rate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub traffic: Option<Curve>,
 }
@@ -62,19 +61,19 @@ impl ExperimentReport {
         self.sides.iter().flat_map(|side| &side.result.rounds)
     }
 
-    /// Describes the change of the lock's leader, if the sale has continued after one.
+    /// Describes the leader election, if sales resumed after it.
     pub(crate) fn election(&self) -> Option<&str> {
         let check = self.sides.first()?.result.rounds.first()?.checks.get(judge::ELECTION)?;
         (check.verdict == Verdict::Pass).then_some(&check.detail)
     }
 
-    /// Describes the lock that was held across an election, if it has survived.
+    /// Describes the lock that was held across an election, if it survived.
     pub(crate) fn surviving_lock(&self) -> Option<&str> {
         let check = self.rounds().find_map(|round| round.checks.get(judge::HELD_LOCK))?;
         (check.verdict == Verdict::Pass).then_some(&check.detail)
     }
 
-    /// A sale that has not continued has no such figure, because its last pause has not ended.
+    /// Returns the longest pause in sales during a failover, or `None` if sales never resumed.
     pub(crate) fn longest_pause_s(&self) -> Option<f64> {
         self.election()?;
         let pause = self.failover.as_ref()?.longest_pause?;
@@ -105,7 +104,7 @@ impl ExperimentReport {
 /// The result of one side of an experiment.
 #[derive(Debug, Clone, Serialize)]
 pub struct SideReport {
-    /// Its value of the setting that differs.
+    /// This side's value of the varied setting, such as `raft` or `fresh`.
     pub setting: &'static str,
     /// Its verdict and its rounds.
     #[serde(flatten)]
@@ -113,7 +112,7 @@ pub struct SideReport {
 }
 
 impl SideReport {
-    /// Returns the name that the table has for it.
+    /// Returns the side's display name.
     pub(crate) fn name(&self) -> String {
         match self.setting {
             "none" => "no lock".to_owned(),
@@ -124,7 +123,7 @@ impl SideReport {
         }
     }
 
-    /// Returns the buyers of all its rounds who got neither a ticket nor a refusal.
+    /// Counts the buyers who got neither a ticket nor a final rejection, over all rounds.
     pub(crate) fn unserved(&self) -> i64 {
         self.result.rounds.iter().map(|round| round.unserved).sum()
     }

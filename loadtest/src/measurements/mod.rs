@@ -1,7 +1,7 @@
-//! What a run has measured. `judge` and `report` read these values.
+//! The data that a run collects, which `evaluation` and `report` consume.
 //!
-//! A sale or a k6 script has `figures`. `loadtest compare` has a `comparison`, whose parts are in the other
-//! modules. Both note their `surroundings`.
+//! A sale or k6 script produces `stats`. `loadtest compare` produces a `comparison`, whose parts are in the
+//! other modules. `surroundings` records faults and outages that the run did not cause.
 
 pub(crate) mod build_profiles;
 pub(crate) mod comparison;

@@ -1,7 +1,8 @@
-//! [`Surroundings`]: what was wrong with a running shop, apart from what the load test does to it.
+//! [`Surroundings`]: faults and outages on a running shop that the load test did not cause.
 //!
-//! A fault stays on until it is switched off, so one of an earlier demonstration can change the result of a
-//! run. The shop is asked before and after the run. A fault that is on only in between is not seen.
+//! An injected fault stays active until it is removed, so one left over from a demonstration can change a
+//! run's result. The shop is probed before and after the run, so a fault that is active only in between is
+//! missed.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,17 +11,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::target::Target;
 
-/// The faults that were on, and the instances that did not answer.
+/// The injected faults and unreachable instances that were observed before or after a run.
 #[derive(Debug, Clone, Default, Serialize)]
 #[non_exhaustive]
 pub struct Surroundings {
     pub(crate) faults: BTreeSet<Fault>,
     /// For example `billing at http://billing-2:8300`.
     pub(crate) unreachable: BTreeSet<String>,
-    /// The URL of the shop, if a request needs no secret to change its faults.
+    /// The shop's URL, if its faults can be changed without credentials.
     #[serde(skip)]
-    pub(crate) open_url: Option<String>,
-    /// Whether the run has started the shop itself, so that nothing else has disturbed it.
+    pub(crate) url_if_unauthenticated: Option<String>,
+    /// Whether the run started the shop itself, which rules out outside interference.
     #[serde(skip)]
     pub(crate) is_own_shop: bool,
 }
@@ -31,30 +32,31 @@ pub(crate) struct Fault {
     pub(crate) rule: Rule,
 }
 
-/// The effect is text, because a later shop may know more effects.
+/// What a fault does. `effect` is a string, because a newer shop may support more effects.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Rule {
     pub(crate) effect: String,
     pub(crate) percent: u8,
-    /// The only event, purchase or payment that has the fault.
+    /// Limits the fault to one event, purchase or payment.
     pub(crate) scope: Option<String>,
 }
 
 impl Surroundings {
-    /// Adds what the shop reports now. A shop that does not answer adds nothing.
-    pub(crate) async fn look_at(&mut self, target: &Target) {
+    /// Adds the shop's current faults and unreachable instances. Adds nothing if the shop does not respond.
+    pub(crate) async fn probe(&mut self, target: &Target) {
         self.is_own_shop = target.is_own();
         if self.is_own_shop {
             return;
         }
-        self.open_url = target.open_url().map(str::to_owned);
+        self.url_if_unauthenticated = target.url_if_unauthenticated().map(str::to_owned);
         let shop = target.shop.without_retries();
         let Ok(view) = shop.faults().await else { return };
-        // A point that is switched off has no rule.
+        // Inactive fault points have no rule, so they fail to deserialize and are skipped.
         let points = view["points"].as_array().into_iter().flatten();
         self.faults.extend(points.filter_map(|point| Fault::deserialize(point).ok()));
 
-        // This list also has the instances that allow no faults, so their health must confirm it.
+        // `unreachable` includes instances with fault injection disabled, so cross-check their health in the
+        // topology.
         let silent = Vec::<String>::deserialize(&view["unreachable"]).unwrap_or_default();
         let topology = shop.topology().await.unwrap_or_default();
         let services = topology["services"].as_array().into_iter().flatten();
@@ -66,20 +68,20 @@ impl Surroundings {
         }
     }
 
-    /// Returns the faults that hit all buyers. A run has new events, so no scope names one of them.
-    pub(crate) fn general_faults(&self) -> impl Iterator<Item = &Fault> {
+    /// Returns the faults that can affect any buyer. Scoped faults cannot match a run's newly created events.
+    pub(crate) fn unscoped_faults(&self) -> impl Iterator<Item = &Fault> {
         self.faults.iter().filter(|fault| fault.rule.scope.is_none())
     }
 
     /// Whether a fault pauses the requests of this service while they hold its lock.
     pub(crate) fn pauses_holders_in(&self, service: &str) -> bool {
         let section = format!("{service}.critical-section");
-        self.general_faults().any(|fault| fault.point == section && fault.rule.effect.starts_with("pause"))
+        self.unscoped_faults().any(|fault| fault.point == section && fault.rule.effect.starts_with("pause"))
     }
 
-    /// Whether nothing is known that could have disturbed the run.
-    pub(crate) fn is_calm(&self) -> bool {
-        self.general_faults().next().is_none() && self.unreachable.is_empty()
+    /// Whether the probes found nothing that could have disturbed the run.
+    pub(crate) fn is_undisturbed(&self) -> bool {
+        self.unscoped_faults().next().is_none() && self.unreachable.is_empty()
     }
 }
 

@@ -1,4 +1,4 @@
-//! When each sale of a round read and wrote the stock, and which sales used an old number.
+//! Records when each sale in a round read and wrote the stock, and which sales used a stale value.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use ticketing_types::Strategy;
 pub struct Timeline {
     /// The strategy.
     pub strategy: Strategy,
-    /// The sale that read first comes first.
+    /// The sales, ordered by read time.
     pub sales: Vec<Sale>,
 }
 
@@ -23,13 +23,13 @@ pub struct Sale {
     pub read_ms: f64,
     /// When it wrote the stock.
     pub written_ms: f64,
-    /// Whether it used an old number: an earlier sale of the event had read the same one, and had not written
-    /// yet.
+    /// Whether it used a stale value: an earlier sale of the event had read the same stock, and had not
+    /// written yet.
     pub collides: bool,
 }
 
 impl Timeline {
-    /// Creates the timeline from the answers to a burst.
+    /// Builds the timeline from a burst's responses.
     pub fn of(strategy: Strategy, records: &[Record]) -> Self {
         let mut sales: Vec<_> = records
             .iter()
@@ -50,7 +50,7 @@ impl Timeline {
         let mut timeline = Self { strategy, sales: Vec::new() };
         for (read, written, event, available) in sales {
             let last_write = last_writes.entry((event, available)).or_insert(first);
-            // A conditional update has no number, because its write does not depend on the read.
+            // A conditional update reports no stock value, because its write does not depend on the read.
             let collides = available.is_some() && read < *last_write;
             *last_write = written.max(*last_write);
             timeline.sales.push(Sale { read_ms: ms(read), written_ms: ms(written), collides });

@@ -1,4 +1,4 @@
-//! [`Colors`]: highlights a summary in a terminal. The text says everything without them.
+//! [`Colors`]: highlights a summary in a terminal. No information depends on color alone.
 
 use console::{Style, Term};
 

@@ -1,4 +1,4 @@
-//! Shows a [`Conclusion`] in a terminal, in Markdown and in HTML.
+//! Renders a [`Conclusion`] as terminal text, Markdown and HTML.
 
 use askama::Template;
 use ticketing_types::plural;
@@ -6,12 +6,12 @@ use ticketing_types::plural;
 use super::colors::Colors;
 use super::wrap::{rows, wrap};
 use crate::evaluation::conclusion::{Check, Conclusion, Kind, State};
-use crate::evaluation::explanation::Story;
+use crate::evaluation::explanation::Explanation;
 
-/// The rows of a terminal that an ending may fill.
+/// The terminal height that a summary should fit in.
 const ROWS_MAX: usize = 30;
 
-/// What has happened, and the verdict. It is the whole page of a run without figures.
+/// The HTML banner with the result and verdict. For a run without statistics, it is the whole page.
 #[derive(Template)]
 #[template(path = "conclusion.html")]
 struct Banner<'a> {
@@ -20,16 +20,16 @@ struct Banner<'a> {
 }
 
 impl Banner<'_> {
-    /// The story has the counts of an audit, so its row does not repeat them.
+    /// Returns a check's observed value, without repeating audit counts that the explanation already gives.
     fn observed<'c>(&self, check: &'c Check) -> &'c str {
         let is_told =
-            self.conclusion.story.is_some() && check.kind == Kind::Audit && !check.verdict.is_problem();
+            self.conclusion.explanation.is_some() && check.kind == Kind::Audit && !check.verdict.is_problem();
         if is_told { "counted in the shop's records, as described above" } else { &check.observed }
     }
 }
 
 impl Conclusion {
-    /// Returns a line for each threshold, and the result. The tables of the command show the audits.
+    /// Formats one line per threshold, then the result. Audit checks appear in the command's own tables.
     pub(crate) fn text(&self) -> String {
         self.colored_text(Colors::Off)
     }
@@ -45,14 +45,21 @@ impl Conclusion {
         format!("{}{}\n", lines.collect::<String>(), colors.verdict(self.verdict, &self.result()))
     }
 
-    /// Returns the story for a terminal. Its command stays on one line, so that it can be copied.
-    pub(crate) fn story_text(&self) -> String {
-        self.story.as_ref().map(|story| story.text(story.why.len(), "", Colors::Off)).unwrap_or_default()
+    /// Formats the explanation for a terminal. The suggested command is not wrapped, so that it can be
+    /// copied.
+    pub(crate) fn explanation_text(&self) -> String {
+        self.explanation
+            .as_ref()
+            .map(|explanation| explanation.text(explanation.why.len(), "", Colors::Off))
+            .unwrap_or_default()
     }
 
-    /// Returns as much of the story as fits on one screen with the `rest` of the ending.
-    pub(crate) fn story_text_above(&self, rest: &str) -> String {
-        self.story.as_ref().map(|story| story.text_above(rest, "", Colors::Off)).unwrap_or_default()
+    /// Formats as much of the explanation as fits on one screen with the `rest` of the summary.
+    pub(crate) fn explanation_text_above(&self, rest: &str) -> String {
+        self.explanation
+            .as_ref()
+            .map(|explanation| explanation.text_above(rest, "", Colors::Off))
+            .unwrap_or_default()
     }
 
     /// Returns the result in one line.
@@ -60,14 +67,14 @@ impl Conclusion {
         format!("Result: {}. {}", self.headline(), self.reason)
     }
 
-    /// Returns the story, the result, and the checks in the form of goose's table of thresholds.
+    /// Renders the explanation and the result, then the checks in the format of goose's threshold table.
     pub(crate) fn markdown(&self) -> String {
         let mut text = String::new();
-        if let Some(Story { happened, warnings, why, .. }) = &self.story {
+        if let Some(Explanation { happened, warnings, why, .. }) = &self.explanation {
             let rest = [warnings.as_slice(), why].concat().join(" ");
             text += &format!("**{}** {}\n\n", markdown_cell(happened), markdown_cell(&rest));
         }
-        if let Some(next) = self.story.as_ref().and_then(Story::next) {
+        if let Some(next) = self.explanation.as_ref().and_then(Explanation::next) {
             // An indented block needs no escapes.
             text += &format!(
                 "{}:\n\n    {}\n\n",
@@ -91,12 +98,12 @@ impl Conclusion {
         text
     }
 
-    /// Returns the result and all checks, as a part of a page.
+    /// Renders the result and all checks as an HTML fragment.
     pub(crate) fn html_of_all(&self) -> String {
         self.html(|_| true)
     }
 
-    /// Returns the result and the wanted checks, as a part of a page.
+    /// Renders the result and the selected checks as an HTML fragment.
     pub(crate) fn html(&self, is_wanted: fn(&Check) -> bool) -> String {
         Banner { conclusion: self, checks: self.checks.iter().filter(|it| is_wanted(it)).collect() }
             .to_string()
@@ -112,16 +119,17 @@ impl Conclusion {
     }
 }
 
-impl Story {
-    /// Like [`Self::text`], with as many reasons as fit on one screen with the `rest` of the ending.
+impl Explanation {
+    /// Like [`Self::text`], with as many reasons as fit on one screen with the `rest` of the summary.
     pub(super) fn text_above(&self, rest: &str, table: &str, colors: Colors) -> String {
         let text = |reasons| self.text(reasons, table, colors);
         let fitting = (0..=self.why.len()).rev().map(text).find(|text| rows(text) + rows(rest) <= ROWS_MAX);
-        // If the ending needs two screens anyway, nothing is gained by hiding a part.
+        // If the summary needs two screens anyway, hiding reasons gains nothing.
         fitting.unwrap_or_else(|| text(self.why.len()))
     }
 
-    /// Returns the story with so many of its reasons. They follow the table, because they explain its cells.
+    /// Formats the explanation with its first `reasons` reasons. They follow the table, whose cells they
+    /// explain.
     pub(super) fn text(&self, reasons: usize, table: &str, colors: Colors) -> String {
         let (shown, hidden) = self.why.split_at(reasons);
         let mut text = colors.bold(wrap(&self.happened, 0).trim_end()) + "\n";
@@ -149,7 +157,7 @@ impl State {
     }
 }
 
-/// Escapes what would end a cell of a table, or be read as markup.
+/// Escapes characters that would end a Markdown table cell or be read as markup.
 pub(crate) fn markdown_cell(text: &str) -> String {
     let escape = |c| match c {
         '\n' | '\r' => " ".to_owned(),

@@ -13,7 +13,7 @@ pub(crate) fn host_path(file: &Path) -> PathBuf {
 
 fn translate(file: &Path) -> Option<PathBuf> {
     let mount = env::var(MOUNT).ok()?;
-    // A Windows folder has a colon of its own.
+    // Split at the last colon, because a Windows host path contains one too.
     let (on_host, in_container) = mount.rsplit_once(':')?;
     let file = path::absolute(file).ok()?;
     Some(Path::new(on_host).join(file.strip_prefix(in_container).ok()?))

@@ -1,18 +1,18 @@
-//! Shows the result of a run, in the terminal and in files. A module uses only those in the rows below it:
+//! Renders a run's results, in the terminal and in files. Each module depends only on those below it:
 //!
 //! | module | what it does |
 //! |---|---|
-//! | `goose_files` | writes the files that goose's options ask for, such as `--report-file` |
-//! | `comparison` | the tables, `report.json` and `report.html` of `loadtest compare` |
-//! | `single_run` | the page and the Markdown of a sale or of a k6 script |
-//! | `scoreboard` | the large numbers on the first screen of both pages |
-//! | `charts` | draws the charts of both pages |
-//! | `reserved_files` | makes sure that a failed run leaves no old report |
-//! | `conclusion` | shows the verdict and the story |
+//! | `goose_files` | writes the files that goose's options request, such as `--report-file` |
+//! | `comparison` | renders the tables, `report.json` and `report.html` of `loadtest compare` |
+//! | `single_run` | renders a sale or k6 script as HTML and Markdown |
+//! | `scoreboard` | builds the headline numbers at the top of both HTML reports |
+//! | `charts` | draws the charts in both HTML reports |
+//! | `reserved_files` | ensures that a failed run leaves no stale report |
+//! | `conclusion` | renders the verdict and its explanation |
 //! | `colors` | highlights a summary in a terminal |
-//! | `host_path` | the path of a report outside its container |
-//! | `style` | the style sheet of all pages |
-//! | `wrap` | breaks sentences into lines |
+//! | `host_path` | maps a path in a container to the host |
+//! | `style` | provides the style sheet |
+//! | `wrap` | wraps text for the terminal |
 
 mod charts;
 mod colors;
@@ -31,7 +31,7 @@ pub(crate) use self::comparison::details::audit_of_sale;
 pub use self::comparison::details::{experiment, table};
 pub use self::comparison::summary::summary;
 pub use self::comparison::write;
-pub(crate) use self::comparison::{contents, ending, files};
+pub(crate) use self::comparison::{contents, files, terminal_summary};
 pub(crate) use self::host_path::host_path;
 pub use self::wrap::wrap;
 pub use crate::measurements::build_profiles::Profiles;

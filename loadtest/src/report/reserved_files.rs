@@ -1,9 +1,8 @@
-//! [`ReservedFiles`]: the report files of a run, from its start to its end.
+//! [`ReservedFiles`]: ensures that a run never leaves a stale report.
 //!
-//! A run that fails or is killed must not leave the report of the previous run, which CI would publish as
-//! new. So a run first *reserves* each file: it writes a dated notice that there is no result yet. At its
-//! end, the report or the error replaces the notice. Files are written in place, so a symbolic link stays a
-//! link.
+//! If a run fails or is killed, CI would publish the previous run's report as new. So a run first *reserves*
+//! each file by writing a dated notice that there is no result yet. The report or the error later replaces
+//! the notice. Files are written in place, which preserves symbolic links.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, BufReader, Read, Write as _};
@@ -21,27 +20,26 @@ use serde_json::{Value, json};
 
 use crate::evaluation::conclusion::{Conclusion, State};
 
-/// The files of a run in progress. If it is dropped before they are written, they say that the run was
-/// interrupted.
+/// The report files of a run in progress. Dropping it before they are written marks them as interrupted.
 pub(crate) struct ReservedFiles {
     files: Vec<ReportFile>,
     /// The exit status after an error.
-    failed: u8,
+    error_status: u8,
     is_settled: bool,
 }
 
-/// A path that gets a report.
+/// A report's destination and format.
 #[derive(Clone)]
 pub(crate) struct ReportFile {
     pub(crate) path: PathBuf,
     pub(crate) format: Format,
     pub(crate) gzip: Option<Compression>,
-    /// For the exports of k6: the exit status stays the same if the file cannot be written.
+    /// Whether this is a k6 export. Failing to write one does not change the exit status.
     is_export: bool,
-    /// The present content, if the run also reads this file as its baseline. Only a complete run replaces
-    /// these figures.
+    /// The file's existing content, if it is also this run's baseline. Only a complete run may replace that
+    /// data.
     baseline: Option<Value>,
-    /// The output of this process that the path names, as `/dev/stdout` does.
+    /// Set if the path refers to this process's stdout or stderr, as `/dev/stdout` does.
     stream: Option<Stream>,
 }
 
@@ -53,13 +51,13 @@ pub(crate) enum Format {
 }
 
 impl ReservedFiles {
-    /// Replaces each file with a notice. Call it after the flags are checked: a typing error must not destroy
+    /// Replaces each file with a notice. Call this after validating the flags, so that a typo cannot destroy
     /// a report.
-    pub(crate) fn reserve(files: Vec<ReportFile>, failed: u8) -> anyhow::Result<Self> {
-        let mut reserved = Self { files, failed, is_settled: false };
+    pub(crate) fn reserve(files: Vec<ReportFile>, error_status: u8) -> anyhow::Result<Self> {
+        let mut reserved = Self { files, error_status, is_settled: false };
         let why = "the run has not finished: it is still in progress, or was killed";
         let begun = reserved.write_notices(&Conclusion::incomplete(None, why));
-        reserved.settle_error(begun)?;
+        reserved.record_error(begun)?;
         Ok(reserved)
     }
 
@@ -74,9 +72,9 @@ impl ReservedFiles {
         Ok(())
     }
 
-    /// Passes the result of the run on. If it is an error and no reports are written, the files get this
-    /// error.
-    pub(crate) fn settle_error<T>(&mut self, result: anyhow::Result<T>) -> anyhow::Result<T> {
+    /// Returns `result` unchanged. If it is an error and the reports are not written yet, records it in each
+    /// file.
+    pub(crate) fn record_error<T>(&mut self, result: anyhow::Result<T>) -> anyhow::Result<T> {
         if let Err(error) = &result {
             self.give_up(&format!("{error:#}"));
         }
@@ -86,13 +84,13 @@ impl ReservedFiles {
     fn give_up(&mut self, why: &str) {
         if !self.is_settled {
             self.is_settled = true;
-            // The first error is the one to report.
-            let _ = self.write_notices(&Conclusion::incomplete(Some(self.failed), why));
+            // Ignore write errors, which would mask the original error.
+            let _ = self.write_notices(&Conclusion::incomplete(Some(self.error_status), why));
         }
     }
 
     fn write_notices(&self, conclusion: &Conclusion) -> anyhow::Result<()> {
-        // A stream keeps no old report, and its reader expects only one.
+        // Skip streams: they hold no stale report, and their readers expect only one document.
         write(self.files.iter().filter(|file| !file.is_stream()), conclusion, iter::repeat(None))
     }
 }
@@ -108,9 +106,9 @@ impl Drop for ReservedFiles {
 impl ReportFile {
     pub(crate) fn new(path: impl Into<PathBuf>, format: Format) -> Self {
         let path = path.into();
-        let stream = if is_same(&path, metadata(rustix::stdio::stdout())) {
+        let stream = if is_same_file(&path, metadata(rustix::stdio::stdout())) {
             Some(kit_output::stdout())
-        } else if is_same(&path, metadata(rustix::stdio::stderr())) {
+        } else if is_same_file(&path, metadata(rustix::stdio::stderr())) {
             Some(kit_output::stderr())
         } else {
             None
@@ -118,20 +116,21 @@ impl ReportFile {
         Self { path, format, gzip: None, is_export: false, baseline: None, stream }
     }
 
-    /// Returns the file of `--summary-export`, or the page of k6's dashboard, which `.gz` packs.
+    /// Describes a `--summary-export` file or a k6 dashboard export. The latter is gzipped if it ends in
+    /// `.gz`.
     pub(crate) fn export(path: PathBuf, format: Format) -> Self {
-        let is_packed = format == Format::Html && path.extension().is_some_and(|end| end == "gz");
-        Self { gzip: is_packed.then(Compression::default), is_export: true, ..Self::new(path, format) }
+        let is_gzipped = format == Format::Html && path.extension().is_some_and(|end| end == "gz");
+        Self { gzip: is_gzipped.then(Compression::default), is_export: true, ..Self::new(path, format) }
     }
 
-    /// Keeps the figures of this file, if the run reads it as its baseline.
-    pub(crate) fn keep_if_it_is(&mut self, baseline: &Path) {
-        if is_same(&self.path, fs::metadata(baseline)) {
+    /// Saves this file's content if it is the same file as `baseline`.
+    pub(crate) fn preserve_if_baseline(&mut self, baseline: &Path) {
+        if is_same_file(&self.path, fs::metadata(baseline)) {
             self.baseline = read_json(baseline).ok().filter(Value::is_object);
         }
     }
 
-    /// Returns the whole report of a run that has no figures.
+    /// Renders the placeholder report for a run without statistics.
     fn notice(&self, conclusion: &Conclusion) -> String {
         match (self.format, &self.baseline) {
             (Format::Html, _) => format!(
@@ -149,7 +148,7 @@ impl ReportFile {
         }
     }
 
-    /// Whether the path is an output, a pipe or a device.
+    /// Whether the path is stdout, stderr, a pipe or a device.
     pub(crate) fn is_stream(&self) -> bool {
         self.stream.is_some() || fs::metadata(&self.path).is_ok_and(|it| !it.is_file() && !it.is_dir())
     }
@@ -157,9 +156,9 @@ impl ReportFile {
     fn write(&self, text: &str) -> io::Result<()> {
         match (self.gzip, self.stream) {
             (Some(level), _) => {
-                let mut packed = GzEncoder::new(File::create(&self.path)?, level);
-                packed.write_all(text.as_bytes())?;
-                packed.try_finish()
+                let mut encoder = GzEncoder::new(File::create(&self.path)?, level);
+                encoder.write_all(text.as_bytes())?;
+                encoder.try_finish()
             }
             (None, Some(stream)) => {
                 stream.print(text);
@@ -170,7 +169,7 @@ impl ReportFile {
     }
 }
 
-/// Writes each file, also after one has failed. Returns the first error.
+/// Writes every file, even if one fails. Returns the first error, except that export errors are only printed.
 pub(crate) fn write<'a>(
     files: impl IntoIterator<Item = &'a ReportFile>,
     conclusion: &Conclusion,
@@ -193,9 +192,9 @@ pub(crate) fn write<'a>(
     result
 }
 
-/// Adds the conclusion to a JSON report. In a report of goose, its own list gets the checks that have passed
-/// or not passed.
-pub(crate) fn with_result(mut figures: Value, conclusion: &Conclusion) -> String {
+/// Adds the conclusion to a JSON report. In a goose report, also replaces the threshold list with our checks.
+/// That list only knows pass and fail, so it omits expected damage, and untested or skipped checks.
+pub(crate) fn with_result(mut report: Value, conclusion: &Conclusion) -> String {
     let judged = conclusion.checks.iter().filter(|it| it.verdict == State::Pass || it.verdict.is_problem());
     let thresholds = judged.map(|it| {
         let passed = it.verdict == State::Pass;
@@ -207,23 +206,23 @@ pub(crate) fn with_result(mut figures: Value, conclusion: &Conclusion) -> String
             "aborted": false
         })
     });
-    if figures["raw_metrics"].is_object() {
-        figures["raw_metrics"]["thresholds"] = thresholds.collect();
+    if report["raw_metrics"].is_object() {
+        report["raw_metrics"]["thresholds"] = thresholds.collect();
     }
-    figures["result"] = json!(conclusion);
-    format!("{figures:#}\n")
+    report["result"] = json!(conclusion);
+    format!("{report:#}\n")
 }
 
-/// Reads a JSON report, which is packed if its name ends with `.gz`.
+/// Reads a JSON report, decompressing it if its name ends in `.gz`.
 pub(crate) fn read_json(path: &Path) -> io::Result<Value> {
     let file = File::open(path)?;
-    let is_packed = path.extension().is_some_and(|end| end == "gz");
-    let reader: Box<dyn Read> = if is_packed { Box::new(MultiGzDecoder::new(file)) } else { Box::new(file) };
+    let is_gzipped = path.extension().is_some_and(|end| end == "gz");
+    let reader: Box<dyn Read> = if is_gzipped { Box::new(MultiGzDecoder::new(file)) } else { Box::new(file) };
     Ok(serde_json::from_reader(BufReader::new(reader))?)
 }
 
-/// Whether a path leads to this file, also through links.
-fn is_same(path: &Path, file: io::Result<Metadata>) -> bool {
+/// Whether `path` refers to `file`, directly or through links.
+fn is_same_file(path: &Path, file: io::Result<Metadata>) -> bool {
     let (Ok(at_path), Ok(file)) = (fs::metadata(path), file) else { return false };
     at_path.dev() == file.dev() && at_path.ino() == file.ino()
 }

@@ -1,8 +1,8 @@
-//! The first screen of a report: the damage in large numbers, each with a picture.
+//! The scoreboard at the top of an HTML report: the damage in large numbers, each with a pictogram.
 //!
-//! A comparison has one [`Row`] for the seats and one for the cards, each without and with the protection. A
-//! sale has its seats and its cards side by side. A card shows what the table shows, so it has a green 0 only
-//! if the run has tested the protection.
+//! A comparison has one [`Row`] for seats and one for card charges, each without and with protection. A sale
+//! shows seats and charges side by side. Each [`Card`] (a UI tile) agrees with the table, so it has a green 0
+//! only if the run tested the protection.
 
 use buyers::{RoundReport, StrategyVerdict};
 use ticketing_types::plural;
@@ -11,7 +11,7 @@ use super::charts::marks::{Marks, Shape};
 use crate::evaluation::caveats::{DOUBLE_CHARGES, LAST_SEAT};
 use crate::evaluation::conclusion::{Conclusion, Kind, State};
 use crate::measurements::comparison::{ExperimentReport, SideReport};
-use crate::measurements::stats::Tickets;
+use crate::measurements::stats::TicketStats;
 
 pub(super) struct Row {
     pub(super) subject: &'static str,
@@ -24,38 +24,39 @@ pub(super) struct Card {
     pub(super) title: String,
     /// The damage, or a word such as "unknown".
     pub(super) count: String,
-    /// What `count` counts. A word has nothing here.
+    /// The unit of `count`. Empty if that is not a number.
     pub(super) unit: String,
     pub(super) css_class: &'static str,
     /// Further counts, each on its own line.
     pub(super) lines: Vec<String>,
     pub(super) marks: Option<Marks>,
     /// See [`Marks::of`].
-    room: i64,
+    slots: i64,
 }
 
-/// Returns the rows of a comparison.
 pub(super) fn of_comparison(experiments: &[ExperimentReport]) -> Vec<Row> {
     let row = |subject, is_about_seats| {
         let candidates = experiments.iter().filter(|it| {
             it.name.is_about_seats() == is_about_seats && it.traffic.is_none() && it.rounds().next().is_some()
         });
-        // A failure must not hide behind another experiment's green 0.
+        // Prefer a failed experiment, so that another one's green 0 cannot hide it.
         let shown = candidates.min_by_key(|it| (it.finding().outcome != State::Fail, it.name as u8))?;
         Some(Row { subject, scenario: shown.scenario.clone(), cards: shown.cards() })
     };
     [row("Seats", true), row("Cards", false)].into_iter().flatten().collect()
 }
 
-/// Returns the cards of a sale.
-pub(super) fn of_sale(tickets: &Tickets, conclusion: &Conclusion) -> Vec<Card> {
+/// Returns a sale's two cards, or none if the audit could not count the tickets.
+pub(super) fn of_sale(tickets: &TicketStats, conclusion: &Conclusion) -> Vec<Card> {
     let (Some(sold), Some(oversold)) = (tickets.sold, tickets.oversold) else { return Vec::new() };
     let is_unknown =
         conclusion.checks.iter().any(|it| it.kind == Kind::Audit && it.verdict == State::Unknown);
-    let is_gap = |name| conclusion.story.iter().flat_map(|story| &story.untested).any(|gap| gap == name);
+    let is_gap = |name| {
+        conclusion.explanation.iter().flat_map(|explanation| &explanation.untested).any(|gap| gap == name)
+    };
     let count = |damage: i64, chances: usize, name| match damage {
         0 if is_unknown => State::Unknown.name().to_owned(),
-        // The story of an earlier release lists no gaps.
+        // Also check `chances`, because older reports do not list untested cases.
         0 if chances == 0 || is_gap(name) => State::Untested.name().to_owned(),
         _ => damage.to_string(),
     };
@@ -75,13 +76,14 @@ pub(super) fn of_sale(tickets: &Tickets, conclusion: &Conclusion) -> Vec<Card> {
 }
 
 impl ExperimentReport {
-    /// Returns the side without the protection, and one with it.
+    /// Returns cards for the unprotected side and the most informative protected side.
     fn cards(&self) -> Vec<Card> {
         let (without, with): (Vec<_>, Vec<_>) =
             self.sides.iter().partition(|side| side.setting == self.name.unprotected());
         let rank = |side: &&SideReport| {
             let has_failed = side.result.verdict == StrategyVerdict::Fail;
-            // The check would prevent the damage even with a broken lock, so the lock alone says more.
+            // The write check would prevent damage even with a broken lock, so the lock alone is stronger
+            // evidence.
             let shows_lock = side.setting == "raft-unfenced" && self.cell(side) == "0";
             (!has_failed, !shows_lock, side.setting != "raft", !side.result.name.never_oversells())
         };
@@ -124,14 +126,14 @@ impl ExperimentReport {
     }
 
     fn draw(&self, card: &mut Card, round: &RoundReport) {
-        // Both sides get room for the most damage of any round.
+        // Size both sides' pictograms for the worst round, so that they share a scale.
         let most = self.rounds().map(|round| self.damage(round)).max().unwrap_or(0);
         if self.name.is_about_seats() {
-            card.room = round.capacity + most;
+            card.slots = round.capacity + most;
             card.draw_seats(round.capacity, round.sold, round.oversold, 0);
         } else {
             let buyers = round.account.with_ticket;
-            card.room = round.buyers + most;
+            card.slots = round.buyers + most;
             card.lines.push(format!("{} got a ticket", plural(buyers, "buyer")));
             card.draw_charges(buyers.cast_signed(), round.double_charged);
         }
@@ -139,11 +141,11 @@ impl ExperimentReport {
 }
 
 impl Card {
-    /// The unit is `noun`, in the plural if needed, and then `rest`.
+    /// Creates a card whose unit is `noun`, pluralized if needed, followed by `rest`.
     fn new(title: &str, count: String, noun: &str, rest: &str) -> Self {
         let unit = match count.as_str() {
             "1" => format!("{noun}{rest}"),
-            count if count.starts_with(|sign: char| sign.is_ascii_digit()) => format!("{noun}s{rest}"),
+            count if count.starts_with(|c: char| c.is_ascii_digit()) => format!("{noun}s{rest}"),
             _ => String::new(),
         };
         Self {
@@ -164,13 +166,13 @@ impl Card {
             ("free", "free", seats - taken),
             ("bad", "ticket without a seat", oversold),
         ];
-        self.marks = Marks::of(Shape::Seat, self.room, &groups);
+        self.marks = Marks::of(Shape::Seat, self.slots, &groups);
     }
 
     fn draw_charges(&mut self, first: i64, extra: i64) {
         self.marks = Marks::of(
             Shape::Card,
-            self.room,
+            self.slots,
             &[("good", "first charge", first), ("bad", "extra charge", extra)],
         );
     }

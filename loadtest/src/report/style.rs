@@ -5,7 +5,7 @@ use base64::prelude::BASE64_STANDARD;
 
 const RULES: &str = include_str!("../../templates/report.css");
 
-/// Returns the rules with the font itself, because a report is handed on as one file.
+/// Returns the style sheet with the font embedded, because a report is shared as a single file.
 pub(super) fn sheet() -> String {
     let faces = ticketing_page::FONTS.map(|(weight, font)| {
         let url = format!("data:font/woff2;base64,{}", BASE64_STANDARD.encode(font));
@@ -15,7 +15,7 @@ pub(super) fn sheet() -> String {
     format!("{RULES}{credit}\n{}", faces.concat())
 }
 
-/// Returns the CSS class of a verdict, or of a count of damage.
+/// Returns the CSS class for a verdict or damage count.
 pub(super) fn class_of(words: &str) -> &'static str {
     match words {
         "0" | "pass" => "good",

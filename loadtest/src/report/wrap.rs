@@ -1,11 +1,11 @@
-//! Breaks the sentences of a result into lines for a terminal.
+//! Wraps text for the terminal.
 
 use textwrap::{Options, WordSplitter};
 
-/// The width of the terminal.
+/// The assumed terminal width.
 pub(crate) const WIDTH: usize = 80;
 
-/// Breaks a text between words, and indents all lines except the first.
+/// Wraps text at 80 columns, indenting every line except the first, and appends a newline.
 pub fn wrap(text: &str, indent: usize) -> String {
     let indent = " ".repeat(indent);
     // Flags and URLs stay whole, so that they can be copied.
@@ -13,7 +13,7 @@ pub fn wrap(text: &str, indent: usize) -> String {
     textwrap::fill(text, options.subsequent_indent(&indent)) + "\n"
 }
 
-/// Returns the rows that a text fills in the terminal, which breaks a longer line itself.
+/// Counts the terminal rows that `text` occupies, including long lines that the terminal wraps.
 pub(crate) fn rows(text: &str) -> usize {
     text.lines().map(|line| console::measure_text_width(line).div_ceil(WIDTH).max(1)).sum()
 }

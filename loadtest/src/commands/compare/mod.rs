@@ -1,8 +1,8 @@
-//! `loadtest compare`: runs rounds of the experiments, and reports their sides next to each other.
+//! `loadtest compare`: runs the experiments, and compares the sides of each.
 //!
-//! `round_plans` plans the sides of an experiment, and `rounds` runs them. `rounds_by_rate` runs those of the
-//! experiment `traffic`. A pipe gets the details of each experiment when it has ended. The ending has the
-//! story, the table and the result. `scripted` runs a k6 script instead.
+//! `round_plans` plans an experiment's sides, and `rounds` runs them (`rounds_by_rate` for `traffic`). With
+//! `--details` or redirected output, each experiment's details are printed as it finishes. The final summary
+//! has an explanation, a table and the result. `scripted` runs a k6 script instead of the experiments.
 
 mod progress_meter;
 pub(crate) mod round_plans;
@@ -17,7 +17,7 @@ use kit_output::{errln, out};
 use service_kit::Machine;
 use ticketing_types::plural;
 
-use self::progress_meter::Meter;
+use self::progress_meter::ProgressMeter;
 use self::rounds::Rounds;
 use crate::cli::CompareArgs;
 use crate::evaluation::conclusion::{Conclusion, EXIT_INCOMPLETE};
@@ -40,7 +40,7 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
     }
     let mut reserved = ReservedFiles::reserve(report::files(&args.out).into(), EXIT_INCOMPLETE)?;
     let status = compare(args, &mut reserved).await;
-    reserved.settle_error(status)
+    reserved.record_error(status)
 }
 
 async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Result<u8> {
@@ -61,19 +61,19 @@ async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Re
         experiments,
         timelines,
     };
-    let line = args.typed.line_of("compare").with_reports_in(&args.out);
+    let line = args.typed.command_line("compare").with_reports_in(&args.out);
     let conclusion = comparison.conclude(args.max_p99_ms, &line);
     let written = reserved.write(&conclusion, report::contents(&comparison, &conclusion)?.map(Some));
     if written.is_err() {
-        // The terminal is now the only place for the result of several minutes.
-        out!("{}{}", conclusion.story_text(), report::summary(&comparison.experiments));
+        // The reports could not be written, so print the results rather than lose minutes of work.
+        out!("{}{}", conclusion.explanation_text(), report::summary(&comparison.experiments));
     }
     written?;
     print(&comparison, &conclusion, &args.out, has_details);
     Ok(conclusion.status())
 }
 
-/// Also returns the sales in the first rounds of the last tickets.
+/// Runs the selected experiments. Returns their reports and the first-round timelines of `LastTickets`.
 async fn run_experiments(
     args: &CompareArgs,
     target: &Target,
@@ -86,7 +86,7 @@ async fn run_experiments(
         .experiments
         .iter()
         .map(|&it| round_plans::sides(it, args).len() as u64 * u64::from(round_plans::rounds(it, args)));
-    let meter = Meter::new(rounds.sum());
+    let meter = ProgressMeter::new(rounds.sum());
     for &experiment in &args.experiments {
         let rounds = Rounds { experiment, args, shop: &target.shop, surroundings, meter: &meter };
         let (report, first_rounds) = rounds.run().await?;
@@ -110,7 +110,7 @@ fn print(comparison: &Comparison, conclusion: &Conclusion, folder: &Path, has_de
         out!("{}", report::wrap(&format!("Version {version}, {machine}. {profiles}"), 0));
         out!("{}\n", report::wrap(settings, 0));
     }
-    out!("{}", report::ending(comparison, conclusion, folder, has_details, Colors::of_stdout()));
+    out!("{}", report::terminal_summary(comparison, conclusion, folder, has_details, Colors::of_stdout()));
 }
 
 fn settings(args: &CompareArgs, target: &str) -> String {

@@ -1,5 +1,5 @@
-//! Shows on the standard error how far a comparison is: one bar in a terminal, and a line per finished round
-//! in a log.
+//! Shows a comparison's progress on stderr: a progress bar in a terminal, otherwise one line per finished
+//! round.
 
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ const REDRAW_EVERY: Duration = Duration::from_millis(200);
 
 const BAR: &str = "{bar:16} {percent:>3}% {wide_msg}";
 
-pub(super) struct Meter(ProgressBar);
+pub(super) struct ProgressMeter(ProgressBar);
 
-impl Meter {
-    /// Begins a comparison with so many rounds, those of all sides together.
+impl ProgressMeter {
+    /// `rounds` is the total over all experiments and sides.
     pub(super) fn new(rounds: u64) -> Self {
         let style = ProgressStyle::with_template(BAR).expect("a valid template");
         Self(kit_output::progress_bar(Some(rounds)).with_style(style).with_finish(ProgressFinish::AndClear))
@@ -28,7 +28,7 @@ impl Meter {
         }
     }
 
-    /// Shows the phases of a round until it has ended.
+    /// Awaits `round` while displaying its current phase.
     pub(super) async fn during<T>(
         &self,
         label: &str,
@@ -53,10 +53,11 @@ impl Meter {
         }
     }
 
-    /// Counts a round of a side. It has no report if the shop cannot run it.
+    /// Advances the bar by one round. `report` is `None` if the shop could not run it.
     pub(super) fn count(&self, round: &str, setting: &str, report: Option<&RoundReport>) {
         self.0.inc(1);
-        // The run may need many more minutes. The line goes with the bar, because the ending has the cause.
+        // Warn now, since the run may take many more minutes. The warning disappears with the bar, because
+        // the summary explains the cause.
         if let Some(RoundReport { unserved: unserved @ 1.., buyers, .. }) = report {
             let warning =
                 format!("A round did not serve {unserved} of its {buyers} buyers. Ctrl-C ends the run.");

@@ -1,8 +1,8 @@
-//! Turns an experiment and the flags of `loadtest compare` into the plans of its rounds.
+//! Turns an experiment and the flags of `loadtest compare` into round plans.
 //!
-//! An experiment has one plan, and *sides* that differ from it in one setting. A lock has three sides, so
-//! that each step adds one thing: `none`, the lock alone (`raft-unfenced`), and the lock with the check of
-//! its write (`raft`). The charge strategy switches the locks of checkout and billing together, but each
+//! An experiment has a base plan, and *sides* (variants) that differ in one setting. A lock is tested with
+//! three sides, so that each adds one safeguard: `none`, the lock alone (`raft-unfenced`), and the lock with
+//! its write check (`raft`). The charge strategy controls both checkout's and billing's locks, but each
 //! experiment sends its duplicates to only one of the two.
 //!
 //! The exception is `leader-fails`, whose sides are two separate tests, each with its own election.
@@ -16,10 +16,10 @@ use crate::cli::CompareArgs;
 use crate::experiment::Experiment;
 use crate::measurements::traffic;
 
-/// Most buyers of an experiment about money. Each of them gets a seat, and can be charged twice.
+/// Maximum buyers in a double-charge experiment. Each of them gets a seat, and can be charged twice.
 const PAYING_BUYERS_MAX: u32 = 50;
 
-/// Returns the rounds of each side.
+/// Returns the number of rounds per side.
 pub(crate) fn rounds(experiment: Experiment, args: &CompareArgs) -> u32 {
     match experiment {
         Experiment::Traffic => args.rates.len() as u32,
@@ -28,7 +28,7 @@ pub(crate) fn rounds(experiment: Experiment, args: &CompareArgs) -> u32 {
     }
 }
 
-/// Says in a few words what happens.
+/// Returns a short label for the experiment, such as "50 buyers click twice".
 pub(crate) fn scenario(experiment: Experiment, args: &CompareArgs) -> String {
     let plan = plan(experiment, args);
     let buyers = plural(plan.buyers, "buyer");
@@ -49,7 +49,7 @@ pub(crate) fn scenario(experiment: Experiment, args: &CompareArgs) -> String {
     }
 }
 
-/// Returns the value of the setting that differs, and the plan, of each side.
+/// Returns each side's name (its value of the varied setting) and plan.
 pub(crate) fn sides(experiment: Experiment, args: &CompareArgs) -> Vec<(&'static str, Plan)> {
     let plan = plan(experiment, args);
     let with_strategy = |&strategy: &Strategy| (strategy.name(), Plan { strategy, ..plan.clone() });
@@ -91,18 +91,18 @@ pub(crate) fn sides(experiment: Experiment, args: &CompareArgs) -> Vec<(&'static
 }
 
 /// Describes the settings that all sides share. For `leader-fails`, these are the settings of its sale.
-pub(crate) fn same(experiment: Experiment, args: &CompareArgs) -> String {
+pub(crate) fn shared_settings(experiment: Experiment, args: &CompareArgs) -> String {
     let plan = plan(experiment, args);
     let seats = format!("inventory's strategy {}", plan.strategy);
-    let money = format!("charge strategy {}", plan.charge_strategy());
+    let charges = format!("charge strategy {}", plan.charge_strategy());
     let keys = format!("{} payment keys", plan.payment_key());
     let settings = match experiment {
         Experiment::LastTickets
         | Experiment::PausedHolder
         | Experiment::LeaderFails
-        | Experiment::Traffic => [money, keys],
+        | Experiment::Traffic => [charges, keys],
         Experiment::DoubleClick | Experiment::DeliveredTwice => [seats, keys],
-        Experiment::LostReply => [seats, money],
+        Experiment::LostReply => [seats, charges],
     };
     let seats = plural(plan.events * plan.capacity, "seat");
     let each = if experiment == Experiment::Traffic { " for each event" } else { "" };
@@ -114,18 +114,18 @@ fn plan(experiment: Experiment, args: &CompareArgs) -> Plan {
     let fault = |point: &str, effect| FaultSpec { point: point.to_owned(), effect, percent: 100 };
     let buyers = args.buyers.min(PAYING_BUYERS_MAX);
     let plan = Plan {
-        // Always named, because a shop would otherwise derive it from inventory's strategy.
+        // Always set explicitly, because the shop would otherwise derive it from inventory's strategy.
         charge_strategy: Some(args.charge_strategy()),
         payment_key: args.payment_key,
         buyers,
-        // A second purchase needs a second seat, or it is refused before it pays.
+        // A duplicate purchase needs its own seat, or it is rejected before payment.
         capacity: 2 * buyers,
         storm: None,
         ..Plan::new(RunId::fresh(), Strategy::Raft)
     };
     match experiment {
         Experiment::LastTickets => Plan {
-            // The locks of the money take half of the time, and have their own experiments.
+            // Checkout's and billing's locks account for half the run time, and have their own experiments.
             charge_strategy: if args.quick {
                 args.charge_strategy.or(Some(ChargeStrategy::Unique))
             } else {
@@ -140,7 +140,7 @@ fn plan(experiment: Experiment, args: &CompareArgs) -> Plan {
         },
         Experiment::DoubleClick => Plan { clicks: 2, ..plan },
         Experiment::DeliveredTwice => Plan {
-            // With a stable key, the card gateway would stop the duplicate on both sides.
+            // With a stable key, the payment gateway would deduplicate the charge on every side.
             payment_key: args.payment_key.or(Some(PaymentKey::Fresh)),
             fault: Some(fault("checkout.payment-request", Effect::Duplicate)),
             ..plan
@@ -149,7 +149,7 @@ fn plan(experiment: Experiment, args: &CompareArgs) -> Plan {
         Experiment::PausedHolder => Plan { buyers: 2, capacity: 1, ..plan },
         Experiment::LeaderFails => Plan { buyers: failover::BUYERS, capacity: failover::SEATS, ..plan },
         Experiment::Traffic => Plan {
-            // Without the locks of the money, a slow shop can serve more events in the same time.
+            // Without checkout's and billing's locks, a slow shop can serve more events in the same time.
             charge_strategy: args.charge_strategy.or(Some(ChargeStrategy::Unique)),
             buyers: traffic::BUYERS,
             capacity: traffic::SEATS,

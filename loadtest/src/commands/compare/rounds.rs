@@ -1,7 +1,7 @@
 //! Runs the rounds of one experiment.
 //!
-//! The sides alternate, and each round starts with another one. So a machine that becomes slower affects all
-//! of them.
+//! The sides are interleaved, and their order rotates each round, so that a machine slowdown affects them
+//! all.
 
 use anyhow::bail;
 use buyers::failover::{self, Failover};
@@ -10,7 +10,7 @@ use buyers::{
     round,
 };
 
-use super::progress_meter::Meter;
+use super::progress_meter::ProgressMeter;
 use super::round_plans;
 use crate::cli::CompareArgs;
 use crate::drive_goose::send_buyers;
@@ -23,7 +23,7 @@ pub(super) struct Rounds<'a> {
     pub(super) args: &'a CompareArgs,
     pub(super) shop: &'a Shop,
     pub(super) surroundings: &'a Surroundings,
-    pub(super) meter: &'a Meter,
+    pub(super) meter: &'a ProgressMeter,
 }
 
 /// One side of an experiment, and its rounds so far.
@@ -36,7 +36,7 @@ pub(super) struct Side {
 }
 
 impl Rounds<'_> {
-    /// Runs all rounds. Also returns the sales in the first round of each side.
+    /// Runs all rounds. Returns the report and, for burst experiments, each side's first-round timeline.
     pub(super) async fn run(&self) -> anyhow::Result<(ExperimentReport, Vec<Timeline>)> {
         let Self { experiment, args, .. } = *self;
         self.meter.begin(experiment.title());
@@ -53,7 +53,7 @@ impl Rounds<'_> {
         let mut traffic = None;
         match experiment {
             Experiment::LeaderFails => {
-                failover = self.cut_off_leader(&mut sides[0]).await?;
+                failover = self.partition_leader(&mut sides[0]).await?;
                 self.hold_lock_across_election(&mut sides[1]).await?;
             }
             Experiment::PausedHolder => self.pause_holders(&mut sides).await?,
@@ -64,7 +64,7 @@ impl Rounds<'_> {
             name: experiment,
             scenario: round_plans::scenario(experiment, args),
             differs: experiment.differs(),
-            same: round_plans::same(experiment, args),
+            same: round_plans::shared_settings(experiment, args),
             sides: sides.into_iter().map(|side| side.judge(experiment)).collect(),
             failover,
             traffic,
@@ -108,7 +108,7 @@ impl Rounds<'_> {
         };
         let evidence =
             self.meter.during(label, &progress, round::play(self.shop, plan, &progress, burst)).await?;
-        if self.has_another_protection(&evidence) {
+        if self.used_other_protection(&evidence) {
             let wanted = plan.charge_strategy();
             let detail = format!(
                 "the shop did not use the charge strategy {wanted}: it is too old, or a service has no \
@@ -125,19 +125,19 @@ impl Rounds<'_> {
         Ok((report, Timeline::of(plan.strategy, &evidence.burst.records)))
     }
 
-    /// Whether the shop has replaced the lock that the experiment compares. Its result would be credited to
-    /// that lock.
-    fn has_another_protection(&self, evidence: &Evidence) -> bool {
+    /// Whether the shop used a different protection than the lock under test. The result would then be
+    /// wrongly credited to that lock.
+    fn used_other_protection(&self, evidence: &Evidence) -> bool {
         matches!(self.experiment, Experiment::DoubleClick | Experiment::DeliveredTwice)
             && (evidence.charge_strategy() != evidence.plan.charge_strategy()
                 || evidence.lock_use.without_lock.contains(self.experiment.service()))
     }
 
-    async fn cut_off_leader(&self, side: &mut Side) -> anyhow::Result<Option<Failover>> {
+    async fn partition_leader(&self, side: &mut Side) -> anyhow::Result<Option<Failover>> {
         let plan = Plan { seed: self.args.seed, ..side.plan.clone() };
         let progress = Progress::default();
         let mut goose_requests = None;
-        let mut course = None;
+        let mut timeline = None;
         let send = async |arrivals| {
             let sent =
                 send_buyers::one_by_one(self.shop, &plan, self.args.retry_for, &progress, arrivals).await?;
@@ -148,12 +148,12 @@ impl Rounds<'_> {
         match self.meter.during(&self.experiment.name(), &progress, round).await {
             Ok((report, seen)) => {
                 side.rounds.push(RoundReport { goose_requests, ..report });
-                course = Some(seen);
+                timeline = Some(seen);
             }
             Err(error) => side.unavailable = Some(why_unavailable(error.downcast()?)?),
         }
         self.meter.count("round 1/1", side.setting, side.rounds.first());
-        Ok(course)
+        Ok(timeline)
     }
 
     async fn hold_lock_across_election(&self, side: &mut Side) -> anyhow::Result<()> {
@@ -202,7 +202,7 @@ pub(super) fn why_unavailable(error: ShopError) -> Result<String, ShopError> {
 }
 
 /// Whether a round had more buyers than seats, but too few of them were served to test the protection.
-fn lacks_answers(round: &RoundReport) -> bool {
+fn served_too_few(round: &RoundReport) -> bool {
     // The verdict on a held lock already covers its buyers.
     !round.checks.contains_key(judge::HELD_LOCK)
         && round.buyers > round.capacity
@@ -214,7 +214,7 @@ impl Side {
     fn judge(self, experiment: Experiment) -> SideReport {
         let mut result = judge::strategy(self.plan.strategy, self.rounds);
         let is_clean = matches!(result.verdict, StrategyVerdict::Pass | StrategyVerdict::RaceNotReproduced);
-        if is_clean && experiment.is_about_seats() && result.rounds.iter().all(lacks_answers) {
+        if is_clean && experiment.is_about_seats() && result.rounds.iter().all(served_too_few) {
             result.verdict = StrategyVerdict::Unknown;
             result.reason = "too few buyers were served to oversell any seat".to_owned();
         }

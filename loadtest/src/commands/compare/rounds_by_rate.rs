@@ -1,7 +1,7 @@
-//! Runs the experiment [`traffic`]: one round for each rate.
+//! Runs the [`traffic`] experiment: one round per arrival rate.
 //!
-//! Both sides sell in the same round, each at its own events. A machine that is slower for some seconds then
-//! affects both, which matters because the lock adds only a few milliseconds.
+//! Both sides run concurrently, each with its own events. A brief machine slowdown then affects both, which
+//! matters because the lock adds only a few milliseconds.
 
 use std::time::{Duration, Instant};
 
@@ -12,12 +12,12 @@ use super::rounds::{Rounds, Side, why_unavailable};
 use crate::drive_goose::send_buyers;
 use crate::measurements::traffic::{self, BUYERS, Curve, HALL_SEATS, Load, Point, SEATS};
 
-/// The clients that find the full speed of the shop, and their time.
+/// Concurrency and duration of the calibration run, which measures the shop's peak throughput.
 const CLIENTS: u32 = 16;
-const FULL_SPEED_FOR: Duration = Duration::from_secs(2);
+const CALIBRATION_TIME: Duration = Duration::from_secs(2);
 
 impl Rounds<'_> {
-    /// Takes the side without the lock, and that with it. Returns `None` if the shop cannot run them.
+    /// Runs the rates on two `sides`: `none`, then `raft`. Returns `None` if the shop cannot run them.
     pub(super) async fn send_traffic(&self, sides: &mut [Side]) -> anyhow::Result<Option<Curve>> {
         let [none, raft] = sides else { return Ok(None) };
         let label = "traffic: choosing a load that the shop can serve";
@@ -50,7 +50,7 @@ impl Rounds<'_> {
             let round = self.send_rate([none, raft], rate, load, &progress);
             curve.points.insert(0, self.meter.during(&label, &progress, round).await?);
         }
-        // Like the points, the rounds begin with the lowest rate.
+        // Order the rounds like the points, lowest rate first.
         none.rounds.reverse();
         raft.rounds.reverse();
         Ok(Some(curve))
@@ -73,7 +73,7 @@ impl Rounds<'_> {
         let arrivals = load.arrivals(rate, traffic::seconds(rate, self.args.quick), seed);
         let buyers = arrivals[0].len() as u32;
         let events = arrivals[0].len() as u32 / BUYERS;
-        let plans = sides.each_ref().map(|side| Plan { seed, events, buyers, ..anew(&side.plan) });
+        let plans = sides.each_ref().map(|side| Plan { seed, events, buyers, ..with_fresh_ids(&side.plan) });
         let mut schedule = Vec::new();
         for (plan, times) in plans.iter().zip(&arrivals) {
             shop.prepare(plan).await?;
@@ -104,15 +104,17 @@ impl Rounds<'_> {
     }
 }
 
-/// Returns a plan with its own events and keys. All rounds have the same seed, which would repeat the keys.
-fn anew(plan: &Plan) -> Plan {
+/// Copies a plan with fresh event ids and idempotency keys. All rounds share one seed, so they would
+/// otherwise reuse the keys.
+fn with_fresh_ids(plan: &Plan) -> Plan {
     let Plan { run, secret, .. } = Plan::new(RunId::fresh(), plan.strategy);
     Plan { run, secret, ..plan.clone() }
 }
 
-/// Lets the shop sell at full speed for a moment, with the lock. Each client has its own event.
+/// Briefly measures peak throughput with the lock, and derives the load from it. Each client has its own
+/// event.
 async fn choose_load(shop: &Shop, with_lock: &Plan) -> Result<Load, ShopError> {
-    let plan = Plan { events: CLIENTS, capacity: 1_000_000, ..anew(with_lock) };
+    let plan = Plan { events: CLIENTS, capacity: 1_000_000, ..with_fresh_ids(with_lock) };
     shop.probe(&plan).await?;
     shop.prepare(&plan).await?;
     let began = Instant::now();
@@ -120,7 +122,7 @@ async fn choose_load(shop: &Shop, with_lock: &Plan) -> Result<Load, ShopError> {
         let mut times_ms = Vec::new();
         for buyer in (client..).step_by(CLIENTS as usize) {
             let sent = Instant::now();
-            if sent - began > FULL_SPEED_FOR {
+            if sent - began > CALIBRATION_TIME {
                 break;
             }
             if shop.buy(&plan.burst_order(buyer), plan.request_timeout).await.is_completed() {
@@ -130,7 +132,7 @@ async fn choose_load(shop: &Shop, with_lock: &Plan) -> Result<Load, ShopError> {
         times_ms
     });
     let load = Load::of(join_all(clients).await.concat(), began.elapsed());
-    // The shop captures the money after its answers, which must not slow down the first rate.
+    // The shop captures payments after it responds. Wait for that, or it would slow down the first rate.
     shop.audit_at_rest(&plan.event_ids(), plan.rest_timeout).await;
     Ok(load)
 }

@@ -1,8 +1,8 @@
 //! Runs `--count-command` for the script.
 //!
 //! A k6 script cannot start a program, so this module serves the command's output on loopback, under a random
-//! path. It reads nothing from a request, so no text of the shop can reach the command. The command and its
-//! errors may contain a password, and are never printed.
+//! path. It ignores the request's content, so the shop cannot inject text into the command. The command and
+//! its errors may contain a password, and are never printed.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 pub(super) const TIME_LIMIT: Duration = Duration::from_secs(30);
 const OUTPUT_BYTES_MAX: usize = 64 * 1024;
 
-/// Serves until it is dropped.
+/// The loopback server. Dropping it stops it.
 pub(super) struct Server {
     pub(super) url: String,
     _task: JoinSet<std::io::Result<()>>,
@@ -39,7 +39,7 @@ impl Server {
     }
 }
 
-/// Runs a command, and returns what it has written to `stdout`, if that is a pipe.
+/// Runs a shell command with a timeout. Returns its output, which is empty unless `stdout` is piped.
 pub(super) async fn output_of(command: &str, stdout: Stdio, limit: Duration) -> anyhow::Result<Vec<u8>> {
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut shell = Command::new("sh");
@@ -51,7 +51,7 @@ pub(super) async fn output_of(command: &str, stdout: Stdio, limit: Duration) -> 
     output
 }
 
-/// A shell. If it is dropped while it runs, the programs that it has started end, too.
+/// A shell in its own process group. Dropping it while it runs kills the whole group.
 struct ProcessGroup(Child);
 
 impl ProcessGroup {
@@ -73,7 +73,7 @@ impl ProcessGroup {
 impl Drop for ProcessGroup {
     fn drop(&mut self) {
         if let Some(leader) = self.0.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
-            // An error means that all have ended.
+            // An error means that the processes have already exited.
             let _ = kill_process_group(leader, Signal::KILL);
         }
     }

@@ -1,5 +1,5 @@
-//! The files of the script: the short one that a user edits, and the folder `race` beside it with the modules
-//! that it imports.
+//! Writes and validates the race script: a short file that the user edits, and the modules that it imports
+//! from the adjacent `race` folder.
 
 use std::fs;
 use std::io::Write as _;
@@ -50,14 +50,15 @@ pub(super) fn write(script: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Refuses another k6 script before it buys anything, and one that would ignore a flag. Warns of other rules.
+/// Validates `--script` before it buys anything. Rejects a script that did not come from `--init`, or is too
+/// old for a given flag. Warns if its modules differ from this release's.
 pub(super) fn check(script: &Path, args: &RaceArgs) -> anyhow::Result<()> {
     let name = script.display();
     ensure!(script.is_file(), "--script: {name} is not a file; `loadtest race --init` writes one");
     let text = fs::read_to_string(script).with_context(|| format!("cannot read {name}"))?;
     let folder = script.with_file_name("race");
     let has_modules = text.contains("race/run.js");
-    // Earlier releases wrote all code into the one file.
+    // Earlier releases generated a single file without modules.
     ensure!(
         has_modules || text.contains(super::VERDICT_FILE),
         "--script: {name} was not created by --init; run it with `loadtest run`"
@@ -83,7 +84,7 @@ pub(super) fn check(script: &Path, args: &RaceArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whether something else than this text is at the path.
+/// Whether `path` exists but is unreadable or differs from `text`.
 fn differs(path: &Path, text: &str) -> bool {
     path.exists() && !fs::read(path).is_ok_and(|found| found == text.as_bytes())
 }

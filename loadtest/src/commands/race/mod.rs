@@ -1,9 +1,8 @@
 //! `loadtest race`: looks for a race in the user's own shop.
 //!
-//! The script `own-shop.js` sends the buyers and decides the verdict, so k6 and `loadtest run` give the same
-//! one. This module runs it with `loadtest run` in another process. That process has its own environment,
-//! because variables such as `BODY` or `K6_VUS`, and the configuration file of k6, would change the test.
-//! With a reset, each round is one such process.
+//! The script `own-shop.js` sends the buyers and decides the verdict, so k6 and `loadtest run` agree. This
+//! module runs it with `loadtest run` in a child process, one per round. The child gets a clean environment,
+//! because variables such as `BODY` or `K6_VUS`, or k6's configuration file, would change the test.
 
 mod count;
 mod files;
@@ -23,13 +22,13 @@ use tokio::process::{ChildStderr, Command};
 
 use crate::cli::RaceArgs;
 
-/// Names the file to which the script writes `pass`, `fail` or `unknown`. Further words can follow: one for
-/// each observation, and `remembers-buyers` in round 0.
+/// Environment variable with the path to which the script writes `pass`, `fail` or `unknown`. More words can
+/// follow: one per observation, and `remembers-buyers` in round 0.
 const VERDICT_FILE: &str = "VERDICT_FILE";
-/// The number of the round. In round 0, the script only checks the reset.
+/// Environment variable with the round number. In round 0, the script only checks the reset.
 const ROUND: &str = "ROUND";
 
-/// Each value is the exit status.
+/// The script's verdict. The discriminant is the exit status.
 #[derive(Clone, Copy, PartialEq)]
 enum Verdict {
     Pass = 0,
@@ -37,12 +36,12 @@ enum Verdict {
     Unknown = 2,
 }
 
-/// What one run of the script has found.
+/// The result of one script run.
 struct Outcome {
     verdict: Verdict,
     /// The text for the user.
     report: String,
-    /// Whether the sold-out shop shows an earlier buyer a ticket. Only round 0 tries that.
+    /// Whether a returning buyer is shown a ticket although the shop is sold out. Only round 0 tests this.
     remembers_buyers: bool,
     /// Whether the report warns that a rate limit can hide the race.
     was_throttled: bool,
@@ -77,9 +76,9 @@ pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
     };
     out!("{report}");
     if verdict == Verdict::Pass && has_rounds(args) {
-        // In round 2, the rush is at all seats that are left.
-        let has_rush = args.rounds > 1 && args.seats.is_some_and(|seats| seats > 1);
-        let contests = if has_rush { args.rounds - 1 } else { args.rounds };
+        // Round 2 does not count: its burst competes for all remaining seats, not just the last.
+        let has_multi_seat_burst = args.rounds > 1 && args.seats.is_some_and(|seats| seats > 1);
+        let contests = if has_multi_seat_burst { args.rounds - 1 } else { args.rounds };
         let times = match contests {
             1 => "once".to_owned(),
             times => format!("{times} times"),
@@ -99,11 +98,11 @@ fn has_rounds(args: &RaceArgs) -> bool {
 }
 
 async fn run_once(args: &RaceArgs, command: &mut Command) -> anyhow::Result<Outcome> {
-    // Each round has a new file, so that none can take over the verdict of an earlier one.
+    // Use a new file per round, so that a stale verdict is never read.
     let file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
     let mut child = command.env(VERDICT_FILE, file.path()).spawn().context("cannot start `loadtest run`")?;
     let log = child.stderr.take().context("`loadtest run` has no log")?;
-    let (failure, ended) = tokio::try_join!(pass_on(log), child.wait_with_output())?;
+    let (failure, ended) = tokio::try_join!(forward_log(log), child.wait_with_output())?;
 
     let is_complete = ended.status.success() || ended.status.code() == Some(Exit::Thresholds as i32);
     let findings = fs::read_to_string(file.path()).unwrap_or_default();
@@ -114,7 +113,7 @@ async fn run_once(args: &RaceArgs, command: &mut Command) -> anyhow::Result<Outc
         Some("unknown") if is_complete => Verdict::Unknown,
         _ if failure.is_empty() => bail!("the script exited without a verdict ({})", ended.status),
         _ if args.script.is_some() => bail!("{}", failure.join("\n")),
-        // The lines of the built-in script mean nothing to the user.
+        // Omit the stack trace: the built-in script's line numbers mean nothing to the user.
         _ => bail!("{}", failure[0].trim_start_matches("Error: ")),
     };
     let report = String::from_utf8_lossy(&ended.stdout).into_owned();
@@ -144,8 +143,8 @@ fn command(args: &RaceArgs, script: &Path) -> anyhow::Result<Command> {
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut command = Command::new(env::current_exe()?);
     command.env_clear().envs(certificates).envs(variables::of(args)?);
-    // The logins of all buyers can take long, because hashing a password is slow. So can the comparison of
-    // 10,000 answers.
+    // Raise the time limits: logging in all buyers can be slow because of password hashing, and so can
+    // comparing 10,000 responses.
     command.args(["run", "--quiet", "--together-limit=2m", "--busy-limit=2m"]);
     if args.insecure {
         command.arg("--insecure-skip-tls-verify");
@@ -155,14 +154,14 @@ fn command(args: &RaceArgs, script: &Path) -> anyhow::Result<Command> {
     Ok(command)
 }
 
-/// Prints the log, without the warnings that the verdict sums up. Returns the lines that say why
-/// `loadtest run` has failed.
-async fn pass_on(log: ChildStderr) -> std::io::Result<Vec<String>> {
+/// Forwards the child's stderr, except for warnings that the verdict summarizes. If `loadtest run` fails, its
+/// error lines are returned instead of printed.
+async fn forward_log(log: ChildStderr) -> std::io::Result<Vec<String>> {
     let mut lines = BufReader::new(log).lines();
     let mut failure = Vec::new();
     while let Some(line) = lines.next_line().await? {
         if line.starts_with("Result: ") {
-            // That of `loadtest run`. The script has its own verdict.
+            // Drop the result line of `loadtest run`, because the script prints its own verdict.
         } else if line.starts_with("loadtest: ") || !failure.is_empty() {
             failure.push(line.trim_start_matches("loadtest: ").to_owned());
         } else if !line.contains("] Request Failed: ") && !line.contains("] meeting point ") {

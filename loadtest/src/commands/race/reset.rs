@@ -16,7 +16,7 @@ pub(super) enum Reset {
 }
 
 impl Reset {
-    /// Returns `None` if no flag names a reset.
+    /// Returns `None` if neither flag is set.
     pub(super) fn of(args: &RaceArgs) -> anyhow::Result<Option<Self>> {
         let Some(text) = &args.reset else {
             return Ok(args.reset_command.clone().map(Self::Command));
@@ -30,14 +30,15 @@ impl Reset {
         };
         // A redirect may lead to a login page, whose 200 would look like a reset.
         let client = builder.redirect(redirect::Policy::none()).timeout(TIME_LIMIT);
-        // The shop may close an idle connection just when the next reset uses it.
+        // Disable connection reuse: the shop may close an idle connection just as the next reset uses it.
         let client = client.pool_max_idle_per_host(0);
         Ok(Some(Self::Url(client.build().context("--reset: cannot create a client")?, url)))
     }
 
     pub(super) async fn run(&self) -> anyhow::Result<()> {
         match self {
-            // Without a pipe, a command may print much, and restart the shop in the background.
+            // Discard the output, so that the command can print any amount, or restart the shop in the
+            // background without holding a pipe open.
             Self::Command(command) => {
                 output_of(command, Stdio::null(), TIME_LIMIT).await.context("--reset-command")?;
             }

@@ -1,9 +1,9 @@
 //! `--rounds`: resets the shop and repeats the test, until a round does not pass.
 //!
-//! A round is a reset and one run, so it proves whatever one run proves. Before the rounds, a *check* buys
-//! the seats one by one. If it gets too many, the cause is not a race: the reset has left too many seats, or
-//! the shop oversells anyway, as one with a cached stock does. A client cannot tell these two apart, so the
-//! output names both, and the shop cannot pass.
+//! Each round is a reset followed by a complete run. Before the rounds, a *reset check* buys the seats
+//! sequentially. If it gets too many, the cause is not a race: either the reset left too many seats, or the
+//! shop oversells anyway, for example because it caches its stock. A client cannot tell these apart, so the
+//! output mentions both, and the shop cannot pass.
 
 use kit_output::outln;
 use tokio::process::Command;
@@ -12,8 +12,8 @@ use super::reset::Reset;
 use super::{Outcome, ROUND, Verdict, run_once};
 use crate::cli::RaceArgs;
 
-/// The number by which the script recognises the check.
-const CHECK: u32 = 0;
+/// The round number that tells the script to run the reset check.
+const RESET_CHECK: u32 = 0;
 
 const MAY_KEEP_TICKETS: &str = "\
 Unknown: the reset check failed, so no round was run.
@@ -58,10 +58,11 @@ pub(super) async fn run(args: &RaceArgs, command: &mut Command) -> anyhow::Resul
     };
 
     // 1. Check the reset.
-    let check = run_round(CHECK).await?;
+    let check = run_round(RESET_CHECK).await?;
     if check.remembers_buyers {
-        // The same buyers come again. If they still have their tickets, the seats go to further buyers.
-        let second_check = run_round(CHECK).await?;
+        // Repeat with the same buyers. If their tickets survived the reset, the seats go to additional
+        // buyers.
+        let second_check = run_round(RESET_CHECK).await?;
         if second_check.verdict != Verdict::Pass {
             return Ok(unknown(second_check, MAY_KEEP_TICKETS));
         }
@@ -92,7 +93,8 @@ pub(super) async fn run(args: &RaceArgs, command: &mut Command) -> anyhow::Resul
         last = with_remark(last, REFUSED_TOO_EARLY_EARLIER);
     }
 
-    // 4. Add what the check has shown. A round that passes has itself sold the right number of seats.
+    // 4. Combine with the reset check. A passing round sold the right number of seats, so it makes up for an
+    // inconclusive check.
     Ok(match (check.verdict, last.verdict) {
         (Verdict::Fail, Verdict::Pass) => unknown(check, OVERSOLD_ONLY_IN_CHECK),
         (Verdict::Fail, _) => with_remark(last, OVERSOLD_WITHOUT_RACE),

@@ -10,13 +10,13 @@ use kit_text::input::{http_url, with_scheme};
 
 use crate::cli::{CURL, RaceArgs};
 
-/// The body is passed in a variable, for which Linux allows 128 KiB.
+/// The body is passed in an environment variable, which Linux limits to 128 KiB.
 const BODY_KIB_MAX: usize = 100;
 
 /// Returns the name and the value of each variable.
 pub(super) fn of(args: &RaceArgs) -> anyhow::Result<Vec<(&str, String)>> {
     let urls = urls(args)?;
-    // The error of `url` would show the query, which may have a token.
+    // Discard `url`'s error, because it would print the query string, which may contain a token.
     let count = args
         .count
         .as_deref()
@@ -24,7 +24,7 @@ pub(super) fn of(args: &RaceArgs) -> anyhow::Result<Vec<(&str, String)>> {
     let body = body(args)?;
     let headers = headers(args, body.as_deref())?;
     let number = |flag: Option<u32>| flag.map(|number| number.to_string());
-    let of_flags = [
+    let from_flags = [
         ("URL", Some(urls.join(" "))),
         ("METHOD", Some(args.method.clone())),
         ("BODY", body),
@@ -40,7 +40,7 @@ pub(super) fn of(args: &RaceArgs) -> anyhow::Result<Vec<(&str, String)>> {
         ("QUEUED", args.queued.then(|| "1".to_owned())),
     ];
     let mut variables: Vec<_> =
-        of_flags.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
+        from_flags.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
     for pair in &args.env {
         let variable = pair.split_once('=').filter(|(name, _)| !name.contains("://"));
         let (name, value) = variable.context("-e needs NAME=VALUE; for curl's -e, use -H 'Referer: URL'")?;
@@ -53,7 +53,8 @@ pub(super) fn of(args: &RaceArgs) -> anyhow::Result<Vec<(&str, String)>> {
     Ok(variables)
 }
 
-/// Returns the URL of each instance. Each gets the user's cookies, so a stray word must not pass as a host.
+/// Returns each instance's URL. All of them receive the user's cookies, so a stray argument must not be
+/// mistaken for a host.
 fn urls(args: &RaceArgs) -> anyhow::Result<Vec<String>> {
     let words: Vec<_> = args.urls.iter().filter(|word| *word != CURL).chain(&args.url).collect();
     let first = words.first().context("the purchase URL is missing")?;
@@ -68,7 +69,7 @@ fn urls(args: &RaceArgs) -> anyhow::Result<Vec<String>> {
             || words.iter().all(|word| path(word).is_some() && path(word) == path(first)),
         "an argument is neither a flag nor a URL: check the quoting, and start each URL with http(s)://"
     );
-    // Browsers put a backslash before each bracket, which curl would read as a range.
+    // "Copy as cURL" escapes brackets with backslashes, because curl would read them as a range.
     words
         .iter()
         .map(|word| url(&if is_pasted(args) { word.replace('\\', "") } else { (*word).clone() }))
@@ -79,14 +80,14 @@ fn is_pasted(args: &RaceArgs) -> bool {
     args.urls.iter().any(|word| word == CURL)
 }
 
-/// Checks a URL, and keeps its text: the parser would encode `{buyer}`.
+/// Validates a URL and adds a missing scheme. Avoids the parsed form, which would percent-encode `{buyer}`.
 pub(super) fn url(text: &str) -> anyhow::Result<String> {
     ensure!(!text.starts_with('/'), "the URL needs a host, as in http://127.0.0.1:3000/buy");
     http_url(text).map_err(anyhow::Error::msg)?;
     Ok(with_scheme("http", text))
 }
 
-/// Returns `None` for the default of the script.
+/// Builds the request body. `None` selects the script's default.
 fn body(args: &RaceArgs) -> anyhow::Result<Option<String>> {
     let mut parts = args.data_raw.clone();
     for part in &args.data {
@@ -110,7 +111,7 @@ fn body(args: &RaceArgs) -> anyhow::Result<Option<String>> {
     if uses_default { Ok(None) } else { Ok(Some(body)) }
 }
 
-/// As in curl, `-` is the standard input.
+/// Reads a body file. As in curl, `-` means stdin.
 fn read(path: &str) -> anyhow::Result<String> {
     let file = File::open(if path == "-" { "/dev/stdin" } else { path })?;
     let text = std::io::read_to_string(file.take(BODY_KIB_MAX as u64 * 1024 + 1))?;
@@ -120,8 +121,8 @@ fn read(path: &str) -> anyhow::Result<String> {
 
 fn headers(args: &RaceArgs, body: Option<&str>) -> anyhow::Result<Vec<String>> {
     let mut headers = args.header.clone();
-    // A browser's headers about its own connection and body are wrong for ours. `Name;` is how curl writes an
-    // empty header.
+    // Drop pasted headers that describe the browser's own connection and body, and empty ones (`Name;` in
+    // curl's syntax).
     headers.retain(|line| match line.split_once(':') {
         Some((name, _)) => {
             !["connection", "content-length", "te"].contains(&name.trim().to_lowercase().as_str())
@@ -139,7 +140,8 @@ fn headers(args: &RaceArgs, body: Option<&str>) -> anyhow::Result<Vec<String>> {
     Ok(headers)
 }
 
-/// The body cannot be parsed yet, because it may contain `{buyer}`.
+/// Guesses from the first character, because a body with placeholders such as `{buyer}` is not valid JSON
+/// yet.
 fn is_json(body: &str) -> bool {
     body.trim_start().starts_with(['{', '['])
 }

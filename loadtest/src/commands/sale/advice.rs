@@ -1,4 +1,4 @@
-//! [`Advice`]: another size for a sale whose buyers have not competed, or were too many. Pure.
+//! [`Advice`]: suggests a better size for a sale that had no contention, or that overloaded the shop.
 
 use buyers::{Plan, RoundReport};
 use ticketing_types::plural;
@@ -6,30 +6,30 @@ use ticketing_types::plural;
 use crate::cli::CommandLine;
 use crate::evaluation::threshold::Threshold;
 
-/// The users of a suggested load. It has as many events, because each last seat is one more chance for a
-/// short race.
+/// The number of users in a suggested load. It is also the number of events, because each last seat is
+/// another chance to hit a narrow race window.
 const USERS: u64 = 20;
 
-/// The load that a sale has sent.
+/// A sale's load settings.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Load {
     pub(super) users_max: u64,
-    /// In percent of the buyers.
+    /// Percentage of buyers who click twice.
     pub(super) double_clicks: u32,
     pub(super) is_throttled: bool,
 }
 
-/// Why a sale has tested nothing, and which flags would change that.
+/// Why a sale tested nothing, and which flags would fix that.
 pub(super) struct Advice {
     pub(super) why: String,
     flags: Vec<(&'static str, String)>,
-    /// The load that these flags replace, unless they change only the seats.
+    /// The load that `flags` replaces, or `None` if they only change the events and seats.
     replaces: Option<Load>,
 }
 
 impl Advice {
-    /// Returns the advice for a sale in which no buyers have competed for a last seat.
-    pub(super) fn for_contest(load: Load, report: &RoundReport) -> Self {
+    /// Returns the advice for a sale in which no buyers competed for a last seat.
+    pub(super) fn for_contention(load: Load, report: &RoundReport) -> Self {
         let buyers = &report.account;
         let served = buyers.served();
         let had_enough = buyers.sold_out == 0 && report.oversold == 0;
@@ -43,8 +43,8 @@ impl Advice {
         Self { why: format!("{} were enough for {whom}", plural(report.capacity, "seat")), ..advice }
     }
 
-    /// Returns seats for half of the buyers, or `None` if this load is too light for buyers to compete. The
-    /// caller adds the reason.
+    /// Suggests enough seats for half the buyers, or `None` if the load is too light for contention. The
+    /// caller fills in `why`.
     pub(super) fn fewer_seats(load: Load, buyers: u64) -> Option<Self> {
         if buyers < 4 || load.users_max <= 1 || load.is_throttled {
             return None;
@@ -58,12 +58,12 @@ impl Advice {
         })
     }
 
-    /// Returns a load with many last seats, and enough buyers for each.
+    /// Suggests many small events, with enough buyers to compete for each last seat.
     pub(super) fn more_rivals(load: Load) -> Self {
         Self::with_users(USERS, "5s", load)
     }
 
-    /// Returns a load that needs half of the speed with which the shop has sold, if that is less than before.
+    /// Suggests a load of about half the measured ticket rate, or `None` if that would not mean fewer users.
     pub(super) fn fewer_users(load: Load, report: &RoundReport) -> Option<Self> {
         // Each user buys about once a second.
         let tickets_per_s = report.account.with_ticket as f64 / (report.wall_ms / 1000.0);
@@ -82,10 +82,10 @@ impl Advice {
         }
     }
 
-    /// Returns the command of a sale that follows this advice. `line` is that of the sale with this plan.
+    /// Applies the advice to `line`, the command line that produced `plan`.
     pub(super) fn apply(&self, plan: &Plan, thresholds: &[Threshold], mut line: CommandLine) -> CommandLine {
         if let Some(load) = self.replaces {
-            // These may have come from the script, which is left out.
+            // `--script` is dropped, so settings that may have come from it become explicit flags.
             line = line.for_same_shop_with(&["timeout", "strict"]).with_each("threshold", thresholds);
             line = line.with("strategy", plan.strategy);
             if let Some(strategy) = plan.charge_strategy {
@@ -101,7 +101,7 @@ impl Advice {
         line
     }
 
-    /// Returns the reason and the flags in one text, for the check of the audit.
+    /// Formats the reason and the suggested flags as one message.
     pub(super) fn text(&self) -> String {
         let change = match self.replaces {
             None => "offer fewer seats",

@@ -1,9 +1,8 @@
-//! Finds out whether a sale has tested the protection of its seats, and that of the money. Pure.
+//! Detects whether a sale had enough contention to test for overselling and double charges.
 //!
-//! A shop with seats to spare oversells nothing, and buyers who come one after the other need no lock. So a
-//! sale is a test only if buyers have *competed* for the last seats of an event: at one moment, more of them
-//! waited for an answer than seats were left. In the same way, only two clicks of one buyer that are in the
-//! shop at the same moment can be charged twice.
+//! A shop with spare seats cannot oversell, and sequential buyers need no lock. So a sale is a real test only
+//! if buyers *competed* for an event's last seats: at some moment, more purchases were in flight than seats
+//! were left. Likewise, a double click tests the protection only if its two requests overlap.
 
 use std::collections::HashMap;
 
@@ -11,57 +10,55 @@ use buyers::{Burst, Plan, Record, Request};
 
 use crate::drive_goose::purchases::{is_error, is_sale};
 
-/// Returns the number of events at whose last seats buyers have competed.
+/// Counts the events whose last seats were contested.
 pub(super) fn contested(plan: &Plan, sent: &Burst) -> usize {
     let mut events = vec![Vec::new(); plan.events as usize];
-    // A request that was turned away may never have reached the seats, and neither has a repeated one.
+    // Ignore replays, and failed requests, which may never have reached inventory.
     let has_competed =
         |it: &Request| !it.answer.replayed && (it.answer.is_completed() || it.answer.is_sold_out());
-    // After the last ticket, there is nothing to compete for. Most requests of a long sale come then.
+    // Requests sent after the last ticket cannot compete. Skipping them discards most of a long sale.
     let tickets = sent.requests().filter(|it| is_sale(it.answer));
     let last_ticket_ms = tickets.map(|it| it.answered_ms()).fold(0.0, f64::max);
     for record in sent.requests().filter(has_competed).filter(|it| it.sent_ms < last_ticket_ms) {
         let moments = &mut events[(record.index % plan.events) as usize];
         let tickets = if record.answer.is_completed() { 1 } else { 0 };
-        moments.push(Moment { at_ms: record.sent_ms, change_of_waiting: 1, tickets: 0 });
-        moments.push(Moment { at_ms: record.answered_ms(), change_of_waiting: -1, tickets });
+        moments.push(Moment { at_ms: record.sent_ms, in_flight_delta: 1, tickets: 0 });
+        moments.push(Moment { at_ms: record.answered_ms(), in_flight_delta: -1, tickets });
     }
     for moments in &mut events {
-        // At the same time, an answer comes before a request.
-        moments
-            .sort_by(|a, b| a.at_ms.total_cmp(&b.at_ms).then(a.change_of_waiting.cmp(&b.change_of_waiting)));
+        // On a tie, responses sort first, so that back-to-back requests do not overlap.
+        moments.sort_by(|a, b| a.at_ms.total_cmp(&b.at_ms).then(a.in_flight_delta.cmp(&b.in_flight_delta)));
     }
     events.iter().filter(|moments| is_contested(moments, plan.capacity)).count()
 }
 
-/// A request or an answer for one event.
+/// The start or end of a request for one event.
 #[derive(Clone)]
 struct Moment {
     at_ms: f64,
-    change_of_waiting: i64,
+    in_flight_delta: i64,
     tickets: i64,
 }
 
-/// Whether more buyers were ever waiting than seats were left. The moments are sorted by time.
+/// Whether in-flight purchases ever outnumbered the remaining seats. `moments` must be sorted by time.
 fn is_contested(moments: &[Moment], capacity: u32) -> bool {
-    let mut waiting = 0;
+    let mut in_flight = 0;
     let mut seats_left = i64::from(capacity);
     for moment in moments {
-        waiting += moment.change_of_waiting;
+        in_flight += moment.in_flight_delta;
         seats_left -= moment.tickets;
-        if seats_left > 0 && waiting > seats_left {
+        if seats_left > 0 && in_flight > seats_left {
             return true;
         }
     }
     false
 }
 
-/// Returns the number of buyers who have got a ticket, and whose two clicks were in the shop at the same
-/// moment.
+/// Counts the buyers who got a ticket and whose two clicks overlapped.
 pub(super) fn double_clicks(records: &[Record]) -> usize {
     let mut first_clicks = HashMap::new();
     let mut count = 0;
-    // A click that found no seat could not be charged, whatever protects the money.
+    // A click that found no seat cannot be charged under any charge strategy.
     for second in records.iter().filter(|it| !is_error(&it.answer) && !it.answer.is_sold_out()) {
         let Some(first) = first_clicks.insert(second.index, second) else { continue };
         let overlap = first.sent_ms < second.answered_ms() && second.sent_ms < first.answered_ms();
@@ -86,7 +83,7 @@ mod tests {
 
     /// How the buyers of one event arrive.
     #[derive(Debug, Clone, Copy, PartialEq)]
-    enum Story {
+    enum Pattern {
         OneByOne,
         PairWithSeatsForBoth,
         PairAtTheLastSeat,
@@ -96,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_double_click_is_a_test_only_if_both_clicks_were_in_the_shop_at_once_and_one_got_a_ticket() {
+    fn a_double_click_counts_only_if_its_clicks_overlap_and_one_gets_a_ticket() {
         let plan = Plan::new(RunId::named("a"), Strategy::Raft);
         let answer =
             |status, slug| Answer::parse(status, false, None, format!(r#"{{"type": "{slug}"}}"#).as_bytes());
@@ -125,13 +122,13 @@ mod tests {
     }
 
     #[test]
-    fn only_more_buyers_at_once_than_seats_left_have_competed() {
-        use Story::*;
+    fn an_event_is_contested_only_if_concurrent_buyers_outnumber_its_remaining_seats() {
+        use Pattern::*;
         for seed in 0..300 {
             let mut random = StdRng::seed_from_u64(seed);
             let (events, capacity) = (random.random_range(1..5), random.random_range(2..9));
             let plan = Plan { events, capacity, ..Plan::new(RunId::named("a"), Strategy::Raft) };
-            let stories = [
+            let patterns = [
                 OneByOne,
                 PairWithSeatsForBoth,
                 PairAtTheLastSeat,
@@ -139,18 +136,18 @@ mod tests {
                 RivalIsTurnedAway,
                 RivalIsASecondClick,
             ];
-            let stories: Vec<_> = (0..events).map(|_| stories[random.random_range(0..6)]).collect();
+            let patterns: Vec<_> = (0..events).map(|_| patterns[random.random_range(0..6)]).collect();
             let mut records = Vec::new();
             // All events sell at the same times, so buyers of different events always overlap.
-            for (event, &story) in (0..).zip(&stories) {
-                let early = match story {
+            for (event, &pattern) in (0..).zip(&patterns) {
+                let early = match pattern {
                     OneByOne => u32::MAX,
                     PairWithSeatsForBoth => random.random_range(1..capacity),
                     PairAtTheLastSeat | RivalIsTurnedAway | RivalIsASecondClick => capacity,
                     PairAfterTheLastSeat => capacity + 1,
                 };
                 for n in 0..capacity + 2 {
-                    let answer = match story {
+                    let answer = match pattern {
                         _ if n < capacity => Answer::parse(201, false, None, b"{}"),
                         RivalIsTurnedAway if n == early => Answer::parse(503, false, Some(1), b"{}"),
                         RivalIsASecondClick if n == early => Answer::parse(201, true, None, b"{}"),
@@ -168,8 +165,8 @@ mod tests {
                 }
             }
             records.shuffle(&mut random);
-            let expected = stories.iter().filter(|story| **story == PairAtTheLastSeat).count();
-            assert_eq!(contested(&plan, &Burst::of(records)), expected, "seed {seed}: {stories:?}");
+            let expected = patterns.iter().filter(|pattern| **pattern == PairAtTheLastSeat).count();
+            assert_eq!(contested(&plan, &Burst::of(records)), expected, "seed {seed}: {patterns:?}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Describes a sale for its reports: its settings, and what it has sold. Pure.
+//! Collects a sale's settings and ticket statistics for its reports.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +10,14 @@ use super::advice::Load;
 use super::contention;
 use super::schedule::Schedule;
 use crate::drive_goose::purchases;
-use crate::measurements::stats::{Figures, PercentileMethod, Tickets, Times};
+use crate::measurements::stats::{Latencies, PercentileMethod, RunStats, TicketStats};
 use crate::report::{Profiles, Surroundings};
 
-pub(super) fn tickets(Evidence { plan, burst, audits, .. }: &Evidence, report: &RoundReport) -> Tickets {
+pub(super) fn tickets(Evidence { plan, burst, audits, .. }: &Evidence, report: &RoundReport) -> TicketStats {
     let times_of = |is_wanted: fn(&Answer) -> bool| {
-        Times::of(latencies_ms(burst, is_wanted), PercentileMethod::NearestRank)
+        Latencies::of(latencies_ms(burst, is_wanted), PercentileMethod::NearestRank)
     };
-    Tickets {
+    TicketStats {
         events: plan.events,
         seats: report.capacity,
         sold: report.is_counted().then_some(report.sold),
@@ -38,15 +38,15 @@ pub(super) fn latencies_ms(burst: &Burst, is_wanted: fn(&Answer) -> bool) -> Vec
     wanted.map(|request| request.latency_ms).collect()
 }
 
-/// Counts the seats that the stock calls free, beyond those that really are.
+/// Counts the seats that the stock still lists as available although they are sold or held.
 fn sold_but_offered(audit: &AuditReport) -> i64 {
     let free = (audit.capacity - audit.sold - audit.held).max(0);
     (audit.available - free).max(0)
 }
 
-/// Adds the title, and the settings of the events and of the shop.
+/// Fills in the title, and the event and shop settings.
 pub(super) fn add_settings(
-    figures: &mut Figures,
+    stats: &mut RunStats,
     evidence: &Evidence,
     shop: &str,
     profiles: &Profiles,
@@ -54,14 +54,14 @@ pub(super) fn add_settings(
 ) {
     let plan = &evidence.plan;
     let charge_strategy = evidence.charge_strategy();
-    figures.title = format!("A sale with the strategy {}", plan.strategy);
-    figures.settings = format!(
+    stats.title = format!("A sale with the strategy {}", plan.strategy);
+    stats.settings = format!(
         "{} with {}{}, charge strategy {charge_strategy}, {shop}. {profiles}",
         plural(plan.events, "event"),
         plural(plan.capacity, "seat"),
         if plan.events > 1 { " each" } else { "" },
     );
-    let faults: Vec<_> = surroundings.general_faults().map(ToString::to_string).collect();
+    let faults: Vec<_> = surroundings.unscoped_faults().map(ToString::to_string).collect();
     let options = [
         ("strategy", plan.strategy.to_string()),
         ("charge strategy", charge_strategy.to_string()),
@@ -72,11 +72,11 @@ pub(super) fn add_settings(
         ("build", profiles.shop.clone()),
         ("faults", if faults.is_empty() { "none".to_owned() } else { faults.join(", ") }),
     ];
-    figures.options.extend(options.map(|(name, value)| (name.to_owned(), value)));
+    stats.options.extend(options.map(|(name, value)| (name.to_owned(), value)));
 }
 
-/// Returns the settings of the load by their names.
-pub(super) fn options_of_load(schedule: &Schedule, load: Load) -> BTreeMap<String, String> {
+/// Returns the load settings by name, for comparison with a baseline.
+pub(super) fn load_options(schedule: &Schedule, load: Load) -> BTreeMap<String, String> {
     let length = match (schedule.time, schedule.buyers) {
         (Some(time), _) => format!("{:.1} s", time.as_secs_f64()),
         (None, Some(buyers)) => format!("{buyers} buyers"),
@@ -86,7 +86,7 @@ pub(super) fn options_of_load(schedule: &Schedule, load: Load) -> BTreeMap<Strin
     let options = [
         ("users", load.users_max.to_string()),
         ("length", length),
-        ("arrival", format!("{:.1} s", schedule.arrival.as_secs_f64())),
+        ("arrival", format!("{:.1} s", schedule.ramp_up.as_secs_f64())),
         ("double clicks", format!("{} %", load.double_clicks)),
         ("throttle", throttle.map_or("none".to_owned(), |per_s| format!("{per_s} per second"))),
     ];

@@ -1,9 +1,8 @@
-//! [`Buyers`]: decides which event the next buyer of a sale wants, and lets two buyers meet at each last
-//! seat.
+//! [`Dispatcher`]: assigns a sale's buyers to events, and pairs up two buyers for each last seat.
 //!
-//! The events take turns. A steady sale would pass most last seats with only one buyer in the shop, and so
-//! would test a lock only by luck. Therefore the buyer of an event's last seat waits for the next buyer, who
-//! then wants the same event.
+//! Events are assigned round-robin. Under steady traffic, most last seats would sell without a concurrent
+//! request, so a lock would be tested only by luck. Therefore the buyer of an event's last seat waits for the
+//! next buyer (the *rival*), who is assigned the same event.
 
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
@@ -11,7 +10,7 @@ use std::time::Duration;
 use buyers::Plan;
 use tokio::sync::oneshot;
 
-pub(super) struct Buyers {
+pub(super) struct Dispatcher {
     capacity: u32,
     /// How long the buyer of a last seat waits for a rival.
     wait_max: Duration,
@@ -19,7 +18,7 @@ pub(super) struct Buyers {
 }
 
 pub(super) struct Buyer {
-    /// The number of this buyer in the plan.
+    /// The buyer's index in the plan.
     pub(super) number: u32,
     /// Whether this buyer has waited for a rival.
     pub(super) has_waited: bool,
@@ -27,26 +26,26 @@ pub(super) struct Buyer {
 
 struct State {
     events: Vec<Event>,
-    /// The position of the event whose turn it is.
+    /// Index of the next event in round-robin order.
     turn: usize,
-    /// The event of the buyer who waits for a rival.
+    /// The event of the buyer who is waiting for a rival, and the channel that wakes that buyer.
     waiting: Option<(usize, oneshot::Sender<()>)>,
 }
 
 #[derive(Clone, Default)]
 struct Event {
     buyers: u32,
-    /// Buyers who have got a ticket, or have no answer yet.
-    takers: u32,
+    /// Tickets received so far, plus buyers still awaiting a response.
+    claimed_seats: u32,
 }
 
-impl Buyers {
+impl Dispatcher {
     pub(super) fn new(plan: &Plan, wait_max: Duration) -> Self {
         let state = State { events: vec![Event::default(); plan.events as usize], turn: 0, waiting: None };
         Self { capacity: plan.capacity, wait_max, state: Mutex::new(state) }
     }
 
-    /// Returns the next buyer, when this buyer may send.
+    /// Returns the next buyer. For a last seat, first waits up to `wait_max` for a rival.
     pub(super) async fn next(&self) -> Buyer {
         let (number, rival) = self.arrive();
         let Some(rival) = rival else { return Buyer { number, has_waited: false } };
@@ -54,21 +53,20 @@ impl Buyers {
         Buyer { number, has_waited: true }
     }
 
-    /// Notes how many tickets a buyer has got. A double click can give two.
+    /// Records how many tickets a buyer got. A double click can yield two.
     pub(super) fn answered(&self, buyer: u32, tickets: u32) {
         let events = &mut self.state().events;
         let at = buyer as usize % events.len();
-        events[at].takers = events[at].takers - 1 + tickets;
+        events[at].claimed_seats = events[at].claimed_seats - 1 + tickets;
     }
 
-    /// Returns the number of a new buyer. The buyer of a last seat also gets the signal that its rival has
-    /// come.
+    /// Allocates a buyer number. For a last seat, also returns a channel that signals the rival's arrival.
     fn arrive(&self) -> (u32, Option<oneshot::Receiver<()>>) {
         let mut state = self.state();
         let count = state.events.len();
         let mut joined = None;
         if let Some((event, signal)) = state.waiting.take() {
-            // The signal fails if that buyer has given up.
+            // Sending fails if the waiting buyer has timed out.
             let still_waits = signal.send(()).is_ok();
             if still_waits {
                 joined = Some(event);
@@ -83,8 +81,8 @@ impl Buyers {
         // In the plan, buyer `n` wants the event `n mod events`.
         let buyer = event.buyers * count as u32 + at as u32;
         event.buyers += 1;
-        event.takers += 1;
-        if joined.is_some() || event.takers != self.capacity {
+        event.claimed_seats += 1;
+        if joined.is_some() || event.claimed_seats != self.capacity {
             return (buyer, None);
         }
         let (signal, rival) = oneshot::channel();
@@ -104,17 +102,17 @@ mod tests {
 
     use super::*;
 
-    fn buyers(events: u32, capacity: u32) -> Buyers {
-        Buyers::new(
+    fn dispatcher(events: u32, capacity: u32) -> Dispatcher {
+        Dispatcher::new(
             &Plan { events, capacity, ..Plan::new(RunId::named("a"), Strategy::Raft) },
             Duration::ZERO,
         )
     }
 
     #[test]
-    fn the_events_take_turns_but_the_buyer_of_a_last_seat_gets_a_rival() {
-        let buyers = buyers(3, 2);
-        let arrivals: Vec<_> = (0..11).map(|_| buyers.arrive()).collect();
+    fn events_are_assigned_round_robin_but_a_last_seat_gets_two_buyers() {
+        let dispatcher = dispatcher(3, 2);
+        let arrivals: Vec<_> = (0..11).map(|_| dispatcher.arrive()).collect();
         let events: Vec<_> = arrivals.iter().map(|(buyer, rival)| (buyer % 3, rival.is_some())).collect();
         let (first, last, after) = (&events[..3], &events[3..9], &events[9..]);
         assert_eq!(first, [(0, false), (1, false), (2, false)]);
@@ -125,11 +123,11 @@ mod tests {
     }
 
     #[test]
-    fn a_buyer_who_has_given_up_gets_no_rival_and_a_seat_that_was_not_sold_is_the_last_one_again() {
-        let buyers = buyers(2, 1);
-        let (first, _) = buyers.arrive();
-        assert_eq!(buyers.arrive().0 % 2, 1);
-        buyers.answered(first, 0);
-        assert!(matches!(buyers.arrive(), (2, Some(_))));
+    fn a_timed_out_buyer_gets_no_rival_and_an_unsold_last_seat_is_contested_again() {
+        let dispatcher = dispatcher(2, 1);
+        let (first, _) = dispatcher.arrive();
+        assert_eq!(dispatcher.arrive().0 % 2, 1);
+        dispatcher.answered(first, 0);
+        assert!(matches!(dispatcher.arrive(), (2, Some(_))));
     }
 }

@@ -1,25 +1,24 @@
-//! Says in plain words what a sale has shown: what happened, why, whether that was expected, and what to run
-//! next. Pure.
+//! Explains a sale's result in prose: what happened, why, whether that was expected, and what to run next.
 
 use buyers::{Plan, RoundReport};
 use ticketing_types::{ChargeStrategy, Strategy, plural};
 
 use super::advice::{Advice, Load};
 use crate::cli::CommandLine;
-use crate::evaluation::caveats::{DOUBLE_CHARGES, Facts, LAST_SEAT};
+use crate::evaluation::caveats::{Caveats, DOUBLE_CHARGES, LAST_SEAT};
 use crate::evaluation::conclusion::State;
-use crate::evaluation::explanation::{Story, briefly, why_unknown};
-use crate::evaluation::suggested_command::Next;
+use crate::evaluation::explanation::{Explanation, truncate_reason, why_unknown};
+use crate::evaluation::suggested_command::SuggestedCommand;
 use crate::evaluation::threshold::Threshold;
-use crate::measurements::stats::Tickets;
+use crate::measurements::stats::TicketStats;
 use crate::measurements::surroundings::Surroundings;
 
-/// The share of double clicks that an ending suggests, in percent.
+/// The `--double-clicks` percentage in a suggested command.
 const SUGGESTED_DOUBLE_CLICKS: u32 = 20;
 
-/// The flags that a suggested sale keeps. The others name reports and logs, which it must not replace, or
-/// only change how the sale is shown.
-const OF_SALE: [&str; 18] = [
+/// The flags that a suggested sale keeps. The others only affect the display, or name reports and logs that
+/// must not be overwritten.
+const SALE_FLAGS: [&str; 18] = [
     "script",
     "strategy",
     "charge-strategy",
@@ -45,21 +44,22 @@ const WHY_OVERSOLD: &str = "Two purchases read the same number of free seats, an
 const WHY_CHARGED_TWICE: &str = "Both clicks of a buyer found no earlier purchase, so both were charged.";
 
 /// A sale after its audit.
-pub(super) struct Audited<'a> {
+pub(super) struct AuditedSale<'a> {
     pub(super) plan: &'a Plan,
     pub(super) load: Load,
     pub(super) thresholds: &'a [Threshold],
     pub(super) report: &'a RoundReport,
-    pub(super) tickets: &'a Tickets,
+    pub(super) tickets: &'a TicketStats,
     /// The verdict on the shop, without the thresholds.
     pub(super) verdict: State,
     pub(super) is_cut_short: bool,
 }
 
-impl Audited<'_> {
-    pub(super) fn facts(&self, surroundings: Surroundings, is_debug_build: bool) -> Facts {
-        let Tickets { contested, double_clicks, oversold, double_charged, .. } = *self.tickets;
-        // Damage needs no contest to count. A 0 needs one, and a protection that promises it.
+impl AuditedSale<'_> {
+    pub(super) fn caveats(&self, surroundings: Surroundings, is_debug_build: bool) -> Caveats {
+        let TicketStats { contested, double_clicks, oversold, double_charged, .. } = *self.tickets;
+        // Damage is always a result. Zero damage counts only after contention, and with a protection that
+        // guarantees it.
         let is_tested = |damage: Option<i64>, chances: usize, is_promised: bool| match damage {
             None => false,
             Some(0) => chances > 0 && is_promised && self.verdict != State::Unknown,
@@ -73,15 +73,15 @@ impl Audited<'_> {
         if !is_tested(double_charged, double_clicks, self.charge_strategy().never_charges_twice()) {
             untested.push(DOUBLE_CHARGES.to_owned());
         }
-        let mut facts = Facts { surroundings, untested, is_debug_build, ..Facts::default() };
-        facts.add_buyers_of(self.report);
-        facts
+        let mut caveats = Caveats { surroundings, untested, is_debug_build, ..Caveats::default() };
+        caveats.add_buyers_of(self.report);
+        caveats
     }
 
-    /// `line` is the command of this sale.
-    pub(super) fn story(&self, facts: &Facts, line: CommandLine) -> Story {
-        let line = line.for_same_shop_with(&OF_SALE);
-        let reason = briefly(&self.report.reason);
+    /// Builds the explanation. `line` is this sale's command line.
+    pub(super) fn explanation(&self, caveats: &Caveats, line: CommandLine) -> Explanation {
+        let line = line.for_same_shop_with(&SALE_FLAGS);
+        let reason = truncate_reason(&self.report.reason);
         let (mut why, usual) = match self.verdict {
             State::Fail => (vec![format!("This was not expected. The shop's records show: {reason}.")], None),
             State::Damage => (self.causes(), self.protected(line.clone())),
@@ -94,26 +94,27 @@ impl Audited<'_> {
                 (vec![format!("This sale cannot say whether the protection works: {reason}.")], None)
             }
         };
-        // Otherwise a warning has these counts.
-        if facts.buyers.not_served() == 0 {
-            why.push(facts.buyers_in_words() + ".");
+        // If some buyers were not served, a warning already gives these counts.
+        if caveats.buyers.not_served() == 0 {
+            why.push(caveats.describe_buyers() + ".");
         }
-        // The same sale again would show nothing new.
+        // Never suggest the command that just ran.
         let usual = usual.filter(|(_, next)| !next.is_same_as(&line));
-        let usual = usual.map(|(purpose, next)| Next::new(purpose, &next));
-        let lighter = Advice::fewer_users(self.load, self.report)
-            .map(|it| Next::new("To try a smaller sale, with fewer buyers", &self.follow(&it, line)));
-        Story::new(self.happened(), facts, why, facts.next(lighter, usual))
+        let usual = usual.map(|(purpose, next)| SuggestedCommand::new(purpose, &next));
+        let lighter = Advice::fewer_users(self.load, self.report).map(|it| {
+            SuggestedCommand::new("To try a smaller sale, with fewer buyers", &self.follow(&it, line))
+        });
+        Explanation::new(self.happened(), caveats, why, caveats.next(lighter, usual))
     }
 
     fn happened(&self) -> String {
-        let Tickets { seats, sold, oversold, double_charged, sold_but_offered, .. } = *self.tickets;
+        let TicketStats { seats, sold, oversold, double_charged, sold_but_offered, .. } = *self.tickets;
         let mut sentences = match sold.zip(oversold) {
-            Some((sold, oversold)) => vec![self.seats_in_words(sold, oversold)],
+            Some((sold, oversold)) => vec![self.describe_seats(sold, oversold)],
             None => vec![format!("The tickets for {} could not be counted.", plural(seats, "seat"))],
         };
-        sentences.extend(double_charged.and_then(|count| self.cards_in_words(count)));
-        // The damage comes first.
+        sentences.extend(double_charged.and_then(|count| self.describe_charges(count)));
+        // If only the charges are wrong, mention them first.
         if oversold == Some(0) && sold_but_offered == 0 && double_charged > Some(0) {
             sentences.reverse();
         }
@@ -123,13 +124,13 @@ impl Audited<'_> {
         sentences.join(" ")
     }
 
-    fn seats_in_words(&self, sold: i64, oversold: i64) -> String {
+    fn describe_seats(&self, sold: i64, oversold: i64) -> String {
         let protection = match self.plan.strategy {
             Strategy::None => "Without a lock".to_owned(),
             Strategy::Raft => "With the lock and check".to_owned(),
             other => format!("With the strategy {other}"),
         };
-        let Tickets { seats, sold_but_offered, .. } = *self.tickets;
+        let TicketStats { seats, sold_but_offered, .. } = *self.tickets;
         let sale = format!("the shop sold {} for {}", plural(sold, "ticket"), plural(seats, "seat"));
         let mut text = match oversold {
             0 => format!("{protection}, {sale}."),
@@ -145,7 +146,7 @@ impl Audited<'_> {
         text
     }
 
-    fn cards_in_words(&self, double_charged: i64) -> Option<String> {
+    fn describe_charges(&self, double_charged: i64) -> Option<String> {
         let damage = match double_charged {
             0 => "charged no card twice".to_owned(),
             count => format!("made {}", plural(count, "extra charge")),
@@ -153,7 +154,7 @@ impl Audited<'_> {
         match self.tickets.double_clicks {
             0 if double_charged == 0 => None,
             0 => Some(format!("The shop {damage}.")),
-            // The count has only those whose two clicks could both be charged.
+            // "At least", because the count includes only buyers whose clicks could both have been charged.
             clicks => Some(format!(
                 "At least {} bought with a double click, and the shop {damage}.",
                 plural(clicks, "buyer")
@@ -161,11 +162,11 @@ impl Audited<'_> {
         }
     }
 
-    fn has_raced_for_seats(&self) -> bool {
+    fn has_seat_race(&self) -> bool {
         self.report.oversold > 0 || self.tickets.sold_but_offered > 0
     }
 
-    fn has_raced_for_money(&self) -> bool {
+    fn has_charge_race(&self) -> bool {
         self.report.double_charged > 0 && self.tickets.double_clicks > 0
     }
 
@@ -173,13 +174,13 @@ impl Audited<'_> {
     fn causes(&self) -> Vec<String> {
         let mut why = Vec::new();
         let mut settings = Vec::new();
-        if self.has_raced_for_seats() {
+        if self.has_seat_race() {
             why.push(WHY_OVERSOLD.to_owned());
             settings.push(format!("--strategy {}", self.plan.strategy));
         }
-        if self.has_raced_for_money() {
+        if self.has_charge_race() {
             why.push(WHY_CHARGED_TWICE.to_owned());
-            // Without its own setting, the money gets its protection from the strategy.
+            // Without an explicit charge strategy, `--strategy` determines it.
             settings.push(match self.plan.charge_strategy {
                 Some(strategy) => format!("--charge-strategy {strategy}"),
                 None => format!("--strategy {}", self.plan.strategy),
@@ -187,18 +188,18 @@ impl Audited<'_> {
             settings.dedup();
         }
         if why.is_empty() {
-            why.push(format!("The shop's records show: {}.", briefly(&self.report.reason)));
+            why.push(format!("The shop's records show: {}.", truncate_reason(&self.report.reason)));
         }
         let settings = if settings.is_empty() { "these settings".to_owned() } else { settings.join(" and ") };
         why.push(format!("This damage is expected with {settings}."));
         why
     }
 
-    /// Says what a sale without damage proves. Also returns a sale that proves more, with its purpose.
+    /// Explains what a sale without damage proves. Also returns a follow-up command and its purpose.
     fn explain_no_damage(&self, line: CommandLine) -> (Vec<String>, (&'static str, CommandLine)) {
         const MORE_CHANCES: &str = "To give the race more chances";
         if self.tickets.contested == 0 {
-            let advice = Advice::for_contest(self.load, self.report);
+            let advice = Advice::for_contention(self.load, self.report);
             let why = format!("No seat was oversold, but that proves nothing: {}.", advice.why);
             return (vec![why], ("To let buyers compete for the last seats", self.follow(&advice, line)));
         }
@@ -213,7 +214,7 @@ impl Audited<'_> {
         let mut why =
             vec!["Several buyers wanted a last seat at the same moment, and only one got it.".to_owned()];
         if self.tickets.double_clicks == 0 {
-            // If some buyers have clicked twice, none of them has got a seat.
+            // If double clicks were enabled but none tested the protection, suggest the maximum.
             let share = if self.load.double_clicks > 0 { 100 } else { SUGGESTED_DOUBLE_CLICKS };
             let line = line.without(&["throttle-requests"]).with("double-clicks", share);
             return (why, ("To test double clicks, too", line));
@@ -234,20 +235,19 @@ impl Audited<'_> {
         (why, ("To see the same sale without any protection", line))
     }
 
-    /// Returns the same sale with a lock wherever its protection promises nothing, if a race has done the
-    /// damage.
+    /// If a race caused the damage, returns the same command with each unsafe strategy replaced by `raft`.
     fn protected(&self, mut line: CommandLine) -> Option<(&'static str, CommandLine)> {
-        if !self.has_raced_for_seats() && !self.has_raced_for_money() {
+        if !self.has_seat_race() && !self.has_charge_race() {
             return None;
         }
         if !self.plan.strategy.never_oversells() {
-            // With seats for all, the lock could show nothing.
+            // Resize the sale too: without contention, the lock would have nothing to prevent.
             if self.tickets.contested == 0 {
-                line = self.follow(&Advice::for_contest(self.load, self.report), line);
+                line = self.follow(&Advice::for_contention(self.load, self.report), line);
             }
             line = line.with("strategy", Strategy::Raft);
         }
-        // Without its own setting, the money gets the lock from the strategy.
+        // An implicit charge strategy follows `--strategy`, so only an explicit one needs replacing.
         if self.plan.charge_strategy.is_some_and(|strategy| !strategy.never_charges_twice()) {
             line = line.with("charge-strategy", ChargeStrategy::Raft);
         }

@@ -8,7 +8,7 @@ use ticketing_types::plural;
 
 use super::advice::{Advice, Load};
 use super::schedule::Schedule;
-use super::state::{PAUSE_MAX, PAUSE_MIN};
+use super::state::{THINK_TIME_MAX, THINK_TIME_MIN};
 
 /// The number of buyers that a sale will send.
 struct Forecast {
@@ -44,7 +44,7 @@ impl Forecast {
             return Some(Self { expected: buyers as u64, at_most: buyers as u64 });
         }
         let length_s = schedule.time?.as_secs_f64();
-        let think_time_s = (PAUSE_MIN + PAUSE_MAX).as_secs_f64() / 2.0;
+        let think_time_s = (THINK_TIME_MIN + THINK_TIME_MAX).as_secs_f64() / 2.0;
         let mut expected = 0.0;
         let mut margin = 0.0;
         let mut running = 0;

@@ -1,9 +1,9 @@
-//! [`Live`]: shows a sale on the standard error while it runs. A terminal gets a few lines that change, and a
-//! log gets a line every few seconds.
+//! [`LiveView`]: shows a running sale on stderr. In a terminal it redraws a few lines in place; otherwise it
+//! logs a line every few seconds.
 //!
-//! Between two drawings, the cursor waits on an empty line above the others. It stays there when the terminal
-//! is resized, however the lines below are wrapped, so the next drawing only has to erase the rest of the
-//! screen. A warning appears on that empty line, and stays.
+//! Between redraws, the cursor is parked on an empty line above the display. It stays there even if a resize
+//! rewraps the lines below, so the next redraw only has to erase the rest of the screen. A warning is printed
+//! on that empty line, and is not erased.
 
 use std::time::Duration;
 
@@ -15,27 +15,27 @@ use kit_output::errln;
 use ticketing_types::plural;
 
 use super::schedule::Schedule;
-use super::state::Selling;
+use super::state::SaleState;
 use super::tally::Tally;
 use crate::drive_goose::purchases::is_sale;
 use crate::measurements::stats::{LABEL_WIDTH, TIME_TO_SOLD_OUT, TIME_TO_TICKET, time};
 
 const DRAW_EVERY: Duration = Duration::from_millis(200);
 const LOG_EVERY_S: u64 = 5;
-/// The speed and the response times are those of the last seconds.
+/// The sliding window for the request rate and latencies.
 const RECENT_S: f64 = 3.0;
 
 const LOG_NOTE: &str = "live counts come from the responses; the shop's records are counted at the end";
 
-/// The lines, the empty one above them, and one for the command.
+/// Minimum terminal height: the display, the empty line above it, and one line for the shell command.
 const ROWS_NEEDED: u16 = 12;
 const ERASE_BELOW: &str = "\r\x1b[J";
-/// A line that wraps during a resize would move the cursor.
+/// Disables line wrapping, because a line that wraps during a resize would move the cursor.
 const WRAP_OFF: &str = "\x1b[?7l";
 const WRAP_ON: &str = "\x1b[?7h";
 
-pub(super) struct Live<'a> {
-    sale: &'a Selling,
+pub(super) struct LiveView<'a> {
+    sale: &'a SaleState,
     schedule: &'a Schedule,
     terminal: Option<Term>,
     is_quiet: bool,
@@ -43,8 +43,8 @@ pub(super) struct Live<'a> {
     tally: Tally,
 }
 
-/// The sale at one moment.
-struct Now {
+/// The sale's live metrics at one moment.
+struct Snapshot {
     elapsed: Duration,
     users: usize,
     per_s: f64,
@@ -52,10 +52,10 @@ struct Now {
     sold_out_ms: Option<Percentiles>,
 }
 
-impl<'a> Live<'a> {
-    /// Call it before the outputs are redirected for goose: it looks at the real one.
-    pub(super) fn new(sale: &'a Selling, config: &GooseConfiguration, schedule: &'a Schedule) -> Self {
-        // The library looks at the terminal and at NO_COLOR only once.
+impl<'a> LiveView<'a> {
+    /// Must be called before the output is redirected for goose, because it inspects the real stderr.
+    pub(super) fn new(sale: &'a SaleState, config: &GooseConfiguration, schedule: &'a Schedule) -> Self {
+        // `console` checks the terminal and NO_COLOR only once, so trigger that check now.
         console::colors_enabled_stderr();
         let terminal = Term::read_write_pair(std::io::stdin(), kit_output::stderr());
         let can_draw = terminal.is_term() && std::env::var_os("TERM").is_none_or(|name| name != "dumb");
@@ -72,7 +72,7 @@ impl<'a> Live<'a> {
         }
     }
 
-    /// Shows the sale until `selling` has ended.
+    /// Awaits `selling` while displaying its progress.
     pub(super) async fn during<T>(&mut self, selling: impl Future<Output = T>) -> T {
         if self.is_quiet {
             return selling.await;
@@ -81,10 +81,10 @@ impl<'a> Live<'a> {
             result = selling => result,
             never = self.show() => never,
         };
-        if let Some(now) = self.now()
+        if let Some(snapshot) = self.snapshot()
             && self.is_drawn
         {
-            self.draw(&now, "The sale has ended. Counting the tickets in the shop's records.");
+            self.draw(&snapshot, "The sale has ended. Counting the tickets in the shop's records.");
         }
         result
     }
@@ -93,23 +93,23 @@ impl<'a> Live<'a> {
         let mut logged = None;
         loop {
             tokio::time::sleep(DRAW_EVERY).await;
-            let Some(now) = self.now() else { continue };
+            let Some(snapshot) = self.snapshot() else { continue };
             if self.terminal.as_ref().is_some_and(|terminal| terminal.size().0 >= ROWS_NEEDED) {
-                self.draw(&now, "Counted from the responses so far. Ctrl-C ends the sale early.");
+                self.draw(&snapshot, "Counted from the responses so far. Ctrl-C ends the sale early.");
                 continue;
             }
             self.erase();
-            let period = now.elapsed.as_secs() / LOG_EVERY_S;
+            let period = snapshot.elapsed.as_secs() / LOG_EVERY_S;
             match logged.replace(period) {
-                None => errln!("the sale has begun{}; Ctrl-C ends it early\n{LOG_NOTE}", self.arrival()),
-                Some(last) if last < period => errln!("{}", self.line(&now)),
+                None => errln!("the sale has begun{}; Ctrl-C ends it early\n{LOG_NOTE}", self.ramp_up()),
+                Some(last) if last < period => errln!("{}", self.line(&snapshot)),
                 Some(_) => {}
             }
         }
     }
 
-    /// Counts the new answers. Returns `None` before the first request.
-    fn now(&mut self) -> Option<Now> {
+    /// Tallies new responses and computes the live metrics. Returns `None` before the first request.
+    fn snapshot(&mut self) -> Option<Snapshot> {
         let elapsed = self.sale.purchases.elapsed()?;
         let users = self.sale.users();
         let sent = self.sale.purchases.so_far();
@@ -129,7 +129,7 @@ impl<'a> Live<'a> {
             (!times.is_empty()).then(|| Percentiles::of(times))
         };
         let per_s = recent.len() as f64 / recent_s.max(1.0);
-        Some(Now {
+        Some(Snapshot {
             elapsed,
             users,
             per_s,
@@ -138,7 +138,7 @@ impl<'a> Live<'a> {
         })
     }
 
-    fn line(&self, now: &Now) -> String {
+    fn line(&self, snapshot: &Snapshot) -> String {
         let Tally { tickets, oversold, double_charged, errors, .. } = self.tally;
         let cards = if self.sale.double_clicks > 0 {
             format!("{}, ", plural(double_charged, "extra charge"))
@@ -148,33 +148,35 @@ impl<'a> Live<'a> {
         let median = |name, ms: Option<Percentiles>| {
             ms.map(|ms| format!("median {name} {} ms, ", time(ms.p50))).unwrap_or_default()
         };
-        let medians = median(TIME_TO_TICKET, now.ticket_ms) + &median(TIME_TO_SOLD_OUT, now.sold_out_ms);
+        let medians =
+            median(TIME_TO_TICKET, snapshot.ticket_ms) + &median(TIME_TO_SOLD_OUT, snapshot.sold_out_ms);
         format!(
             "{}: {}, {} for {}, {oversold} oversold, {cards}{:.0} requests/s, {medians}{}",
-            self.time(now),
-            plural(now.users, "buyer"),
+            self.time(snapshot),
+            plural(snapshot.users, "buyer"),
             plural(tickets, "ticket"),
             plural(self.tally.seats(), "seat"),
-            now.per_s,
+            snapshot.per_s,
             plural(errors, "error")
         )
     }
 
-    fn draw(&mut self, now: &Now, note: &str) {
+    fn draw(&mut self, snapshot: &Snapshot, note: &str) {
         let Some(columns) = self.terminal.as_ref().map(|terminal| usize::from(terminal.size().1)) else {
             return;
         };
-        let lines = self.lines(now, columns).into_iter().chain([style(note).for_stderr().dim().to_string()]);
+        let lines =
+            self.lines(snapshot, columns).into_iter().chain([style(note).for_stderr().dim().to_string()]);
         let lines: Vec<_> =
             lines.map(|line| format!("\n\x1b[K{}", truncate_str(&line, columns, "…"))).collect();
-        // Each line erases only itself, or the screen would flicker.
+        // Erase line by line, because clearing the whole display first would flicker.
         let text = lines.concat();
         let count = lines.len();
         kit_output::stderr().print(format_args!("{WRAP_OFF}\r\x1b[K{text}\x1b[J\x1b[{count}A\r{WRAP_ON}"));
         self.is_drawn = true;
     }
 
-    fn lines(&self, now: &Now, columns: usize) -> Vec<String> {
+    fn lines(&self, snapshot: &Snapshot, columns: usize) -> Vec<String> {
         let Tally { tickets, oversold, double_charged, errors, last_error, .. } = &self.tally;
         let seats = self.tally.seats();
         let alarm = |text: String, is_bad: bool| {
@@ -190,8 +192,8 @@ impl<'a> Live<'a> {
         };
         let last_error = last_error.as_ref().map(|label| format!(", most recent: {}", label.escape_debug()));
         let mut rows = vec![
-            ("time", self.time(now) + &self.arrival()),
-            ("buyers at once", now.users.to_string()),
+            ("time", self.time(snapshot) + &self.ramp_up()),
+            ("buyers at once", snapshot.users.to_string()),
             ("tickets", bar(*tickets, seats, room) + &count),
             ("oversold", alarm(oversold.to_string(), *oversold > 0)),
         ];
@@ -199,22 +201,22 @@ impl<'a> Live<'a> {
             rows.push(("extra charges", alarm(double_charged.to_string(), *double_charged > 0)));
         }
         rows.extend([
-            ("requests", format!("{:.0} per second", now.per_s)),
-            (TIME_TO_TICKET, times(now.ticket_ms)),
-            (TIME_TO_SOLD_OUT, times(now.sold_out_ms)),
+            ("requests", format!("{:.0} per second", snapshot.per_s)),
+            (TIME_TO_TICKET, times(snapshot.ticket_ms)),
+            (TIME_TO_SOLD_OUT, times(snapshot.sold_out_ms)),
             ("errors", alarm(format!("{errors}{}", last_error.unwrap_or_default()), *errors > 0)),
         ]);
         rows.iter().map(|(label, text)| format!("{label:LABEL_WIDTH$}{text}")).collect()
     }
 
-    fn time(&self, now: &Now) -> String {
+    fn time(&self, snapshot: &Snapshot) -> String {
         let planned = self.schedule.time.map(|time| format!(" of {:.0} s", time.as_secs_f64().ceil()));
-        format!("{} s{}", now.elapsed.as_secs(), planned.unwrap_or_default())
+        format!("{} s{}", snapshot.elapsed.as_secs(), planned.unwrap_or_default())
     }
 
-    /// Explains why the sale takes longer than its `--run-time`.
-    fn arrival(&self) -> String {
-        match self.schedule.arrival.as_secs_f64().ceil() {
+    /// Mentions the ramp-up, which explains why the sale takes longer than its `--run-time`.
+    fn ramp_up(&self) -> String {
+        match self.schedule.ramp_up.as_secs_f64().ceil() {
             0.0 => String::new(),
             seconds => format!(" (ramp-up: {seconds} s)"),
         }
@@ -228,14 +230,14 @@ impl<'a> Live<'a> {
     }
 }
 
-impl Drop for Live<'_> {
+impl Drop for LiveView<'_> {
     fn drop(&mut self) {
         self.erase();
     }
 }
 
-/// Draws the tickets, and a mark at the number of seats. The mark moves left if the tickets beyond it need
-/// more room.
+/// Draws a bar of tickets sold, with a mark at capacity. The mark moves left if oversold tickets need more
+/// space.
 fn bar(tickets: u64, seats: u64, width: usize) -> String {
     const WIDTH_MIN: usize = 10;
     if width < WIDTH_MIN {
@@ -244,7 +246,7 @@ fn bar(tickets: u64, seats: u64, width: usize) -> String {
     let cells = width as u64 - 2;
     let scale = (seats as f64 * 1.25).max(tickets as f64);
     let mark = ((seats as f64 / scale * cells as f64) as u64).clamp(1, cells - 1);
-    // The bar reaches the mark only with the last seat, and passes it with the first ticket too many.
+    // Round so that only the last seat reaches the mark, and the first oversold ticket passes it.
     let sold = tickets.min(seats) * mark / seats;
     let beyond = (tickets.saturating_sub(seats) * mark).div_ceil(seats).min(cells - mark);
     let part = |sign: &str, count: u64| style(sign.repeat(count as usize)).for_stderr();

@@ -1,22 +1,20 @@
-//! `loadtest sale`: buyers who arrive steadily and buy tickets of many events, sent by
-//! [goose](https://book.goose.rs).
+//! `loadtest sale`: a [goose](https://book.goose.rs) load test with steady traffic across many events.
 //!
-//! Each virtual user buys a ticket, pauses, and returns as another buyer. A share of the buyers can click
-//! twice. After the sale come the audit of all events and the conclusion. The reports are written last, so
-//! that they have both.
+//! Each virtual user buys a ticket, pauses, and repeats as a new buyer. A percentage of the buyers can click
+//! twice. Afterwards, all events are audited and the run is evaluated. The reports are written last, so that
+//! they include both results.
 //!
-//! | module | what it does |
+//! | module | responsibility |
 //! |---|---|
-//! | `live` | shows the sale while it runs |
-//! | `selling` | the sale in progress |
-//! | `buyers` | chooses the event of each buyer |
-//! | `contest` | decides whether the sale has tested anything |
+//! | `toml_script`, `schedule` | parse `--script`, and plan the number of users over time |
 //! | `forecast`, `advice` | warn if the load cannot sell out, and suggest a better size |
+//! | `state` | holds the state that the users share, and runs their purchases |
+//! | `dispatcher` | assigns buyers to events |
+//! | `live`, `tally` | show progress, from running response counts |
+//! | `signals` | handles Ctrl-C and SIGTERM |
+//! | `contention` | detects whether buyers competed |
 //! | `strict` | applies `--strict` to the result |
-//! | `description`, `terminal` | the figures for the reports, and the last screen |
-//! | `story` | says in plain words what the sale has shown |
-//! | `schedule`, `signals`, `tally` | the users over time, Ctrl-C, and the counts from the answers |
-//! | `toml_script` | reads the file of `--script` |
+//! | `description`, `explanation`, `terminal` | produce the statistics, the prose and the terminal summary |
 
 mod advice;
 mod contention;
@@ -47,18 +45,18 @@ use kit_output::{errln, out};
 use service_kit::input::without_password;
 
 use self::advice::{Advice, Load};
-use self::explanation::Audited;
-use self::live::Live;
+use self::explanation::AuditedSale;
+use self::live::LiveView;
 use self::schedule::Schedule;
 use self::signals::Signals;
-use self::state::Selling;
+use self::state::SaleState;
 use self::toml_script::{Count, Script};
 use crate::cli::{SaleArgs, parse};
 use crate::drive_goose::output_filter::OutputFilter;
 use crate::drive_goose::{purchases, runner};
 use crate::evaluation::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
 use crate::evaluation::threshold::Threshold;
-use crate::measurements::stats::{Figures, Tickets};
+use crate::measurements::stats::{RunStats, TicketStats};
 use crate::report::goose_files::{GooseReports, Tables};
 use crate::report::reserved_files::ReservedFiles;
 use crate::report::{self, Profiles, Surroundings};
@@ -66,12 +64,12 @@ use crate::target::Target;
 
 const CUT_SHORT: &str = "the sale was stopped early";
 
-/// The checked flags and script of a sale.
+/// A sale's validated settings, merged from its flags and script.
 struct Settings {
     config: GooseConfiguration,
     schedule: Schedule,
     plan: Plan,
-    /// In percent of the buyers.
+    /// Percentage of buyers who click twice.
     double_clicks: u32,
     thresholds: Vec<Threshold>,
 }
@@ -87,9 +85,9 @@ impl Settings {
 }
 
 /// A sale after its audit.
-struct Ended {
+struct FinishedSale {
     metrics: GooseMetrics,
-    figures: Figures,
+    stats: RunStats,
     audit: StrategyReport,
     profiles: Profiles,
     conclusion: Conclusion,
@@ -119,8 +117,8 @@ async fn check_and_sell(args: SaleArgs, begun: Arc<AtomicU32>) -> anyhow::Result
         GooseReports::render_again(goose.clone(), Path::new(source)).await?;
         return Ok(0);
     }
-    // A wrong flag changes no report, and neither does the name of a script that does not exist. An error in
-    // a script does.
+    // An invalid flag or a missing script leaves existing reports untouched. An error inside a script must
+    // replace them, so it is deferred until the files are reserved.
     let (script, readable) = match args.script.as_deref().map(Script::read).transpose() {
         Err(error) if args.script.as_deref().is_some_and(Path::exists) => (None, Err(error)),
         script => (script?, Ok(())),
@@ -128,16 +126,16 @@ async fn check_and_sell(args: SaleArgs, begun: Arc<AtomicU32>) -> anyhow::Result
     let mut settings = settings(&args, script)?;
     let reports = GooseReports::take_over(&mut settings.config).await?;
     let mut reserved = ReservedFiles::reserve(reports.files.clone(), EXIT_INCOMPLETE)?;
-    reserved.settle_error(readable)?;
+    reserved.record_error(readable)?;
     let status = async {
-        let ended = sell_and_audit(&args, settings, begun).await?;
-        let conclusion = &ended.conclusion;
-        out!("{}", terminal::text(&args, &ended, &reports));
-        reserved.write(conclusion, reports.render(conclusion, Some(&ended.figures))?)?;
+        let finished = sell_and_audit(&args, settings, begun).await?;
+        let conclusion = &finished.conclusion;
+        out!("{}", terminal::text(&args, &finished, &reports));
+        reserved.write(conclusion, reports.render(conclusion, Some(&finished.stats))?)?;
         for file in &reports.files {
             errln!("wrote {}", report::host_path(&file.path).display());
         }
-        // In a terminal, the story has just said so.
+        // In a terminal, this would repeat the explanation just above.
         if conclusion.verdict == State::Incomplete && !kit_output::stderr().is_terminal() {
             errln!("loadtest: {CUT_SHORT}");
         }
@@ -145,14 +143,14 @@ async fn check_and_sell(args: SaleArgs, begun: Arc<AtomicU32>) -> anyhow::Result
         Ok(conclusion.status())
     }
     .await;
-    reserved.settle_error(status)
+    reserved.record_error(status)
 }
 
 fn settings(args: &SaleArgs, script: Option<Script>) -> anyhow::Result<Settings> {
     let mut config = schedule::apply(args.goose.clone(), script.as_ref())?;
-    // A missed threshold does not end the sale, so that the audit sees all of it.
+    // Do not abort on a missed threshold, so that the audit covers a complete sale.
     config.no_threshold_abort = true;
-    // A flag replaces the value of the script, and that replaces the default of the flag.
+    // Precedence: an explicit flag, then the script, then the flag's default.
     let events = match script.as_ref().and_then(|script| script.events) {
         Some(Count(events)) if !args.given.events => events,
         _ => args.events,
@@ -178,11 +176,15 @@ fn settings(args: &SaleArgs, script: Option<Script>) -> anyhow::Result<Settings>
     for rule in config.threshold {
         thresholds.push(Threshold::try_from(rule).map_err(anyhow::Error::msg)?);
     }
-    config.threshold = thresholds.iter().filter_map(Threshold::rule_of_goose).collect();
+    config.threshold = thresholds.iter().filter_map(Threshold::goose_rule).collect();
     Ok(Settings { schedule: Schedule::of(&config)?, config, plan, double_clicks, thresholds })
 }
 
-async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU32>) -> anyhow::Result<Ended> {
+async fn sell_and_audit(
+    args: &SaleArgs,
+    settings: Settings,
+    begun: Arc<AtomicU32>,
+) -> anyhow::Result<FinishedSale> {
     let load = settings.load();
     let Settings { mut config, schedule, plan, double_clicks, thresholds } = settings;
     let mut shop = args.shop.clone();
@@ -191,7 +193,7 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
     let profiles = Profiles::with_shop(target.profile().await);
     let host = without_password(target.shop.base());
     config.host = Some(host.clone());
-    let options = description::options_of_load(&schedule, load);
+    let options = description::load_options(&schedule, load);
     announce_dashboard(&mut config)?;
     // With --no-autostart, a controller can still change the load.
     if !config.no_autostart
@@ -201,13 +203,14 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
     }
 
     // 1. Sell, and let the shop audit its events.
-    let sale = Arc::new(Selling::new(&target.shop, &plan, &config, schedule.users_max, double_clicks, begun));
-    let mut live = Live::new(&sale, &config, &schedule);
+    let sale =
+        Arc::new(SaleState::new(&target.shop, &plan, &config, schedule.users_max, double_clicks, begun));
+    let mut live = LiveView::new(&sale, &config, &schedule);
     let mut metrics = GooseMetrics::default();
-    let mut figures = Figures::default();
+    let mut stats = RunStats::default();
     let send_buyers = async || {
         metrics = live.during(run_goose(config, &sale)).await?;
-        figures = Figures { options, course: sale.course(), ..Figures::of_goose(&metrics, sale.seconds()) };
+        stats = RunStats { options, series: sale.series(), ..RunStats::of_goose(&metrics, sale.seconds()) };
         let burst = sale.purchases.finish();
         ensure!(burst.requests().next().is_some(), "no buyer received a response");
         Ok(burst)
@@ -220,30 +223,30 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
     let tickets = description::tickets(&evidence, &report);
 
     // 2. Describe the sale.
-    description::add_settings(&mut figures, &evidence, &target.name, &profiles, &surroundings);
-    figures.hosts = vec![host];
-    figures.tickets = Some(tickets);
-    figures.ticket_latencies_ms = description::latencies_ms(&evidence.burst, purchases::is_sale);
+    description::add_settings(&mut stats, &evidence, &target.name, &profiles, &surroundings);
+    stats.hosts = vec![host];
+    stats.tickets = Some(tickets);
+    stats.ticket_latencies_ms = description::latencies_ms(&evidence.burst, purchases::is_sale);
 
-    // 3. Judge it.
+    // 3. Evaluate the thresholds and the audit.
     let is_cut_short = is_cut_short(&metrics, schedule.buyers, report.buyers as usize);
-    let advice = Advice::for_contest(load, &report);
+    let advice = Advice::for_contention(load, &report);
     let audit = judge_audit(report.clone(), &tickets, &advice);
     let verdict = State::from(audit.verdict);
     let mut checks = Vec::new();
     for threshold in &thresholds {
-        let check = threshold.check(&metrics.thresholds, &report, &figures);
+        let check = threshold.check(&metrics.thresholds, &report, &stats);
         checks.push(if is_cut_short { threshold.when_cut_short(check) } else { check });
     }
     checks.push(Check::audit(format!("audit ({})", audit.name), verdict, audit.reason.clone()));
     if is_cut_short {
         checks.push(Check::end(State::Incomplete, CUT_SHORT));
-        figures.options.insert("length".to_owned(), format!("stopped after {:.1} s", figures.seconds));
+        stats.options.insert("length".to_owned(), format!("stopped after {:.1} s", stats.seconds));
     }
     let conclusion = Conclusion::of_shop(std::slice::from_ref(&audit), checks);
 
-    // 4. Say what has happened.
-    let audited = Audited {
+    // 4. Explain the result.
+    let audited = AuditedSale {
         plan: &plan,
         load,
         thresholds: &thresholds,
@@ -252,17 +255,18 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
         verdict,
         is_cut_short,
     };
-    let facts = audited.facts(surroundings, profiles.is_slow_shop());
-    let mut conclusion = conclusion.with_story(audited.story(&facts, args.typed.line_of("sale")), &facts);
+    let caveats = audited.caveats(surroundings, profiles.is_debug_shop());
+    let mut conclusion =
+        conclusion.with_explanation(audited.explanation(&caveats, args.typed.command_line("sale")), &caveats);
     if args.strict {
         strict::apply(&mut conclusion);
     }
-    Ok(Ended { metrics, figures, audit, profiles, conclusion })
+    Ok(FinishedSale { metrics, stats, audit, profiles, conclusion })
 }
 
-/// Returns the verdict on the shop. Damage and missing evidence always count, but a pass needs a contest for
-/// a last seat.
-fn judge_audit(report: RoundReport, tickets: &Tickets, advice: &Advice) -> StrategyReport {
+/// Returns the verdict on the shop. Damage and missing evidence always count, but a pass requires contention
+/// for a last seat.
+fn judge_audit(report: RoundReport, tickets: &TicketStats, advice: &Advice) -> StrategyReport {
     let mut audit = judge::strategy(report.strategy, vec![report]);
     if audit.verdict != StrategyVerdict::RaceNotReproduced {
         // A sale has one round.
@@ -276,7 +280,7 @@ fn judge_audit(report: RoundReport, tickets: &Tickets, advice: &Advice) -> Strat
     audit
 }
 
-/// Prints the address of the dashboard. If its port were in use, that address would show another program.
+/// Prints the dashboard's address, after checking that no other program is listening there.
 fn announce_dashboard(config: &mut GooseConfiguration) -> anyhow::Result<()> {
     if config.dashboard {
         let host = config.dashboard_host.as_deref().unwrap_or("127.0.0.1").trim_matches(['[', ']']);
@@ -293,8 +297,8 @@ fn announce_dashboard(config: &mut GooseConfiguration) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs goose. It prints its tables itself only if an option asks for them before the end.
-async fn run_goose(config: GooseConfiguration, sale: &Arc<Selling>) -> anyhow::Result<GooseMetrics> {
+/// Runs goose. Its output is hidden unless an option asks for tables during the run.
+async fn run_goose(config: GooseConfiguration, sale: &Arc<SaleState>) -> anyhow::Result<GooseMetrics> {
     let prints = prints_tables_itself(&config);
     let seen = Arc::clone(sale);
     let mut tables = Tables::default();
@@ -311,8 +315,8 @@ fn prints_tables_itself(config: &GooseConfiguration) -> bool {
     config.running_metrics.is_some() || config.no_autostart
 }
 
-/// Whether Ctrl-C or a controller has stopped the sale. With `--iterations`, goose calls the regular end
-/// "canceling", too.
+/// Whether Ctrl-C or a controller stopped the sale early. With `--iterations`, goose also reports a normal
+/// finish as "canceling", so the number of buyers decides.
 fn is_cut_short(metrics: &GooseMetrics, planned_buyers: Option<usize>, buyers: usize) -> bool {
     let is_canceled = metrics.history.iter().any(|step| matches!(step.action, TestPlanStepAction::Canceling));
     goose::is_killswitch_triggered() || planned_buyers.map_or(is_canceled, |planned| buyers < planned)

@@ -1,7 +1,7 @@
-//! Decides how many virtual users of a sale buy, and when.
+//! Plans a sale's number of virtual users over time.
 //!
-//! The schedule comes from `--test-plan`, from the stages of a script, or from `--users` and the times beside
-//! it. Without any of them, 50 users buy for 30 seconds.
+//! The schedule comes from `--test-plan`, from a script's stages, or from `--users` with the ramp and run
+//! times. By default, 50 users buy for 30 seconds.
 
 use std::time::Duration;
 
@@ -12,20 +12,20 @@ use serde_json::json;
 use super::toml_script::{Script, USERS_MAX};
 use crate::cli::parse;
 
-/// Most users that all steps start together. goose prepares each of them before the sale.
+/// Maximum user starts over all steps. goose allocates every user before the sale.
 const STARTS_MAX: u64 = 50_000;
 
-/// The users at the end of each step, and its milliseconds.
+/// Each step's target number of users, and its duration in milliseconds.
 type Steps = Vec<(u64, u64)>;
 
-/// What the options of goose plan.
+/// The load profile that goose's options describe.
 pub(super) struct Schedule {
     pub(super) users_max: u64,
-    /// `None` if the sale ends after its iterations, or never.
+    /// The total duration, including ramps. `None` if the sale is limited by iterations, or never ends.
     pub(super) time: Option<Duration>,
-    /// The time at the beginning in which the users start.
-    pub(super) arrival: Duration,
-    /// All buyers, if the sale ends after its iterations.
+    /// The initial period during which users start.
+    pub(super) ramp_up: Duration,
+    /// The total number of buyers, if the sale is limited by iterations.
     pub(super) buyers: Option<usize>,
     /// The ramps and plateaus, whichever flags defined them.
     pub(super) steps: Steps,
@@ -34,21 +34,21 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    /// Reads options that [`apply`] has returned.
+    /// Reads the schedule from a configuration returned by [`apply`].
     pub(super) fn of(config: &GooseConfiguration) -> anyhow::Result<Self> {
         let throttle_per_s = config.throttle_requests.filter(|&per_s| per_s > 0);
         if let Some(steps) = test_plan(config)? {
             let users_max = steps.iter().map(|&(users, _)| users).max().unwrap_or(0);
             let time = Duration::from_millis(steps.iter().map(|&(_, ms)| ms).sum());
             let ends = steps.last().is_some_and(|&(users, _)| users == 0);
-            let arrival = match steps.first() {
+            let ramp_up = match steps.first() {
                 Some(&(users, ms)) if users > 0 => Duration::from_millis(ms),
                 _ => Duration::ZERO,
             };
             return Ok(Self {
                 users_max,
                 time: ends.then_some(time),
-                arrival,
+                ramp_up,
                 buyers: None,
                 steps,
                 throttle_per_s,
@@ -58,14 +58,14 @@ impl Schedule {
         let number = |text: &Option<String>| text.as_ref()?.parse::<f64>().ok().filter(|it| *it > 0.0);
         let ramp_s =
             |time, rate| number(time).or(number(rate).map(|rate| users as f64 / rate)).unwrap_or(0.0);
-        let arrival_s = ramp_s(&config.increase_time, &config.increase_rate);
+        let ramp_up_s = ramp_s(&config.increase_time, &config.increase_rate);
         let run_s = number(&config.run_time);
-        let departure_s = ramp_s(&config.decrease_time, &config.decrease_rate);
-        let steps = [(users, arrival_s), (users, run_s.unwrap_or(0.0)), (0, departure_s)];
+        let ramp_down_s = ramp_s(&config.decrease_time, &config.decrease_rate);
+        let steps = [(users, ramp_up_s), (users, run_s.unwrap_or(0.0)), (0, ramp_down_s)];
         Ok(Self {
             users_max: users as u64,
-            time: run_s.and_then(|run_s| Duration::try_from_secs_f64(arrival_s + run_s + departure_s).ok()),
-            arrival: Duration::try_from_secs_f64(arrival_s).unwrap_or_default(),
+            time: run_s.and_then(|run_s| Duration::try_from_secs_f64(ramp_up_s + run_s + ramp_down_s).ok()),
+            ramp_up: Duration::try_from_secs_f64(ramp_up_s).unwrap_or_default(),
             buyers: config.iterations.filter(|&n| n > 0).map(|n| n.saturating_mul(users)),
             steps: steps.map(|(users, seconds)| (users as u64, (seconds * 1000.0) as u64)).into(),
             throttle_per_s,
@@ -73,7 +73,7 @@ impl Schedule {
     }
 }
 
-/// Returns the options of goose with the schedule.
+/// Merges the script's stages and our defaults into goose's configuration, and enforces the user limits.
 pub(super) fn apply(
     mut config: GooseConfiguration,
     script: Option<&Script>,
@@ -105,8 +105,8 @@ fn test_plan(config: &GooseConfiguration) -> serde_json::Result<Option<Steps>> {
     serde_json::from_value(serde_json::to_value(config)?["test_plan"]["steps"].take())
 }
 
-/// Completes `--users` and the times beside it. These options of goose count whole seconds: if a time has a
-/// fraction, returns steps that replace them.
+/// Fills in defaults for `--users`, the ramp-up and the run time. goose accepts only whole seconds here, so
+/// if any duration is fractional, returns equivalent test plan steps instead.
 fn ramp(config: &mut GooseConfiguration) -> anyhow::Result<Option<Steps>> {
     let users = *config.users.get_or_insert(50) as u64;
     if config.iterations.is_none() {
@@ -128,7 +128,7 @@ fn ramp(config: &mut GooseConfiguration) -> anyhow::Result<Option<Steps>> {
         config.increase_time = increase.map(whole_seconds);
         config.run_time = run.map(whole_seconds);
         config.decrease_time = decrease.map(whole_seconds);
-        // Otherwise the thresholds would not see the errors that happen while the users arrive.
+        // Otherwise the thresholds would miss errors during the ramp-up.
         config.no_reset_metrics |= config.iterations.is_none();
         return Ok(None);
     }
@@ -164,12 +164,13 @@ mod tests {
         ] {
             let config = apply(testkit::parse_flags::<SaleArgs>(words.split(' ')).goose, None).unwrap();
             let Schedule { users_max, time, .. } = Schedule::of(&config).unwrap();
-            assert_eq!((users_max, time), (users, ms.map(Duration::from_millis)), "{words}");
+            assert_eq!(users_max, users, "{words}");
+            assert_eq!(time, ms.map(Duration::from_millis), "{words}");
         }
     }
 
     #[test]
-    fn the_times_of_goose_may_have_fractions() {
+    fn durations_may_be_fractional() {
         let config =
             |words: &str| apply(testkit::parse_flags::<SaleArgs>(words.split(' ')).goose, None).unwrap();
         assert_eq!(config("sale --run-time 1.5m").run_time.as_deref(), Some("90"));

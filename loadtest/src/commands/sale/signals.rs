@@ -1,7 +1,7 @@
 //! Handles Ctrl-C and SIGTERM for `loadtest sale`.
 //!
-//! goose's own handler is not used, because goose forgets a Ctrl-C that comes while it starts. After the
-//! first buyer, Ctrl-C only stops the buyers, and the audit follows. In all other cases, a signal ends the
+//! We replace goose's handler, which loses a Ctrl-C that arrives during its startup. Once a buyer has
+//! started, the first Ctrl-C only stops the load, and the audit still runs. Any other signal ends the
 //! program.
 
 use std::io;
@@ -24,13 +24,13 @@ impl Signals {
         Ok(signals)
     }
 
-    /// Returns when the program must end without an audit. `buyers` counts the buyers who have begun.
+    /// Resolves when the program must exit without an audit. `buyers` counts the buyers started so far.
     pub(super) async fn interruption(mut self, buyers: &AtomicU32) {
         let last_ctrl_c = async {
             self.ctrl_c.recv().await;
             if buyers.load(Ordering::Relaxed) > 0 {
                 goose::trigger_killswitch("Ctrl-C");
-                // A terminal has echoed "^C".
+                // Overwrite the "^C" that a terminal echoes.
                 let start = if kit_output::stderr().is_terminal() { "\r" } else { "" };
                 errln!("{start}stopping the sale and counting its tickets; a second Ctrl-C skips that");
                 self.ctrl_c.recv().await;

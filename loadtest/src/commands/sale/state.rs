@@ -1,4 +1,5 @@
-//! [`Selling`]: a sale in progress. Its users buy through it, and the live lines and the figures read it.
+//! [`SaleState`]: the shared state of a running sale. Virtual users buy through it, and the live view and
+//! final statistics read from it.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -8,46 +9,46 @@ use buyers::{Answer, Plan, Request, Shop};
 use goose::config::GooseConfiguration;
 use goose::prelude::*;
 
-use super::dispatcher::Buyers;
+use super::dispatcher::Dispatcher;
 use super::tally::Tally;
 use crate::drive_goose::purchases::{Purchases, is_error, is_sale};
 use crate::drive_goose::transaction_time;
-use crate::measurements::stats::{Course, PercentileMethod, Sample};
+use crate::measurements::stats::{PercentileMethod, Sample, TimeSeries};
 
-/// Between the purchases of a user.
-pub(super) const PAUSE_MIN: Duration = Duration::from_millis(500);
-pub(super) const PAUSE_MAX: Duration = Duration::from_millis(1500);
+/// The range of a user's pause between purchases.
+pub(super) const THINK_TIME_MIN: Duration = Duration::from_millis(500);
+pub(super) const THINK_TIME_MAX: Duration = Duration::from_millis(1500);
 
-pub(super) struct Selling {
+pub(super) struct SaleState {
     pub(super) plan: Plan,
     pub(super) purchases: Purchases,
-    /// The share of the buyers who click twice, in percent.
+    /// Percentage of buyers who click twice.
     pub(super) double_clicks: u32,
-    buyers: Buyers,
-    /// Whether goose wants the time of each transaction.
+    dispatcher: Dispatcher,
+    /// Whether goose's transaction metrics are enabled.
     is_timed: bool,
-    /// Counts the buyers who have begun.
+    /// The number of buyers started so far.
     begun: Arc<AtomicU32>,
     users: Mutex<Users>,
 }
 
 #[derive(Default)]
 struct Users {
-    /// The seconds at which their number has changed, and the new number.
+    /// Each change in the number of running users: seconds since the first request, and the new count.
     changes: Vec<(f64, usize)>,
-    /// When goose has started its last run, also as the time since the first request of the sale. A
+    /// The start of goose's latest run, as an instant and as an offset from the sale's first request. A
     /// controller can start several runs.
     run: Option<(Instant, Duration)>,
 }
 
-/// goose drops this when its user ends.
+/// A virtual user's session data. goose drops it when the user stops, which decrements the user count.
 struct User {
-    sale: Arc<Selling>,
-    /// Whether its previous buyer has waited for a rival.
+    sale: Arc<SaleState>,
+    /// Whether this user's previous buyer waited for a rival.
     has_waited: AtomicBool,
 }
 
-impl Selling {
+impl SaleState {
     pub(super) fn new(
         shop: &Shop,
         plan: &Plan,
@@ -56,13 +57,13 @@ impl Selling {
         double_clicks: u32,
         begun: Arc<AtomicU32>,
     ) -> Self {
-        // Any other user arrives within its longest pause.
-        let wait_max = if users_max > 1 { PAUSE_MAX } else { Duration::ZERO };
+        // If there is another user, it will arrive within the maximum think time.
+        let wait_max = if users_max > 1 { THINK_TIME_MAX } else { Duration::ZERO };
         Self {
             plan: plan.clone(),
-            purchases: Purchases::new(shop, plan.request_timeout).brief(),
+            purchases: Purchases::new(shop, plan.request_timeout).compact(),
             double_clicks,
-            buyers: Buyers::new(plan, wait_max),
+            dispatcher: Dispatcher::new(plan, wait_max),
             is_timed: !config.no_metrics && !config.no_transaction_metrics,
             begun,
             users: Mutex::default(),
@@ -77,10 +78,10 @@ impl Selling {
     async fn buy(self: Arc<Self>, user: &mut GooseUser) -> TransactionResult {
         let arrival = self.begun.fetch_add(1, Relaxed);
         let session = self.session(user);
-        let buyer = self.buyers.next().await;
+        let buyer = self.dispatcher.next().await;
         let order = self.plan.burst_order(buyer.number);
 
-        // With --co-mitigation, goose would take the wait of the previous buyer for a stall of the shop.
+        // With --co-mitigation, goose would mistake the previous buyer's wait for a stalled shop.
         let follows_wait = session.has_waited.swap(buyer.has_waited, Relaxed);
         let mitigation = if follows_wait { user.config.co_mitigation.take() } else { None };
         let began = Instant::now();
@@ -97,11 +98,11 @@ impl Selling {
             transaction_time::report(user, began);
         }
         let tickets = answers.iter().filter(|answer| is_sale(answer)).count();
-        self.buyers.answered(buyer.number, tickets as u32);
+        self.dispatcher.answered(buyer.number, tickets as u32);
         Ok(())
     }
 
-    /// Returns the state of a user, which begins with its first purchase.
+    /// Returns a user's session data, creating it on the first purchase.
     fn session(self: &Arc<Self>, user: &mut GooseUser) -> Arc<User> {
         if let Some(session) = user.get_session_data::<Arc<User>>() {
             return Arc::clone(session);
@@ -123,7 +124,7 @@ impl Selling {
         self.lock_users().changes.last().map_or(0, |&(_, users)| users)
     }
 
-    /// Returns the seconds from the first request that goose counts to the last answer.
+    /// Returns the duration of goose's latest run, from its first request to the last response.
     pub(super) fn seconds(&self) -> f64 {
         let run_ms = self.lock_users().run.map_or(0.0, |(_, since)| since.as_secs_f64() * 1000.0);
         let sent = self.purchases.so_far();
@@ -132,8 +133,8 @@ impl Selling {
         first_ms.map_or(0.0, |ms| sent.wall.as_secs_f64() - ms / 1000.0)
     }
 
-    /// Returns the course of the whole sale.
-    pub(super) fn course(&self) -> Course {
+    /// Builds the time series for the whole sale.
+    pub(super) fn series(&self) -> TimeSeries {
         let changes = self.lock_users().changes.clone();
         let all = self.purchases.so_far();
         let at_s = |request: Request| request.answered_ms() / 1000.0;
@@ -142,22 +143,23 @@ impl Selling {
             ms: it.latency_ms,
             is_error: is_error(it.answer),
         });
-        let mut course = Course::of(all.wall.as_secs_f64(), samples, &changes, PercentileMethod::NearestRank);
+        let mut series =
+            TimeSeries::of(all.wall.as_secs_f64(), samples, &changes, PercentileMethod::NearestRank);
         let mut tally = Tally::new(&self.plan);
         let mut records = all.records.iter().peekable();
-        for at in 0..course.intervals.len() {
-            while let Some(record) = records.next_if(|&record| course.position(at_s(record.into())) <= at) {
+        for at in 0..series.intervals.len() {
+            while let Some(record) = records.next_if(|&record| series.position(at_s(record.into())) <= at) {
                 tally.add(record);
             }
-            course.intervals[at].tickets = tally.tickets;
-            course.intervals[at].oversold = tally.oversold;
+            series.intervals[at].tickets = tally.tickets;
+            series.intervals[at].oversold = tally.oversold;
         }
         let times_of = |is_wanted: fn(&Answer) -> bool| {
             let wanted = all.requests().filter(move |it| is_wanted(it.answer));
             wanted.map(move |it| (at_s(it), it.latency_ms))
         };
-        course.add_times_of_sale(times_of(is_sale), times_of(Answer::is_sold_out));
-        course
+        series.add_sale_latencies(times_of(is_sale), times_of(Answer::is_sold_out));
+        series
     }
 
     fn change_users(&self, change: isize) {
@@ -178,14 +180,14 @@ impl Drop for User {
     }
 }
 
-/// Returns the scenario of a sale whose users do this.
+/// Returns a goose scenario that repeats `buy`, with think time in between.
 pub(super) fn scenario(buy: Transaction) -> Scenario {
     let scenario = scenario!("buyer").register_transaction(buy.set_name(transaction_time::TRANSACTION));
-    scenario.set_wait_time(PAUSE_MIN, PAUSE_MAX).expect("the shorter pause comes first")
+    scenario.set_wait_time(THINK_TIME_MIN, THINK_TIME_MAX).expect("the shorter pause comes first")
 }
 
-/// Whether the buyer who arrives as number `arrival` clicks twice. Such buyers come at even distances, and
-/// the first is one.
+/// Whether buyer number `arrival` clicks twice. Double clicks are evenly spaced, starting with the first
+/// buyer.
 fn clicks_twice(arrival: u32, percent: u32) -> bool {
     (arrival % 100) * percent % 100 < percent
 }
@@ -198,7 +200,8 @@ mod tests {
     fn exactly_the_wanted_share_of_the_buyers_clicks_twice() {
         for percent in 0..=100 {
             let clicks = (0..300).filter(|&arrival| clicks_twice(arrival, percent)).count();
-            assert_eq!((clicks as u32, clicks_twice(0, percent)), (3 * percent, percent > 0));
+            assert_eq!(clicks as u32, 3 * percent);
+            assert_eq!(clicks_twice(0, percent), percent > 0);
         }
     }
 }

@@ -1,5 +1,4 @@
-//! [`Tally`]: counts the tickets, the double charges and the errors of a sale from its answers, one answer
-//! after the other.
+//! [`Tally`]: running counts of a sale's tickets, double charges and errors, based on its responses.
 
 use std::collections::HashSet;
 
@@ -8,17 +7,17 @@ use buyers::{Plan, Record};
 use crate::drive_goose::purchases::{is_error, is_sale};
 
 pub(super) struct Tally {
-    /// The answers that were added. "Sold out" changes no count, so it can be left out.
+    /// The number of responses added. Callers may skip "sold out", which affects no other count.
     pub(super) answers: usize,
     pub(super) tickets: u64,
-    /// Tickets beyond the seats of their event. So there can be some while other events still have seats.
+    /// Tickets beyond their event's capacity. This can be positive while other events still have seats.
     pub(super) oversold: u64,
-    /// Buyers whose second click has become a second purchase.
+    /// Buyers whose second click became a second purchase.
     pub(super) double_charged: u64,
     pub(super) errors: u64,
     pub(super) last_error: Option<String>,
     capacity: u64,
-    tickets_of_events: Vec<u64>,
+    tickets_per_event: Vec<u64>,
     buyers_with_ticket: HashSet<u32>,
 }
 
@@ -32,7 +31,7 @@ impl Tally {
             errors: 0,
             last_error: None,
             capacity: plan.capacity.into(),
-            tickets_of_events: vec![0; plan.events as usize],
+            tickets_per_event: vec![0; plan.events as usize],
             buyers_with_ticket: HashSet::new(),
         }
     }
@@ -40,11 +39,11 @@ impl Tally {
     pub(super) fn add(&mut self, Record { index, answer, .. }: &Record) {
         self.answers += 1;
         if is_sale(answer) {
-            // `index` is the number of the buyer, and the buyers are assigned to the events in turn.
-            let event = *index as usize % self.tickets_of_events.len();
-            self.tickets_of_events[event] += 1;
+            // `index` is the buyer's number, and buyer `n` wants event `n mod events`.
+            let event = *index as usize % self.tickets_per_event.len();
+            self.tickets_per_event[event] += 1;
             self.tickets += 1;
-            if self.tickets_of_events[event] > self.capacity {
+            if self.tickets_per_event[event] > self.capacity {
                 self.oversold += 1;
             }
             let is_first_ticket = self.buyers_with_ticket.insert(*index);
@@ -58,7 +57,7 @@ impl Tally {
     }
 
     pub(super) fn seats(&self) -> u64 {
-        self.capacity * self.tickets_of_events.len() as u64
+        self.capacity * self.tickets_per_event.len() as u64
     }
 }
 

@@ -1,34 +1,34 @@
-//! The text with which a sale ends in the terminal.
+//! Formats a sale's final summary for the terminal.
 
 use goose::config::GooseConfiguration;
 use ticketing_types::plural;
 
-use super::{Ended, prints_tables_itself};
+use super::{FinishedSale, prints_tables_itself};
 use crate::cli::SaleArgs;
-use crate::measurements::stats::{Figures, LABEL_WIDTH, Tickets};
+use crate::measurements::stats::{LABEL_WIDTH, RunStats, TicketStats};
 use crate::report;
 use crate::report::goose_files::{GooseReports, Tables};
 
-/// Returns what is printed before the names of the reports, the thresholds and the result. Without the
-/// details, all that fits on one screen.
-pub(super) fn text(args: &SaleArgs, ended: &Ended, reports: &GooseReports) -> String {
-    let conclusion = &ended.conclusion;
-    let figures = figures(ended, reports.baseline.as_ref());
+/// Returns the text that precedes the report paths, thresholds and result. Without details, it is shortened
+/// so that the whole summary fits on one screen, if possible.
+pub(super) fn text(args: &SaleArgs, finished: &FinishedSale, reports: &GooseReports) -> String {
+    let conclusion = &finished.conclusion;
+    let stats = stats(finished, reports.baseline.as_ref());
     if args.details || !kit_output::stdout().is_terminal() {
-        return format!("{}\n{}\n{figures}", details(&args.goose, ended), conclusion.story_text());
+        return format!("{}\n{}\n{stats}", details(&args.goose, finished), conclusion.explanation_text());
     }
     let rows_of_reports = "\n".repeat(reports.files.len());
-    let rest = format!("\n\n{figures}{rows_of_reports}\n{}", conclusion.text());
-    format!("\n{}\n{figures}", conclusion.story_text_above(&rest))
+    let rest = format!("\n\n{stats}{rows_of_reports}\n{}", conclusion.text());
+    format!("\n{}\n{stats}", conclusion.explanation_text_above(&rest))
 }
 
-fn figures(ended: &Ended, baseline: Option<&Figures>) -> String {
-    let mut text = labelled(&ended.figures.lines());
-    if ended.profiles.is_slow_shop() {
+fn stats(finished: &FinishedSale, baseline: Option<&RunStats>) -> String {
+    let mut text = labelled(&finished.stats.lines());
+    if finished.profiles.is_debug_shop() {
         text += "The shop is a debug build, so it is slower than a release build.\n";
     }
     if let Some(baseline) = baseline {
-        text += &format!("Since the baseline:\n{}", labelled(&ended.figures.changes_since(baseline)));
+        text += &format!("Since the baseline:\n{}", labelled(&finished.stats.changes_since(baseline)));
     }
     text
 }
@@ -40,13 +40,13 @@ fn labelled(lines: &[(&str, String)]) -> String {
         .collect()
 }
 
-/// Returns the tables of goose, the settings, and all counts of the audit.
-fn details(goose: &GooseConfiguration, Ended { metrics, figures, audit, .. }: &Ended) -> String {
+/// Returns goose's tables, the settings and all audit counts.
+fn details(goose: &GooseConfiguration, FinishedSale { metrics, stats, audit, .. }: &FinishedSale) -> String {
     let has_tables = !goose.no_metrics && !goose.no_print_metrics && !prints_tables_itself(goose);
-    let tables = if has_tables { Tables::of(metrics, figures.seconds) } else { String::new() };
-    let contests = figures.tickets.map(|Tickets { contested, events, .. }| {
+    let tables = if has_tables { Tables::of(metrics, stats.seconds) } else { String::new() };
+    let contests = stats.tickets.map(|TicketStats { contested, events, .. }| {
         format!(" Buyers competed for the last seat of {contested} of {}.", plural(events, "event"))
     });
-    let settings = report::wrap(&(figures.settings.clone() + &contests.unwrap_or_default()), 0);
+    let settings = report::wrap(&(stats.settings.clone() + &contests.unwrap_or_default()), 0);
     format!("{tables}\n{settings}\n{}", report::audit_of_sale(audit))
 }

@@ -1,6 +1,6 @@
-//! Script files for `loadtest sale`: TOML with the words of [k6](https://k6.io). They have stages of virtual
-//! users and thresholds, and can name the events, their seats and the share of double clicks.
-//! `loadtest/scripts` has examples.
+//! Parses scripts for `loadtest sale`: TOML files that use [k6](https://k6.io)'s terms. A script defines load
+//! stages and thresholds, and can set the number of events, their capacity, the charge strategy and the
+//! percentage of double clicks. `loadtest/scripts` has examples.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -14,13 +14,11 @@ use toml::Value;
 use crate::cli::parse;
 use crate::evaluation::threshold::Threshold;
 
-/// Most virtual users. Each one has its own connection.
+/// Maximum concurrent virtual users. Each one has its own connection.
 pub(crate) const USERS_MAX: u32 = 5000;
 
-/// The largest script file.
 const SIZE_MAX_KIB: u64 = 64;
 
-/// A script.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Script {
@@ -70,7 +68,7 @@ impl TryFrom<Value> for Users {
     }
 }
 
-/// A number of events or of seats, with the limit of its flag.
+/// A number of events or seats. `MAX` matches the corresponding flag's limit.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(try_from = "Value")]
 pub(crate) struct Count<const MAX: u32>(pub(crate) u32);
@@ -84,7 +82,7 @@ impl<const MAX: u32> TryFrom<Value> for Count<MAX> {
     }
 }
 
-/// A share of the buyers, written as `20` or `"20%"`.
+/// A percentage, written as `20` or `"20%"`.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(try_from = "Value")]
 pub(crate) struct Percent(pub(crate) u32);
@@ -97,7 +95,7 @@ impl TryFrom<Value> for Percent {
     }
 }
 
-/// A number means the same with and without quotes.
+/// Converts a value to text, so that quoted and unquoted numbers parse alike.
 fn text_of(value: Value) -> String {
     match value {
         Value::String(text) => text,
@@ -117,7 +115,7 @@ impl Script {
             "{name} is a k6 script: use `loadtest run {name}` or `loadtest compare --script {name}`"
         );
         let mut bytes = Vec::new();
-        // Not the size that the file reports: a pipe has none.
+        // Limit the read instead of checking the file size, which a pipe does not have.
         let read = File::open(path).and_then(|file| file.take(size_max + 1).read_to_end(&mut bytes));
         let size = read.with_context(|| format!("cannot read {name}"))?;
         ensure!(size as u64 <= size_max, "{name} is too large: a script has at most {SIZE_MAX_KIB} KiB");
@@ -127,7 +125,7 @@ impl Script {
     }
 
     fn parse(text: &str) -> anyhow::Result<Self> {
-        // The full message of the library repeats the line, however long it is.
+        // `toml`'s full error message would quote the whole line, however long.
         let script: Self = toml::from_str(text).map_err(|error| {
             let before = text.bytes().take(error.span().map_or(0, |span| span.start));
             anyhow!("line {}: {:.300}", before.filter(|&byte| byte == b'\n').count() + 1, error.message())
@@ -136,10 +134,10 @@ impl Script {
         Ok(script)
     }
 
-    /// Returns the stages as the steps of goose: users, and milliseconds.
+    /// Converts the stages to goose test plan steps: target users, and duration in milliseconds.
     pub(crate) fn steps(&self) -> Vec<(u64, u64)> {
         let mut steps: Vec<_> = self.stages.iter().map(|stage| (stage.target.0, stage.duration.0)).collect();
-        // goose would keep the users of the last step until Ctrl-C.
+        // Without a final step to zero, goose would keep running until Ctrl-C.
         if self.stages.last().is_some_and(|stage| stage.target.0 > 0) {
             steps.push((0, 0));
         }
@@ -151,7 +149,7 @@ impl Script {
 mod tests {
     use super::*;
 
-    fn refused(text: &str) -> String {
+    fn parse_error(text: &str) -> String {
         format!("{:#}", Script::parse(text).expect_err("a wrong script"))
     }
 
@@ -190,13 +188,12 @@ mod tests {
     fn a_script_can_name_its_events_and_seats_within_the_limits_of_the_flags() {
         let stages = "stages = [{ duration = '1s', target = 1 }]\n";
         let script = Script::parse(&format!("{stages}events = 3\ncapacity = '1000000'")).expect("a script");
-        assert_eq!(
-            (script.events.map(|it| it.0), script.capacity.map(|it| it.0)),
-            (Some(3), Some(1_000_000))
-        );
+        assert_eq!(script.events.map(|it| it.0), Some(3));
+        assert_eq!(script.capacity.map(|it| it.0), Some(1_000_000));
         for wrong in ["events = 0", "events = 1001", "capacity = 1.5", "capacity = -1", "capacity = [1]"] {
-            let error = refused(&format!("{stages}{wrong}"));
-            assert!(error.contains("line 2") && error.contains("is not a whole number from 1 to"), "{error}");
+            let error = parse_error(&format!("{stages}{wrong}"));
+            assert!(error.contains("line 2"), "{error}");
+            assert!(error.contains("is not a whole number from 1 to"), "{error}");
         }
     }
 
@@ -207,20 +204,20 @@ mod tests {
             assert_eq!(Script::parse(&script(share)).expect(share).double_clicks.map(|it| it.0), Some(20));
         }
         for wrong in ["0.2", "101", "-1", "true"] {
-            assert!(refused(&script(wrong)).contains("a whole percentage from 0 to 100"), "{wrong}");
+            assert!(parse_error(&script(wrong)).contains("a whole percentage from 0 to 100"), "{wrong}");
         }
     }
 
     #[test]
-    fn a_wrong_type_is_explained_without_the_names_of_rust() {
-        assert!(refused("stages = [5]").contains("expected a stage such as"));
+    fn a_type_error_mentions_no_rust_types() {
+        assert!(parse_error("stages = [5]").contains("expected a stage such as"));
         assert!(
-            refused("stages = [{ duration = '1s', target = -1 }]").contains("`target` is a whole number")
+            parse_error("stages = [{ duration = '1s', target = -1 }]").contains("`target` is a whole number")
         );
     }
 
     #[test]
-    fn a_large_file_gets_a_short_refusal() {
+    fn an_oversized_file_gets_a_short_error() {
         let file = tempfile::NamedTempFile::new().expect("a file");
         file.as_file().set_len(21_000_000).expect("a size");
         let error = format!("{:#}", Script::read(file.path()).expect_err("too large"));
@@ -228,22 +225,27 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_word_is_refused_with_its_line() {
+    fn an_unknown_name_is_rejected_with_its_line_number() {
         let stages = "stages = [{ duration = '10s', target = 5 }]\n";
-        let error = refused(&format!("{stages}treshold = []"));
-        assert!(error.contains("line 2") && error.contains("treshold"), "{error}");
-        let error = refused("stages = [\n  { duration = '10s', users = 5 },\n]");
-        assert!(error.contains("line 2") && error.contains("users"), "{error}");
-        let error = refused(&format!("{stages}thresholds = ['p99 < 500', 'oversolt == 0']"));
-        assert!(error.contains("line 2") && error.contains("`oversolt == 0` is not a threshold"), "{error}");
+        let error = parse_error(&format!("{stages}treshold = []"));
+        assert!(error.contains("line 2"), "{error}");
+        assert!(error.contains("treshold"), "{error}");
+        let error = parse_error("stages = [\n  { duration = '10s', users = 5 },\n]");
+        assert!(error.contains("line 2"), "{error}");
+        assert!(error.contains("users"), "{error}");
+        let error = parse_error(&format!("{stages}thresholds = ['p99 < 500', 'oversolt == 0']"));
+        assert!(error.contains("line 2"), "{error}");
+        assert!(error.contains("`oversolt == 0` is not a threshold"), "{error}");
     }
 
     #[test]
-    fn a_script_without_users_or_with_too_many_is_refused() {
-        assert!(refused("").contains("missing field `stages`"));
-        assert!(refused("stages = []").contains("no stage has virtual users"));
-        let error = refused("stages = [{ duration = '10s', target = 1000000000 }]");
+    fn a_script_without_users_or_with_too_many_is_rejected() {
+        assert!(parse_error("").contains("missing field `stages`"));
+        assert!(parse_error("stages = []").contains("no stage has virtual users"));
+        let error = parse_error("stages = [{ duration = '10s', target = 1000000000 }]");
         assert!(error.contains("1000000000 virtual users are too many: at most 5000"), "{error}");
-        assert!(refused("stages = [{ duration = 'soon', target = 1 }]").contains("`soon` is not a duration"));
+        assert!(
+            parse_error("stages = [{ duration = 'soon', target = 1 }]").contains("`soon` is not a duration")
+        );
     }
 }

@@ -1,7 +1,7 @@
-//! One measurement of one strategy in one shop.
+//! Runs one throughput or latency measurement, for one strategy on one shop.
 //!
-//! Each measurement has its own events, buyers and keys. Only the answer that it asks for counts towards its
-//! speed. All other answers are figures of their own.
+//! Each measurement has its own events, buyers and keys. Only the expected kind of response counts towards
+//! the result. All others are reported separately, as errors.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -22,11 +22,11 @@ const BURST_BUYERS: u32 = 1000;
 const BURST_SEATS: u32 = 100;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A line of the table.
+/// A row of the result table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Figure {
+pub(super) enum Metric {
     SalesPerS,
-    /// Of this service.
+    /// Lock grants per sale in the named service.
     GrantsPerSale(&'static str),
     SoldOutPerS,
     PurchaseMs,
@@ -36,7 +36,7 @@ pub(super) enum Figure {
     Unanswered,
 }
 
-impl Figure {
+impl Metric {
     pub(super) fn name(self) -> String {
         match self {
             Self::SalesPerS => "sales per second".into(),
@@ -63,7 +63,7 @@ impl Figure {
     }
 }
 
-/// A strategy in a shop.
+/// The shop and strategy to measure.
 pub(super) struct Run<'a> {
     pub(super) shop: &'a Shop,
     pub(super) args: &'a ThroughputArgs,
@@ -71,8 +71,8 @@ pub(super) struct Run<'a> {
 }
 
 impl Run<'_> {
-    /// Returns the figures of a measurement, the main one first.
-    pub(super) async fn measure(&self, measurement: Measurement) -> anyhow::Result<Vec<(Figure, f64)>> {
+    /// Runs a measurement and returns its metrics, the main one first.
+    pub(super) async fn measure(&self, measurement: Measurement) -> anyhow::Result<Vec<(Metric, f64)>> {
         let is_sale = |answer: &Answer| answer.is_completed() && !answer.replayed;
         match measurement {
             Measurement::Sales => {
@@ -81,21 +81,21 @@ impl Run<'_> {
                 let tally = self.purchases(&plan, self.args.clients, is_sale).await?;
                 let grants = self.shop.lock_counters().await.since(&before, &plan).grants;
                 let sales = tally.latencies_ms.len() as f64;
-                let mut figures = tally.figures(Figure::SalesPerS, tally.per_s());
-                figures.extend(
-                    grants.into_iter().map(|(service, n)| (Figure::GrantsPerSale(service), n / sales)),
+                let mut metrics = tally.metrics(Metric::SalesPerS, tally.per_s());
+                metrics.extend(
+                    grants.into_iter().map(|(service, n)| (Metric::GrantsPerSale(service), n / sales)),
                 );
-                Ok(figures)
+                Ok(metrics)
             }
             Measurement::SoldOut => {
                 let plan = self.prepare(1, 1).await?;
                 self.shop.buy(&plan.burst_order(u32::MAX), REQUEST_TIMEOUT).await;
                 let tally = self.purchases(&plan, self.args.clients, Answer::is_sold_out).await?;
-                Ok(tally.figures(Figure::SoldOutPerS, tally.per_s()))
+                Ok(tally.metrics(Metric::SoldOutPerS, tally.per_s()))
             }
             Measurement::Latency => {
                 let tally = self.purchases(&self.prepare(1, ENOUGH_SEATS).await?, 1, is_sale).await?;
-                Ok(tally.figures(Figure::PurchaseMs, median(tally.latencies_ms.iter().copied())))
+                Ok(tally.metrics(Metric::PurchaseMs, median(tally.latencies_ms.iter().copied())))
             }
             Measurement::Burst => self.burst().await,
         }
@@ -114,7 +114,7 @@ impl Run<'_> {
         Ok(plan)
     }
 
-    /// Sends one purchase after the other from each client, each for a new buyer.
+    /// Runs a closed loop: each client buys back to back, as a new buyer each time.
     async fn purchases(
         &self,
         plan: &Plan,
@@ -152,7 +152,7 @@ impl Run<'_> {
         Ok(tally)
     }
 
-    async fn burst(&self) -> anyhow::Result<Vec<(Figure, f64)>> {
+    async fn burst(&self) -> anyhow::Result<Vec<(Metric, f64)>> {
         let plan = Plan { buyers: BURST_BUYERS, ..self.prepare(1, BURST_SEATS).await? };
         let burst = send_buyers::burst(self.shop, &plan, REQUEST_TIMEOUT, &Progress::default()).await?.burst;
         let unserved = burst.served_after_ms().values().filter(|ms| ms.is_none()).count();
@@ -161,34 +161,34 @@ impl Run<'_> {
         for record in burst.records.iter().filter(|record| !record.answer.is_final()) {
             tally.add_error(&record.answer);
         }
-        Ok(tally.figures(Figure::BurstMs, burst.wall.as_secs_f64() * 1000.0))
+        Ok(tally.metrics(Metric::BurstMs, burst.wall.as_secs_f64() * 1000.0))
     }
 }
 
-/// The answers of a measurement.
+/// The responses collected during a measurement.
 #[derive(Default)]
 struct Tally {
-    /// Of the answers that count.
+    /// Latencies of the expected responses only.
     latencies_ms: Vec<f64>,
-    errors: BTreeMap<Figure, f64>,
+    errors: BTreeMap<Metric, f64>,
     took: Duration,
 }
 
 impl Tally {
     fn add_error(&mut self, answer: &Answer) {
-        let figure = match answer.status {
-            Some(503) => Figure::Unavailable,
-            Some(_) => Figure::Unexpected,
-            None => Figure::Unanswered,
+        let metric = match answer.status {
+            Some(503) => Metric::Unavailable,
+            Some(_) => Metric::Unexpected,
+            None => Metric::Unanswered,
         };
-        *self.errors.entry(figure).or_default() += 1.0;
+        *self.errors.entry(metric).or_default() += 1.0;
     }
 
     fn per_s(&self) -> f64 {
         self.latencies_ms.len() as f64 / self.took.as_secs_f64()
     }
 
-    fn figures(&self, main: Figure, value: f64) -> Vec<(Figure, f64)> {
+    fn metrics(&self, main: Metric, value: f64) -> Vec<(Metric, f64)> {
         [(main, value)].into_iter().chain(self.errors.clone()).collect()
     }
 }

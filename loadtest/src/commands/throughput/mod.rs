@@ -1,9 +1,8 @@
-//! `loadtest throughput`: purchases per second of a `last-ticket` program, and of a second one for
-//! comparison.
+//! `loadtest throughput`: benchmarks a `last-ticket` binary, optionally against a second one.
 //!
-//! The programs are measured in alternating rounds, so a machine that becomes slower affects both. Two shops
-//! of the same program can differ by a few percent, so each round of a comparison has new ones. The clients
-//! only use the public API, so older versions can be measured as well.
+//! The binaries are measured in alternating rounds, so a machine slowdown affects both. Two processes of the
+//! same binary can differ by a few percent, so each round of a comparison starts new ones. The clients use
+//! only the public API, so older versions can be measured too.
 
 mod measure;
 mod ratio;
@@ -16,28 +15,28 @@ use kit_output::{errln, outln};
 use service_kit::{Machine, profile};
 use ticketing_types::Strategy;
 
-use self::measure::{Figure, Run};
+use self::measure::{Metric, Run};
 use self::ratio::Ratio;
 use crate::cli::ThroughputArgs;
 use crate::report;
 use crate::target::Target;
 
-/// The exit status if requests got no answer.
+/// The exit status if any request got no response.
 const EXIT_UNKNOWN: u8 = 2;
 
-/// A program, and its results so far.
+/// A binary under test, and its results so far.
 struct Contender<'a> {
     name: &'static str,
-    /// `None` for the shop that the flags name.
+    /// The `--against` binary, or `None` for the main shop.
     program: Option<&'a Path>,
     target: Target,
     profile: String,
-    /// Of the shops of earlier rounds.
+    /// The peak over the shops of earlier rounds.
     peak_memory_mb: Option<f64>,
-    figures: BTreeMap<(Strategy, Figure), Vec<f64>>,
+    metrics: BTreeMap<(Strategy, Metric), Vec<f64>>,
 }
 
-/// Measures, and prints the medians.
+/// Runs the measurements, prints the medians, and returns the exit status.
 pub async fn run(args: &ThroughputArgs) -> anyhow::Result<u8> {
     let mut contenders = vec![Contender::start("this", None, args).await?];
     if let Some(program) = &args.against {
@@ -58,8 +57,8 @@ pub async fn run(args: &ThroughputArgs) -> anyhow::Result<u8> {
     }
     outln!("{}\n{}", table(&args.strategies, &contenders), settings(args, &contenders[0].target).trim_end());
     outln!("{}", profiles(&contenders));
-    let mut figures = contenders.iter().flat_map(|contender| contender.figures.keys());
-    Ok(if figures.any(|(_, figure)| *figure == Figure::Unanswered) { EXIT_UNKNOWN } else { 0 })
+    let mut metrics = contenders.iter().flat_map(|contender| contender.metrics.keys());
+    Ok(if metrics.any(|(_, metric)| *metric == Metric::Unanswered) { EXIT_UNKNOWN } else { 0 })
 }
 
 impl<'a> Contender<'a> {
@@ -70,10 +69,10 @@ impl<'a> Contender<'a> {
     ) -> anyhow::Result<Self> {
         let target = open(program, args).await?;
         let profile = target.profile().await;
-        Ok(Self { name, program, target, profile, peak_memory_mb: None, figures: BTreeMap::new() })
+        Ok(Self { name, program, target, profile, peak_memory_mb: None, metrics: BTreeMap::new() })
     }
 
-    /// Starts the program again. The shop of `--target` keeps running.
+    /// Starts a new shop process. A `--target` shop keeps running.
     async fn replace_shop(&mut self, args: &ThroughputArgs) -> anyhow::Result<()> {
         self.peak_memory_mb = self.peak_memory_mb();
         self.target = open(self.program, args).await?;
@@ -91,28 +90,28 @@ impl<'a> Contender<'a> {
         round: usize,
     ) -> anyhow::Result<()> {
         for &measurement in &args.measure {
-            let figures = Run { shop: &self.target.shop, args, strategy }.measure(measurement).await?;
-            if let Some((figure, value)) = figures.first() {
+            let metrics = Run { shop: &self.target.shop, args, strategy }.measure(measurement).await?;
+            if let Some((metric, value)) = metrics.first() {
                 let name = self.name;
                 let strategy = strategy.name();
                 errln!(
                     "round {}/{} {name:<8} {strategy:<13} {value:7.1}  {}",
                     round + 1,
                     args.rounds,
-                    figure.name()
+                    metric.name()
                 );
             }
-            for (figure, value) in figures {
-                self.figures.entry((strategy, figure)).or_default().push(value);
+            for (metric, value) in metrics {
+                self.metrics.entry((strategy, metric)).or_default().push(value);
             }
         }
         Ok(())
     }
 
     /// Returns the median of the rounds. Errors are added up, because a median would hide them.
-    fn result(&self, strategy: Strategy, figure: Figure) -> Option<f64> {
-        let values = self.figures.get(&(strategy, figure))?.iter().copied();
-        Some(if figure.is_error() { values.sum() } else { median(values) })
+    fn result(&self, strategy: Strategy, metric: Metric) -> Option<f64> {
+        let values = self.metrics.get(&(strategy, metric))?.iter().copied();
+        Some(if metric.is_error() { values.sum() } else { median(values) })
     }
 }
 
@@ -124,30 +123,30 @@ async fn open(program: Option<&Path>, args: &ThroughputArgs) -> anyhow::Result<T
     }
 }
 
-/// Returns the table, with one line per strategy and figure.
+/// Formats the results, with one row per strategy and metric.
 fn table(strategies: &[Strategy], contenders: &[Contender]) -> String {
     let names = contenders.iter().map(|contender| contender.name);
-    let mut heads = vec!["", ""];
-    heads.extend(names);
+    let mut headers = vec!["", ""];
+    headers.extend(names);
     if contenders.len() == 2 {
-        heads.push("ratio");
+        headers.push("ratio");
     }
-    let mut table = service_kit::table_of_numbers(heads, 2);
+    let mut table = service_kit::table_of_numbers(headers, 2);
     let rows: BTreeSet<_> =
-        contenders.iter().flat_map(|contender| contender.figures.keys().copied()).collect();
+        contenders.iter().flat_map(|contender| contender.metrics.keys().copied()).collect();
     for &strategy in strategies {
-        for &(_, figure) in rows.iter().filter(|row| row.0 == strategy) {
+        for &(_, metric) in rows.iter().filter(|row| row.0 == strategy) {
             let values: Vec<_> =
-                contenders.iter().map(|contender| contender.result(strategy, figure)).collect();
+                contenders.iter().map(|contender| contender.result(strategy, metric)).collect();
             let ratio = match contenders {
-                [this, against] if !figure.is_error() => {
+                [this, against] if !metric.is_error() => {
                     let rounds =
-                        this.figures.get(&(strategy, figure)).zip(against.figures.get(&(strategy, figure)));
+                        this.metrics.get(&(strategy, metric)).zip(against.metrics.get(&(strategy, metric)));
                     rounds.and_then(|(this, against)| Ratio::of(this, against))
                 }
                 _ => ratio_of_totals(&values),
             };
-            table.add_row(row(strategy.name(), &figure.name(), &values, figure.decimals(), ratio));
+            table.add_row(row(strategy.name(), &metric.name(), &values, metric.decimals(), ratio));
         }
     }
     let memory: Vec<_> = contenders.iter().map(Contender::peak_memory_mb).collect();
@@ -161,12 +160,12 @@ fn ratio_of_totals(values: &[Option<f64>]) -> Option<Ratio> {
 
 fn row(
     strategy: &str,
-    figure: &str,
+    metric: &str,
     values: &[Option<f64>],
     decimals: usize,
     ratio: Option<Ratio>,
 ) -> Vec<String> {
-    let mut row = vec![strategy.to_owned(), figure.to_owned()];
+    let mut row = vec![strategy.to_owned(), metric.to_owned()];
     row.extend(
         values.iter().map(|value| value.map_or("–".to_owned(), |value| format!("{value:.decimals$}"))),
     );
@@ -175,7 +174,7 @@ fn row(
 }
 
 fn settings(args: &ThroughputArgs, target: &Target) -> String {
-    let money = args.strategies.iter().map(|strategy| {
+    let charges = args.strategies.iter().map(|strategy| {
         format!("{} with {strategy}", args.charge_strategy.unwrap_or(strategy.default_charge_strategy()))
     });
     let text = format!(
@@ -184,7 +183,7 @@ fn settings(args: &ThroughputArgs, target: &Target) -> String {
         args.events,
         args.rounds,
         target.name,
-        money.collect::<Vec<_>>().join(", "),
+        charges.collect::<Vec<_>>().join(", "),
         Machine::describe()
     );
     let ratio = " A ratio is the geometric mean of the rounds, ± its standard error.";

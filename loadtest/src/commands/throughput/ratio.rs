@@ -1,19 +1,19 @@
-//! [`Ratio`]: how two programs compare over several rounds, and how exact that is.
+//! [`Ratio`]: the mean ratio between two binaries' results over several rounds, with its standard error.
 //!
-//! The two values of a round were measured right after each other, so their ratio does not depend on how fast
-//! the machine was in that round. The mean is geometric: twice as fast and half as fast cancel out.
+//! A round's two values are measured back to back, so their ratio does not depend on how fast the machine was
+//! in that round. The mean is geometric: twice as fast and half as fast cancel out.
 
 use std::fmt;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Ratio {
     mean: f64,
-    /// Unknown after one round.
+    /// `None` if there was only one round.
     standard_error: Option<f64>,
 }
 
 impl Ratio {
-    /// Returns the ratio of the values of the same rounds, or `None` if one is missing or 0.
+    /// Pairs the values by round. Returns `None` if any is missing or 0.
     pub(super) fn of(this: &[f64], against: &[f64]) -> Option<Self> {
         let logs: Vec<_> = this.iter().zip(against).map(|(this, against)| (this / against).ln()).collect();
         if logs.is_empty() || this.len() != against.len() || !logs.iter().all(|log| log.is_finite()) {

@@ -1,4 +1,4 @@
-//! Generates the facts of runs, and checks the sentences that all endings share against them.
+//! Generators for random run results, and assertions that the summaries of `sale` and `compare` match them.
 
 use buyers::{Account, RoundReport};
 use rand::RngExt as _;
@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::cli::{Args, Typed};
 use crate::evaluation::conclusion::Conclusion;
-use crate::evaluation::explanation::Story;
+use crate::evaluation::explanation::Explanation;
 use crate::measurements::surroundings::{Fault, Rule};
 use crate::report::{Comparison, ExperimentReport, Profiles, Surroundings};
 
@@ -20,7 +20,7 @@ const CAUSES: [(&str, &str); 5] = [
     ("503 database-busy", "\"503 database-busy\""),
 ];
 
-/// Returns the labels with which a run turns buyers away. Half of the runs have none.
+/// Picks the error labels for a run. At least half of the runs have none.
 pub(crate) fn labels(random: &mut StdRng) -> Vec<&'static str> {
     let chance = if random.random_bool(0.5) { 0.0 } else { 0.35 };
     CAUSES.iter().map(|(label, _)| *label).filter(|_| random.random_bool(chance)).collect()
@@ -34,11 +34,11 @@ pub(crate) fn surroundings(random: &mut StdRng) -> Surroundings {
         seen.faults.insert(Fault { point: "gateway.after-charge".to_owned(), rule });
     }
     seen.unreachable.extend(random.random_bool(0.1).then(|| "http://billing-2:8300".to_owned()));
-    seen.open_url = random.random_bool(0.5).then(|| "http://127.0.0.1:8080".to_owned());
+    seen.url_if_unauthenticated = random.random_bool(0.5).then(|| "http://127.0.0.1:8080".to_owned());
     seen
 }
 
-/// Returns a round that has kept its promises, and has turned some of its buyers away with these labels.
+/// Generates a passing round in which some buyers went unserved, with these error labels.
 pub(crate) fn round(random: &mut StdRng, buyers: u64, seats: u64, labels: &[&str]) -> RoundReport {
     let mut account = Account::default();
     let mut served = buyers;
@@ -65,7 +65,7 @@ pub(crate) fn round(random: &mut StdRng, buyers: u64, seats: u64, labels: &[&str
     serde_json::from_value(round).expect("a round")
 }
 
-/// Lets some served buyers of a round retry first, after responses with these labels.
+/// Marks some served buyers as having retried after responses with these labels.
 pub(crate) fn add_retries(random: &mut StdRng, round: &mut RoundReport, labels: &[&str]) {
     for label in labels {
         let others = round.account.served() - round.account.served_after_retry();
@@ -90,27 +90,27 @@ pub(crate) fn comparison(experiments: &[ExperimentReport]) -> Comparison {
     }
 }
 
-pub(crate) fn story_of(experiments: &[ExperimentReport]) -> Story {
+pub(crate) fn explanation_of(experiments: &[ExperimentReport]) -> Explanation {
     let comparison = comparison(experiments);
-    comparison.story(&comparison.facts(), &Typed::default().line_of("compare"))
+    comparison.explanation(&comparison.caveats(), &Typed::default().command_line("compare"))
 }
 
-/// Returns all sentences of a story in one line.
-pub(crate) fn prose(story: &Story) -> String {
-    [std::slice::from_ref(&story.happened), &story.warnings, &story.why].concat().join(" ")
+/// Joins an explanation's sentences into one line.
+pub(crate) fn prose(explanation: &Explanation) -> String {
+    [std::slice::from_ref(&explanation.happened), &explanation.warnings, &explanation.why].concat().join(" ")
 }
 
-/// Returns the number that stands before these words, or 0 if the text does not have them.
+/// Returns the number that precedes `words`, or 0 if `text` does not contain them.
 pub(crate) fn count_before(text: &str, words: &str) -> u64 {
     let Some((before, _)) = text.split_once(words) else { return 0 };
     let number = before.split_whitespace().next_back().and_then(|word| word.parse().ok());
     number.unwrap_or_else(|| panic!("no number before `{words}` in {text}"))
 }
 
-/// Checks that an ending accounts for the buyers of these rounds, and blames only what the facts show.
-pub(crate) fn check_ending(conclusion: &Conclusion, rounds: &[&RoundReport], seen: &Surroundings) {
-    let story = conclusion.story.as_ref().expect("a story");
-    let text = prose(story);
+/// Asserts that a summary accounts for every buyer in `rounds`, and blames only causes that occurred.
+pub(crate) fn check_summary(conclusion: &Conclusion, rounds: &[&RoundReport], seen: &Surroundings) {
+    let explanation = conclusion.explanation.as_ref().expect("a story");
+    let text = prose(explanation);
     let buyers = rounds.iter().map(|it| it.buyers.unsigned_abs()).sum::<u64>();
     let unserved = rounds.iter().map(|it| it.unserved.unsigned_abs()).sum::<u64>();
 
@@ -128,11 +128,11 @@ pub(crate) fn check_ending(conclusion: &Conclusion, rounds: &[&RoundReport], see
     let is_in_last_line = conclusion.reason.contains(&format!("Not served: {unserved} of {buyers} buyers"));
     assert_eq!(is_in_last_line, unserved > 0 && !conclusion.verdict.is_problem(), "{conclusion:?}");
 
-    // Each cause is named if, and only if, it has happened.
+    // Each cause is mentioned if and only if it occurred.
     let has = |label| rounds.iter().any(|round| round.account.unserved.contains_key(label));
     let has_retried = |label| rounds.iter().any(|round| round.account.retried.contains_key(label));
     let causes_after = |words| {
-        let warning = story.warnings.iter().find_map(|warning| warning.split_once(words));
+        let warning = explanation.warnings.iter().find_map(|warning| warning.split_once(words));
         warning.map_or("", |(_, causes)| causes)
     };
     for (label, words) in CAUSES {
@@ -149,12 +149,17 @@ pub(crate) fn check_ending(conclusion: &Conclusion, rounds: &[&RoundReport], see
     let was_too_slow = unserved > 0 && !has_fault && !has_outage;
     assert_eq!(text.matches("too slow").count(), usize::from(was_too_slow), "{text}");
 
-    // A suggestion removes the trouble, and is a valid command.
-    let command = story.next().map_or("", |next| &next.command);
-    assert_eq!(command.starts_with("curl -X DELETE"), has_fault && seen.open_url.is_some(), "{command}");
+    // The suggested command addresses the disruption, and parses.
+    let command = explanation.next().map_or("", |next| &next.command);
+    assert_eq!(
+        command.starts_with("curl -X DELETE"),
+        has_fault && seen.url_if_unauthenticated.is_some(),
+        "{command}"
+    );
     if let Some(start) = command.rfind(" sale ").or(command.rfind(" compare ")) {
-        assert!(!has_fault && !has_outage, "{command}");
-        assert_eq!(story.next().is_some_and(|it| it.purpose.contains("fewer buyers")), was_too_slow);
+        assert!(!has_fault, "{command}");
+        assert!(!has_outage, "{command}");
+        assert_eq!(explanation.next().is_some_and(|it| it.purpose.contains("fewer buyers")), was_too_slow);
         testkit::parse_flags::<Args>(shell_words(&command[start..]));
     }
 }

@@ -1,8 +1,8 @@
-//! Judges the damage of one side of an experiment.
+//! Decides what damage to report for one side of an experiment: its *cell* in the summary table.
 //!
-//! A 0 says "this protection has worked". So a side gets it only if the audit has counted, the requests have
-//! competed, and the side without the protection, if there is one, has done damage. Otherwise a word such as
-//! "untested" takes its place.
+//! A 0 claims that the protection worked. So a side gets it only if the audit was conclusive, requests
+//! competed, and the unprotected side (if any) did have damage. Otherwise the cell has a word such as
+//! "untested".
 
 use buyers::{RoundReport, StrategyReport, StrategyVerdict, judge};
 use ticketing_types::audit::Verdict;
@@ -14,19 +14,20 @@ use crate::measurements::comparison::{ExperimentReport, SideReport};
 impl ExperimentReport {
     pub(crate) fn damage(&self, round: &RoundReport) -> i64 {
         if is_untested_hold(round) {
-            // Its reason mentions an oversold seat, which does not prove that the lock is broken.
+            // An oversold seat here does not prove that the lock is broken. The round's reason mentions it.
             0
         } else if self.name.is_about_seats() {
             round.oversold
         } else if self.has_only_retries(round) {
-            // These charges say nothing about the lock, so they must not stand in its column.
+            // These charges say nothing about the lock, so they must not appear in its column.
             0
         } else {
             round.double_charged
         }
     }
 
-    /// Whether this experiment tests a lock on the money, and retries have made all extra charges of a round.
+    /// Whether this experiment tests a lock against double charges, but retries caused all of the round's
+    /// extra charges.
     fn has_only_retries(&self, round: &RoundReport) -> bool {
         matches!(self.name, Experiment::DoubleClick | Experiment::DeliveredTwice)
             && round.double_charged > 0
@@ -52,7 +53,7 @@ impl ExperimentReport {
         }
     }
 
-    /// Returns the damage of a side, from its best to its worst round.
+    /// Formats a side's table cell: its range of damage over the rounds, or a word such as "untested".
     pub(crate) fn cell(&self, side: &SideReport) -> String {
         let StrategyReport { verdict, rounds, .. } = &side.result;
         if self.has_damage(side) {
@@ -68,7 +69,7 @@ impl ExperimentReport {
         .to_owned()
     }
 
-    /// Returns whether a side was skipped, is unknown, or is untested.
+    /// Returns `Skipped`, `Unknown` or `Untested` for a side without a conclusive result.
     pub(crate) fn without_result(&self, side: &SideReport) -> Option<State> {
         match side.result.verdict {
             StrategyVerdict::Skipped => Some(State::Skipped),
@@ -115,7 +116,7 @@ impl ExperimentReport {
     }
 }
 
-/// Returns the lowest and the highest value.
+/// Formats the values as `min–max`, or as one number if they are all equal.
 pub(crate) fn range(values: impl Iterator<Item = i64> + Clone) -> String {
     match (values.clone().min().unwrap_or(0), values.max().unwrap_or(0)) {
         (min, max) if min == max => min.to_string(),

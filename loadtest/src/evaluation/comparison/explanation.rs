@@ -1,44 +1,45 @@
-//! Says in plain words what a comparison has shown. `lead` has the opening sentence, with the main counts.
+//! Explains a comparison's result in prose, stating a lesson only if this run demonstrated it.
 //!
-//! A sentence teaches a lesson only if this run has shown it. `gaps` explains the cells without a number,
-//! `suggestion` chooses the next command, and `traffic_curve` has the sentences of the experiment `traffic`.
+//! `opening_sentence` gives the main counts, `gaps` explains the cells without a number, `suggestion` chooses
+//! the follow-up command, and `traffic_curve` covers the `traffic` experiment.
 
 use ticketing_types::plural;
 
 use crate::cli::CommandLine;
-use crate::evaluation::caveats::{Facts, list};
+use crate::evaluation::caveats::{Caveats, list};
 use crate::evaluation::conclusion::State;
-use crate::evaluation::explanation::Story;
+use crate::evaluation::explanation::Explanation;
 use crate::experiment::Experiment;
 use crate::measurements::comparison::{Comparison, ExperimentReport};
 
-/// Most experiments that the first sentence names. The table shows more of them better.
+/// Maximum experiments that a sentence lists by name. More are easier to read in the table.
 const NAMED_MAX: usize = 2;
 
 impl Comparison {
-    pub(crate) fn facts(&self) -> Facts {
-        let mut facts = Facts {
+    pub(crate) fn caveats(&self) -> Caveats {
+        let mut caveats = Caveats {
             surroundings: self.surroundings.clone(),
             untested: self.experiments.iter().filter_map(ExperimentReport::gap).collect(),
-            is_debug_build: self.profiles.is_slow_shop(),
-            ..Facts::default()
+            is_debug_build: self.profiles.is_debug_shop(),
+            ..Caveats::default()
         };
         for experiment in &self.experiments {
             for round in experiment.rounds() {
-                facts.add_buyers_of(round);
-                facts.has_own_delay |= round.fault.as_ref().is_some_and(|fault| fault.contains("=delay="));
+                caveats.add_buyers_of(round);
+                caveats.has_injected_delay |=
+                    round.fault.as_ref().is_some_and(|fault| fault.contains("=delay="));
             }
             let by_retries = experiment.rounds().map(|round| round.charged_by_retries).sum();
             if by_retries > 0 && experiment.name != Experiment::LostReply {
-                facts.charged_by_retries.push((experiment.scenario.clone(), by_retries));
+                caveats.charged_by_retries.push((experiment.scenario.clone(), by_retries));
             }
         }
-        facts
+        caveats
     }
 
-    /// `line` is the command of this run.
-    pub(crate) fn story(&self, facts: &Facts, line: &CommandLine) -> Story {
-        // `traffic` has its own sentences, unless it has failed or could not run.
+    /// Builds the explanation. `line` is this run's command line.
+    pub(crate) fn explanation(&self, caveats: &Caveats, line: &CommandLine) -> Explanation {
+        // `traffic` has its own explanation, unless it failed or could not run.
         let has_curve = |it: &&ExperimentReport| it.traffic.is_some() && it.finding().outcome != State::Fail;
         let (traffic, others): (Vec<_>, Vec<_>) = self.experiments.iter().partition(has_curve);
 
@@ -48,34 +49,34 @@ impl Comparison {
             sentences.push(happened(&others));
         }
         if !others.iter().any(|it| it.finding().outcome.is_problem()) {
-            why.extend(lessons(&others, facts));
+            why.extend(lessons(&others, caveats));
         }
-        let mut course = Vec::from_iter(served_in_words(facts));
-        course.extend(others.iter().filter_map(|it| it.elections_in_words()));
+        let mut remarks = Vec::from_iter(describe_served(caveats));
+        remarks.extend(others.iter().filter_map(|it| it.describe_elections()));
 
         for (report, curve) in traffic.iter().filter_map(|it| Some((it, it.traffic.as_ref()?))) {
             let introduction = if others.is_empty() { "" } else { "With everyday traffic: " };
             sentences.push(format!("{introduction}{}", curve.happened(report)));
-            why.extend(curve.why(report, facts));
+            why.extend(curve.why(report, caveats));
         }
         if others.is_empty() {
-            sentences.extend(course);
-        } else if !course.is_empty() {
-            why.push(course.join(" "));
+            sentences.extend(remarks);
+        } else if !remarks.is_empty() {
+            why.push(remarks.join(" "));
         }
-        Story::new(sentences.join(" "), facts, why, self.suggestion(facts, line))
+        Explanation::new(sentences.join(" "), caveats, why, self.suggestion(caveats, line))
     }
 }
 
-/// Accounts for the buyers, unless a warning does.
-fn served_in_words(facts: &Facts) -> Option<String> {
-    match &facts.buyers {
+/// Summarizes the buyers' outcomes, unless a warning about unserved buyers already does.
+fn describe_served(caveats: &Caveats) -> Option<String> {
+    match &caveats.buyers {
         buyers if buyers.buyers() == 0 || buyers.not_served() > 0 => None,
         buyers if buyers.buyers() > 1 && buyers.refused.is_empty() => {
             let when = if buyers.retried.is_empty() { "" } else { " in the end" };
             Some(format!("All {} buyers were served{when}.", buyers.buyers()))
         }
-        _ => Some(facts.buyers_in_words() + "."),
+        _ => Some(caveats.describe_buyers() + "."),
     }
 }
 
@@ -99,7 +100,7 @@ fn happened(experiments: &[&ExperimentReport]) -> String {
         return "The shop cannot run any of these experiments.".to_owned();
     }
     let damage = super::opening_sentence::damage_in_numbers(experiments)
-        .unwrap_or_else(|| no_damage_in_words(experiments));
+        .unwrap_or_else(|| describe_no_damage(experiments));
     let is_partly_tested = |it: &&ExperimentReport| {
         it.finding().outcome == State::Untested && it.sides.iter().any(|side| it.cell(side) == "0")
     };
@@ -112,8 +113,8 @@ fn happened(experiments: &[&ExperimentReport]) -> String {
     }
 }
 
-/// Speaks only of the damage that the experiments of this run count.
-fn no_damage_in_words(experiments: &[&ExperimentReport]) -> String {
+/// Describes a run without damage, mentioning only the kinds that its experiments measured.
+fn describe_no_damage(experiments: &[&ExperimentReport]) -> String {
     let ran = || experiments.iter().filter(|it| it.finding().outcome != State::Skipped);
     let mut kinds = Vec::new();
     if ran().any(|it| it.name.is_about_seats()) {
@@ -128,16 +129,15 @@ fn no_damage_in_words(experiments: &[&ExperimentReport]) -> String {
 }
 
 /// Explains why each kind of damage is expected, in the order of the table.
-fn lessons(experiments: &[&ExperimentReport], facts: &Facts) -> Vec<String> {
+fn lessons(experiments: &[&ExperimentReport], caveats: &Caveats) -> Vec<String> {
     use Experiment::{DeliveredTwice, DoubleClick, LastTickets, LostReply, PausedHolder};
     let named = |name| experiments.iter().filter(move |it| it.name == name);
     let has_damage = |name| named(name).any(|it| it.damaged_sides().next().is_some());
-    let has_raced_for_money =
+    let has_charge_race =
         |name| named(name).flat_map(|it| it.rounds()).any(|it| it.double_charged > it.charged_by_retries);
-    let has_race =
-        has_damage(LastTickets) || has_raced_for_money(DoubleClick) || has_raced_for_money(DeliveredTwice);
+    let has_race = has_damage(LastTickets) || has_charge_race(DoubleClick) || has_charge_race(DeliveredTwice);
     let has_pauses = |it: &&&ExperimentReport| {
-        it.name == PausedHolder || facts.surroundings.pauses_holders_in(it.name.service())
+        it.name == PausedHolder || caveats.surroundings.pauses_holders_in(it.name.service())
     };
     let damage_of = |experiment: &ExperimentReport, setting: &str| {
         experiment.damaged_sides().find(|side| side.setting == setting).map(|side| experiment.cell(side))
@@ -165,7 +165,7 @@ fn lessons(experiments: &[&ExperimentReport], facts: &Facts) -> Vec<String> {
 }
 
 impl ExperimentReport {
-    fn elections_in_words(&self) -> Option<String> {
+    fn describe_elections(&self) -> Option<String> {
         let pause = self.longest_pause_s().map(|seconds| format!("sales paused for {seconds:.1} s"));
         let lock = self.surviving_lock().map(|_| "a held lock kept its holder and token".to_owned());
         let results: Vec<_> = pause.into_iter().chain(lock).collect();

@@ -1,7 +1,7 @@
-//! The question of each experiment, and its answer in plain words.
+//! The question that each experiment asks, and this run's answer in prose.
 //!
-//! An answer is made from the damage of each side. It teaches the lesson of its experiment only if this run
-//! has shown it: damage without the protection, and none with it. Otherwise it lists what each side has done.
+//! The answer states the experiment's lesson only if the run demonstrated it: damage without the protection,
+//! and none with it. Otherwise it just lists each side's result.
 
 use buyers::RoundReport;
 use ticketing_types::{PaymentKey, Strategy, plural};
@@ -10,20 +10,20 @@ use crate::evaluation::conclusion::State;
 use crate::experiment::Experiment;
 use crate::measurements::comparison::ExperimentReport;
 
-/// The words for an experiment that has not passed, the most important first.
+/// The wording for an experiment that did not pass, most important first.
 const OUTCOMES: [(State, &str); 3] = [
     (State::Fail, "A protection that should work failed."),
     (State::Unknown, "This run cannot say."),
     (State::Untested, "This run did not test the protection."),
 ];
 
-/// What an experiment has shown.
+/// An experiment's overall result.
 pub(crate) struct Finding {
-    /// `Damage` means that no side has prevented it.
+    /// `Damage` means that no side prevented the damage.
     pub(crate) outcome: State,
-    /// The answer to the question, for the page.
+    /// The answer to the experiment's question, for the HTML report.
     pub(crate) answer: String,
-    /// The same in a few words, for the check of the experiment.
+    /// A short form of `answer`, for the experiment's check in the conclusion.
     pub(crate) short: String,
 }
 
@@ -40,7 +40,7 @@ impl Experiment {
         }
     }
 
-    /// Says what happens, for a reader who does not know the shop.
+    /// Describes the scenario for a reader who does not know the shop.
     pub(crate) fn situation(self) -> &'static str {
         match self {
             Self::LastTickets => {
@@ -89,7 +89,7 @@ impl ExperimentReport {
             let answer = "This experiment was skipped, because the shop cannot run it.".to_owned();
             return Finding { outcome: State::Skipped, answer, short: "the shop cannot run it".to_owned() };
         }
-        // A side can have counted damage in one round, and still be unknown.
+        // Check the verdicts too: a side can show damage from one round and still be unknown overall.
         let has = |word: &str| {
             cells.iter().any(|cell| cell == word)
                 || self.sides.iter().any(|side| side.result.verdict.name() == word)
@@ -125,7 +125,7 @@ impl ExperimentReport {
         Finding { outcome, answer: format!("{sentence} {things} {short}."), short }
     }
 
-    /// Says how long sales paused, whether all buyers were served, and whether a held lock has survived.
+    /// Describes how long sales paused, whether all buyers were served, and whether the held lock survived.
     fn lesson_of_elections(&self) -> Option<(String, String)> {
         let seconds = self.longest_pause_s()?;
         let served = served(self.sides.first()?.result.rounds.first()?);
@@ -140,7 +140,7 @@ impl ExperimentReport {
         })
     }
 
-    /// Returns the short and the long form of the lesson, if this run has shown it.
+    /// Returns the lesson in short and long form, if this run demonstrated it.
     fn lesson(&self) -> Option<(String, String)> {
         let side = |setting| self.sides.iter().find(|side| side.setting == setting);
         let protection = if self.name == Experiment::LostReply {
@@ -158,7 +158,8 @@ impl ExperimentReport {
                 format!("{count} extra charge{were} made")
             })
         };
-        // The check prevents the damage even if the lock is broken, so only the lock alone earns the credit.
+        // The write check prevents damage even if the lock is broken, so credit the lock only if it also
+        // passed alone.
         let is_lock_enough = side(Strategy::RaftUnfenced.name()).is_some_and(|side| self.cell(side) == "0");
         let (lock, prevents) =
             if is_lock_enough { ("lock", "prevents") } else { ("lock and check", "prevent") };

@@ -1,16 +1,17 @@
-//! Explains the sides of a comparison that have failed or have no result, and names what was not tested.
+//! Explains why sides of a comparison failed or have no result, and lists what was not tested.
 
 use buyers::{StrategyVerdict, judge};
 
 use crate::evaluation::caveats::list;
 use crate::evaluation::conclusion::State;
-use crate::evaluation::explanation::{briefly, why_unknown};
+use crate::evaluation::explanation::{truncate_reason, why_unknown};
 use crate::measurements::comparison::{ExperimentReport, SideReport};
 
-/// The verdicts that need a reason, the most important first. `Damage` is such that the table does not count.
+/// The verdicts that need a reason, most important first. `Damage` needs one only if the table does not show
+/// it.
 const EXPLAINED: [State; 5] = [State::Fail, State::Unknown, State::Skipped, State::Untested, State::Damage];
 
-/// Returns one sentence for each reason, with the experiments and the sides that have it.
+/// Returns one sentence per distinct reason, listing the affected experiments and sides.
 pub(crate) fn reasons(experiments: &[&ExperimentReport]) -> Vec<String> {
     let mut sentences = Vec::new();
     for state in EXPLAINED {
@@ -52,9 +53,9 @@ impl ExperimentReport {
         }
     }
 
-    /// Returns the scenario, followed by the names of these sides unless they are all.
-    fn name_of_sides(&self, is_meant: impl Fn(&SideReport) -> bool) -> Option<String> {
-        let names: Vec<_> = self.sides.iter().filter(|side| is_meant(side)).map(SideReport::name).collect();
+    /// Returns the scenario, followed by the matching sides unless all match. Returns `None` if none does.
+    fn name_of_sides(&self, is_match: impl Fn(&SideReport) -> bool) -> Option<String> {
+        let names: Vec<_> = self.sides.iter().filter(|side| is_match(side)).map(SideReport::name).collect();
         match names.len() {
             0 => None,
             count if count == self.sides.len() => Some(self.scenario.clone()),
@@ -62,20 +63,22 @@ impl ExperimentReport {
         }
     }
 
-    /// Returns why a side has this verdict, if it has it.
+    /// Returns why `side` has the verdict `state`, or `None` if there is nothing to explain.
     fn reason(&self, side: &SideReport, state: State) -> Option<String> {
         let result = &side.result;
         let round_with = |verdict| result.rounds.iter().find(|round| round.verdict == verdict);
         match state {
-            State::Fail => round_with(StrategyVerdict::Fail).map(|round| briefly(&round.reason)),
+            State::Fail => round_with(StrategyVerdict::Fail).map(|round| truncate_reason(&round.reason)),
             State::Damage => self
                 .has_other_damage(side)
                 .then(|| "the shop's records are wrong in a way that the table does not count".to_owned()),
             _ if self.without_result(side) != Some(state) => None,
-            // A warning of the story has this reason, with the count of all sides.
+            // A warning already gives this reason, with the total over all sides.
             State::Unknown if result.rounds.iter().any(|it| it.checks.contains_key(judge::RETRIES)) => None,
             State::Untested => self.why_untested(side).map(str::to_owned),
-            _ => Some(result.rounds.iter().find_map(why_unknown).unwrap_or_else(|| briefly(&result.reason))),
+            _ => Some(
+                result.rounds.iter().find_map(why_unknown).unwrap_or_else(|| truncate_reason(&result.reason)),
+            ),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Concludes a comparison: one check for each experiment, and one for each side that `--max-p99-ms` limits.
+//! Evaluates a comparison: one check per experiment, and one per side that `--max-p99-ms` applies to.
 
 pub(crate) mod damage;
 mod explanation;
@@ -14,7 +14,7 @@ use crate::experiment::Experiment;
 use crate::measurements::comparison::{Comparison, ExperimentReport, SideReport};
 
 impl Comparison {
-    /// `line` is the command of this run.
+    /// Builds the conclusion. `line` is this run's command line, from which a follow-up is suggested.
     pub(crate) fn conclude(&self, max_p99_ms: Option<f64>, line: &CommandLine) -> Conclusion {
         let mut checks = max_p99_ms.map(|max_ms| self.latencies(max_ms)).unwrap_or_default();
         checks.extend(self.experiments.iter().map(|experiment| {
@@ -23,13 +23,13 @@ impl Comparison {
         }));
         let sides = self.experiments.iter().flat_map(|experiment| &experiment.sides);
         let sides: Vec<_> = sides.map(|side| side.result.clone()).collect();
-        let facts = self.facts();
-        Conclusion::of_shop(&sides, checks).with_story(self.story(&facts, line), &facts)
+        let caveats = self.caveats();
+        Conclusion::of_shop(&sides, checks).with_explanation(self.explanation(&caveats, line), &caveats)
     }
 
     fn latencies(&self, max_ms: f64) -> Vec<Check> {
-        // The other experiments cause retries on purpose. Their latency counts only in a run without the last
-        // tickets.
+        // The other experiments cause retries on purpose, so their latency counts only if `last-tickets` did
+        // not run.
         let is_timed = |it: &&ExperimentReport| {
             it.name == Experiment::LastTickets || (self.strategies.is_empty() && !it.name.is_staged())
         };
@@ -46,7 +46,7 @@ impl Comparison {
     }
 }
 
-/// Checks that the median round has served 99 of 100 buyers in time.
+/// Checks a side's p99 time to serve a buyer (the median over its rounds) against `max_ms`.
 fn latency(experiment: Experiment, side: &SideReport, max_ms: f64) -> Check {
     let p99 = side.result.medians.served_within_ms.p99;
     let (verdict, observed) = match p99 {

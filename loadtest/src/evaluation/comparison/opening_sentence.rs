@@ -1,4 +1,4 @@
-//! The first sentence of a comparison with expected damage: its counts without and with a protection.
+//! Writes the opening sentence for a comparison with expected damage: the counts without and with protection.
 
 use buyers::RoundReport;
 use ticketing_types::plural;
@@ -62,7 +62,7 @@ impl ExperimentReport {
     }
 }
 
-/// Whether tickets minus seats is the damage. With several events, free seats in one can hide it in another.
+/// Whether tickets minus seats equals the oversold count. One event's free seats can hide another's oversell.
 fn tickets_show_damage(round: &RoundReport) -> bool {
     round.is_counted() && round.oversold == (round.sold - round.capacity).max(0)
 }

@@ -1,7 +1,7 @@
-//! Chooses the command that the ending of a comparison suggests.
+//! Chooses the follow-up command that a comparison's summary suggests.
 //!
-//! It must work when it is pasted, and be able to show what it promises. Otherwise there is none. It writes
-//! into a new folder, because the ending has just named the report of this run.
+//! A command is suggested only if it works when pasted and can achieve its stated purpose. It writes to a new
+//! folder, to preserve the report that the summary has just pointed to.
 
 use buyers::{RoundReport, StrategyVerdict};
 use ticketing_types::Strategy;
@@ -9,9 +9,9 @@ use ticketing_types::strategy::Server;
 
 use super::damage::is_untested_hold;
 use crate::cli::CommandLine;
-use crate::evaluation::caveats::Facts;
+use crate::evaluation::caveats::Caveats;
 use crate::evaluation::conclusion::State;
-use crate::evaluation::suggested_command::Next;
+use crate::evaluation::suggested_command::SuggestedCommand;
 use crate::experiment::Experiment;
 use crate::measurements::comparison::Comparison;
 
@@ -20,17 +20,17 @@ const SIZES: [&str; 3] = ["buyers", "capacity", "events"];
 /// With fewer buyers, a race is unlikely.
 const BUYERS_MIN: u64 = 10;
 const BUYERS_PER_SEAT: u64 = 10;
-/// The delay between read and write that the ending of `traffic` suggests, in milliseconds.
+/// The `--widen-ms` value suggested after `traffic`.
 const DELAY_MS: u32 = 20;
 
 impl Comparison {
-    /// `line` is the command of this run.
-    pub(super) fn suggestion(&self, facts: &Facts, line: &CommandLine) -> Option<Next> {
-        facts.next(self.with_fewer_buyers(line), self.after_calm_run(line))
+    /// Returns the follow-up command, if any. `line` is this run's command line.
+    pub(super) fn suggestion(&self, caveats: &Caveats, line: &CommandLine) -> Option<SuggestedCommand> {
+        caveats.next(self.with_fewer_buyers(line), self.after_undisturbed_run(line))
     }
 
-    /// Suggests half of the buyers that the slowest round has served.
-    fn with_fewer_buyers(&self, line: &CommandLine) -> Option<Next> {
+    /// Suggests about half as many buyers as the worst overloaded round served.
+    fn with_fewer_buyers(&self, line: &CommandLine) -> Option<SuggestedCommand> {
         // The other experiments have a fixed number of buyers.
         let bursts = self.experiments.iter().filter(|it| !it.name.is_staged() && it.traffic.is_none());
         let overloaded = bursts.flat_map(|it| it.rounds()).filter(|round| round.unserved > 0);
@@ -43,16 +43,16 @@ impl Comparison {
         if self.experiments.iter().any(|it| it.name == Experiment::LastTickets) {
             line = line.without(&["events"]).with("capacity", buyers / BUYERS_PER_SEAT);
         }
-        Some(Next::new("To repeat the run with fewer buyers", &line.in_new_folder("fewer")))
+        Some(SuggestedCommand::new("To repeat the run with fewer buyers", &line.in_new_folder("fewer")))
     }
 
-    fn after_calm_run(&self, line: &CommandLine) -> Option<Next> {
+    fn after_undisturbed_run(&self, line: &CommandLine) -> Option<SuggestedCommand> {
         let outcomes: Vec<_> = self.experiments.iter().map(|it| it.finding().outcome).collect();
         let has_passed_with_cluster =
             |round: &RoundReport| round.strategy == Strategy::Raft && round.verdict == StrategyVerdict::Pass;
         let has_untested_hold = self.experiments.iter().flat_map(|it| it.rounds()).any(is_untested_hold);
         if has_untested_hold || outcomes.iter().any(|outcome| outcome.is_problem()) {
-            // The report has all reasons, so another run would add nothing.
+            // The report already has all the reasons, so another run would add nothing.
             None
         } else if outcomes.iter().all(|outcome| *outcome == State::Skipped) {
             self.on_new_shop(line)
@@ -60,32 +60,39 @@ impl Comparison {
             curve.known().any(|point| !point.is_saturated()).then(|| with_other_delay(line))
         } else if outcomes.contains(&State::Untested) {
             let usual = line.clone().without(&SIZES).in_new_folder("usual");
-            SIZES.iter().any(|flag| line.has(flag)).then(|| Next::new("To run it at its usual size", &usual))
+            SIZES
+                .iter()
+                .any(|flag| line.has(flag))
+                .then(|| SuggestedCommand::new("To run it at its usual size", &usual))
         } else if self.experiments.iter().flat_map(|it| it.rounds()).any(has_passed_with_cluster) {
             let line = line.clone().for_same_shop().with("experiments", "traffic");
-            Some(Next::new("To see how few buyers are enough for a race", &line.in_new_folder("traffic")))
+            Some(SuggestedCommand::new(
+                "To see how few buyers are enough for a race",
+                &line.in_new_folder("traffic"),
+            ))
         } else {
             None
         }
     }
 
-    /// A new shop has the lock cluster and allows faults, but it has no other server.
-    fn on_new_shop(&self, line: &CommandLine) -> Option<Next> {
+    /// Suggests a temporary shop if that would help: it has the lock cluster and allows faults, but has no
+    /// external servers.
+    fn on_new_shop(&self, line: &CommandLine) -> Option<SuggestedCommand> {
         let mut strategies = self.experiments.iter().flat_map(|it| &it.sides).map(|side| side.result.name);
         let can_run = strategies.all(|it| matches!(it.server(), None | Some(Server::LockCluster)));
         let line = line.clone().for_own_shop()?.in_new_folder("new-shop");
-        can_run.then(|| Next::new("To run them on a new shop", &line))
+        can_run.then(|| SuggestedCommand::new("To run them on a new shop", &line))
     }
 }
 
-fn with_other_delay(line: &CommandLine) -> Next {
+fn with_other_delay(line: &CommandLine) -> SuggestedCommand {
     let traffic =
         line.clone().for_same_shop_with(&["quick", "rates", "capacity"]).with("experiments", "traffic");
     if line.has("widen-ms") {
-        Next::new("To compare this with a shop without the delay", &traffic.in_new_folder("fast"))
+        SuggestedCommand::new("To compare this with a shop without the delay", &traffic.in_new_folder("fast"))
     } else {
         let slower = traffic.with("widen-ms", DELAY_MS).in_new_folder("slow");
-        Next::new("To see a shop that is slower between read and write", &slower)
+        SuggestedCommand::new("To see a shop that is slower between read and write", &slower)
     }
 }
 
@@ -94,13 +101,13 @@ mod tests {
     use super::*;
     use crate::cli::CompareArgs;
 
-    /// A busy machine gets no such suggestion, so a test of the program would need luck.
+    /// An end-to-end test would be flaky, because a busy machine does not get this suggestion.
     #[test]
     fn traffic_suggests_itself_with_the_other_delay_and_only_with_flags_that_it_accepts() {
         let mut words = "compare --experiments all,traffic --buyers 9 --rates 5 --out here".to_owned();
         for (delay_ms, folder) in [(20, "here/slow"), (0, "here/slow/fast")] {
             let args = testkit::parse_flags::<CompareArgs>(words.split(' '));
-            let next = with_other_delay(&args.typed.line_of("compare").with_reports_in(&args.out));
+            let next = with_other_delay(&args.typed.command_line("compare").with_reports_in(&args.out));
             words = next.command[next.command.rfind("compare ").unwrap()..].to_owned();
             let next = testkit::parse_flags::<CompareArgs>(words.split(' '));
             assert_eq!(next.check_unused_flags().unwrap(), [""; 0]);

@@ -1,10 +1,10 @@
-//! The verdict on the experiment `traffic`, and its story.
+//! Evaluates and explains the `traffic` experiment.
 
 use buyers::StrategyVerdict;
 use ticketing_types::plural;
 
 use super::finding::Finding;
-use crate::evaluation::caveats::Facts;
+use crate::evaluation::caveats::Caveats;
 use crate::evaluation::conclusion::State;
 use crate::measurements::comparison::ExperimentReport;
 use crate::measurements::traffic::{Curve, Estimate, Point};
@@ -16,7 +16,7 @@ const WHERE_IT_HOLDS: &str = "The rule is for a write that overwrites the stock,
     seats.";
 
 impl Curve {
-    /// Returns the verdict of the experiment, which has this curve.
+    /// Returns the experiment's overall result. `report` is the report that contains this curve.
     pub(crate) fn finding(&self, report: &ExperimentReport) -> Finding {
         let has = |verdict| report.sides.iter().any(|side| side.result.verdict == verdict);
         let known = self.known().count();
@@ -29,7 +29,7 @@ impl Curve {
             }
             _ if self.has_missed_too_many() => (State::Unknown, "too few rates were measured".to_owned()),
             None => (State::Untested, "nothing was oversold without the lock either".to_owned()),
-            Some((point, _)) => (State::Pass, point.in_words()),
+            Some((point, _)) => (State::Pass, point.describe()),
         };
         let answer = match outcome {
             State::Pass => format!("It can: {short}."),
@@ -42,11 +42,11 @@ impl Curve {
         Finding { outcome, answer, short }
     }
 
-    /// Says what the experiment has shown, if it has not failed.
+    /// Summarizes the result of an experiment that did not fail.
     pub(super) fn happened(&self, report: &ExperimentReport) -> String {
         let Finding { outcome, short, .. } = self.finding(report);
         match (outcome, self.first_damage()) {
-            (State::Pass, Some((point, in_hall))) => self.damage_in_words(point, in_hall),
+            (State::Pass, Some((point, in_hall))) => self.describe_damage(point, in_hall),
             (State::Untested, _) => {
                 "At the measured rates, the shop oversold nothing, with the lock or without it.".to_owned()
             }
@@ -55,9 +55,9 @@ impl Curve {
     }
 
     /// Explains [`Self::happened`].
-    pub(super) fn why(&self, report: &ExperimentReport, facts: &Facts) -> Vec<String> {
+    pub(super) fn why(&self, report: &ExperimentReport, caveats: &Caveats) -> Vec<String> {
         match (self.finding(report).outcome, self.first_damage()) {
-            (State::Pass, Some((point, _))) => self.rule(point, facts.is_debug_build),
+            (State::Pass, Some((point, _))) => self.rule(point, caveats.is_debug_build),
             (State::Untested, _) => {
                 vec![
                     "That does not make it safe without a lock: its races were too rare for this run."
@@ -68,7 +68,7 @@ impl Curve {
                 super::gaps::reasons(&[report])
             }
             // With complete records, a rate is unknown only if its buyers were late or slow.
-            _ if facts.trouble().is_none() => vec![facts.too_slow()],
+            _ if caveats.disruption().is_none() => vec![caveats.too_slow()],
             _ => Vec::new(),
         }
     }
@@ -80,14 +80,14 @@ impl Curve {
         (!rates.is_empty()).then(|| format!("a rate of {} per second", rates.join(" or ")))
     }
 
-    /// Whether the result is unknown, whatever the rates would show that have not run yet. A slow machine may
-    /// miss some rates, and still shows the curve.
+    /// Whether at least half of all rates are unknown, which makes the result unknown regardless of the
+    /// remaining ones. Fewer are tolerated, so that a slow machine still produces a curve.
     pub(crate) fn has_missed_too_many(&self) -> bool {
         let missed = self.points.len() - self.known().count();
         2 * missed >= self.points.len() + self.not_run.len()
     }
 
-    fn damage_in_words(&self, point: &Point, in_hall: Estimate) -> String {
+    fn describe_damage(&self, point: &Point, in_hall: Estimate) -> String {
         let [from, to] = in_hall.between.map(amount);
         format!(
             "Without a lock, the shop sold too many tickets at {} per second. If that rate lasts, a venue \
@@ -99,14 +99,14 @@ impl Curve {
         )
     }
 
-    /// Explains the damage at this rate, which is the lowest one with damage.
-    fn rule(&self, point: &Point, is_slow_shop: bool) -> Vec<String> {
+    /// Explains the oversell formula using `point`, the lowest rate with damage.
+    fn rule(&self, point: &Point, is_debug_shop: bool) -> Vec<String> {
         let time = point.none.race_ms.map(|ms| {
             if point.is_saturated() {
                 return "At this rate most sales overlap, so that time is unknown, and the estimate is rough. "
                     .to_owned();
             }
-            let build = if is_slow_shop { " in this slow debug build" } else { "" };
+            let build = if is_debug_shop { " in this slow debug build" } else { "" };
             format!("That time was about {:.4} s{build}. ", ms / 1000.0)
         });
         let mut why = vec![
@@ -125,7 +125,7 @@ impl Curve {
         self.points.iter().filter(|point| point.is_known())
     }
 
-    /// Returns the lowest rate with damage, and its estimate for the hall.
+    /// Returns the lowest rate with damage, and its oversell estimate for the venue.
     fn first_damage(&self) -> Option<(&Point, Estimate)> {
         let estimates = self.known().filter_map(|point| Some((point, point.none.too_many_in_hall?)));
         estimates.into_iter().find(|(_, in_hall)| in_hall.mean > 0.0)
@@ -133,8 +133,8 @@ impl Curve {
 }
 
 impl Point {
-    /// Whether the next buyer usually comes before a sale has written. All buyers of a small event then race,
-    /// however long that takes, so a longer time can neither be measured nor do more damage.
+    /// Whether the mean gap between arrivals is within the race window. All buyers of a small event then
+    /// race, so a longer window can neither be measured nor do more damage.
     pub(super) fn is_saturated(&self) -> bool {
         self.none.race_ms.is_some_and(|ms| f64::from(self.rate) * ms >= 1000.0)
     }
@@ -143,7 +143,7 @@ impl Point {
         self.none.unknown.is_none() && self.raft.unknown.is_none()
     }
 
-    fn in_words(&self) -> String {
+    fn describe(&self) -> String {
         let too_many = self.none.too_many_per_1000.map_or(0.0, |it| it.mean);
         format!(
             "at {} per second, the shop would oversell {} tickets per 1,000 seats without the lock, and none \
@@ -164,7 +164,7 @@ pub(crate) fn amount(tickets: f64) -> String {
     }
 }
 
-/// Writes 2000 as `2,000`.
+/// Formats 2000 as `2,000`.
 fn grouped(number: u64) -> String {
     indicatif::HumanCount(number).to_string()
 }
@@ -177,13 +177,13 @@ mod tests {
     use ticketing_types::Strategy;
 
     use super::*;
-    use crate::evaluation::caveats::test_support::story_of;
+    use crate::evaluation::caveats::test_support::explanation_of;
     use crate::experiment::Experiment;
     use crate::measurements::traffic::{Measured, Stock};
     use crate::report::SideReport;
     use crate::report::wrap::WIDTH;
 
-    /// Returns 100 events with 20 seats, of which so many have sold one ticket too many.
+    /// Returns the result for 100 events with 20 seats, of which `oversold` sold one extra ticket.
     fn measured(oversold: u32, purchase_ms: f64) -> Measured {
         let events: Vec<_> = (0..100).map(|n| Stock { taken: 20, too_many: (n < oversold).into() }).collect();
         Measured { race_ms: Some(1.6), ..Measured::of(&events, oversold, purchase_ms, 2000) }
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn the_story_has_the_hall_and_the_rule_and_calls_no_rate_safe() {
+    fn the_explanation_gives_the_estimate_and_formula_and_calls_no_rate_safe() {
         let points = [(1, 0), (3, 9), (10, 30), (30, 60), (100, 90), (1000, 100)];
         let points = points.map(|(rate, n)| Point {
             rate,
@@ -216,20 +216,21 @@ mod tests {
         });
         let curve =
             Curve { load: 100, seats: 20, hall_seats: 2000, points: points.into(), not_run: Vec::new() };
-        let story = story_of(&[report(StrategyVerdict::Pass, &curve)]);
+        let explanation = explanation_of(&[report(StrategyVerdict::Pass, &curve)]);
         let hall = "at 3 buyers per second. If that rate lasts, a venue with 2,000 seats would sell about \
             9.0 too many. This is an estimate, between 4.1 and 17.";
-        assert!(story.happened.contains(hall), "{}", story.happened);
-        let why = story.why.join(" ");
+        assert!(explanation.happened.contains(hall), "{}", explanation.happened);
+        let why = explanation.why.join(" ");
         for words in
             [RULE, "0.0016 s", "overwrites the stock", "only at the last seats", "A lower rate is not safe"]
         {
             assert!(why.contains(words), "{words}: {why}");
         }
         let rush = Curve { points: curve.points[5..].into(), ..curve.clone() };
-        let rush = story_of(&[report(StrategyVerdict::Pass, &rush)]);
-        assert!(rush.why.join(" ").contains("that time is unknown") && rush.next().is_none(), "{rush:?}");
-        assert!(story.next().is_some());
+        let rush = explanation_of(&[report(StrategyVerdict::Pass, &rush)]);
+        assert!(rush.why.join(" ").contains("that time is unknown"), "{rush:?}");
+        assert!(rush.next().is_none(), "{rush:?}");
+        assert!(explanation.next().is_some());
         assert_eq!(curve.points[0].cells()[..4], ["1", "0", "0–1.8", "0"]);
         assert_eq!([0.0, 0.0016, 0.04, 0.06, 1234.5].map(amount), ["0", "0.002", "0.04", "0.1", "1,235"]);
     }
@@ -243,7 +244,7 @@ mod tests {
             let verdicts = [StrategyVerdict::Fail, StrategyVerdict::Unknown, StrategyVerdict::Pass];
             let verdict = verdicts[random.random_range(0..5).min(2)];
             let points = (0..6).map(|n| {
-                // Damage at a rate that was missed proves nothing about the lock.
+                // Damage at an unknown rate proves nothing about the lock.
                 let oversold = if has_damage || n < missed { random.random_range(1..=100) } else { 0 };
                 let mut sides = [measured(oversold, 1234.56), measured(0, 1300.0)];
                 if n < missed {
@@ -267,12 +268,16 @@ mod tests {
                 _ => State::Untested,
             };
             assert_eq!(curve.finding(&report).outcome, expected, "seed {seed}");
-            let story = story_of(&[report]);
-            assert_eq!(story.happened.contains("would sell about"), expected == State::Pass, "{story:?}");
+            let explanation = explanation_of(&[report]);
             assert_eq!(
-                story.happened.contains("violated an invariant"),
+                explanation.happened.contains("would sell about"),
+                expected == State::Pass,
+                "{explanation:?}"
+            );
+            assert_eq!(
+                explanation.happened.contains("violated an invariant"),
                 expected == State::Fail,
-                "{story:?}"
+                "{explanation:?}"
             );
             assert_eq!(curve.reasons().len(), missed as usize);
             assert_eq!(curve.text().matches("could not keep up").count(), usize::from(missed > 0));

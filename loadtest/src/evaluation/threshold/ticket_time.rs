@@ -38,7 +38,7 @@ impl TicketTime {
                 (percent > 0.0 && percent <= 100.0).then_some(Statistic::Percentile(percent))?
             }
         };
-        // A measured time never equals a limit.
+        // Reject equality operators, which make no sense for a measured latency.
         if !operator.symbol.starts_with(['<', '>']) {
             return None;
         }
@@ -71,7 +71,7 @@ impl TicketTime {
         Check::threshold(self.shown.clone(), verdict, observed, Some(ms))
     }
 
-    /// Whether this limits the longest time, which can only grow.
+    /// Whether this is an upper bound on the maximum latency, which can only grow.
     pub(super) fn limits_max(&self) -> bool {
         self.statistic == MAX && self.operator.symbol.starts_with('<')
     }

@@ -1,18 +1,18 @@
-//! Compares a sale with an earlier one, which `--baseline-file` names.
+//! Compares a sale with an earlier one from `--baseline-file`.
 //!
-//! The time of all answers together would mislead. A shop with a lock answers "sold out" more often, which is
-//! quick, so it looks faster while each ticket takes longer. So each kind of answer is compared by itself,
-//! after the settings that differ.
+//! Overall latency would mislead. A shop with a lock returns more "sold out" responses, which are fast, so it
+//! looks faster even though each ticket takes longer. So this lists the settings that differ, then compares
+//! each kind of response separately.
 
 use std::collections::BTreeMap;
 
-use super::{Figures, TIME_TO_SOLD_OUT, TIME_TO_TICKET, Times, time};
+use super::{Latencies, RunStats, TIME_TO_SOLD_OUT, TIME_TO_TICKET, time};
 
-/// How much the shares of tickets among the answers may differ, if the times of all answers are compared.
+/// Overall latencies are comparable only if the fraction of responses with a ticket differs by at most this.
 const MIX_DIFFERS_MAX: f64 = 0.01;
 
-impl Figures {
-    /// Returns what has changed since the baseline, each line with its name.
+impl RunStats {
+    /// Returns the changes since the baseline, as labelled lines.
     pub(crate) fn changes_since(&self, baseline: &Self) -> Vec<(&'static str, String)> {
         let Some(now) = self.tickets else { return Vec::new() };
         let before = baseline.tickets;
@@ -34,7 +34,7 @@ impl Figures {
         lines
     }
 
-    /// Whether the times of all answers together can be compared with those of the baseline.
+    /// Whether the mix of responses is close enough to the baseline's to compare overall latencies.
     pub(crate) fn has_same_mix_as(&self, baseline: &Self) -> bool {
         let shares = self.share_of_tickets().zip(baseline.share_of_tickets());
         self.tickets.is_none() || shares.is_some_and(|(now, before)| (now - before).abs() <= MIX_DIFFERS_MAX)
@@ -61,7 +61,8 @@ impl Figures {
         if differences.is_empty() { "the same".to_owned() } else { differences.join("; ") }
     }
 
-    /// The report of an earlier release has no options, but its title and its tickets show three of them.
+    /// Returns the recorded settings. Older reports have none, so three are recovered from the title and
+    /// ticket statistics.
     fn known_options(&self) -> BTreeMap<String, String> {
         let Some(tickets) = self.tickets.filter(|_| self.options.is_empty()) else {
             return self.options.clone();
@@ -76,7 +77,7 @@ impl Figures {
     }
 }
 
-fn change(before: Option<Times>, now: Option<Times>) -> Option<String> {
+fn change(before: Option<Latencies>, now: Option<Latencies>) -> Option<String> {
     let (before, now) = before.zip(now)?;
     let ratio = now.p50 / before.p50;
     let [p50_before, p50, p95_before, p95] = [before.p50, now.p50, before.p95, now.p95].map(time);

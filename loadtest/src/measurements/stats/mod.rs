@@ -1,8 +1,8 @@
-//! [`Figures`]: what a run of `sale` or `run` has measured.
+//! [`RunStats`]: the statistics of `loadtest sale` or `loadtest run`.
 //!
-//! The terminal and each report show this one value, and the JSON report has it as the field `figures`. A
-//! sale takes the counts and times of all requests from goose, and those of its tickets from its own records.
-//! A k6 script takes them from the requests of its summary.
+//! The terminal and all reports render this one value, which is the JSON report's `figures` field. A sale
+//! takes its request counts and latencies from goose, and its ticket statistics from its own records and the
+//! audit. A k6 script uses the same requests as its k6 summary.
 
 mod baseline;
 mod percentile;
@@ -19,90 +19,90 @@ use serde_json::Value;
 
 pub(crate) use self::percentile::PercentileMethod;
 pub(crate) use self::text::{Column, LABEL_WIDTH, TIME_TO_SOLD_OUT, TIME_TO_TICKET, count, rate, time};
-pub(crate) use self::time_series::{Course, Interval, Sample};
+pub(crate) use self::time_series::{Interval, Sample, TimeSeries};
 
-/// The figures of a run.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Figures {
+pub(crate) struct RunStats {
     pub(crate) title: String,
-    /// The settings of the run, in sentences.
+    /// A prose description of the run's settings.
     pub(crate) settings: String,
-    /// The settings of a sale by their names, to compare it with another one.
+    /// A sale's settings by name, for comparison with a baseline.
     #[serde(default)]
     pub(crate) options: BTreeMap<String, String>,
-    /// The servers that have got requests.
+    /// The servers that received requests.
     pub(crate) hosts: Vec<String>,
-    /// The time that each rate is divided by.
+    /// The run's duration, which is the denominator of every rate.
     pub(crate) seconds: f64,
-    /// Only a sale has these.
-    pub(crate) tickets: Option<Tickets>,
+    /// Present only for a sale.
+    pub(crate) tickets: Option<TicketStats>,
     /// The latency of each response with a new ticket, for the thresholds of a sale.
     #[serde(skip)]
     pub(crate) ticket_latencies_ms: Vec<f64>,
-    /// Requests that `--co-mitigation` has added to the counts of goose, because a stalled shop has prevented
-    /// them.
+    /// Synthetic requests that `--co-mitigation` added to goose's counts, for those that a stall kept from
+    /// being sent.
     pub(crate) prevented: u64,
     /// All requests together.
-    pub(crate) total: Requests,
+    pub(crate) total: RequestStats,
     /// The requests by their method and name.
-    pub(crate) kinds: Vec<Requests>,
-    pub(crate) course: Course,
+    pub(crate) kinds: Vec<RequestStats>,
+    #[serde(rename = "course")]
+    pub(crate) series: TimeSeries,
 }
 
-/// What a sale has sold.
+/// A sale's ticket statistics.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct Tickets {
+pub(crate) struct TicketStats {
     pub(crate) events: u32,
-    /// Of all events together.
+    /// Total capacity of all events.
     pub(crate) seats: i64,
-    /// This and `oversold` are those of the audit. `None` if it could not count.
+    /// This and `oversold` come from the audit, and are `None` if it could not count them.
     pub(crate) sold: Option<i64>,
     pub(crate) oversold: Option<i64>,
-    /// Seats that the stock still offers although they are sold. A further buyer would get one of them.
+    /// Sold seats that the stock still lists as available. Another buyer would get one of them.
     #[serde(default)]
     pub(crate) sold_but_offered: i64,
-    /// Answers "sold out".
+    /// The number of "sold out" responses.
     pub(crate) sold_out: i64,
-    /// Events at whose last seats buyers have competed.
+    /// The number of events whose last seats were contested.
     pub(crate) contested: usize,
-    /// Buyers who have sent two clicks at the same moment, and have got a ticket.
+    /// Buyers who got a ticket and whose two clicks overlapped.
     #[serde(default)]
     pub(crate) double_clicks: usize,
-    /// The charges too many, as the audit has counted them. `None` if it could not count.
+    /// Extra charges according to the audit, or `None` if it could not count them.
     pub(crate) double_charged: Option<i64>,
-    /// The times of the answers with a new ticket. "Sold out" needs no payment and often no lock, so it has
-    /// its own.
-    pub(crate) ticket_ms: Option<Times>,
-    pub(crate) sold_out_ms: Option<Times>,
+    /// Latencies of responses with a new ticket. "Sold out" needs no payment and often no lock, so it is
+    /// measured separately.
+    pub(crate) ticket_ms: Option<Latencies>,
+    pub(crate) sold_out_ms: Option<Latencies>,
 }
 
-/// The requests of one kind, or of all kinds.
+/// Statistics for one method and request name, or the total over all of them.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Requests {
+pub(crate) struct RequestStats {
     pub(crate) method: String,
     pub(crate) name: String,
     pub(crate) count: u64,
     pub(crate) errors: u64,
     pub(crate) per_s: f64,
-    pub(crate) ms: Option<Times>,
+    pub(crate) ms: Option<Latencies>,
     /// The status 0 means that there was no response.
-    pub(crate) statuses: BTreeMap<u16, Status>,
-    /// The errors by their text.
+    pub(crate) statuses: BTreeMap<u16, StatusStats>,
+    /// Error counts by message.
     pub(crate) causes: BTreeMap<String, u64>,
 }
 
-/// The requests with one status.
+/// Statistics for the requests with one HTTP status.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct Status {
+pub(crate) struct StatusStats {
     pub(crate) count: u64,
     pub(crate) avg_ms: f64,
     pub(crate) min_ms: f64,
     pub(crate) max_ms: f64,
 }
 
-/// Response times in milliseconds. 95 of 100 are not above `p95`.
+/// A latency distribution, in milliseconds.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct Times {
+pub(crate) struct Latencies {
     pub(crate) avg: f64,
     pub(crate) min: f64,
     pub(crate) p50: f64,
@@ -115,19 +115,19 @@ pub(crate) struct Times {
     pub(crate) max: f64,
 }
 
-impl Figures {
-    /// Returns the counts and the times of goose, with rates for a run of this length.
+impl RunStats {
+    /// Converts goose's metrics, computing rates over `seconds`.
     pub(crate) fn of_goose(metrics: &GooseMetrics, seconds: f64) -> Self {
-        let kinds = metrics.requests.values().map(|request| Requests::of_goose(request, metrics));
+        let kinds = metrics.requests.values().map(|request| RequestStats::of_goose(request, metrics));
         let kinds: Vec<_> = kinds.collect();
-        // goose cannot merge the times of several kinds. A sale has one.
+        // goose cannot merge latencies across request kinds, but a sale has only one kind.
         let times = if kinds.len() == 1 { kinds[0].ms } else { None };
-        let figures = Self::of_kinds(kinds, times, seconds);
+        let stats = Self::of_kinds(kinds, times, seconds);
         let of_goose: usize = metrics.requests.values().map(|it| it.success_count + it.fail_count).sum();
-        Self { prevented: (of_goose as u64).saturating_sub(figures.total.count), ..figures }
+        Self { prevented: (of_goose as u64).saturating_sub(stats.total.count), ..stats }
     }
 
-    /// Returns the figures of a k6 script.
+    /// Aggregates the requests that a k6 script recorded.
     pub(crate) fn of_script(recording: &Recording) -> Self {
         let method = PercentileMethod::Interpolated;
         let groups: Vec<_> = recording.groups().collect();
@@ -135,23 +135,23 @@ impl Figures {
         for request in &recording.requests {
             times[request.group as usize].push(request.ms);
         }
-        let mut kinds: BTreeMap<_, (Requests, Vec<f64>)> = BTreeMap::new();
+        let mut kinds: BTreeMap<_, (RequestStats, Vec<f64>)> = BTreeMap::new();
         for (group, times) in groups.iter().zip(times) {
             let (kind, times_of_kind) = kinds.entry((&group.method, &group.name)).or_default();
             let count = times.len() as u64;
-            kind.add(&Requests {
+            kind.add(&RequestStats {
                 count,
                 errors: if group.error.is_some() { count } else { 0 },
-                statuses: [(group.status, Status::of(&times))].into(),
+                statuses: [(group.status, StatusStats::of(&times))].into(),
                 causes: group.error.iter().map(|error| (error.clone(), count)).collect(),
-                ..Requests::default()
+                ..RequestStats::default()
             });
             times_of_kind.extend(times);
         }
-        let kinds = kinds.into_iter().map(|((http_method, name), (kind, times))| Requests {
+        let kinds = kinds.into_iter().map(|((http_method, name), (kind, times))| RequestStats {
             method: http_method.clone(),
             name: name.clone(),
-            ms: Times::of(times, method),
+            ms: Latencies::of(times, method),
             ..kind
         });
         let samples = recording.requests.iter().map(|request| Sample {
@@ -160,35 +160,36 @@ impl Figures {
             is_error: groups[request.group as usize].error.is_some(),
         });
         let seconds = recording.took.as_secs_f64();
-        let all = Times::of(recording.requests.iter().map(|request| request.ms).collect(), method);
-        let course = Course::of(seconds, samples, &recording.vus, method);
-        Self { course, hosts: recording.hosts(), ..Self::of_kinds(kinds.collect(), all, seconds) }
+        let all = Latencies::of(recording.requests.iter().map(|request| request.ms).collect(), method);
+        let series = TimeSeries::of(seconds, samples, &recording.vus, method);
+        Self { series, hosts: recording.hosts(), ..Self::of_kinds(kinds.collect(), all, seconds) }
     }
 
-    /// Reads the figures of a JSON report. One of an earlier release has only those of goose, and no course.
+    /// Reads the statistics from a JSON report. Older reports have only goose's metrics, and no time series.
     pub(crate) fn of_report(report: &Value) -> Option<Self> {
-        if let Ok(figures) = Self::deserialize(&report["figures"]) {
-            return Some(figures);
+        if let Ok(stats) = Self::deserialize(&report["figures"]) {
+            return Some(stats);
         }
         let metrics = GooseMetrics::deserialize(&report["raw_metrics"]).ok()?;
         let title = "A load test with goose".to_owned();
-        let figures = Self::of_goose(&metrics, metrics.duration as f64);
-        // Such a report may have corrected rates. Its length then follows from the rate of all requests.
+        let stats = Self::of_goose(&metrics, metrics.duration as f64);
+        // An older report may already have corrected rates, so derive the duration from its total request
+        // rate.
         let total = report["raw_request_metrics"].as_array().and_then(|rows| rows.last());
         let per_s = total.and_then(|row| row["requests_per_second"].as_f64()).filter(|per_s| *per_s > 0.0);
-        let seconds = per_s.map_or(figures.seconds, |per_s| figures.total.count as f64 / per_s);
+        let seconds = per_s.map_or(stats.seconds, |per_s| stats.total.count as f64 / per_s);
         Some(Self { title, ..Self::of_goose(&metrics, seconds) })
     }
 
-    /// Whether the rates can be compared with those of another run. An earlier release, whose report has no
-    /// course, has divided by whole seconds.
+    /// Whether the rates are exact enough to compare. Older reports, which have no time series, divided by
+    /// whole seconds.
     pub(crate) fn has_exact_rates(&self) -> bool {
-        !self.course.intervals.is_empty()
+        !self.series.intervals.is_empty()
     }
 
-    fn of_kinds(mut kinds: Vec<Requests>, times: Option<Times>, seconds: f64) -> Self {
+    fn of_kinds(mut kinds: Vec<RequestStats>, times: Option<Latencies>, seconds: f64) -> Self {
         kinds.sort_by(|a, b| (&a.name, &a.method).cmp(&(&b.name, &b.method)));
-        let mut total = Requests { ms: times, ..Requests::default() };
+        let mut total = RequestStats { ms: times, ..RequestStats::default() };
         for kind in &kinds {
             total.add(kind);
         }
@@ -198,8 +199,8 @@ impl Figures {
         Self { seconds, total, kinds, ..Self::default() }
     }
 
-    /// Returns the requests with this method and name. Without a method, it returns all.
-    pub(crate) fn requests(&self, method: &str, name: &str) -> Option<&Requests> {
+    /// Looks up statistics by method and name. An empty method selects the total.
+    pub(crate) fn requests(&self, method: &str, name: &str) -> Option<&RequestStats> {
         let kind = self.kinds.iter().find(|kind| kind.method == method && kind.name == name);
         if kind.is_none() && method.is_empty() {
             return Some(&self.total);
@@ -208,14 +209,14 @@ impl Figures {
     }
 }
 
-impl Requests {
+impl RequestStats {
     fn of_goose(request: &GooseRequestMetricAggregate, metrics: &GooseMetrics) -> Self {
         let method = request.method_label();
         let data = &request.raw_data;
         let causes =
             metrics.errors.values().filter(|it| it.method_label() == method && it.name == request.path);
         let mut causes: BTreeMap<_, _> = causes.map(|it| (it.error.clone(), it.occurrences as u64)).collect();
-        // The report of an earlier release also lists expected answers.
+        // Older reports also list expected responses as errors, so discard a list that does not add up.
         if causes.values().sum::<u64>() != request.fail_count as u64 {
             causes.clear();
         }
@@ -226,7 +227,7 @@ impl Requests {
         };
         let mut statuses = BTreeMap::new();
         for (&code, timing) in &request.status_code_timings {
-            let status = Status {
+            let status = StatusStats {
                 count: timing.count as u64,
                 avg_ms: ms(timing.total_time_us) / timing.count.max(1) as f64,
                 min_ms: ms(timing.min_time_us),
@@ -240,7 +241,7 @@ impl Requests {
             count: data.counter as u64,
             errors: request.fail_count as u64,
             per_s: 0.0,
-            ms: (data.counter > 0).then(|| Times::new(data.average_ms(), percentile)),
+            ms: (data.counter > 0).then(|| Latencies::new(data.average_ms(), percentile)),
             statuses,
             causes,
         }
@@ -258,7 +259,7 @@ impl Requests {
     }
 }
 
-impl Status {
+impl StatusStats {
     fn of(times: &[f64]) -> Self {
         Self {
             count: times.len() as u64,
@@ -277,7 +278,7 @@ impl Status {
     }
 }
 
-impl Times {
+impl Latencies {
     pub(crate) fn of(mut times: Vec<f64>, method: PercentileMethod) -> Option<Self> {
         let avg = mean(&times)?;
         Some(Self::new(avg, |percent| method.of(&mut times, percent).unwrap_or_default()))
@@ -299,7 +300,7 @@ impl Times {
     }
 }
 
-/// A run without a length has no rate.
+/// Returns the rate, or 0 if the duration is zero.
 pub(crate) fn per_second(count: u64, seconds: f64) -> f64 {
     if seconds > 0.0 { count as f64 / seconds } else { 0.0 }
 }

@@ -1,17 +1,17 @@
-//! [`PercentileMethod`]: how a percentile follows from measured times. The methods differ if there are few.
+//! [`PercentileMethod`]: how percentiles are computed. The choice matters for small samples.
 
 use buyers::stats::nearest_rank;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum PercentileMethod {
-    /// One of the measured times. A sale uses this for its live view, summary and ticket thresholds.
+    /// Picks an actual sample. A sale uses this for its live view, summary and ticket thresholds.
     NearestRank,
-    /// Between the two nearest times, so that a script gets the same figures as under k6.
+    /// Interpolates between the two nearest samples, so that a script gets the same results as under k6.
     Interpolated,
 }
 
 impl PercentileMethod {
-    /// Returns a percentile from 0 to 100, or `None` without times. Changes their order.
+    /// Returns the percentile for `percent` (0 to 100), or `None` if `times` is empty. Reorders `times`.
     pub(crate) fn of(self, times: &mut [f64], percent: f64) -> Option<f64> {
         match self {
             Self::NearestRank => {

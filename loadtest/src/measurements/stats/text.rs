@@ -1,16 +1,16 @@
-//! The sentences and the numbers that the terminal and the reports share.
+//! Formats run statistics for both the terminal and the reports.
 
 use ticketing_types::plural;
 
-use super::{Figures, Requests, Tickets};
+use super::{RequestStats, RunStats, TicketStats};
 
 pub(crate) const TIME_TO_TICKET: &str = "time to a ticket";
 pub(crate) const TIME_TO_SOLD_OUT: &str = "time to \"sold out\"";
-/// The room for the name of a figure in a terminal.
+/// The width of the label column in a terminal.
 pub(crate) const LABEL_WIDTH: usize = TIME_TO_SOLD_OUT.len() + 2;
 
-/// A column of a table of requests: its head, its value, and how that is written.
-pub(crate) type Column = (&'static str, fn(&Requests) -> Option<f64>, fn(f64) -> String);
+/// A column in a request table: its header, accessor and formatter.
+pub(crate) type Column = (&'static str, fn(&RequestStats) -> Option<f64>, fn(f64) -> String);
 
 pub(crate) fn count(count: f64) -> String {
     count.to_string()
@@ -30,8 +30,8 @@ pub(crate) fn time(value: f64) -> String {
     }
 }
 
-impl Figures {
-    /// Returns the speed, the times and the errors, each with its name.
+impl RunStats {
+    /// Returns the request rate, latencies and errors, as labelled lines.
     pub(crate) fn lines(&self) -> Vec<(&'static str, String)> {
         let total = &self.total;
         let mut lines = Vec::new();
@@ -42,9 +42,9 @@ impl Figures {
         let seconds = if self.seconds < 1.0 { format!("{:.3}", self.seconds) } else { time(self.seconds) };
         let requests = format!("{} in {seconds} s, {} per second", total.count, rate(total.per_s));
         lines.push(("requests", requests));
-        // One time for all answers would make the lock look fast, because it answers "sold out" more often.
+        // A combined latency would flatter the lock, which leads to more fast "sold out" responses.
         let times = match self.tickets {
-            Some(Tickets { ticket_ms, sold_out_ms, .. }) if ticket_ms.or(sold_out_ms).is_some() => {
+            Some(TicketStats { ticket_ms, sold_out_ms, .. }) if ticket_ms.or(sold_out_ms).is_some() => {
                 vec![(TIME_TO_TICKET, ticket_ms), (TIME_TO_SOLD_OUT, sold_out_ms)]
             }
             _ => vec![("response time", total.ms)],
@@ -70,8 +70,8 @@ impl Figures {
     }
 }
 
-impl Tickets {
-    pub(crate) fn in_words(&self) -> String {
+impl TicketStats {
+    pub(crate) fn describe(&self) -> String {
         let seats = plural(self.seats, "seat");
         match self.sold.zip(self.oversold) {
             Some((sold, oversold)) => {

@@ -1,25 +1,25 @@
-//! [`Course`]: the users, the requests and the tickets of a run over time.
+//! [`TimeSeries`]: a run's users, requests and tickets over time.
 //!
-//! The run is divided into equal intervals. Their number has a limit, so a long run needs no more room than a
-//! short one.
+//! The run is divided into equal intervals. Their number is capped, so the size is bounded however long the
+//! run takes.
 
 use serde::{Deserialize, Serialize};
 
 use super::PercentileMethod;
 
 const INTERVALS_MAX: f64 = 120.0;
-/// A run has one interval for each second, unless it is shorter than this.
+/// Shorter runs get a fixed number of intervals. Longer ones get one per second, up to `INTERVALS_MAX`.
 const SHORT_RUN_S: f64 = 5.0;
 const INTERVALS_OF_SHORT_RUN: f64 = 10.0;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Course {
+pub(crate) struct TimeSeries {
     /// The length of each interval.
     pub(crate) interval_s: f64,
     pub(crate) intervals: Vec<Interval>,
 }
 
-/// A part of a run. A request belongs to the interval of its answer.
+/// One time bucket. A request is counted in the interval in which its response arrived.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Interval {
     /// The mean number of users.
@@ -28,23 +28,24 @@ pub(crate) struct Interval {
     pub(crate) errors: u64,
     pub(crate) p50_ms: Option<f64>,
     pub(crate) p95_ms: Option<f64>,
-    /// The tickets in all answers of a sale until the end of the interval, and how many of them have no seat.
+    /// Cumulative tickets at the end of the interval, and how many are oversold, counted from a sale's
+    /// responses.
     pub(crate) tickets: u64,
     pub(crate) oversold: u64,
-    /// The median time of a sale's answers with a ticket, and of those that say "sold out".
+    /// Median latencies of a sale's ticket responses and "sold out" responses.
     pub(crate) ticket_p50_ms: Option<f64>,
     pub(crate) sold_out_p50_ms: Option<f64>,
 }
 
-/// A request that has ended.
+/// A finished request: when it finished, and its latency.
 pub(crate) struct Sample {
     pub(crate) at_s: f64,
     pub(crate) ms: f64,
     pub(crate) is_error: bool,
 }
 
-impl Course {
-    /// `users` has the seconds at which their number has changed, and the new number.
+impl TimeSeries {
+    /// Buckets a run's requests. `users` lists each change in the user count as `(seconds, new count)`.
     pub(crate) fn of(
         seconds: f64,
         requests: impl Iterator<Item = Sample>,
@@ -53,37 +54,37 @@ impl Course {
     ) -> Self {
         let count = if seconds < SHORT_RUN_S { INTERVALS_OF_SHORT_RUN } else { seconds.round() };
         let count = count.min(INTERVALS_MAX);
-        let mut course =
+        let mut series =
             Self { interval_s: seconds / count, intervals: vec![Interval::default(); count as usize] };
-        let mut times = vec![Vec::new(); course.intervals.len()];
+        let mut times = vec![Vec::new(); series.intervals.len()];
         for request in requests {
-            let at = course.position(request.at_s);
-            course.intervals[at].requests += 1;
+            let at = series.position(request.at_s);
+            series.intervals[at].requests += 1;
             if request.is_error {
-                course.intervals[at].errors += 1;
+                series.intervals[at].errors += 1;
             }
             times[at].push(request.ms);
         }
-        for (interval, mut times) in course.intervals.iter_mut().zip(times) {
+        for (interval, mut times) in series.intervals.iter_mut().zip(times) {
             interval.p50_ms = method.of(&mut times, 50.0);
             interval.p95_ms = method.of(&mut times, 95.0);
         }
         for (at, &(from_s, count)) in users.iter().enumerate() {
             let until_s = users.get(at + 1).map_or(seconds, |next| next.0).max(from_s);
-            for n in course.position(from_s)..=course.position(until_s) {
-                // The times are in intervals here.
-                let from = from_s / course.interval_s - n as f64;
-                let until = until_s / course.interval_s - n as f64;
+            for n in series.position(from_s)..=series.position(until_s) {
+                // Positions relative to interval `n`, which spans 0 to 1.
+                let from = from_s / series.interval_s - n as f64;
+                let until = until_s / series.interval_s - n as f64;
                 let share_of_interval = (until.min(1.0) - from.max(0.0)).max(0.0);
-                course.intervals[n].users += count as f64 * share_of_interval;
+                series.intervals[n].users += count as f64 * share_of_interval;
             }
         }
-        course
+        series
     }
 
-    /// Adds the times of a sale's tickets and of its answers "sold out". Each has the second of its answer,
-    /// and its milliseconds.
-    pub(crate) fn add_times_of_sale(
+    /// Adds the median latencies for tickets and "sold out". Each item is `(at_s, latency_ms)`, as in
+    /// [`Sample`].
+    pub(crate) fn add_sale_latencies(
         &mut self,
         tickets: impl Iterator<Item = (f64, f64)>,
         sold_out: impl Iterator<Item = (f64, f64)>,
@@ -103,7 +104,7 @@ impl Course {
         times.iter_mut().map(|times| PercentileMethod::NearestRank.of(times, 50.0)).collect()
     }
 
-    /// Returns the interval that has this moment. The end of the run belongs to the last one.
+    /// Returns the index of the interval that contains `at_s`. The end of the run belongs to the last one.
     pub(crate) fn position(&self, at_s: f64) -> usize {
         ((at_s / self.interval_s) as usize).min(self.intervals.len() - 1)
     }
@@ -117,21 +118,20 @@ mod tests {
     fn each_request_is_in_one_interval_however_long_the_run_is() {
         for (seconds, intervals) in [(0.0, 10), (0.003, 10), (35.4, 35), (354.0, 120), (2_592_000.0, 120)] {
             let sample = |n| Sample { at_s: seconds * f64::from(n) / 1000.0, ms: 1.0, is_error: n % 10 == 0 };
-            let course = Course::of(seconds, (0..=1000).map(sample), &[], PercentileMethod::NearestRank);
-            let sum = |of: fn(&Interval) -> u64| course.intervals.iter().map(of).sum::<u64>();
-            assert_eq!(
-                (course.intervals.len(), sum(|it| it.requests), sum(|it| it.errors)),
-                (intervals, 1001, 101)
-            );
+            let series = TimeSeries::of(seconds, (0..=1000).map(sample), &[], PercentileMethod::NearestRank);
+            let sum = |of: fn(&Interval) -> u64| series.intervals.iter().map(of).sum::<u64>();
+            assert_eq!(series.intervals.len(), intervals);
+            assert_eq!(sum(|it| it.requests), 1001);
+            assert_eq!(sum(|it| it.errors), 101);
         }
     }
 
     #[test]
     fn an_interval_has_the_mean_number_of_its_users() {
         let users = [(0.5, 2), (2.25, 9), (2.5, 1), (4.5, 0)];
-        let course = Course::of(6.0, std::iter::empty(), &users, PercentileMethod::NearestRank);
+        let series = TimeSeries::of(6.0, std::iter::empty(), &users, PercentileMethod::NearestRank);
         assert_eq!(
-            course.intervals.iter().map(|it| it.users).collect::<Vec<_>>(),
+            series.intervals.iter().map(|it| it.users).collect::<Vec<_>>(),
             [1.0, 2.0, 3.25, 1.0, 0.5, 0.0]
         );
     }

@@ -1,31 +1,32 @@
-//! Estimates the tickets too many of a large hall from the sales of many small events. Pure.
+//! Extrapolates a large venue's oversold tickets from the sales of many small events.
 //!
-//! Without a lock, a sale can overwrite the write of another one. That ticket is then missing in the stock,
-//! so the event sells one too many in the end. This can happen at any seat, so the damage grows with the
+//! Without a lock, one sale can overwrite another's write. After such a lost update, the stock is one too
+//! high, so the event eventually oversells by one. This can happen at any seat, so the damage grows with the
 //! number of seats.
 
 use serde::Serialize;
 use ticketing_types::audit::AuditReport;
 
-/// Standard deviations on each side of a range that has a confidence of 95 %.
+/// The z-score for a two-sided 95 % confidence interval.
 const Z: f64 = 1.96;
 
-/// What the sales of one event have done to its stock.
+/// One event's stock after its sales.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(crate) struct Stock {
     /// Seats that the event no longer offers.
     pub(crate) taken: i64,
-    /// Tickets beyond these seats. When the event has sold out, they are its oversold tickets.
+    /// Sold or held tickets beyond `taken`: the lost updates. Once the event sells out, they are oversold
+    /// tickets.
     pub(crate) too_many: i64,
 }
 
-/// A number of tickets too many, with its uncertainty.
+/// An estimated number of oversold tickets, with its confidence interval.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Estimate {
-    /// What this run has measured.
+    /// The point estimate from this run.
     pub mean: f64,
-    /// The mean that a much longer run would give, with a confidence of 95 %: from, and to.
+    /// The lower and upper bounds of the mean's 95 % confidence interval.
     pub between: [f64; 2],
 }
 
@@ -37,12 +38,13 @@ impl Stock {
 }
 
 impl Estimate {
-    /// Returns the tickets too many for a hall of `seats`. The events must have taken at least one seat.
+    /// Estimates the oversold tickets for a venue with `seats`. At least one seat in `events` must be taken.
     pub(crate) fn of(events: &[Stock], seats: u32) -> Self {
         let taken: f64 = events.iter().map(|event| event.taken as f64).sum();
         let too_many: f64 = events.iter().map(|event| event.too_many as f64).sum();
-        // One slow write can overwrite several sales. Such a group is one piece of evidence, not several.
-        let group = group_size(events, too_many / taken);
+        // One slow write can overwrite several sales. Such a group is one observation, not several
+        // independent ones.
+        let group = overdispersion(events, too_many / taken);
         let scale = f64::from(seats) / taken;
         Self {
             mean: too_many * scale,
@@ -51,25 +53,25 @@ impl Estimate {
     }
 }
 
-/// Returns how many times more the events differ than they would if each ticket too many came by its own
-/// chance.
-fn group_size(events: &[Stock], per_seat: f64) -> f64 {
+/// Returns the overdispersion factor, at least 1: the variance between events, divided by the variance that
+/// independent (Poisson) lost updates would have.
+fn overdispersion(events: &[Stock], per_seat: f64) -> f64 {
     let expected = |event: &Stock| event.taken as f64 * per_seat;
     let squares: f64 = events.iter().map(|event| (event.too_many as f64 - expected(event)).powi(2)).sum();
     let too_many: f64 = events.iter().map(expected).sum();
     if too_many > 0.0 { (squares / too_many).max(1.0) } else { 1.0 }
 }
 
-/// Returns the range of 95 % for the mean of a count of rare events, by Byar's formula. It has a width also
-/// if the count is 0.
+/// Returns the 95 % confidence interval for a Poisson mean, by Byar's approximation. Its width is non-zero
+/// even for a count of 0.
 fn poisson(count: f64) -> [f64; 2] {
     let end = |count: f64, z: f64| count * (1.0 - 1.0 / (9.0 * count) + z / (3.0 * count.sqrt())).powi(3);
     let from = if count > 0.0 { end(count, -Z).max(0.0) } else { 0.0 };
     [from, end(count + 1.0, Z)]
 }
 
-/// Returns Wilson's interval of 95 % for a share. Unlike the usual formula, it has a width also if the count
-/// is 0.
+/// Returns the 95 % Wilson score interval for a proportion. Unlike the normal approximation, its width is
+/// non-zero even for a count of 0.
 pub(super) fn wilson(count: f64, all: f64) -> [f64; 2] {
     let middle = count + Z * Z / 2.0;
     let radius = Z * (count * (all - count) / all + Z * Z / 4.0).sqrt();
@@ -84,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_uncertainty_is_that_of_published_tables() {
+    fn confidence_intervals_match_published_tables() {
         let percent = |count, all| wilson(count, all).map(|end| (end * 1000.0).round() / 10.0);
         assert_eq!([percent(0.0, 100.0), percent(50.0, 100.0)], [[0.0, 3.7], [40.4, 59.6]]);
         assert_eq!(percent(10.0, 10.0), [72.2, 100.0]);
@@ -93,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn the_range_has_the_true_damage_in_most_runs_also_if_one_race_costs_several_tickets() {
+    fn the_interval_usually_covers_the_true_mean_even_if_lost_updates_are_clustered() {
         for (chance, group) in [(0.0016, 1), (0.05, 1), (0.01, 5)] {
             let is_covered = |seed: &u64| {
                 let mut random = StdRng::seed_from_u64(*seed);

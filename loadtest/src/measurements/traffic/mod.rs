@@ -1,11 +1,11 @@
-//! The experiment `traffic`: buyers arrive at random times, at several rates for one event. Pure.
+//! Schedules and measures the `traffic` experiment, in which buyers arrive at random, at several per-event
+//! rates.
 //!
-//! Only this rate changes. The shop's total load stays the same, because more or fewer events are on sale at
-//! once: with a load of 100 buyers per second, these are 100 events at a rate of 1, and 10 events at a rate
-//! of 10.
+//! The shop's total load stays constant, because the number of events on sale varies inversely with the rate.
+//! A load of 100 buyers per second means 100 concurrent events at a rate of 1, or 10 at a rate of 10.
 //!
-//! The events are small, so that even a slow one sells out within a round. `estimate` applies their damage to
-//! a large hall, and `race_time` measures the time that explains it.
+//! The events are small, so that they sell out within a round even at a low rate. `estimate` extrapolates
+//! their damage to a large venue, and `race_window` measures the window that explains it.
 
 mod estimate;
 mod race_window;
@@ -22,32 +22,32 @@ use ticketing_types::Strategy;
 pub use self::estimate::Estimate;
 pub(crate) use self::estimate::Stock;
 
-/// The seats and the buyers of each event.
+/// Seats and buyers per event.
 pub(crate) const SEATS: u32 = 20;
 pub(crate) const BUYERS: u32 = 25;
 
-/// The seats of the hall that the estimate is for, unless `--capacity` names them.
+/// The venue size for the estimate, unless `--capacity` overrides it.
 pub(crate) const HALL_SEATS: u32 = 2000;
 
 /// The limits of the total load, in buyers per second.
 const LOAD_MIN: u32 = 10;
 const LOAD_MAX: u32 = 100;
-/// The load is this part of what the shop can sell, because a queue would make the shop slower than it is.
-const SHARE_OF_FULL_SPEED: f64 = 1.0 / 3.0;
+/// The load as a fraction of the shop's peak throughput. It is low because queueing would inflate latencies.
+const TARGET_UTILIZATION: f64 = 1.0 / 3.0;
 
-/// Buyers who leave late also leave together, and then have more races than their rate gives.
-const LATE_MS: f64 = 10.0;
-/// A purchase has waited in a queue if it takes longer than this, and ten times as long as one at full speed.
+/// Maximum p95 send lag. A lagging generator sends in bursts, causing more races than the nominal rate would.
+const SEND_LAG_MAX_MS: f64 = 10.0;
+/// The shop counts as overloaded if its p95 latency exceeds both this and ten times the calibration median.
 const QUEUED_MS: f64 = 500.0;
 
-/// The total load of all rates.
+/// The total load, which is the same at every rate.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Load {
     pub(crate) buyers_per_s: u32,
     slow_ms: f64,
 }
 
-/// The result of the experiment, as `report.json` has it.
+/// The results of the `traffic` experiment at each arrival rate, as serialized in `report.json`.
 #[derive(Debug, Clone, Serialize)]
 #[non_exhaustive]
 pub struct Curve {
@@ -55,21 +55,21 @@ pub struct Curve {
     pub load: u32,
     /// The seats of each event.
     pub seats: u32,
-    /// The seats of the hall that `too_many_in_hall` is for.
+    /// The venue size that `too_many_in_hall` assumes.
     pub hall_seats: u32,
-    /// The lowest rate comes first.
+    /// The results per rate, in ascending order.
     pub points: Vec<Point>,
-    /// The rates that were left out, because so many others were unknown that the result is, too.
+    /// Rates that were skipped, because too many unknown rates had already made the overall result unknown.
     pub not_run: Vec<u32>,
 }
 
-/// The result of one rate.
+/// Both sides' results at one arrival rate.
 #[derive(Debug, Clone, Serialize)]
 #[non_exhaustive]
 pub struct Point {
     /// Buyers per second for one event.
     pub rate: u32,
-    /// The events of each side.
+    /// The number of events per side.
     pub events: u32,
     /// The side without a lock.
     pub none: Measured,
@@ -81,41 +81,39 @@ pub struct Point {
 #[derive(Debug, Clone, Default, Serialize)]
 #[non_exhaustive]
 pub struct Measured {
-    /// Why this side has no figures for this rate.
+    /// Why this side has no measurements at this rate.
     pub unknown: Option<String>,
     /// Events with more tickets than seats.
     pub oversold_events: Option<u32>,
-    /// The share of oversold events that a much longer run would give, with a confidence of 95 %: from, and
-    /// to.
+    /// The 95 % confidence interval for the proportion of oversold events.
     pub share_between: Option<[f64; 2]>,
-    /// The median time of the purchases that got a ticket.
+    /// The median latency of the purchases that got a ticket.
     pub purchase_ms: Option<f64>,
-    /// The tickets too many for each 1,000 seats.
+    /// Oversold tickets per 1,000 seats.
     pub too_many_per_1000: Option<Estimate>,
-    /// The tickets too many that a hall must expect at this rate.
+    /// Expected oversold tickets at this rate, for a venue with [`Curve::hall_seats`] seats.
     pub too_many_in_hall: Option<Estimate>,
-    /// How close two buyers must arrive for one to read before the other has written. Only the side without a
-    /// lock has it.
+    /// The race window: how close two buyers must arrive for one to read before the other has written.
+    /// Measured only without a lock.
     pub race_ms: Option<f64>,
 }
 
 impl Load {
-    /// Chooses a load for a shop that has needed these times for its purchases, while it sold at full speed
-    /// for a while.
+    /// Chooses the load from a calibration run at peak throughput, given its purchase latencies and duration.
     pub(crate) fn of(purchases_ms: Vec<f64>, time: Duration) -> Self {
-        let load = (purchases_ms.len() as f64 / time.as_secs_f64() * SHARE_OF_FULL_SPEED) as u32;
+        let load = (purchases_ms.len() as f64 / time.as_secs_f64() * TARGET_UTILIZATION) as u32;
         let buyers_per_s = (load - load % LOAD_MIN).clamp(LOAD_MIN, LOAD_MAX);
         Self { buyers_per_s, slow_ms: QUEUED_MS.max(10.0 * median(purchases_ms)) }
     }
 
-    /// Returns when the buyers of each side arrive, in a round of about these seconds. Buyer `n` wants the
-    /// event `n mod events`.
+    /// Returns each side's arrival times for a round of about `seconds`. Buyer `n` wants event
+    /// `n mod events`.
     ///
-    /// The buyers of an event come at independent random times while it is on sale. The events open at equal
-    /// distances, and the sides take turns, with the same random times. A sale that would last beyond the end
-    /// of the round has its remaining part at the beginning, so the load is even.
+    /// An event's buyers arrive independently and uniformly while it is on sale. Events open at regular
+    /// intervals, alternating between the sides, which use the same random offsets. Arrivals past the end of
+    /// the round wrap around to its start, which keeps the load even.
     pub(crate) fn arrivals(self, rate: u32, seconds: u32, seed: u64) -> [Vec<Duration>; 2] {
-        // Each buyer has `BUYERS - 1` others to race with, and these come at the rate.
+        // Each buyer can race with `BUYERS - 1` others, so those must arrive at `rate`.
         let on_sale_s = f64::from(BUYERS - 1) / f64::from(rate);
         let events = (self.buyers_per_s * seconds / BUYERS / 2).max(1);
         let round_s = (f64::from(2 * events * BUYERS) / f64::from(self.buyers_per_s)).max(on_sale_s);
@@ -129,7 +127,7 @@ impl Load {
         })
     }
 
-    /// Returns why the buyers have not come, or were not served, at their rate.
+    /// Returns a reason if the load generator or the shop could not keep up with the schedule.
     fn why_behind(self, arrivals: &[Duration], records: &[Record]) -> Option<String> {
         let unserved = arrivals.len() - records.iter().filter(|record| record.answer.is_final()).count();
         let planned_ms = |record: &Record| arrivals[record.index as usize].as_secs_f64() * 1000.0;
@@ -142,7 +140,7 @@ impl Load {
             ))
         } else if took_ms > self.slow_ms {
             Some(format!("the shop could not keep up: its p95 latency was {took_ms:.0} ms"))
-        } else if late_ms > LATE_MS {
+        } else if late_ms > SEND_LAG_MAX_MS {
             Some(format!(
                 "the load test could not keep up: 5 % of its buyers were at least {late_ms:.0} ms late"
             ))
@@ -151,7 +149,7 @@ impl Load {
         }
     }
 
-    /// Judges one side at one rate.
+    /// Computes one side's result at one rate.
     pub(crate) fn measure(
         self,
         arrivals: &[Duration],
@@ -180,8 +178,8 @@ impl Load {
     }
 }
 
-/// Returns the length of the round for a rate. A race is rare at a low rate, so that gets most of the time.
-/// With the highest load, one buyer per second gets 2,560 seats on each side.
+/// Returns the round duration for a rate. Races are rare at low rates, so those get most of the time. At the
+/// maximum load, a rate of 1 covers 2,560 seats per side.
 pub(crate) fn seconds(rate: u32, is_quick: bool) -> u32 {
     let (at_rate_1, shortest) = if is_quick { (28.0, 4) } else { (64.0, 5) };
     let seconds = at_rate_1 / f64::from(rate).sqrt();
@@ -245,7 +243,7 @@ mod tests {
                 let count = arrivals.iter().chain(&others).filter(|at| **at as usize == second).count();
                 assert!((60..=140).contains(&count), "rate {rate}: {count} buyers in second {second}");
             }
-            // 25 random moments in a time of 24/rate are on average 24/26/rate apart.
+            // 25 uniform samples in a window of 24/rate seconds are on average 24/26/rate apart.
             let (events, mut gaps) = (arrivals.len() / 25, Vec::new());
             for event in 0..events {
                 let opens = (event * run_s) as f64 / events as f64;
@@ -260,10 +258,8 @@ mod tests {
             }
             let mean = gaps.iter().sum::<f64>() / gaps.len() as f64;
             assert!((0.85..0.97).contains(&mean), "rate {rate}: {mean}");
-            assert!(
-                gaps.iter().any(|gap| *gap < 0.02) && gaps.iter().any(|gap| *gap > 3.0),
-                "they are random"
-            );
+            assert!(gaps.iter().any(|gap| *gap < 0.02), "they are random");
+            assert!(gaps.iter().any(|gap| *gap > 3.0), "they are random");
         }
     }
 

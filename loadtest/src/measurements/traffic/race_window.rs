@@ -1,25 +1,24 @@
-//! Measures the time in the rule: tickets too many ≈ seats × buyers per second × the time from read to write.
-//! Pure.
+//! Measures the race window in the formula: oversold tickets ≈ seats × buyers per second × race window.
 //!
-//! The length of the critical section is too short for this rule. Two buyers who arrive close together wait
-//! in the same queues of the shop, where the second one catches up with the first. So the time that counts is
-//! how close two buyers must *arrive* for their sections to overlap.
+//! The critical section's duration underestimates this window. Two buyers who arrive close together wait in
+//! the same queues, where the second catches up with the first. So what matters is how close two buyers must
+//! *arrive* for their critical sections to overlap.
 //!
-//! The pairs of all events count, although only a pair of one event does damage. So even a run that finds no
-//! damage knows this time, and the damage is an independent check of the rule.
+//! Pairs are counted across all events, although only a pair within one event causes damage. So even a run
+//! without damage measures the window, and the damage is an independent check of the formula.
 
-/// Fewer overlaps would give a time that is mostly chance.
+/// With fewer overlaps, the estimate would be mostly noise.
 const OVERLAPS_MIN: usize = 10;
 
-/// One sale without a lock. All times are in milliseconds, but the arrival may be on another clock than the
-/// section.
+/// One sale without a lock. Times are in milliseconds; `arrived` may use a different clock than the others.
 pub(super) struct Sale {
     pub(super) arrived: f64,
     pub(super) entered: f64,
     pub(super) written: f64,
 }
 
-/// Returns the distance within which as many pairs of buyers have arrived as have overlapped.
+/// Bisects for the smallest window within which as many pairs of buyers arrived as had overlapping critical
+/// sections.
 pub(super) fn race_ms(sales: &[Sale]) -> Option<f64> {
     let entries = sorted(sales.iter().map(|sale| sale.entered));
     let overlaps: usize = sales.iter().map(|sale| between(&entries, sale.entered, sale.written)).sum();
@@ -47,7 +46,7 @@ fn sorted(times: impl Iterator<Item = f64>) -> Vec<f64> {
     times
 }
 
-/// Counts the sorted times after `from`, up to `to`.
+/// Counts the values in `(from, to]`. `times` must be sorted.
 fn between(times: &[f64], from: f64, to: f64) -> usize {
     times.partition_point(|&at| at <= to).saturating_sub(times.partition_point(|&at| at <= from))
 }
@@ -71,8 +70,7 @@ mod tests {
         arrivals.into_iter().map(sale).collect()
     }
 
-    /// Lets each sale write the number that it has read minus one. Returns the tickets too many for each
-    /// seat.
+    /// Simulates unprotected read-modify-write sales. Returns the oversold tickets per seat.
     fn damage(sales: &[Sale]) -> f64 {
         let mut taken: Vec<f64> = Vec::new();
         for sale in sales {
@@ -83,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rule_with_this_time_gives_the_damage_also_if_a_queue_brings_the_buyers_together() {
+    fn the_window_predicts_the_damage_even_if_a_queue_batches_the_buyers() {
         for (section_ms, queue_ms, expected_ms) in [(1.0, 0.001, 1.0), (30.0, 0.001, 30.0), (0.5, 4.0, 2.0)] {
             let sales = sales(section_ms, queue_ms);
             let ms = race_ms(&sales).unwrap();

@@ -1,4 +1,4 @@
-//! An axis of a chart. Most begin at 0, and end at a round number.
+//! Chart axes: their scales and ticks. Most start at 0 and end at a round number.
 
 /// More labels would touch each other on a phone.
 const STEPS_MAX: f64 = 6.0;
@@ -14,14 +14,14 @@ pub(crate) struct Axis {
 #[derive(Clone, Copy)]
 enum Scale {
     Linear,
-    /// Equal distances are equal factors, from 1 on.
+    /// Starts at 1.
     Logarithmic,
-    /// The same for each value plus 1, so that 0 has a place.
+    /// Plots `ln(1 + value)`, so that 0 can be shown.
     LogarithmicFromZero,
 }
 
 impl Axis {
-    /// Returns an axis that has room for all these values. Its ticks are whole numbers.
+    /// Returns a linear axis that covers all `values`, with whole-number ticks.
     pub(crate) fn new(label: &'static str, values: impl IntoIterator<Item = f64>) -> Self {
         Self::rounded(label, values.into_iter().fold(1.0, f64::max), 0)
     }
@@ -39,7 +39,7 @@ impl Axis {
         Self { end, ..axis }
     }
 
-    /// Returns an axis from 1 to the last tick, on which equal distances are equal factors.
+    /// Returns a logarithmic axis from 1 to the last tick.
     pub(crate) fn logarithmic(label: &'static str, ticks: &[f64]) -> Self {
         Self { label, ticks: ticks.to_vec(), end: ticks[ticks.len() - 1], scale: Scale::Logarithmic }
     }
@@ -56,7 +56,7 @@ impl Axis {
         let mut steps =
             (lowest_power..12).flat_map(|power| [1.0, 2.0, 5.0].map(|digit| digit * 10_f64.powi(power)));
         let step = steps.find(|step| highest / step <= STEPS_MAX).unwrap_or(highest);
-        // Three times 0.1 would be printed with 17 digits.
+        // Round, or 3 × 0.1 would be printed with 17 digits.
         let tick = |n| (f64::from(n) * step * 1000.0).round() / 1000.0;
         let last = (highest / step).ceil() as u32;
         Self { label, ticks: (0..=last).map(tick).collect(), end: tick(last), scale: Scale::Linear }

@@ -1,4 +1,4 @@
-//! The bar charts of the last tickets, with one bar per strategy.
+//! The bar charts for the `last-tickets` experiment, with one bar per strategy.
 
 use buyers::stats::ServedWithin;
 use buyers::{LockPrice, StrategyReport, StrategyVerdict};
@@ -16,12 +16,12 @@ pub(crate) struct Chart {
     pub(crate) bars: Vec<Bar>,
 }
 
-/// A row of a chart: its name, the values of its parts, and the numbers in words.
+/// A stacked bar: its name, segment values and caption.
 pub(crate) struct Bar {
     pub(crate) name: &'static str,
     parts: Vec<f64>,
     pub(crate) words: String,
-    /// Whether a further part follows that has no end: buyers who were never served.
+    /// Whether the bar ends in an unbounded segment, for buyers who were never served.
     pub(crate) is_endless: bool,
 }
 
@@ -69,8 +69,8 @@ impl Chart {
         }
     }
 
-    /// Compares only strategies that do the same work. Beside one that sells ten times the tickets, a lock
-    /// would look fast.
+    /// Charts buyer latency, but only for strategies that do the same work. A lock would look fast next to a
+    /// strategy that sells ten times as many tickets.
     pub(crate) fn waiting(strategies: &[&StrategyReport]) -> Self {
         let (shown, others): (Vec<&StrategyReport>, Vec<_>) = strategies
             .iter()
@@ -128,7 +128,7 @@ fn bar(strategy: &StrategyReport, parts: Vec<f64>, words: String) -> Bar {
     Bar { name: strategy.name.name(), parts, words, is_endless: false }
 }
 
-/// Returns the time in the admission queue, followed by the phases of the lock.
+/// Builds a bar from the admission wait, followed by the lock's wait, hold and release times.
 fn price(strategy: &StrategyReport) -> Bar {
     let queued_ms = strategy.medians.admission_wait_ms;
     let queued = queued_ms.map_or("unknown".to_owned(), |ms| format!("{ms:.1}"));
@@ -144,8 +144,8 @@ fn price(strategy: &StrategyReport) -> Bar {
     bar(strategy, parts, words)
 }
 
-/// Returns the times of all buyers. Those of the served buyers alone would make a shop look fast that turns
-/// most away.
+/// Builds a bar from latency percentiles over all buyers. Counting only served buyers would flatter a shop
+/// that rejects most of them.
 fn latency(strategy: &StrategyReport) -> Bar {
     let ServedWithin { p50, p95, p99 } = strategy.medians.served_within_ms;
     let times = [p50, p95, p99];

@@ -1,8 +1,7 @@
-//! The charts with lines: the sale during an election, the reads and writes of a race, and the curve of the
-//! traffic.
+//! The line charts: sales during an election, a race's reads and writes, and the traffic curve.
 //!
-//! Positions are in percent, from the left and from the bottom. The page stretches the lines, and its labels
-//! keep their size.
+//! Coordinates are percentages from the bottom left, so the page can stretch the lines without scaling the
+//! labels.
 
 use buyers::failover::{Failover, SEATS};
 use ticketing_types::strategy::{Check, Isolation, Lock};
@@ -11,7 +10,7 @@ use super::axis::Axis;
 use crate::measurements::timeline::Timeline;
 use crate::measurements::traffic::{Curve, Point};
 
-/// Sales in the picture of a round. More would be too thin to see.
+/// Maximum sales in a timeline chart. More would be too thin to see.
 pub(crate) const SALES_SHOWN: usize = 30;
 
 pub(crate) struct Plot {
@@ -19,7 +18,7 @@ pub(crate) struct Plot {
     pub(crate) y: Axis,
     /// The CSS class and the SVG path of each line or area.
     pub(crate) paths: Vec<(&'static str, String)>,
-    /// The CSS class, the position and the label of each moment that is marked.
+    /// Each time marker's CSS class, position and label.
     pub(crate) marks: Vec<(&'static str, f64, &'static str)>,
 }
 
@@ -109,7 +108,7 @@ pub(crate) fn line(positions: impl Iterator<Item = Option<(f64, f64)>>) -> Strin
 }
 
 impl Timeline {
-    /// Explains a picture that the name of its strategy does not suggest.
+    /// Returns a note for strategies whose timeline may surprise the reader.
     pub(crate) fn remark(&self) -> Option<&'static str> {
         let properties = self.strategy.properties();
         match (properties.lock, properties.check) {

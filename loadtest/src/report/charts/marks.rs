@@ -1,10 +1,10 @@
-//! [`Marks`]: a picture with one mark for each seat or each charge, in rows.
+//! [`Marks`]: a pictogram chart, with one mark per seat or charge.
 
 use std::fmt::Write as _;
 
 /// More marks would be too small to see. Beyond this, one mark stands for 10, 100 or more.
 const MARKS_MAX: u64 = 1200;
-/// A picture with few marks still has room for so many in a row, or they would be huge.
+/// Minimum row length, so that a chart with few marks does not draw them huge.
 const COLUMNS_MIN: u64 = 10;
 /// The width of the picture divided by its height.
 const ASPECT: f64 = 2.5;
@@ -13,7 +13,7 @@ const ROW_HEIGHT: u64 = 10;
 pub(crate) struct Marks {
     pub(crate) width: u64,
     pub(crate) height: u64,
-    /// How many things one mark stands for.
+    /// How many seats or charges one mark represents.
     pub(crate) scale: u64,
     pub(crate) groups: Vec<Group>,
 }
@@ -32,24 +32,24 @@ pub(crate) enum Shape {
 }
 
 impl Marks {
-    /// Takes the CSS class, the name and the count of each group. Returns `None` if all are empty.
+    /// Lays out groups given as `(CSS class, name, count)`. Returns `None` if all are empty.
     ///
-    /// The picture has `room` for at least so many things. Two pictures with the same room have marks of the
-    /// same size, so that they can be compared.
-    pub(crate) fn of(shape: Shape, room: i64, counts: &[(&'static str, &'static str, i64)]) -> Option<Self> {
+    /// The chart reserves space for at least `slots` items. Charts with the same number of slots have equally
+    /// sized marks, so they can be compared.
+    pub(crate) fn of(shape: Shape, slots: i64, counts: &[(&'static str, &'static str, i64)]) -> Option<Self> {
         let counts: Vec<_> = counts.iter().filter(|(.., count)| *count > 0).collect();
-        let room = room.max(counts.iter().map(|(.., count)| count).sum());
+        let slots = slots.max(counts.iter().map(|(.., count)| count).sum());
         // Rounded up, so that one oversold seat among thousands is still seen.
         let marks = |count: i64, scale| count.unsigned_abs().div_ceil(scale);
         let mut scale = 1;
-        while marks(room, scale) > MARKS_MAX {
+        while marks(slots, scale) > MARKS_MAX {
             scale *= 10;
         }
         let (column_width, outline) = match shape {
             Shape::Seat => (10, "m0 8v-5q0-3 3-3h2q3 0 3 3v5z"),
             Shape::Card => (14, "m1 0h10q1 0 1 1v6q0 1-1 1h-10q-1 0-1-1v-6q0-1 1-1zm1 2.5v2h2.5v-2z"),
         };
-        let area = (marks(room, scale) * column_width * ROW_HEIGHT) as f64;
+        let area = (marks(slots, scale) * column_width * ROW_HEIGHT) as f64;
         let columns = ((area * ASPECT).sqrt() / column_width as f64).round() as u64;
         let columns = columns.max(COLUMNS_MIN);
 
@@ -64,7 +64,7 @@ impl Marks {
             groups.push(Group { css_class, name, path });
         }
         let drawn: u64 = counts.iter().map(|(.., count)| marks(*count, scale)).sum();
-        let height = drawn.max(marks(room, scale)).div_ceil(columns) * ROW_HEIGHT;
+        let height = drawn.max(marks(slots, scale)).div_ceil(columns) * ROW_HEIGHT;
         (drawn > 0).then_some(Self { width: columns * column_width, height, scale, groups })
     }
 }
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_thing_has_a_mark_until_they_are_too_many_and_damage_is_never_rounded_away() {
+    fn large_counts_are_scaled_down_but_damage_is_never_rounded_away() {
         for (counts, scale, expected) in [
             ([100, 900], 1, vec![100, 900]),
             ([100, 0], 1, vec![100]),

@@ -2,9 +2,9 @@
 
 use super::axis::Axis;
 use super::lines::{Plot, line};
-use crate::measurements::stats::{Course, Figures, Interval, Tickets};
+use crate::measurements::stats::{Interval, RunStats, TicketStats, TimeSeries};
 
-/// A longer run has minutes on its axis.
+/// Longer runs label their time axis in minutes.
 const SECONDS_MAX: f64 = 600.0;
 
 const MILLISECONDS: &str = "milliseconds";
@@ -26,20 +26,20 @@ struct Line {
 }
 
 /// Draws the tickets of a sale against its seats.
-pub(crate) fn tickets(course: &Course, tickets: &Tickets) -> Chart {
-    let (x, unit_s) = time_axis(course);
+pub(crate) fn tickets(series: &TimeSeries, tickets: &TicketStats) -> Chart {
+    let (x, unit_s) = time_axis(series);
     let on_sale = (tickets.seats + tickets.oversold.unwrap_or(0) + tickets.sold_but_offered) as f64;
-    let highest = course.intervals.iter().map(|it| it.tickets as f64).chain([on_sale]);
+    let highest = series.intervals.iter().map(|it| it.tickets as f64).chain([on_sale]);
     let y = Axis::new("tickets so far", highest);
     let so_far = |of: fn(&Interval) -> u64| {
-        let ends = course.intervals.iter().zip(1..).map(|(it, n)| (f64::from(n), of(it) as f64));
+        let ends = series.intervals.iter().zip(1..).map(|(it, n)| (f64::from(n), of(it) as f64));
         let points = [(0.0, 0.0)].into_iter().chain(ends);
-        line(points.map(|(n, count)| Some((x.percent(n * course.interval_s / unit_s), y.percent(count)))))
+        line(points.map(|(n, count)| Some((x.percent(n * series.interval_s / unit_s), y.percent(count)))))
     };
     let mut legend = vec![("good", "tickets with a seat"), ("seats", "seats")];
     let mut paths = Vec::new();
-    if course.intervals.iter().any(|it| it.oversold > 0) {
-        // The green line covers the red one until the first ticket too many.
+    if series.intervals.iter().any(|it| it.oversold > 0) {
+        // The green line hides the red one until the first oversold ticket.
         paths.push(("bad", so_far(|it| it.tickets)));
         legend.push(("bad", "all tickets, with the oversold ones"));
     }
@@ -52,62 +52,62 @@ pub(crate) fn tickets(course: &Course, tickets: &Tickets) -> Chart {
     Chart { title: "Tickets against seats", legend, plot: Plot { x, y, paths, marks: Vec::new() } }
 }
 
-/// Draws the users. If there were requests, also draws their rate, their times and their errors.
-pub(crate) fn load(figures: &Figures) -> Vec<Chart> {
-    let course = &figures.course;
-    let users = values(course, |it| Some((it.users * 100.0).round() / 100.0));
+/// Charts the user count and, if there were requests, their rate, latency and errors.
+pub(crate) fn load(stats: &RunStats) -> Vec<Chart> {
+    let series = &stats.series;
+    let users = values(series, |it| Some((it.users * 100.0).round() / 100.0));
     let users = Line { css_class: "p0", name: "users", values: users };
-    let mut charts = vec![draw(course, "Users", "users", &[users])];
-    if figures.total.count == 0 {
+    let mut charts = vec![draw(series, "Users", "users", &[users])];
+    if stats.total.count == 0 {
         return charts;
     }
 
-    let requests = values(course, |it| Some(it.requests as f64 / course.interval_s));
+    let requests = values(series, |it| Some(it.requests as f64 / series.interval_s));
     let requests = Line { css_class: "p0", name: "requests", values: requests };
-    charts.push(draw(course, "Requests", "per second", &[requests]));
-    charts.push(draw(course, "Response time", MILLISECONDS, &response_times(course)));
+    charts.push(draw(series, "Requests", "per second", &[requests]));
+    charts.push(draw(series, "Response time", MILLISECONDS, &response_times(series)));
 
-    let css_class = if figures.total.errors > 0 { "bad" } else { "good" };
-    let errors = values(course, |it| Some(it.errors as f64 / course.interval_s));
+    let css_class = if stats.total.errors > 0 { "bad" } else { "good" };
+    let errors = values(series, |it| Some(it.errors as f64 / series.interval_s));
     let errors = Line { css_class, name: "errors", values: errors };
-    charts.push(draw(course, "Errors", "per second", &[errors]));
+    charts.push(draw(series, "Errors", "per second", &[errors]));
     charts
 }
 
-/// A sale times its tickets and its answers "sold out" separately. A script has only the times of all
-/// requests.
-fn response_times(course: &Course) -> [Line; 2] {
+/// Returns separate medians for a sale's tickets and "sold out" responses, or else the overall p95 and
+/// median.
+fn response_times(series: &TimeSeries) -> [Line; 2] {
     let has_times_of_sale = |it: &Interval| it.ticket_p50_ms.is_some() || it.sold_out_p50_ms.is_some();
-    if course.intervals.iter().any(has_times_of_sale) {
+    if series.intervals.iter().any(has_times_of_sale) {
         [
-            Line { css_class: "p0", name: "ticket, median", values: values(course, |it| it.ticket_p50_ms) },
+            Line { css_class: "p0", name: "ticket, median", values: values(series, |it| it.ticket_p50_ms) },
             Line {
                 css_class: "p1",
                 name: "\"sold out\", median",
-                values: values(course, |it| it.sold_out_p50_ms),
+                values: values(series, |it| it.sold_out_p50_ms),
             },
         ]
     } else {
         [
-            Line { css_class: "p1", name: "p95", values: values(course, |it| it.p95_ms) },
-            Line { css_class: "p0", name: "median", values: values(course, |it| it.p50_ms) },
+            Line { css_class: "p1", name: "p95", values: values(series, |it| it.p95_ms) },
+            Line { css_class: "p0", name: "median", values: values(series, |it| it.p50_ms) },
         ]
     }
 }
 
-fn values(course: &Course, of: impl Fn(&Interval) -> Option<f64>) -> Vec<Option<f64>> {
-    course.intervals.iter().map(of).collect()
+fn values(series: &TimeSeries, of: impl Fn(&Interval) -> Option<f64>) -> Vec<Option<f64>> {
+    series.intervals.iter().map(of).collect()
 }
 
-fn draw(course: &Course, title: &'static str, unit: &'static str, lines: &[Line]) -> Chart {
+fn draw(series: &TimeSeries, title: &'static str, unit: &'static str, lines: &[Line]) -> Chart {
     let all = lines.iter().flat_map(|it| &it.values).flatten().copied();
     let y = if unit == MILLISECONDS { Axis::with_fractions(unit, all) } else { Axis::new(unit, all) };
-    let (x, unit_s) = time_axis(course);
+    let (x, unit_s) = time_axis(series);
     let mut paths = Vec::new();
     let mut legend = Vec::new();
     for Line { css_class, name, values } in lines {
         let positions = values.iter().enumerate().map(|(n, value)| {
-            let middle = (n as f64 + 0.5) * course.interval_s / unit_s;
+            let middle = (n as f64 + 0.5) * series.interval_s / unit_s;
             value.map(|value| (x.percent(middle), y.percent(value)))
         });
         paths.push((*css_class, line(positions)));
@@ -118,9 +118,9 @@ fn draw(course: &Course, title: &'static str, unit: &'static str, lines: &[Line]
     Chart { title, legend, plot: Plot { x, y, paths, marks: Vec::new() } }
 }
 
-/// Returns the axis of a run's time, and the seconds of its unit.
-fn time_axis(course: &Course) -> (Axis, f64) {
-    let seconds = course.interval_s * course.intervals.len() as f64;
+/// Returns the time axis, and the length of its unit in seconds.
+fn time_axis(series: &TimeSeries) -> (Axis, f64) {
+    let seconds = series.interval_s * series.intervals.len() as f64;
     let (label, unit_s) = if seconds > SECONDS_MAX { ("minutes", 60.0) } else { ("seconds", 1.0) };
     (Axis::until(label, seconds / unit_s), unit_s)
 }

@@ -1,4 +1,4 @@
-//! The cells that the details and the summary both need.
+//! Table cells shared by the details and the summary.
 
 use buyers::StrategyReport;
 
@@ -7,9 +7,9 @@ use crate::evaluation::comparison::damage::range;
 /// The cell of a side that was not run.
 pub(super) const NOT_RUN: &str = "–";
 
-/// Returns the refused writes of a service, from the round with the fewest to that with the most.
+/// Formats the range of a service's rejected writes over a side's rounds.
 pub(super) fn refused(side: &StrategyReport, service: &str) -> String {
-    // `None` if any round lacks the count of this service.
+    // `None` if any round has no count for this service.
     let counts: Option<Vec<_>> = side.rounds.iter().map(|round| round.refused_writes.get(service)).collect();
     match counts {
         Some(counts) if counts.is_empty() => NOT_RUN.to_owned(),

@@ -1,4 +1,4 @@
-//! The details of an experiment, as text for a terminal with 80 columns.
+//! Formats an experiment's detailed results for an 80-column terminal.
 
 use buyers::stats::median;
 use buyers::{LockPrice, RoundReport, StrategyReport, StrategyVerdict};
@@ -12,10 +12,10 @@ use crate::experiment::Experiment;
 use crate::measurements::comparison::ExperimentReport;
 use crate::report::wrap::wrap;
 
-/// A column of counts: its head, and its number in a round.
+/// A count column: its header and accessor.
 type Count = (&'static str, fn(&RoundReport) -> i64);
 
-/// The columns that come from the audit.
+/// How many of the leading `COUNTS` come from the audit.
 const AUDITED: usize = 3;
 
 const COUNTS: [Count; 6] = [
@@ -48,20 +48,20 @@ pub fn experiment(report: &ExperimentReport) -> String {
     format!("{}\n{}{results}", report.name.title(), wrap(&report.description(), 0))
 }
 
-/// Returns the counts of each strategy, the reasons of the verdicts, and the speeds.
+/// Formats each strategy's counts, verdict reasons, throughput and timings.
 pub fn table(strategies: &[StrategyReport]) -> String {
     let sides: Vec<_> = strategies.iter().map(|report| (report.name.name(), report)).collect();
     format!("{}\n{}{}", counts("strategy", &sides), speeds(strategies), ratios(strategies))
 }
 
-/// Returns the counts and the speeds of a sale.
+/// Formats a sale's counts, throughput and timings.
 pub(crate) fn audit_of_sale(audit: &StrategyReport) -> String {
     format!("{}\n{}", counts("strategy", &[(audit.name.name(), audit)]), speeds(std::slice::from_ref(audit)))
 }
 
 fn counts(setting: &str, sides: &[(&str, &StrategyReport)]) -> String {
-    let heads = ["verdict", setting].into_iter().chain(COUNTS.map(|(head, _)| head)).map(two_lines);
-    let mut table = table_of_numbers(heads, 2);
+    let headers = ["verdict", setting].into_iter().chain(COUNTS.map(|(header, _)| header)).map(two_lines);
+    let mut table = table_of_numbers(headers, 2);
     let mut reasons = String::new();
     for (name, report) in sides {
         let mut row = vec![State::from(report.verdict).name().to_owned(), name.to_string()];
@@ -79,13 +79,13 @@ fn counts(setting: &str, sides: &[(&str, &StrategyReport)]) -> String {
     format!("{}\n{reasons}", table.trim_fmt())
 }
 
-/// Moves the head of a column to the second line, unless it has two.
-fn two_lines(head: &str) -> String {
-    if head.contains('\n') { head.to_owned() } else { format!("\n{head}") }
+/// Bottom-aligns a one-line header in the two-line header row.
+fn two_lines(header: &str) -> String {
+    if header.contains('\n') { header.to_owned() } else { format!("\n{header}") }
 }
 
 fn speeds(strategies: &[StrategyReport]) -> String {
-    let heads = [
+    let headers = [
         "inventory's\nstrategy",
         "buyers\nserved/s",
         "writes\nrefused",
@@ -95,7 +95,7 @@ fn speeds(strategies: &[StrategyReport]) -> String {
         "hold,\nms",
         "release,\nms",
     ];
-    let mut table = table_of_numbers(heads, 1);
+    let mut table = table_of_numbers(headers, 1);
     for report in strategies.iter().filter(|report| report.verdict != StrategyVerdict::Skipped) {
         let price = |of: fn(&LockPrice) -> f64| match &report.medians.lock_price {
             None if report.name.takes_lock() => "?".to_owned(),
@@ -126,7 +126,7 @@ fn milliseconds(time: Option<f64>) -> String {
     }
 }
 
-/// Compares the buyers per second of `raft` with those of the other strategies that keep their promises.
+/// Compares `raft`'s throughput with the other strategies that never oversell.
 fn ratios(strategies: &[StrategyReport]) -> String {
     let speed = |report: &StrategyReport| report.medians.purchases_per_s;
     let Some(raft) = strategies.iter().find(|r| r.name == Strategy::Raft && speed(r) > 0.0) else {
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn raft_is_compared_with_the_strategies_that_keep_their_promises() {
+    fn raft_is_compared_with_the_strategies_that_never_oversell() {
         let speeds = [(Strategy::None, 1.0), (Strategy::Raft, 300.0), (Strategy::Atomic, 400.0)];
         let table = table(&speeds.map(|(name, speed)| report(name, speed)));
         assert!(table.ends_with("\nraft's throughput is 0.75 × atomic\n"), "{table}");

@@ -1,7 +1,6 @@
-//! `report.html`: a single file without scripts or requests to other hosts, for a projector and for a
-//! phone.
+//! Renders `report.html`: a self-contained page without scripts, readable on a projector or a phone.
 //!
-//! `charts` draws its charts. The folder `templates` has the markup, which escapes all text.
+//! `charts` draws its charts. The markup is in `templates`, and escapes all text.
 
 use askama::Template;
 
@@ -32,7 +31,6 @@ struct Page<'a> {
     timelines: Vec<&'a Timeline>,
 }
 
-/// Returns the page.
 pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion) -> String {
     let ran: Vec<_> = comparison.strategies.iter().filter(|strategy| !strategy.rounds.is_empty()).collect();
     let mut experiments: Vec<_> = comparison.experiments.iter().collect();
@@ -55,7 +53,10 @@ pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion) -> String {
 
 /// Returns the command that measures the lock against a conditional update.
 fn cost_command() -> CommandLine {
-    Typed::default().line_of("throughput").with("strategies", "raft,atomic").with("charge-strategy", "unique")
+    Typed::default()
+        .command_line("throughput")
+        .with("strategies", "raft,atomic")
+        .with("charge-strategy", "unique")
 }
 
 #[cfg(test)]
@@ -64,7 +65,7 @@ mod tests {
     use crate::measurements::build_profiles::Profiles;
 
     #[test]
-    fn text_stays_text() {
+    fn text_is_html_escaped() {
         let comparison = Comparison {
             version: "<script>".to_owned(),
             profiles: Profiles::with_shop("demo".to_owned()),
@@ -76,6 +77,7 @@ mod tests {
             timelines: Vec::new(),
         };
         let page = page(&comparison, &Conclusion::incomplete(None, "<script>"));
-        assert_eq!((page.matches("<script").count(), page.matches("&#60;script").count()), (0, 3));
+        assert_eq!(page.matches("<script").count(), 0);
+        assert_eq!(page.matches("&#60;script").count(), 3);
     }
 }

@@ -1,4 +1,4 @@
-//! Writes `report.json` and `report.html`, and the ending for the terminal.
+//! Renders a comparison as `report.json`, `report.html` and a terminal summary.
 
 mod cells;
 pub(super) mod details;
@@ -27,10 +27,11 @@ struct Report<'a> {
     comparison: &'a Comparison,
 }
 
-/// Writes both files of a comparison without thresholds, and names them on the standard error.
+/// Writes `report.json` and `report.html` without evaluating thresholds, and prints their paths to stderr.
 pub fn write(comparison: &Comparison, folder: &Path) -> anyhow::Result<()> {
     let files = files(folder);
-    let conclusion = comparison.conclude(None, &Typed::default().line_of("compare").with_reports_in(folder));
+    let conclusion =
+        comparison.conclude(None, &Typed::default().command_line("compare").with_reports_in(folder));
     reserved_files::write(&files, &conclusion, contents(comparison, &conclusion)?.map(Some))?;
     for file in &files {
         errln!("wrote {}", host_path(&file.path).display());
@@ -38,8 +39,9 @@ pub fn write(comparison: &Comparison, folder: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the story, the table and the result. Without the details, they fit on one screen.
-pub(crate) fn ending(
+/// Formats the explanation, table and result. Without details, they are shortened to fit one screen if
+/// possible.
+pub(crate) fn terminal_summary(
     comparison: &Comparison,
     result: &Conclusion,
     folder: &Path,
@@ -49,22 +51,21 @@ pub(crate) fn ending(
     let [_, page] = files(folder);
     let table = summary::colored_summary(&comparison.experiments, colors);
     let rest = format!("Charts: {}\n{}", host_path(&page.path).display(), result.colored_text(colors));
-    let story = match &result.story {
-        Some(story) if has_details => story.text(story.why.len(), &table, colors),
-        Some(story) => story.text_above(&rest, &table, colors),
+    let explanation = match &result.explanation {
+        Some(explanation) if has_details => explanation.text(explanation.why.len(), &table, colors),
+        Some(explanation) => explanation.text_above(&rest, &table, colors),
         None => table,
     };
-    story + &rest
+    explanation + &rest
 }
 
-/// Returns the JSON file and the page.
 pub(crate) fn files(folder: &Path) -> [ReportFile; 2] {
     let json = ReportFile::new(folder.join("report.json"), Format::Json);
     let page = ReportFile::new(folder.join("report.html"), Format::Html);
     [json, page]
 }
 
-/// Returns what the [`files`] contain.
+/// Renders the contents of [`files`], in the same order.
 pub(crate) fn contents(comparison: &Comparison, result: &Conclusion) -> anyhow::Result<[String; 2]> {
     let json = serde_json::to_string_pretty(&Report { result, comparison });
     Ok([json.context("cannot write the report as JSON")?, html::page(comparison, result)])

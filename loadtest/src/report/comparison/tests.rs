@@ -1,4 +1,4 @@
-//! The endings and the first screens of generated comparisons.
+//! Tests the terminal summary and scoreboard against randomly generated comparisons.
 
 use buyers::failover::{Failover, Pause};
 use buyers::{Plan, RoundReport, StrategyVerdict, judge};
@@ -9,18 +9,18 @@ use ticketing_types::audit::{Invariant, Verdict};
 use super::*;
 use crate::cli::CompareArgs;
 use crate::commands::compare::round_plans;
-use crate::evaluation::caveats::test_support::{self, check_ending, count_before, prose};
+use crate::evaluation::caveats::test_support::{self, check_summary, count_before, prose};
 use crate::experiment::Experiment;
 use crate::report::wrap::rows;
 use crate::report::{ExperimentReport, SideReport, scoreboard};
 
 /// What goes wrong in a generated run.
-struct Mishaps {
-    /// The answers of unserved buyers.
+struct Problems {
+    /// Response labels for unserved buyers.
     labels: Vec<&'static str>,
-    /// The answers after which served buyers have retried.
+    /// Response labels that made served buyers retry.
     retried: Vec<&'static str>,
-    /// The chance of each odd verdict for each side.
+    /// The probability of each abnormal verdict, per side.
     chance: f64,
 }
 
@@ -29,16 +29,17 @@ fn rounds(
     name: Experiment,
     setting: &str,
     plan: &Plan,
-    odd: &Mishaps,
+    problems: &Problems,
 ) -> Vec<RoundReport> {
-    let labels = if random.random_bool(0.25) { odd.labels.as_slice() } else { &[] };
+    let labels = if random.random_bool(0.25) { problems.labels.as_slice() } else { &[] };
     let mut round = test_support::round(random, plan.buyers.into(), plan.capacity.into(), labels);
     if random.random_bool(0.25) {
-        test_support::add_retries(random, &mut round, &odd.retried);
+        test_support::add_retries(random, &mut round, &problems.retried);
     }
     let check = |verdict| Invariant { verdict, detail: "3 purchases pending".to_owned() };
     round.checks.insert(judge::ELECTION.to_owned(), check(Verdict::Pass));
-    let [is_skipped, is_unknown, has_retries, is_broken] = [(); 4].map(|()| random.random_bool(odd.chance));
+    let [is_skipped, is_unknown, has_retries, is_broken] =
+        [(); 4].map(|()| random.random_bool(problems.chance));
     let is_unprotected = setting == name.unprotected();
     if is_skipped {
         return Vec::new();
@@ -71,7 +72,7 @@ fn held_lock_round(seed: u64) -> RoundReport {
 
 fn comparison(seed: u64, args: &CompareArgs) -> Comparison {
     let random = &mut StdRng::seed_from_u64(seed);
-    let odd = Mishaps {
+    let problems = Problems {
         labels: test_support::labels(random),
         retried: test_support::labels(random),
         chance: [0.0, 0.04][random.random_range(0..2)],
@@ -81,7 +82,7 @@ fn comparison(seed: u64, args: &CompareArgs) -> Comparison {
         let sides = round_plans::sides(name, args).into_iter().map(|(setting, plan)| {
             let rounds = match (name, setting) {
                 (Experiment::LeaderFails, "raft-unfenced") => vec![held_lock_round(seed)],
-                _ => rounds(random, name, setting, &plan, &odd),
+                _ => rounds(random, name, setting, &plan, &problems),
             };
             SideReport { setting, result: judge::strategy(plan.strategy, rounds) }
         });
@@ -103,16 +104,16 @@ fn comparison(seed: u64, args: &CompareArgs) -> Comparison {
 #[test]
 fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
     let args = testkit::parse_flags::<CompareArgs>(["compare", "--quick"]);
-    let line = args.typed.line_of("compare").with_reports_in(&args.out);
+    let line = args.typed.command_line("compare").with_reports_in(&args.out);
     let (mut smooth, mut shortened) = (0, 0);
     for seed in 0..300 {
         let comparison = comparison(seed, &args);
         let conclusion = comparison.conclude(None, &line);
-        let story = conclusion.story.as_ref().unwrap();
+        let explanation = conclusion.explanation.as_ref().unwrap();
         let rounds: Vec<_> = comparison.experiments.iter().flat_map(ExperimentReport::rounds).collect();
-        check_ending(&conclusion, &rounds, &comparison.surroundings);
-        let text = ending(&comparison, &conclusion, &args.out, false, Colors::Off);
-        let colored = ending(&comparison, &conclusion, &args.out, false, Colors::On);
+        check_summary(&conclusion, &rounds, &comparison.surroundings);
+        let text = terminal_summary(&comparison, &conclusion, &args.out, false, Colors::Off);
+        let colored = terminal_summary(&comparison, &conclusion, &args.out, false, Colors::On);
         assert_eq!(console::strip_ansi_codes(&colored), text);
 
         // The table has the unserved buyers of each side.
@@ -122,28 +123,33 @@ fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
         assert_eq!(in_table.sum::<i64>(), rounds.iter().map(|it| it.unserved).sum::<i64>(), "{text}");
 
         let has_failed = rounds.iter().any(|round| round.verdict == StrategyVerdict::Fail);
-        assert_eq!(story.happened.contains("violated an invariant"), has_failed, "{text}");
+        assert_eq!(explanation.happened.contains("violated an invariant"), has_failed, "{text}");
         let by_retries: i64 = rounds.iter().map(|it| it.charged_by_retries).sum();
-        assert_eq!(count_before(&prose(story), " extra charges, which no lock"), by_retries.unsigned_abs());
+        assert_eq!(
+            count_before(&prose(explanation), " extra charges, which no lock"),
+            by_retries.unsigned_abs()
+        );
         for experiment in &comparison.experiments {
             let lacks_result = |side| ["unknown", "untested", "skipped"].contains(&&*experiment.cell(side));
             let has_gap = experiment.sides.iter().any(lacks_result);
             assert_eq!(conclusion.reason.contains(&experiment.scenario), has_gap, "{text}");
         }
-        if let Some(next) = story.next().filter(|next| next.command.contains(" compare ")) {
+        if let Some(next) = explanation.next().filter(|next| next.command.contains(" compare ")) {
             assert!(next.command.contains(" --out loadtest-report/"), "{next:?}");
         }
 
-        // The first screen of the report does not hide a failure.
+        // The scoreboard never hides a failure.
         let mut cards =
             scoreboard::of_comparison(&comparison.experiments).into_iter().flat_map(|it| it.cards);
         assert_eq!(cards.any(|card| card.title.contains("invariant was violated")), has_failed, "{text}");
 
-        let is_smooth = story.warnings.is_empty() && !has_failed && !conclusion.reason.contains("Not tested");
+        let is_smooth =
+            explanation.warnings.is_empty() && !has_failed && !conclusion.reason.contains("Not tested");
         assert!(rows(&text) <= if is_smooth { 24 } else { 30 }, "seed {seed}:\n{text}");
-        assert!(story.warnings.iter().all(|it| text.contains(&crate::report::wrap(it, 0))), "{text}");
+        assert!(explanation.warnings.iter().all(|it| text.contains(&crate::report::wrap(it, 0))), "{text}");
         smooth += u32::from(is_smooth);
         shortened += u32::from(text.contains("more note"));
     }
-    assert!(smooth > 20 && shortened > 5, "{smooth} smooth, {shortened} shortened");
+    assert!(smooth > 20, "{smooth} smooth, {shortened} shortened");
+    assert!(shortened > 5, "{smooth} smooth, {shortened} shortened");
 }

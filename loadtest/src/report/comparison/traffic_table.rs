@@ -1,4 +1,4 @@
-//! The table of the experiment `traffic`, with one row for each rate, and its notes.
+//! Formats the `traffic` experiment's table, with one row per rate, and its notes.
 
 use service_kit::table_of_numbers;
 use ticketing_types::plural;
@@ -12,7 +12,7 @@ impl Curve {
     /// Returns the table with its title, for a screen of 80 columns.
     pub(crate) fn text(&self) -> String {
         const TITLE: &str = "Oversold tickets per 1,000 seats, and the median time to get a ticket:";
-        let heads = [
+        let headers = [
             "buyers per\nsecond",
             "too many,\nno lock",
             "95 % sure\nbetween",
@@ -21,11 +21,11 @@ impl Curve {
             "time,\nlock+check",
             "the lock\nadds",
         ];
-        let mut table = table_of_numbers(heads, 0);
+        let mut table = table_of_numbers(headers, 0);
         for point in &self.points {
             table.add_row(point.cells());
         }
-        // The reasons usually differ only in their numbers.
+        // Show only the first reason, because the others usually differ only in their numbers.
         let reason = match &self.reasons()[..] {
             [] => None,
             [only] => Some(only.clone()),
@@ -88,7 +88,7 @@ impl Point {
         let range = none.too_many_per_1000.map_or("–".to_owned(), |it| it.between.map(amount).join("–"));
         let time =
             |side: &Measured| if side.purchase_ms.is_some() { side.time() + " ms" } else { "–".to_owned() };
-        // From the rounded times, so that a reader gets the same difference.
+        // Subtract the rounded times, so that the difference matches the displayed values.
         let tenths = |side: &Measured| side.time().parse::<f64>().ok();
         let added =
             tenths(raft).zip(tenths(none)).map_or("–".to_owned(), |(a, b)| format!("{:.1} ms", a - b));

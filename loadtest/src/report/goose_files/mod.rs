@@ -1,9 +1,9 @@
 //! [`GooseReports`]: the reports of `sale` and `run` (`--report-file`, `--pdf-print-html`).
 //!
-//! goose writes its reports when its last user stops. That is before the audit, and goose knows no k6
-//! threshold. So goose only writes its JSON report, into a temporary folder. When the conclusion is known,
-//! that report gets it, with our figures and corrected [`rates`]. The page and the Markdown are our own:
-//! goose's page loads its charts from the internet, and both would have its rates.
+//! goose writes its reports when its last user stops, which is before the audit, and it knows nothing of k6
+//! thresholds. So we have it write only its JSON report, to a temporary folder, and later add the conclusion,
+//! our statistics and corrected [`rates`]. We render HTML and Markdown ourselves: goose's versions would have
+//! uncorrected rates, and its HTML loads charts from the internet.
 
 mod rates;
 mod run_folder;
@@ -24,22 +24,22 @@ use super::reserved_files::{self, Format, ReportFile};
 use super::single_run::RunReport;
 use crate::drive_goose::runner;
 use crate::evaluation::conclusion::Conclusion;
-use crate::measurements::stats::Figures;
+use crate::measurements::stats::RunStats;
 
-const OF_GOOSE: &str = "goose.json";
+const GOOSE_REPORT: &str = "goose.json";
 
-/// The reports that the options of goose ask for.
+/// The reports that goose's options request.
 #[derive(Default)]
 pub(crate) struct GooseReports {
     pub(crate) files: Vec<ReportFile>,
-    /// The folder for the files of goose, if it writes any.
+    /// The temporary folder for goose's own files, if it writes any.
     folder: Option<TempDir>,
-    pub(crate) baseline: Option<Figures>,
+    pub(crate) baseline: Option<RunStats>,
 }
 
 impl GooseReports {
-    /// Checks the options, and changes them so that goose writes only into a temporary folder. Changes no
-    /// report.
+    /// Validates the options, and redirects goose's reports to a temporary folder. Leaves existing reports
+    /// untouched.
     pub(crate) async fn take_over(config: &mut GooseConfiguration) -> anyhow::Result<Self> {
         let mut files = files(config)?;
         let has_run_folder = run_folder::is_wanted(config);
@@ -47,15 +47,15 @@ impl GooseReports {
         let baseline_file = config.baseline_file.as_deref().map(json_report);
         let baseline = baseline_file
             .as_ref()
-            .and_then(|path| Figures::of_report(&reserved_files::read_json(path).ok()?));
+            .and_then(|path| RunStats::of_report(&reserved_files::read_json(path).ok()?));
         if files.is_empty() && !has_run_folder && !saves_dashboard {
-            // goose reads the baseline only for a report.
+            // goose validates the baseline only when it writes a report, so do it here.
             if let (Some(path), None) = (baseline_file, &baseline) {
                 bail!("--baseline-file {}: this is not the JSON report of a finished run", path.display());
             }
             return Ok(Self { baseline, ..Self::default() });
         }
-        // A container may have no writable folder except that of the reports.
+        // In a container, the working directory (the report folder) may be the only writable one.
         let folder = tempfile::tempdir()
             .or_else(|_| tempfile::tempdir_in("."))
             .context("cannot create a temporary folder")?;
@@ -68,74 +68,75 @@ impl GooseReports {
         }
         if let Some(baseline) = &baseline_file {
             for file in &mut files {
-                file.keep_if_it_is(baseline);
+                file.preserve_if_baseline(baseline);
             }
         }
-        config.report_file = vec![path(OF_GOOSE)];
+        config.report_file = vec![path(GOOSE_REPORT)];
         config.pdf_print_html = None;
         if saves_dashboard {
-            // The dashboard always saves its own report, which has no result.
+            // The dashboard always saves its own report. Discard it, because it lacks our conclusion.
             config.output_dir = Some(path("dashboard"));
         }
         Ok(Self { files, folder: Some(folder), baseline })
     }
 
-    /// Whether a file is made from goose's JSON report.
+    /// Whether any requested file is derived from goose's JSON report.
     pub(crate) fn needs_goose(&self) -> bool {
         self.files.iter().any(|file| file.format == Format::Json)
     }
 
-    /// Returns the content of each file, after goose has ended. A run without figures gives `None` for each.
+    /// Renders each file after goose has finished. Without statistics, every entry is `None`.
     pub(crate) fn render(
         &self,
         conclusion: &Conclusion,
-        figures: Option<&Figures>,
+        stats: Option<&RunStats>,
     ) -> anyhow::Result<Vec<Option<String>>> {
-        let Some(figures) = figures else { return Ok(vec![None; self.files.len()]) };
-        let of_goose = self.folder.as_ref().map(|folder| folder.path().join(OF_GOOSE));
-        let mut report = of_goose.and_then(|path| reserved_files::read_json(&path).ok()).unwrap_or_default();
+        let Some(stats) = stats else { return Ok(vec![None; self.files.len()]) };
+        let goose_report = self.folder.as_ref().map(|folder| folder.path().join(GOOSE_REPORT));
+        let mut report =
+            goose_report.and_then(|path| reserved_files::read_json(&path).ok()).unwrap_or_default();
         if report.is_object() {
-            rates::correct_json(&mut report, figures);
-            restore_requests(&mut report, &figures.hosts);
-            report["figures"] = json!(figures);
+            rates::correct_json(&mut report, stats);
+            restore_requests(&mut report, &stats.hosts);
+            report["figures"] = json!(stats);
         } else if self.needs_goose() {
             ensure!(conclusion.verdict.is_problem(), "goose produced no metrics for the reports");
             return Ok(vec![None; self.files.len()]);
         }
-        Ok(self.contents(&report, figures, conclusion))
+        Ok(self.contents(&report, stats, conclusion))
     }
 
-    /// Does the work of `--render-report`. The new files get the conclusion and the date of the old run.
+    /// Implements `--render-report`. The new files keep the original run's conclusion and date.
     pub(crate) async fn render_again(mut config: GooseConfiguration, source: &Path) -> anyhow::Result<()> {
         let report = reserved_files::read_json(source).unwrap_or_default();
         let names_a_file = config.report_file.iter().any(|it| it != RUN_FOLDER);
         let conclusion = match Conclusion::deserialize(&report["result"]) {
             Ok(conclusion) if names_a_file => conclusion,
-            // A report without a conclusion, or a mistake that goose explains.
+            // Leave it to goose: either the report has no conclusion, or goose will explain the usage error.
             _ => {
                 runner::run(config, idle()).await?;
                 return Ok(());
             }
         };
         let reports = Self::take_over(&mut config).await?;
-        let contents = match Figures::of_report(&report) {
-            Some(figures) => reports.contents(&report, &figures, &conclusion),
+        let contents = match RunStats::of_report(&report) {
+            Some(stats) => reports.contents(&report, &stats, &conclusion),
             None => vec![None; reports.files.len()],
         };
         reserved_files::write(&reports.files, &conclusion, contents)
     }
 
-    fn contents(&self, json: &Value, figures: &Figures, conclusion: &Conclusion) -> Vec<Option<String>> {
-        // For a k6 script, goose's tables would add nothing, and would have other percentiles than the
-        // summary.
-        let is_script = figures.tickets.is_none() && json.get("figures").is_some();
+    fn contents(&self, json: &Value, stats: &RunStats, conclusion: &Conclusion) -> Vec<Option<String>> {
+        // For a k6 script, goose's tables would add nothing, and their percentiles would differ from the
+        // summary's.
+        let is_script = stats.tickets.is_none() && json.get("figures").is_some();
         let tables = match GooseMetrics::deserialize(&json["raw_metrics"]) {
-            Ok(metrics) if !is_script => Some(Tables::of(&metrics, figures.seconds)),
+            Ok(metrics) if !is_script => Some(Tables::of(&metrics, stats.seconds)),
             _ => None,
         };
         let baseline = self.baseline.as_ref();
         let notes = json["notes"].as_str();
-        let report = RunReport { conclusion, figures, baseline, notes, tables };
+        let report = RunReport { conclusion, stats, baseline, notes, tables };
         let contents = self.files.iter().map(|file| match file.format {
             Format::Html => report.html(),
             Format::Markdown => report.markdown(),
@@ -145,8 +146,8 @@ impl GooseReports {
     }
 }
 
-/// goose gets each request to count it after its answer was judged, and then knows neither its host nor that
-/// it was HTTP.
+/// Restores the hosts and HTTP methods in goose's report. They are missing because we classify each response
+/// first, and then record it as a custom request.
 fn restore_requests(report: &mut Value, hosts: &[String]) {
     report["raw_metrics"]["hosts"] = json!(hosts);
     for list in ["requests", "errors"] {
@@ -161,19 +162,19 @@ fn restore_requests(report: &mut Value, hosts: &[String]) {
     }
 }
 
-/// Returns the files that the options name. As in goose, the end of a name sets the format.
+/// Returns the requested report files. As in goose, the extension determines the format.
 fn files(config: &GooseConfiguration) -> anyhow::Result<Vec<ReportFile>> {
     let mut files = Vec::new();
     for path in config.report_file.iter().filter(|path| *path != RUN_FOLDER) {
-        let packed = path.strip_suffix(".gz");
-        let format = match Path::new(packed.unwrap_or(path)).extension().and_then(|end| end.to_str()) {
+        let gzipped = path.strip_suffix(".gz");
+        let format = match Path::new(gzipped.unwrap_or(path)).extension().and_then(|end| end.to_str()) {
             Some("html" | "htm") => Format::Html,
             Some("md") => Format::Markdown,
             Some("json") => Format::Json,
             _ => bail!("--report-file {path}: the file name must end with .html, .md or .json"),
         };
         let mut file = ReportFile::new(path, format);
-        if packed.is_some() {
+        if gzipped.is_some() {
             file.gzip = Some(config.compress.map_or_else(Compression::default, Compression::new));
         }
         files.push(file);
@@ -183,8 +184,8 @@ fn files(config: &GooseConfiguration) -> anyhow::Result<Vec<ReportFile>> {
     Ok(files)
 }
 
-/// Lets goose check its options. It has no function for that, but it checks them before it looks for a report
-/// to render.
+/// Has goose validate its options. It has no API for that, so we ask it to render a missing report: it
+/// validates the options before it looks for the file.
 async fn check_options(
     config: &GooseConfiguration,
     has_run_folder: bool,
@@ -210,7 +211,7 @@ async fn check_options(
     }
 }
 
-/// goose demands a scenario even if it sends nothing.
+/// Returns a no-op scenario, because goose requires one even if it sends nothing.
 fn idle() -> Scenario {
     scenario!("idle").register_transaction(Transaction::new(Arc::new(|_| Box::pin(async { Ok(()) }))))
 }

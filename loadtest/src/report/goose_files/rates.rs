@@ -1,20 +1,20 @@
-//! Corrects the rates of goose, in its tables and in its JSON report.
+//! Corrects the rates in goose's tables and JSON report.
 //!
-//! goose divides by whole seconds, which include the time that it needs to stop. So 12 requests in 0.1
-//! seconds would have no rate, and 100 in 4.5 seconds a rate of 20. The counts are right, so each rate is
-//! calculated again from its count.
+//! goose divides by whole seconds, including its own shutdown time. So 12 requests in 0.1 seconds would have
+//! no rate, and 100 in 4.5 seconds a rate of 20. The counts are right, so each rate is recomputed from its
+//! count.
 
 use goose::metrics::GooseMetrics;
 use goose::test_plan::TestPlanStepAction;
 use serde_json::{Value, json};
 
-use crate::measurements::stats::{Figures, per_second, rate};
+use crate::measurements::stats::{RunStats, per_second, rate};
 
-/// The heads of the columns with a rate, and of the columns with their counts.
+/// Each rate column's header, paired with its count column's header.
 const COLUMNS: [(&str, &str); 4] =
     [("req/s", "# reqs"), ("trans/s", "# times run"), ("scenarios/s", "# times run"), ("fail/s", "# fails")];
 
-/// The same for the fields of the JSON report.
+/// Each rate field in the JSON report, paired with its count field.
 const FIELDS: [(&str, &str); 3] = [
     ("requests_per_second", "number_of_requests"),
     ("failures_per_second", "number_of_failures"),
@@ -24,17 +24,17 @@ const FIELDS: [(&str, &str); 3] = [
 /// Corrects goose's tables line by line.
 #[derive(Default)]
 pub(crate) struct Tables {
-    /// The position of each rate in the current table, and that of its count.
+    /// The `(rate, count)` column indexes in the current table.
     rates: Vec<(usize, usize)>,
 }
 
 impl Tables {
-    /// Returns all tables of a run.
+    /// Formats all of goose's tables, with corrected rates.
     pub(crate) fn of(metrics: &GooseMetrics, seconds: f64) -> String {
         let mut metrics = metrics.clone();
         // goose knows only some of the thresholds. The conclusion shows all of them.
         metrics.thresholds.clear();
-        // After a wait for its dashboard, goose has a second end, which it cannot print.
+        // After waiting for its dashboard, goose records a second finish, which it cannot print.
         let end = metrics.history.iter().position(|step| matches!(step.action, TestPlanStepAction::Finished));
         if let Some(end) = end {
             metrics.history.truncate(end + 1);
@@ -46,7 +46,7 @@ impl Tables {
     pub(crate) fn correct(&mut self, line: &str, seconds: impl Fn() -> f64) -> String {
         let mut cells: Vec<_> = line.split('|').map(str::to_owned).collect();
         if line.starts_with(" ===") || cells[0].trim() == "Name" {
-            let column = |head| cells.iter().position(|cell| cell.trim() == head);
+            let column = |header| cells.iter().position(|cell| cell.trim() == header);
             self.rates =
                 COLUMNS.iter().filter_map(|&(rate, count)| column(rate).zip(column(count))).collect();
         }
@@ -63,22 +63,22 @@ impl Tables {
     }
 }
 
-/// Gives goose's fields the rates and the percentiles of the figures.
-pub(super) fn correct_json(report: &mut Value, figures: &Figures) {
+/// Overwrites the rates and percentiles in goose's JSON report to match `stats`.
+pub(super) fn correct_json(report: &mut Value, stats: &RunStats) {
     for table in ["raw_request_metrics", "transaction_metrics", "scenario_metrics"] {
         for row in rows(report, table) {
             for (rate, count) in FIELDS {
                 if let Some(count) = row[count].as_u64()
                     && row[rate].is_number()
                 {
-                    row[rate] = json!(per_second(count, figures.seconds));
+                    row[rate] = json!(per_second(count, stats.seconds));
                 }
             }
         }
     }
     for row in rows(report, "raw_response_metrics") {
         let text = |field| row[field].as_str().unwrap_or_default();
-        let Some(ms) = figures.requests(text("method"), text("name")).and_then(|it| it.ms) else { continue };
+        let Some(ms) = stats.requests(text("method"), text("name")).and_then(|it| it.ms) else { continue };
         let times = [ms.p50, ms.p60, ms.p70, ms.p80, ms.p90, ms.p95, ms.p99, ms.max];
         for (percent, ms) in [50, 60, 70, 80, 90, 95, 99, 100].into_iter().zip(times) {
             // These fields have whole milliseconds, which goose rounds down.

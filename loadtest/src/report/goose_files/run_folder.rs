@@ -1,7 +1,7 @@
-//! The folder of a run, for a `--report-file` without a path.
+//! Creates the per-run output folder, which a `--report-file` without a path uses.
 //!
-//! goose would choose this folder itself, and not say which one it is. So this module chooses it by the same
-//! rules, and gives each flag without a path its file there.
+//! goose would choose this folder without telling us its name. So we choose it by the same rules, and fill in
+//! the path for each report or log flag that has none.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -11,7 +11,7 @@ use anyhow::Context as _;
 use goose::config::{GooseConfiguration, RUN_FOLDER};
 use goose::logger::GooseLogFormat;
 
-/// Whether the reports go into such a folder. With the dashboard, they do so whenever the run has one.
+/// Whether the reports go into a run folder. With the dashboard, they do whenever the run has one.
 pub(super) fn is_wanted(config: &GooseConfiguration) -> bool {
     let GooseConfiguration {
         goose_log,
@@ -34,8 +34,8 @@ pub(super) fn create(config: &mut GooseConfiguration) -> anyhow::Result<()> {
     let wanted = config.output_dir.take().filter(|name| !name.is_empty()).unwrap_or_else(by_time);
     let folder =
         first_free(Path::new(&wanted)).with_context(|| format!("cannot write reports to {wanted}"))?;
-    let packed = if config.compress.is_some() { ".gz" } else { "" };
-    let path = |name: &str, end: &str| format!("{}/{name}.{end}{packed}", folder.display());
+    let gzipped = if config.compress.is_some() { ".gz" } else { "" };
+    let path = |name: &str, end: &str| format!("{}/{name}.{end}{gzipped}", folder.display());
 
     config.report_file.retain(|path| path != RUN_FOLDER);
     config.report_file.extend([path("report", "json"), path("report", "html")]);

@@ -1,9 +1,11 @@
-//! The page of a sale or of a k6 script, with its charts over time.
+//! Renders the HTML report for a sale or k6 script, with its time series charts.
 
 use askama::Template;
 
 use super::RunReport;
-use crate::measurements::stats::{Column, Figures, Requests, Status, Tickets, count, rate, time};
+use crate::measurements::stats::{
+    Column, RequestStats, RunStats, StatusStats, TicketStats, count, rate, time,
+};
 use crate::report::charts::over_time::{self, Chart};
 use crate::report::scoreboard::{self, Card};
 use crate::report::style::sheet;
@@ -25,42 +27,42 @@ const COLUMNS: [Column; 10] = [
 #[template(path = "run.html")]
 struct Page<'a> {
     report: &'a RunReport<'a>,
-    figures: &'a Figures,
+    stats: &'a RunStats,
 }
 
 impl RunReport<'_> {
     pub(crate) fn html(&self) -> String {
-        Page { report: self, figures: self.figures }.to_string()
+        Page { report: self, stats: self.stats }.to_string()
     }
 }
 
 impl Page<'_> {
     fn cards(&self) -> Vec<Card> {
-        let tickets = self.figures.tickets.as_ref();
+        let tickets = self.stats.tickets.as_ref();
         tickets.map(|tickets| scoreboard::of_sale(tickets, self.report.conclusion)).unwrap_or_default()
     }
 
-    fn tickets(&self, tickets: &Tickets) -> Chart {
-        over_time::tickets(&self.figures.course, tickets)
+    fn tickets(&self, tickets: &TicketStats) -> Chart {
+        over_time::tickets(&self.stats.series, tickets)
     }
 
     fn charts(&self) -> Vec<Chart> {
-        over_time::load(self.figures)
+        over_time::load(self.stats)
     }
 
     /// Returns each kind of request, and their total if there are several.
-    fn rows(&self) -> impl Iterator<Item = &Requests> {
-        let Figures { kinds, total, .. } = self.figures;
+    fn rows(&self) -> impl Iterator<Item = &RequestStats> {
+        let RunStats { kinds, total, .. } = self.stats;
         let total = if kinds.len() > 1 { Some(total) } else { None };
         kinds.iter().chain(total)
     }
 
     fn has_merged_names(&self) -> bool {
-        self.figures.kinds.iter().any(|kind| kind.name == "(other)")
+        self.stats.kinds.iter().any(|kind| kind.name == "(other)")
     }
 
-    fn statuses(row: &Requests) -> String {
-        let status = |(status, Status { count, avg_ms, .. }): (&u16, &Status)| match status {
+    fn statuses(row: &RequestStats) -> String {
+        let status = |(status, StatusStats { count, avg_ms, .. }): (&u16, &StatusStats)| match status {
             0 => format!("{count} × no response"),
             status if row.statuses.len() == 1 => format!("{count} × {status}"),
             status => format!("{count} × {status} (mean {})", time(*avg_ms)),

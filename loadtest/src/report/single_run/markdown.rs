@@ -1,11 +1,10 @@
-//! The report of a sale or of a k6 script as Markdown. Its tables have the titles and the columns of goose's
-//! Markdown.
+//! Renders the Markdown report for a sale or k6 script. Table titles and columns match goose's Markdown
+//! report.
 
 use super::RunReport;
-use crate::measurements::stats::{Column, Requests, count, rate, time};
+use crate::measurements::stats::{Column, RequestStats, count, rate, time};
 use crate::report::conclusion::markdown_cell;
 
-/// Each column has a title, a function that reads its value, and a function that formats the value.
 const REQUESTS: [Column; 7] = [
     ("# Requests", |it| Some(it.count as f64), count),
     ("# Fails", |it| Some(it.errors as f64), count),
@@ -29,14 +28,14 @@ const TIMES: [Column; 8] = [
 
 impl RunReport<'_> {
     pub(crate) fn markdown(&self) -> String {
-        let figures = self.figures;
-        let mut text = format!("# {}\n\n{}", markdown_cell(&figures.title), self.conclusion.markdown());
+        let stats = self.stats;
+        let mut text = format!("# {}\n\n{}", markdown_cell(&stats.title), self.conclusion.markdown());
         if let Some(notes) = self.notes {
             text += &format!("\nNotes: {}\n", markdown_cell(notes));
         }
         text += "\n## Summary\n\n";
         text += &items(&self.lines());
-        text += &format!("\n{}\n", markdown_cell(&figures.settings));
+        text += &format!("\n{}\n", markdown_cell(&stats.settings));
         let changes = self.changes();
         if !changes.is_empty() {
             text += &format!("\n## Since the baseline\n\n{}", items(&changes));
@@ -45,7 +44,7 @@ impl RunReport<'_> {
 
         text += &self.numbers("Request Metrics", &REQUESTS);
         text += &self.numbers("Response Time Metrics", &TIMES);
-        let statuses = figures.kinds.iter().flat_map(|kind| {
+        let statuses = stats.kinds.iter().flat_map(|kind| {
             kind.statuses.iter().map(move |(status, it)| {
                 let avg = time(it.avg_ms);
                 let min = time(it.min_ms);
@@ -55,14 +54,14 @@ impl RunReport<'_> {
         });
         text +=
             &table("Status Code Metrics", &["Status", "#", "Average (ms)", "Min (ms)", "Max (ms)"], statuses);
-        let errors = figures.kinds.iter().flat_map(|kind| {
+        let errors = stats.kinds.iter().flat_map(|kind| {
             kind.causes
                 .iter()
                 .map(move |(cause, count)| (kind, vec![count.to_string(), markdown_cell(cause)]))
         });
         text += &table("Error Metrics", &["#", "Error"], errors);
         if let Some(tables) = &self.tables {
-            // An indented block needs no escapes, whatever its text is.
+            // An indented code block needs no escaping.
             text += "\n## The tables of goose\n";
             text.extend(tables.lines().map(|line| format!("    {line}").trim_end().to_owned() + "\n"));
         }
@@ -71,7 +70,7 @@ impl RunReport<'_> {
 
     fn numbers(&self, title: &str, columns: &[Column]) -> String {
         let rows =
-            self.figures.kinds.iter().chain([&self.figures.total]).filter(|row| row.count > 0).map(|row| {
+            self.stats.kinds.iter().chain([&self.stats.total]).filter(|row| row.count > 0).map(|row| {
                 let cells = columns.iter().map(|column| match self.cell(row, column) {
                     (value, Some(change)) => format!("{value} ({change})"),
                     (value, None) => value,
@@ -86,8 +85,12 @@ fn items(lines: &[(&str, String)]) -> String {
     lines.iter().map(|(name, line)| format!("- {name}: {}\n", markdown_cell(line))).collect()
 }
 
-/// Returns nothing if there is no row.
-fn table<'a>(title: &str, heads: &[&str], rows: impl Iterator<Item = (&'a Requests, Vec<String>)>) -> String {
+/// Renders a titled table, or an empty string if there are no rows.
+fn table<'a>(
+    title: &str,
+    headers: &[&str],
+    rows: impl Iterator<Item = (&'a RequestStats, Vec<String>)>,
+) -> String {
     let rows = rows.map(|(kind, cells)| {
         let is_total_row = kind.method.is_empty();
         let name = if is_total_row { "Aggregated".to_owned() } else { markdown_cell(&kind.name) };
@@ -97,7 +100,7 @@ fn table<'a>(title: &str, heads: &[&str], rows: impl Iterator<Item = (&'a Reques
     if rows.is_empty() {
         return rows;
     }
-    let lines = " ---: |".repeat(heads.len());
-    let heads = heads.join(" | ");
-    format!("\n## {title}\n\n| Method | Name | {heads} |\n| --- | --- |{lines}\n{rows}")
+    let lines = " ---: |".repeat(headers.len());
+    let headers = headers.join(" | ");
+    format!("\n## {title}\n\n| Method | Name | {headers} |\n| --- | --- |{lines}\n{rows}")
 }

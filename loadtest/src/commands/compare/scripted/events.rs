@@ -1,8 +1,8 @@
-//! Finds the events of a script, and audits each before and after it.
+//! Tracks the events that a script uses, and audits them before and after the run.
 //!
-//! An event that the script has not created may have tickets, and damage, of earlier sales. So the first
-//! purchase that names it waits until the event is audited. A run answers only for the difference between the
-//! two audits.
+//! An event that the script did not create may already have tickets and damage from earlier sales. So its
+//! first purchase blocks until a baseline audit is done, and only the difference between the two audits is
+//! attributed to the run.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, mpsc};
@@ -13,35 +13,35 @@ use ticketing_types::EventId;
 use ticketing_types::audit::AuditReport;
 use tokio::runtime::Handle;
 
-/// Most events of one run.
+/// Maximum events per run.
 const EVENTS_MAX: usize = 10_000;
-/// How long a purchase waits for the first audit of its event. Shorter than a VU may be busy.
-const FIRST_AUDIT_WAIT: Duration = Duration::from_secs(10);
+/// How long a purchase waits for its event's baseline audit. Shorter than a VU's busy limit.
+const BASELINE_AUDIT_WAIT: Duration = Duration::from_secs(10);
 /// How long the last audit waits for purchases that continue in the background.
 const LAST_AUDIT_WAIT: Duration = Duration::from_secs(60);
 
-/// An event before the script's first purchase.
+/// An event's state before the script's first purchase.
 #[derive(Debug, Clone)]
-pub(super) enum Before {
-    /// The script has created it.
+pub(super) enum Baseline {
+    /// The script created the event.
     New,
-    /// The shop did not know it.
+    /// The event did not exist.
     Absent,
     Audited(Box<AuditReport>),
-    /// It could not be audited, or other buyers were not finished.
+    /// The event could not be audited, or other purchases were still in progress.
     Unknown,
 }
 
 /// An event before and after a run.
 pub(super) struct Audited {
-    pub(super) before: Before,
+    pub(super) before: Baseline,
     pub(super) after: AuditReport,
 }
 
 pub(super) struct Events {
     shop: Shop,
     runtime: Handle,
-    events: Mutex<BTreeMap<EventId, Arc<OnceLock<Before>>>>,
+    events: Mutex<BTreeMap<EventId, Arc<OnceLock<Baseline>>>>,
 }
 
 impl Events {
@@ -50,38 +50,38 @@ impl Events {
     }
 
     pub(super) fn after_creation(&self, id: EventId) {
-        self.note(id, || Before::New);
+        self.track(id, || Baseline::New);
     }
 
-    /// Blocks the thread of a VU until the event has its first audit.
+    /// Blocks the calling VU's thread until the event's baseline is known, or its audit times out.
     pub(super) fn before_purchase(&self, id: EventId) {
-        self.note(id.clone(), || {
+        self.track(id.clone(), || {
             let shop = self.shop.clone();
             let (sender, before) = mpsc::channel();
             self.runtime.spawn(async move {
-                sender.send(tokio::time::timeout(FIRST_AUDIT_WAIT, first_audit(&shop, id)).await)
+                sender.send(tokio::time::timeout(BASELINE_AUDIT_WAIT, baseline_audit(&shop, id)).await)
             });
-            before.recv().ok().and_then(Result::ok).unwrap_or(Before::Unknown)
+            before.recv().ok().and_then(Result::ok).unwrap_or(Baseline::Unknown)
         });
     }
 
-    /// Notes the event of a ticket, in case the shop has understood a request that [`super::request_watcher`]
-    /// has not.
+    /// Registers a sold ticket's event, in case the shop accepted a request that [`super::request_watcher`]
+    /// could not parse.
     pub(super) fn after_sale(&self, id: EventId) {
-        self.note(id, || Before::Unknown);
+        self.track(id, || Baseline::Unknown);
     }
 
-    /// Audits all events that exist. Also returns why the audits are not complete, if so.
+    /// Audits all tracked events that exist. If the audits are incomplete, also returns the reason.
     pub(super) async fn audit(&self) -> (Vec<Audited>, Option<String>) {
         let events = std::mem::take(&mut *self.events());
         let is_within_limit = events.len() <= EVENTS_MAX;
         let mut ids = Vec::new();
-        let mut befores = Vec::new();
+        let mut baselines = Vec::new();
         let mut is_down = false;
         for (id, before) in events {
-            let before = before.get().cloned().unwrap_or(Before::Unknown);
-            // Each of these requests would wait for a shop that is down.
-            if !is_down && matches!(before, Before::Absent | Before::Unknown) {
+            let before = before.get().cloned().unwrap_or(Baseline::Unknown);
+            // Stop probing once the shop is down, or every remaining request would wait for it.
+            if !is_down && matches!(before, Baseline::Absent | Baseline::Unknown) {
                 let audit = self.shop.audit(&id).await;
                 is_down = matches!(audit, Err(ShopError::Unreachable { .. }));
                 if is_absent(&audit) {
@@ -89,7 +89,7 @@ impl Events {
                 }
             }
             ids.push(id);
-            befores.push(before);
+            baselines.push(before);
         }
         let (audits, is_at_rest) = self.shop.audit_at_rest(&ids, LAST_AUDIT_WAIT).await;
         let doubt = if audits.as_ref().is_none_or(Vec::is_empty) && self.shop.is_silent().await {
@@ -103,13 +103,13 @@ impl Events {
         } else {
             None
         };
-        let audits = befores.into_iter().zip(audits.unwrap_or_default());
+        let audits = baselines.into_iter().zip(audits.unwrap_or_default());
         (audits.map(|(before, after)| Audited { before, after }).collect(), doubt)
     }
 
-    fn note(&self, id: EventId, before: impl FnOnce() -> Before) {
+    fn track(&self, id: EventId, before: impl FnOnce() -> Baseline) {
         let mut events = self.events();
-        // One more than the limit shows that it was exceeded.
+        // Allow one extra entry, so that `audit` can tell that the limit was exceeded.
         if events.len() <= EVENTS_MAX || events.contains_key(&id) {
             let event = Arc::clone(events.entry(id).or_default());
             drop(events);
@@ -117,20 +117,20 @@ impl Events {
         }
     }
 
-    fn events(&self) -> MutexGuard<'_, BTreeMap<EventId, Arc<OnceLock<Before>>>> {
+    fn events(&self) -> MutexGuard<'_, BTreeMap<EventId, Arc<OnceLock<Baseline>>>> {
         self.events.lock().expect("no VU panics while it holds the lock")
     }
 }
 
-async fn first_audit(shop: &Shop, id: EventId) -> Before {
+async fn baseline_audit(shop: &Shop, id: EventId) -> Baseline {
     if is_absent(&shop.audit(&id).await) {
-        return Before::Absent;
+        return Baseline::Absent;
     }
-    match shop.audit_at_rest(&[id], FIRST_AUDIT_WAIT / 2).await {
+    match shop.audit_at_rest(&[id], BASELINE_AUDIT_WAIT / 2).await {
         (Some(mut audits), true) => {
-            audits.pop().map_or(Before::Unknown, |audit| Before::Audited(Box::new(audit)))
+            audits.pop().map_or(Baseline::Unknown, |audit| Baseline::Audited(Box::new(audit)))
         }
-        _ => Before::Unknown,
+        _ => Baseline::Unknown,
     }
 }
 

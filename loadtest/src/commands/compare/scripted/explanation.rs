@@ -1,15 +1,15 @@
-//! Says in plain words what the runs of a script have shown. Their figures are in the table.
+//! Explains the results of a script's runs in prose. The counts are in the table.
 
 use ticketing_types::Strategy;
 
 use crate::cli::CommandLine;
-use crate::evaluation::caveats::Facts;
+use crate::evaluation::caveats::Caveats;
 use crate::evaluation::conclusion::State;
-use crate::evaluation::explanation::Story;
-use crate::evaluation::suggested_command::Next;
+use crate::evaluation::explanation::Explanation;
+use crate::evaluation::suggested_command::SuggestedCommand;
 use crate::measurements::surroundings::Surroundings;
 
-/// What a verdict says about its strategies, the most important first.
+/// The wording for each verdict, most important first.
 const SENTENCES: [(State, &str); 6] = [
     (State::Fail, "the shop violated an invariant, which was not expected"),
     (State::Damage, "a race caused damage, as expected"),
@@ -19,9 +19,8 @@ const SENTENCES: [(State, &str); 6] = [
     (State::Skipped, "the shop cannot run the script"),
 ];
 
-/// `runs` has the strategy and the verdict of each run, sorted by strategy. `line` is the command of the
-/// comparison.
-pub(super) fn story(runs: &[(Strategy, State)], facts: &Facts, line: CommandLine) -> Story {
+/// `runs` holds each run's strategy and verdict, sorted by strategy. `line` is the current command line.
+pub(super) fn explanation(runs: &[(Strategy, State)], caveats: &Caveats, line: CommandLine) -> Explanation {
     // A strategy with several rounds gets its most important verdict.
     let rank = |state| SENTENCES.iter().position(|(other, _)| *other == state);
     let strategies = runs.chunk_by(|a, b| a.0 == b.0);
@@ -37,15 +36,15 @@ pub(super) fn story(runs: &[(Strategy, State)], facts: &Facts, line: CommandLine
     let has_damage = worst.iter().any(|run| run.1 == State::Damage);
     let why = if has_damage { vec![cause.to_owned()] } else { Vec::new() };
     let line = line.for_same_shop().with_switch("quick").in_new_folder("experiments");
-    let next = Next::new("To see which protection prevents which damage", &line);
-    Story::new(sentences.join(" "), facts, why, facts.next(None, Some(next)))
+    let next = SuggestedCommand::new("To see which protection prevents which damage", &line);
+    Explanation::new(sentences.join(" "), caveats, why, caveats.next(None, Some(next)))
 }
 
-/// Returns the facts of the runs. They have no buyers, because only a script knows which of its requests
-/// belong together.
-pub(super) fn facts(runs: &[(Strategy, State)], surroundings: Surroundings) -> Facts {
+/// Collects the runs' caveats. Buyers are not counted, because only the script knows which requests belong to
+/// the same buyer.
+pub(super) fn caveats(runs: &[(Strategy, State)], surroundings: Surroundings) -> Caveats {
     let gaps = runs.iter().filter(|run| matches!(run.1, State::Unknown | State::Untested | State::Skipped));
     let mut untested: Vec<_> = gaps.map(|(strategy, _)| format!("the strategy {strategy}")).collect();
     untested.dedup();
-    Facts { surroundings, untested, ..Facts::default() }
+    Caveats { surroundings, untested, ..Caveats::default() }
 }

@@ -1,11 +1,11 @@
-//! `loadtest compare --script`: runs a k6 script with each strategy, and audits the events that it has
-//! created or bought from.
+//! `loadtest compare --script`: runs a k6 script with each strategy, and audits the events that it created or
+//! bought from.
 //!
 //! Without `--target` each run gets a new shop, so a script may use fixed ids and keys. The counts come from
-//! the audit, not from the script. `request_watcher` reads the requests, for `events` and `answers`;
-//! `verdict` judges what they have found, and `story` says it in words.
+//! the audit, not from the script. `request_watcher` intercepts the requests and feeds `events` and
+//! `responses`. `verdict` evaluates their findings, and `explanation` describes them in prose.
 //!
-//! In `script.json`, each run has the `result` of the whole command, and its own `checks` beside it.
+//! In `script.json`, each run has its own `checks`, and a copy of the command's overall `result`.
 
 mod events;
 mod explanation;
@@ -47,9 +47,9 @@ struct Run {
     audits: Vec<AuditReport>,
     /// The audits of the events that existed before the run.
     audits_before: Vec<AuditReport>,
-    /// `None` if no event was audited, or if an audit could not count.
+    /// `None` if no event was audited, or if an audit was inconclusive.
     added: Option<Added>,
-    /// Whether the script has passed its own thresholds.
+    /// Whether the script met its own thresholds and did not mark itself as failed.
     script_passed: bool,
     notes: Vec<String>,
     checks: Vec<Check>,
@@ -58,7 +58,7 @@ struct Run {
 }
 
 impl Run {
-    /// Returns the verdict for people, which is that of the last check: the audit.
+    /// Returns the verdict to display. It comes from the audit, which is always the last check.
     fn state(&self) -> State {
         self.checks.last().map_or(self.verdict.into(), |audit| audit.verdict)
     }
@@ -73,7 +73,7 @@ pub(super) async fn run(args: &CompareArgs, script: &Path) -> anyhow::Result<u8>
     let file = args.out.join("script.json");
     let mut reserved = ReservedFiles::reserve(vec![ReportFile::new(&file, Format::Json)], EXIT_INCOMPLETE)?;
     let status = compare(args, script, &file, &mut reserved).await;
-    reserved.settle_error(status)
+    reserved.record_error(status)
 }
 
 async fn compare(
@@ -109,10 +109,11 @@ async fn compare(
     let checks = runs.iter().flat_map(|run| run.checks.clone()).collect();
     let conclusion = Conclusion::of_shop(&runs.iter().map(side).collect::<Vec<_>>(), checks);
     let verdicts: Vec<_> = runs.iter().map(|run| (run.strategy, run.state())).collect();
-    let facts = explanation::facts(&verdicts, surroundings);
-    let line = args.typed.line_of("compare").with_reports_in(&args.out);
-    let conclusion = conclusion.with_story(explanation::story(&verdicts, &facts, line), &facts);
-    out!("\n{}\n{}{}", conclusion.story_text(), table(&runs), report::wrap(&money, 0));
+    let caveats = explanation::caveats(&verdicts, surroundings);
+    let line = args.typed.command_line("compare").with_reports_in(&args.out);
+    let conclusion =
+        conclusion.with_explanation(explanation::explanation(&verdicts, &caveats, line), &caveats);
+    out!("\n{}\n{}{}", conclusion.explanation_text(), table(&runs), report::wrap(&money, 0));
     let result = Conclusion { checks: Vec::new(), ..conclusion.clone() };
     for run in &mut runs {
         run.result = Some(result.clone());
@@ -152,14 +153,14 @@ async fn one_run(
         }
         probed => probed?,
     }
-    let (outcome, watcher) = play(args, script, &target.shop, &plan).await?;
+    let (outcome, watcher) = run_script(args, script, &target.shop, &plan).await?;
     let (events, why_incomplete) = watcher.events.audit().await;
     let seen = watcher.seen();
     let added = Added::to(&events);
     let is_counted = !events.is_empty() && events.iter().all(|event| event.after.verdict != Verdict::Unknown);
 
     let mut notes = Vec::from_iter(why_incomplete);
-    notes.extend(seen.answers.doubts(is_counted.then_some(added.sold)));
+    notes.extend(seen.responses.evidence_gaps(is_counted.then_some(added.sold)));
     if seen.elsewhere > 0 {
         let purchases = plural(seen.elsewhere, "purchase");
         notes.push(format!(
@@ -169,18 +170,18 @@ async fn one_run(
     if outcome.broken_iterations > 0 {
         notes.push(format!("{} did not finish", plural(outcome.broken_iterations, "iteration")));
     }
-    let money = plan.charge_strategy().never_charges_twice() && !seen.risks_money;
+    let money = plan.charge_strategy().never_charges_twice() && !seen.allows_double_charge;
     let promises = Promises { seats: strategy.never_oversells(), purchases: money, charges: money };
     let (verdict, notes_on_events) = verdict::judge(&events, promises, !notes.is_empty());
     notes.extend(notes_on_events);
-    if added.double_charged > 0 && seen.risks_money {
+    if added.double_charged > 0 && seen.allows_double_charge {
         notes.push(
             "purchases had fresh payment keys or an unsafe charge strategy, which can charge twice \
              regardless of inventory's lock"
                 .to_owned(),
         );
     }
-    let is_untested = added.sold > 0 && !seen.answers.have_overlapped;
+    let is_untested = added.sold > 0 && !seen.responses.have_overlapped;
     if is_untested {
         notes.push(
             "no two purchases of one event overlapped, so this run did not test the lock: give each event \
@@ -207,9 +208,9 @@ async fn one_run(
     })
 }
 
-/// Returns the checks of the script and the audit, with the name of the strategy.
+/// Returns the script's checks followed by `audit`, each labelled with the strategy.
 fn checks(strategy: Strategy, outcome: &Outcome, audit: Check) -> Vec<Check> {
-    // Where a race has done its damage, the script is expected to miss a threshold on oversold seats.
+    // If the audit found expected damage, a missed threshold (such as one on oversold seats) is expected too.
     let missed = if audit.verdict == State::Damage { State::Damage } else { State::Fail };
     let mut checks = k6_outcome::checks(outcome);
     for check in &mut checks {
@@ -224,14 +225,14 @@ fn checks(strategy: Strategy, outcome: &Outcome, audit: Check) -> Vec<Check> {
     checks
 }
 
-/// Runs the script. Fails unless it has run to its end.
-async fn play(
+/// Runs the script. Fails if it does not finish, or sends a header that conflicts with the plan.
+async fn run_script(
     args: &CompareArgs,
     script: &Path,
     shop: &Shop,
     plan: &Plan,
 ) -> anyhow::Result<(Outcome, Arc<RequestWatcher>)> {
-    // The variables of `loadtest run`, such as its limits, apply here too.
+    // Parse, so that the environment variables of `loadtest run`, such as its limits, apply here too.
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut run = RunArgs::try_parse_from([Path::new("run"), Path::new("--"), script])?;
     // Each run would overwrite these files, and none of them would have the audit.

@@ -1,8 +1,8 @@
-//! Watches what a k6 script sends to the shop, and what the shop answers.
+//! Intercepts a k6 script's requests to the shop, and their responses.
 //!
-//! A script need not know the settings of a comparison: each purchase gets the headers that it lacks. A
-//! script that sets another value would make the table untrue, so that is noted. Nothing here depends on what
-//! the script does with a response.
+//! A script need not know the comparison's settings, because missing headers are added to each purchase. A
+//! conflicting header would invalidate the results, so it is recorded. Nothing here depends on what the
+//! script does with a response.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard};
@@ -16,35 +16,35 @@ use service_kit::extract;
 use ticketing_types::{ChargeStrategy, EventId, PaymentKey, header};
 
 use super::events::Events;
-use super::responses::Answers;
+use super::responses::ResponseTally;
 
 const EVENTS: &str = "/v1/events";
 
 pub(super) struct RequestWatcher {
     shop: Url,
     headers: Vec<(&'static str, HeaderValue)>,
-    seen: Mutex<Seen>,
+    seen: Mutex<Observations>,
     pub(super) events: Events,
 }
 
 #[derive(Default)]
-pub(super) struct Seen {
-    pub(super) answers: Answers,
-    /// Purchases that were sent to another address than `BASE_URL`.
+pub(super) struct Observations {
+    pub(super) responses: ResponseTally,
+    /// Purchases that were sent to an origin other than `BASE_URL`.
     pub(super) elsewhere: u64,
-    /// Whether a purchase has asked for a setting that does not promise a single charge.
-    pub(super) risks_money: bool,
-    /// A header that the script has set against the comparison.
+    /// Whether any purchase used a setting that does not guarantee a single charge.
+    pub(super) allows_double_charge: bool,
+    /// A header from the script that conflicts with the comparison's settings.
     pub(super) conflict: Option<String>,
 }
 
-/// The events in the body of a purchase, whose other fields may be wrong.
+/// A purchase body, parsed loosely so that its event ids are readable even if other fields are invalid.
 #[derive(Deserialize)]
 struct Cart {
     items: Vec<serde_json::Value>,
 }
 
-/// The answer to `POST /v1/events`. The shop chooses the id if the request has none.
+/// The response to `POST /v1/events`. The shop chooses the id if the request has none.
 #[derive(Deserialize)]
 struct Created {
     id: EventId,
@@ -67,7 +67,7 @@ impl RequestWatcher {
         Ok(Self { shop: shop.base().parse()?, headers, seen: Mutex::default(), events: Events::new(shop) })
     }
 
-    pub(super) fn seen(&self) -> MutexGuard<'_, Seen> {
+    pub(super) fn seen(&self) -> MutexGuard<'_, Observations> {
         self.seen.lock().expect("no VU panics while it holds the lock")
     }
 
@@ -98,13 +98,13 @@ impl Hook for RequestWatcher {
             .parse()
             .is_ok_and(|money: ChargeStrategy| !money.never_charges_twice());
         if has_fresh_key || may_charge_twice {
-            self.seen().risks_money = true;
+            self.seen().allows_double_charge = true;
         }
         let events = events_of(request);
         for event in &events {
             self.events.before_purchase(event.clone());
         }
-        self.seen().answers.send(events);
+        self.seen().responses.send(events);
     }
 
     fn after(&self, _request: &Request, _status: u16) {}
@@ -121,7 +121,7 @@ impl Hook for RequestWatcher {
                 self.events.after_sale(ticket.event_id.clone());
             }
             let purchase = (request.headers.get(header::IDEMPOTENCY_KEY), &request.body);
-            self.seen().answers.receive(purchase, &events_of(request), &answer);
+            self.seen().responses.receive(purchase, &events_of(request), &answer);
         } else if let (201, Ok(Created { id })) = (status, serde_json::from_slice(body)) {
             self.events.after_creation(id);
         }

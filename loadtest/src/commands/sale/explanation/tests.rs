@@ -1,3 +1,5 @@
+//! Checks a sale's explanation against randomly generated results.
+
 use buyers::{RunId, StrategyVerdict};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
@@ -5,15 +7,15 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 use crate::cli::SaleArgs;
-use crate::evaluation::caveats::test_support::{self, check_ending, count_before, prose};
+use crate::evaluation::caveats::test_support::{self, check_summary, count_before, prose};
 use crate::evaluation::conclusion::{Check, Conclusion};
 use crate::report::wrap::rows;
 
-/// The rows of the figures, of three thresholds, and the empty ones.
+/// Terminal rows taken by the statistics, three thresholds and blank lines.
 const OTHER_ROWS: usize = 11;
 
-/// Returns the counts of a sale, with damage in some of them.
-fn sale(random: &mut StdRng, strategy: Strategy) -> (RoundReport, Tickets) {
+/// Generates a sale's results, sometimes with damage.
+fn sale(random: &mut StdRng, strategy: Strategy) -> (RoundReport, TicketStats) {
     let labels = test_support::labels(random);
     let (buyers, seats) = (random.random_range(1..900), random.random_range(1..600));
     let mut report = RoundReport { strategy, ..test_support::round(random, buyers, seats, &labels) };
@@ -39,7 +41,7 @@ fn sale(random: &mut StdRng, strategy: Strategy) -> (RoundReport, Tickets) {
         (false, Strategy::None) => StrategyVerdict::RaceNotReproduced,
         (false, _) => StrategyVerdict::Pass,
     };
-    let tickets = Tickets {
+    let tickets = TicketStats {
         events: 1,
         seats: report.capacity,
         sold: Some(report.sold),
@@ -59,8 +61,8 @@ fn sale(random: &mut StdRng, strategy: Strategy) -> (RoundReport, Tickets) {
 fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
     let words = "sale --users 50 --threshold ticket_p95<9 --report-file r.html \
                  --request-log r.csv --request-format csv";
-    let line = testkit::parse_flags::<SaleArgs>(words.split(' ')).typed.line_of("sale");
-    // The second one comes from a script.
+    let line = testkit::parse_flags::<SaleArgs>(words.split(' ')).typed.command_line("sale");
+    // The second threshold is not on the command line, as if it came from a script.
     let thresholds =
         &["ticket_p95<9", "oversold==0"].map(|rule| Threshold::try_from(rule.to_owned()).unwrap());
     let mut purposes = std::collections::BTreeSet::new();
@@ -71,23 +73,24 @@ fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
         let plan = &Plan { charge_strategy, ..Plan::new(RunId::named("a"), strategy) };
         let (report, tickets) = &sale(random, strategy);
         let load = Load { users_max: 50, double_clicks: 0, is_throttled: false };
-        let audit = super::super::judge_audit(report.clone(), tickets, &Advice::for_contest(load, report));
+        let audit = super::super::judge_audit(report.clone(), tickets, &Advice::for_contention(load, report));
         let verdict = State::from(audit.verdict);
-        let audited = Audited { plan, load, thresholds, report, tickets, verdict, is_cut_short: false };
-        let facts = audited.facts(test_support::surroundings(random), true);
-        let story = audited.story(&facts, line.clone().with("strategy", strategy));
+        let audited = AuditedSale { plan, load, thresholds, report, tickets, verdict, is_cut_short: false };
+        let caveats = audited.caveats(test_support::surroundings(random), true);
+        let explanation = audited.explanation(&caveats, line.clone().with("strategy", strategy));
         let checks = vec![Check::audit(String::new(), verdict, String::new())];
-        let conclusion = Conclusion::of_shop(&[audit], checks).with_story(story.clone(), &facts);
-        check_ending(&conclusion, &[report], &facts.surroundings);
+        let conclusion =
+            Conclusion::of_shop(&[audit], checks).with_explanation(explanation.clone(), &caveats);
+        check_summary(&conclusion, &[report], &caveats.surroundings);
 
-        let text = format!("{} (seed {seed})", prose(&story));
+        let text = format!("{} (seed {seed})", prose(&explanation));
         for (words, count) in [(" too many", report.oversold), (" extra charge", report.double_charged)] {
             assert_eq!(count_before(&text, words), count.unsigned_abs(), "{text}");
         }
         let unclaimed = report.sold.unsigned_abs() - report.account.with_ticket;
         assert_eq!(count_before(&text, " of their purchases later"), unclaimed, "{text}");
         let offers = format!("still offers {} seat", tickets.sold_but_offered);
-        assert_eq!(story.happened.contains(&offers), tickets.sold_but_offered > 0, "{text}");
+        assert_eq!(explanation.happened.contains(&offers), tickets.sold_but_offered > 0, "{text}");
         for (words, must_hold) in [
             ("enough for all", report.unserved == 0),
             ("were enough", report.account.sold_out == 0 && report.sold <= report.capacity),
@@ -106,7 +109,7 @@ fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
         ] {
             assert_eq!(conclusion.reason.contains(gap), had_no_chance || verdict == State::Unknown, "{text}");
         }
-        if let Some(Next { purpose, command }) = story.next() {
+        if let Some(SuggestedCommand { purpose, command }) = explanation.next() {
             assert!(!command.contains(" --re"), "it would replace a file: {command}");
             if command.contains(" sale ") {
                 let is_same_load = command.contains(" --users 50 ");
@@ -127,8 +130,11 @@ fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
             }
             purposes.insert(purpose.clone());
         }
-        let rows_max = if story.warnings.is_empty() { 24 } else { 30 };
-        assert!(rows(&conclusion.story_text()) + rows(&conclusion.text()) + OTHER_ROWS <= rows_max, "{text}");
+        let rows_max = if explanation.warnings.is_empty() { 24 } else { 30 };
+        assert!(
+            rows(&conclusion.explanation_text()) + rows(&conclusion.text()) + OTHER_ROWS <= rows_max,
+            "{text}"
+        );
     }
     assert_eq!(purposes.len(), 7, "{purposes:?}");
 }

@@ -17,9 +17,9 @@ const COLUMNS: [&str; 3] = ["none", "raft-unfenced", "raft"];
 
 /// The main result of a comparison.
 pub(super) struct Summary {
-    /// The kinds of damage that have rows.
+    /// The rows, grouped by kind of damage. Empty groups are omitted.
     pub(super) groups: Vec<(&'static str, Vec<Row>)>,
-    /// The sides that have no column.
+    /// The results of sides that have no column.
     pub(super) notes: Vec<String>,
 }
 
@@ -28,22 +28,21 @@ pub(super) struct Row {
     pub(super) service: &'static str,
     /// The damage under each of the [`COLUMNS`].
     pub(super) damage: [String; 3],
-    /// Writes that the check of `raft` has refused.
+    /// Writes that `raft`'s write check rejected.
     pub(super) refused: String,
-    /// The buyers who were not served under each column, if there are any.
+    /// Unserved buyers per column, or `None` if all were served.
     pub(super) unserved: Option<[String; 3]>,
 }
 
 impl Summary {
     pub(super) fn of(experiments: &[ExperimentReport]) -> Self {
-        let mut rows_of_seats = Vec::new();
-        let mut rows_of_cards = Vec::new();
+        let mut seat_rows = Vec::new();
+        let mut charge_rows = Vec::new();
         let mut notes = Vec::new();
         // The experiment `traffic` has its own table.
         let experiments: Vec<_> = experiments.iter().filter(|it| it.traffic.is_none()).collect();
         for experiment in &experiments {
-            let group =
-                if experiment.name.is_about_seats() { &mut rows_of_seats } else { &mut rows_of_cards };
+            let group = if experiment.name.is_about_seats() { &mut seat_rows } else { &mut charge_rows };
             for (label, sides) in experiment.rows() {
                 let side = |column| sides.iter().find(|side| experiment.protection(side) == column);
                 if COLUMNS.iter().any(|&column| side(column).is_some()) {
@@ -61,20 +60,20 @@ impl Summary {
                     });
                 }
                 let others = sides.iter().filter(|side| !COLUMNS.contains(&experiment.protection(side)));
-                let others: Vec<_> = others.map(|side| experiment.side_in_words(side)).collect();
+                let others: Vec<_> = others.map(|side| experiment.describe_side(side)).collect();
                 if !others.is_empty() {
                     let damage = if experiment.name.is_about_seats() { "Oversold" } else { "Extra charges" };
                     notes.push(format!("{damage} when {label}: {}.", others.join(", ")));
                 }
             }
         }
-        let mut groups = vec![("seats oversold", rows_of_seats), ("extra charges on cards", rows_of_cards)];
+        let mut groups = vec![("seats oversold", seat_rows), ("extra charges on cards", charge_rows)];
         groups.retain(|(_, rows)| !rows.is_empty());
         Self { groups, notes }
     }
 }
 
-/// Returns the table of `traffic`, the main table, and its notes, for a screen of 80 columns.
+/// Formats the `traffic` table, the main table and its notes for an 80-column terminal.
 pub fn summary(experiments: &[ExperimentReport]) -> String {
     colored_summary(experiments, Colors::Off)
 }
@@ -89,7 +88,7 @@ pub(super) fn colored_summary(experiments: &[ExperimentReport], colors: Colors) 
     }
     let mut table = table_of(&groups, true);
     if table.lines().any(|line| line.chars().count() > WIDTH) {
-        // Words such as "untested" need the room.
+        // Drop the service column to make space for words such as "untested".
         table = table_of(&groups, false);
     }
     let table: String = table.lines().map(|line| color_damage(line, colors) + "\n").collect();
@@ -123,9 +122,9 @@ fn table_of(groups: &[(&str, Vec<Row>)], has_services: bool) -> String {
         let words = [label].into_iter().chain(has_services.then_some(service));
         words.map(str::to_owned).chain(numbers.iter().cloned()).collect::<Vec<_>>()
     };
-    let heads = ["no\nlock", "lock\nalone", "lock +\ncheck", "writes\nrefused"].map(str::to_owned);
+    let headers = ["no\nlock", "lock\nalone", "lock +\ncheck", "writes\nrefused"].map(str::to_owned);
     let mut table =
-        table_of_numbers(line("\nexperiment", "\nservice", &heads), 1 + usize::from(has_services));
+        table_of_numbers(line("\nexperiment", "\nservice", &headers), 1 + usize::from(has_services));
     if !has_services {
         // The padding of the last column is not printed.
         table.set_content_arrangement(ContentArrangement::Dynamic).set_width(WIDTH as u16 + 2);
@@ -144,8 +143,8 @@ fn table_of(groups: &[(&str, Vec<Row>)], has_services: bool) -> String {
 }
 
 impl ExperimentReport {
-    /// Returns the label and the sides of each row. The sides of a lost reply have the same lock, so each has
-    /// its own row.
+    /// Returns each row's label and sides. The `lost-reply` sides use the same lock, and thus the same
+    /// column, so each gets its own row.
     fn rows(&self) -> Vec<(String, &[SideReport])> {
         if self.name != Experiment::LostReply {
             return vec![(self.scenario.clone(), &self.sides)];
@@ -157,7 +156,7 @@ impl ExperimentReport {
     }
 
     /// Describes a side that has no column.
-    fn side_in_words(&self, side: &SideReport) -> String {
+    fn describe_side(&self, side: &SideReport) -> String {
         let damage = format!("{} {}", self.protection(side), self.cell(side));
         match side.unserved() {
             0 => damage,

@@ -1,3 +1,5 @@
+//! Checks that table cells, findings and thresholds claim no more than the rounds showed.
+
 use buyers::failover::{Failover, Pause};
 use buyers::{RoundReport, judge};
 use rand::rngs::StdRng;
@@ -7,33 +9,33 @@ use serde_json::json;
 use super::*;
 use crate::cli::CompareArgs;
 use crate::commands::compare::round_plans;
-use crate::evaluation::caveats::test_support::story_of;
+use crate::evaluation::caveats::test_support::explanation_of;
 use crate::evaluation::comparison::gaps::reasons;
 
 const CASES: u64 = 300;
 
-/// How the rounds of a side have ended.
+/// The outcome to generate for a side's rounds.
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Ending {
+enum Outcome {
     Clean,
     Damage,
-    BrokenPromise,
-    /// One round has a check without a result, and another check has failed as expected.
+    Violation,
+    /// One round has an unknown check, and another check that failed as expected.
     PartlyUnknown,
     Unknown,
     /// There were seats for all buyers.
     NoShortage,
     Skipped,
 }
-use Ending::*;
+use Outcome::*;
 
-const ENDINGS: [Ending; 10] =
-    [Clean, Clean, Clean, Damage, Damage, BrokenPromise, PartlyUnknown, Unknown, NoShortage, Skipped];
+const OUTCOMES: [Outcome; 10] =
+    [Clean, Clean, Clean, Damage, Damage, Violation, PartlyUnknown, Unknown, NoShortage, Skipped];
 
-fn round(experiment: Experiment, ending: Ending, damage: i64, refused: Option<u64>) -> RoundReport {
-    let (verdict, check, damage) = match ending {
+fn round(experiment: Experiment, outcome: Outcome, damage: i64, refused: Option<u64>) -> RoundReport {
+    let (verdict, check, damage) = match outcome {
         Damage => ("race reproduced", "fail", damage),
-        BrokenPromise => ("fail", "fail", damage),
+        Violation => ("fail", "fail", damage),
         PartlyUnknown => ("race reproduced", "unknown", 0),
         Unknown => ("unknown", "unknown", 0),
         _ => ("pass", "pass", 0),
@@ -45,7 +47,7 @@ fn round(experiment: Experiment, ending: Ending, damage: i64, refused: Option<u6
     let round = json!({
         "seed": 1, "event_id": "e", "strategy": "raft", "payment_key": "stable",
         "capacity": 100, "buyers": 1000,
-        "sold": 100, "sold_out": if ending == NoShortage { 0 } else { 900 },
+        "sold": 100, "sold_out": if outcome == NoShortage { 0 } else { 900 },
         "oversold": oversold, "undersold": 0,
         "double_charged": double_charged, "charged_without_ticket": 0,
         "ticket_without_charge": 0, "outcomes": {},
@@ -83,28 +85,28 @@ fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_scr
     for seed in 0..CASES {
         let (random, mut all) = (&mut StdRng::seed_from_u64(seed), Vec::new());
         for &name in &names {
-            let mut endings = Vec::new();
+            let mut outcomes = Vec::new();
             let report = experiment(name, |_| {
-                let (ending, count) =
-                    (ENDINGS[random.random_range(0..ENDINGS.len())], random.random_range(1..4));
+                let (outcome, count) =
+                    (OUTCOMES[random.random_range(0..OUTCOMES.len())], random.random_range(1..4));
                 let (odd_one, damage) = (random.random_range(0..count), random.random_range(1..=900));
-                endings.push((ending, damage));
-                let of = |at| if at == odd_one || ending == NoShortage { ending } else { Clean };
+                outcomes.push((outcome, damage));
+                let of = |at| if at == odd_one || outcome == NoShortage { outcome } else { Clean };
                 (0..count)
-                    .filter(|_| ending != Skipped)
+                    .filter(|_| outcome != Skipped)
                     .map(|at| round(name, of(at), damage, Some(0)))
                     .collect()
             });
             // The first side has no protection, except in `leader-fails`.
             let race_does_damage =
-                name == Experiment::LeaderFails || matches!(endings[0].0, Damage | BrokenPromise);
-            check_finding(&report, &endings);
-            for (side, (ending, damage)) in report.sides.iter().zip(endings) {
+                name == Experiment::LeaderFails || matches!(outcomes[0].0, Damage | Violation);
+            check_finding(&report, &outcomes);
+            for (side, (outcome, damage)) in report.sides.iter().zip(outcomes) {
                 let worst =
                     if side.result.rounds.len() > 1 { format!("0–{damage}") } else { damage.to_string() };
-                let expected = match ending {
+                let expected = match outcome {
                     Damage => worst,
-                    BrokenPromise => format!("{worst} fail"),
+                    Violation => format!("{worst} fail"),
                     PartlyUnknown | Unknown => "unknown".to_owned(),
                     Skipped => "skipped".to_owned(),
                     NoShortage if name.is_about_seats() => "untested".to_owned(),
@@ -118,39 +120,40 @@ fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_scr
         let text = summary(&all);
         let notes: String = Summary::of(&all).notes.iter().map(|note| wrap(note, 2)).collect();
         let table = text.strip_suffix(&notes).unwrap();
-        assert!(text.lines().all(|line| line.chars().count() <= 80) && table.lines().count() < 24, "{text}");
+        assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
+        assert!(table.lines().count() < 24, "{text}");
     }
     assert!(zeros > 100, "only {zeros} cases are right");
 }
 
-/// The line and the answer of an experiment must not claim more than its sides have shown.
-fn check_finding(report: &ExperimentReport, endings: &[(Ending, i64)]) {
+/// Asserts that an experiment's finding and explanation claim no more than its sides showed.
+fn check_finding(report: &ExperimentReport, outcomes: &[(Outcome, i64)]) {
     let (finding, line) = (report.finding(), reasons(&[report]).join("\n"));
-    let has = |wanted| endings.iter().any(|(ending, _)| *ending == wanted);
+    let has = |wanted| outcomes.iter().any(|(outcome, _)| *outcome == wanted);
     let is_unknown = has(Unknown) || has(PartlyUnknown);
-    assert_eq!(finding.outcome.name() == "fail", has(BrokenPromise), "{line}");
-    assert_eq!(finding.outcome.name() == "unknown", is_unknown && !has(BrokenPromise), "{line}");
+    assert_eq!(finding.outcome.name() == "fail", has(Violation), "{line}");
+    assert_eq!(finding.outcome.name() == "unknown", is_unknown && !has(Violation), "{line}");
     assert_eq!(line.contains("no round"), has(Skipped), "{line}");
     let protected = report.sides.iter().find(|side| ["raft", "stable"].contains(&side.setting)).unwrap();
     let is_shown =
-        finding.outcome.name() == "pass" && endings[0].0 == Damage && report.cell(protected) == "0";
+        finding.outcome.name() == "pass" && outcomes[0].0 == Damage && report.cell(protected) == "0";
     let teaches = ["Yes", "No.", "A stable"].iter().any(|start| finding.answer.starts_with(start));
-    assert_eq!(teaches, is_shown, "{}: {endings:?}", finding.answer);
+    assert_eq!(teaches, is_shown, "{}: {outcomes:?}", finding.answer);
 
-    let story = story_of(std::slice::from_ref(report));
-    let says = |words| story.happened.contains(words);
-    let has_problem = has(BrokenPromise) || is_unknown;
-    assert_eq!(says("violated an invariant"), has(BrokenPromise), "{story:?}");
-    assert_eq!(says("cannot say"), is_unknown && !has(BrokenPromise), "{story:?}");
+    let explanation = explanation_of(std::slice::from_ref(report));
+    let says = |words| explanation.happened.contains(words);
+    let has_problem = has(Violation) || is_unknown;
+    assert_eq!(says("violated an invariant"), has(Violation), "{explanation:?}");
+    assert_eq!(says("cannot say"), is_unknown && !has(Violation), "{explanation:?}");
     let has_counts = says(", the shop oversold ") || says(", the shop made ");
-    assert_eq!(has_counts, has(Damage) && !has_problem, "{story:?}");
-    let expects_damage = story.why.iter().any(|reason| reason.contains("is expected"));
-    assert!(has_counts || !expects_damage, "{story:?}");
+    assert_eq!(has_counts, has(Damage) && !has_problem, "{explanation:?}");
+    let expects_damage = explanation.why.iter().any(|reason| reason.contains("is expected"));
+    assert!(has_counts || !expects_damage, "{explanation:?}");
     let has_zero = report.sides.iter().any(|side| report.cell(side) == "0");
-    assert_eq!(says("; with "), has_counts && has_zero, "{story:?}");
+    assert_eq!(says("; with "), has_counts && has_zero, "{explanation:?}");
     let is_untested = finding.outcome.name() == "untested";
-    assert_eq!(says("tested no protection"), is_untested && !has_zero, "{story:?}");
-    assert_eq!(says("not every protection was tested"), is_untested && has_zero, "{story:?}");
+    assert_eq!(says("tested no protection"), is_untested && !has_zero, "{explanation:?}");
+    assert_eq!(says("not every protection was tested"), is_untested && has_zero, "{explanation:?}");
 }
 
 #[test]
@@ -177,9 +180,15 @@ fn an_expired_session_leaves_the_held_lock_untested_and_its_oversold_seat_is_not
     let sale = round(name, Clean, 0, None);
     let report = [experiment(name, |side| vec![if side == "raft" { sale.clone() } else { expired.clone() }])];
     assert_eq!(Summary::of(&report).groups[0].1[0].damage, ["–", "untested", "0"]);
-    let story = story_of(&report);
-    assert!(story.happened.starts_with("The shop oversold only in an inconclusive test."), "{story:?}");
-    assert_eq!(story.why[0], "untested (the lock's leader fails, with lock alone): the session expired.");
+    let explanation = explanation_of(&report);
+    assert!(
+        explanation.happened.starts_with("The shop oversold only in an inconclusive test."),
+        "{explanation:?}"
+    );
+    assert_eq!(
+        explanation.why[0],
+        "untested (the lock's leader fails, with lock alone): the session expired."
+    );
 }
 
 #[test]
@@ -200,7 +209,7 @@ fn the_lock_gets_the_credit_only_if_it_ran_without_the_check() {
 }
 
 #[test]
-fn the_lead_has_the_counts_of_all_rounds_and_credits_only_a_tested_side() {
+fn the_opening_sentence_covers_all_rounds_and_credits_only_a_tested_side() {
     let name = Experiment::LastTickets;
     let cases: [(&[_], &str, &str); 6] = [
         (&[(1000, 900)], "raft-unfenced", "sold 1000 tickets for 100 seats; with the lock, 100."),
@@ -221,23 +230,23 @@ fn the_lead_has_the_counts_of_all_rounds_and_credits_only_a_tested_side() {
             _ if side == protected => vec![round(name, Clean, 0, None)],
             _ => Vec::new(),
         });
-        assert_eq!(story_of(&[report]).happened, format!("Without a lock, the shop {expected}"));
+        assert_eq!(explanation_of(&[report]).happened, format!("Without a lock, the shop {expected}"));
     }
 }
 
 #[test]
 fn expected_damage_under_a_lock_is_explained_with_its_count() {
     let reports = [(Experiment::PausedHolder, 1), (Experiment::LostReply, 47)].map(|(name, damage)| {
-        let ending = |side: &str| if side == name.unprotected() { Damage } else { Clean };
-        experiment(name, |side| vec![round(name, ending(side), damage, None)])
+        let outcome = |side: &str| if side == name.unprotected() { Damage } else { Clean };
+        experiment(name, |side| vec![round(name, outcome(side), damage, None)])
     });
-    let story = story_of(&reports);
+    let explanation = explanation_of(&reports);
     assert_eq!(
-        story.happened,
+        explanation.happened,
         "50 replies lost: with fresh keys, the shop made 47 extra charges; with stable keys, none."
     );
-    assert!(story.why[0].starts_with("The 1 under \"lock alone\" is expected"), "{story:?}");
-    assert!(story.why[1].starts_with("The 47 for lost replies is expected"), "{story:?}");
+    assert!(explanation.why[0].starts_with("The 1 under \"lock alone\" is expected"), "{explanation:?}");
+    assert!(explanation.why[1].starts_with("The 47 for lost replies is expected"), "{explanation:?}");
 }
 
 #[test]
@@ -256,7 +265,7 @@ fn only_the_json_says_that_a_lost_reply_is_a_race() {
     assert!(crate::report::experiment(&report).contains("\ndamage   fresh"));
     assert!(!crate::report::experiment(&report).contains("race"));
     assert_eq!(json!(report)["sides"][0]["verdict"], "race reproduced");
-    assert!(story_of(&[report]).why[0].contains("a retry needs a stable key, not a lock"));
+    assert!(explanation_of(&[report]).why[0].contains("a retry needs a stable key, not a lock"));
 }
 
 #[test]
@@ -283,7 +292,8 @@ fn the_note_on_an_untested_side_names_the_true_cause() {
             vec![round(name, if side == "none" { unprotected } else { others }, 0, None)]
         });
         let notes = reasons(&[&report]).join("\n");
-        assert!(notes.contains(cause) && !notes.contains("damage ("), "{notes}");
+        assert!(notes.contains(cause), "{notes}");
+        assert!(!notes.contains("damage ("), "{notes}");
         assert_eq!(notes.matches("untested (").count(), 1, "{notes}");
     }
 }
@@ -295,10 +305,8 @@ fn a_race_that_oversells_nothing_is_not_called_harmless() {
         vec![RoundReport { sold_out: 0, ..round(name, if side == "none" { Damage } else { Clean }, 0, None) }]
     });
     let notes = reasons(&[&report]).join("\n");
-    assert!(
-        notes.contains("with no lock): the shop's records are wrong") && !notes.contains("either"),
-        "{notes}"
-    );
+    assert!(notes.contains("with no lock): the shop's records are wrong"), "{notes}");
+    assert!(!notes.contains("either"), "{notes}");
 }
 
 #[test]
@@ -315,26 +323,27 @@ fn a_lock_is_untested_and_not_damaged_if_retries_have_made_all_its_extra_charges
         ["35", "untested", "untested"]
     );
     assert_eq!(report.gap().as_deref(), Some("50 buyers click twice"));
-    assert!(story_of(&[report]).warnings[0].contains("24 extra charges"));
+    assert!(explanation_of(&[report]).warnings[0].contains("24 extra charges"));
 }
 
 #[test]
 fn a_threshold_is_not_missed_by_a_count_that_is_unknown() {
     let threshold = crate::evaluation::threshold::Threshold::try_from("sold > 100".to_owned()).unwrap();
     let check = threshold.check(&[], &round(Experiment::LastTickets, Unknown, 0, None), &Default::default());
-    assert_eq!((check.verdict.name(), check.value), ("unknown", None));
+    assert_eq!(check.verdict.name(), "unknown");
+    assert_eq!(check.value, None);
 }
 
 #[test]
 fn a_latency_threshold_says_that_it_includes_requests_without_an_answer() {
     let result =
         json!({ "rule": "max<9", "observed": "6ms", "value": 6.0, "passed": true, "aborted": false });
-    let mut figures = crate::measurements::stats::Figures::default();
+    let mut stats = crate::measurements::stats::RunStats::default();
     let timeouts = json!({ "0": { "count": 35, "avg_ms": 6.0, "min_ms": 6.0, "max_ms": 6.0 } });
-    figures.total.statuses = serde_json::from_value(timeouts).unwrap();
+    stats.total.statuses = serde_json::from_value(timeouts).unwrap();
     let threshold = crate::evaluation::threshold::Threshold::try_from("max<9".to_owned()).unwrap();
     let report = round(Experiment::LastTickets, Clean, 0, None);
-    let check = threshold.check(&[serde_json::from_value(result).unwrap()], &report, &figures);
+    let check = threshold.check(&[serde_json::from_value(result).unwrap()], &report, &stats);
     assert_eq!(check.observed, "6ms for all requests, including 35 without a response");
 }
 
@@ -351,9 +360,9 @@ fn an_error_rate_is_unknown_if_goose_has_counted_requests_that_were_not_sent() {
             "passed": true,
             "aborted": false
         });
-        let figures = crate::measurements::stats::Figures { prevented, ..Default::default() };
+        let stats = crate::measurements::stats::RunStats { prevented, ..Default::default() };
         let threshold = crate::evaluation::threshold::Threshold::try_from(rule.to_owned()).unwrap();
-        let check = threshold.check(&[serde_json::from_value(result).unwrap()], &report, &figures);
+        let check = threshold.check(&[serde_json::from_value(result).unwrap()], &report, &stats);
         assert_eq!(check.verdict.name(), verdict, "{rule}");
     }
 }

@@ -1,7 +1,7 @@
-//! Judges one run of a script by the audits of its events. Pure.
+//! Derives the verdict for one script run from its events' audits. Performs no I/O.
 //!
-//! A run answers only for what it has changed. Damage that an event had before is named, and makes the run
-//! *unknown*: a stock that is already wrong is oversold by the best strategy, too.
+//! A run is responsible only for what it changed. Pre-existing damage is reported, and makes the affected
+//! checks *unknown*: even a correct strategy oversells if the stock is already wrong.
 
 use buyers::StrategyVerdict;
 use buyers::judge::{Promises, Subject};
@@ -9,15 +9,15 @@ use serde::Serialize;
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::plural;
 
-use super::events::{Audited, Before};
+use super::events::{Audited, Baseline};
 
-/// Events with earlier damage that the notes name.
-const EVENTS_SHOWN: usize = 3;
+/// Maximum number of per-event notes.
+const NOTES_MAX: usize = 3;
 
-/// What a run has added to its events.
+/// How much a run increased its events' audit counts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Added {
-    /// Also tickets that were cancelled later.
+    /// Includes tickets that were cancelled later.
     pub(super) sold: i64,
     pub(super) oversold: i64,
     pub(super) double_charged: i64,
@@ -34,8 +34,8 @@ impl Added {
     }
 }
 
-/// Returns the verdict, and the notes on the events. Damage outweighs a doubt, and a doubt outweighs a clean
-/// audit.
+/// Returns the verdict and per-event notes. Damage takes precedence over missing evidence, and missing
+/// evidence over a clean audit.
 pub(super) fn judge(
     events: &[Audited],
     promises: Promises,
@@ -44,8 +44,8 @@ pub(super) fn judge(
     let doubt = (is_in_doubt || events.is_empty()).then_some(StrategyVerdict::Unknown);
     let verdict = events.iter().map(|event| event.verdict(promises)).chain(doubt).max();
     let mut notes: Vec<_> = events.iter().flat_map(|event| event.notes(promises)).collect();
-    if notes.len() > EVENTS_SHOWN {
-        let more = notes.drain(EVENTS_SHOWN..).count();
+    if notes.len() > NOTES_MAX {
+        let more = notes.drain(NOTES_MAX..).count();
         notes.push(format!("{more} more notes on events are left out; script.json has all audits"));
     }
     let returned: i64 = events.iter().map(|event| event.growth(|audit| audit.returned)).sum();
@@ -62,7 +62,7 @@ pub(super) fn judge(
 impl Audited {
     pub(super) fn audit_before(&self) -> Option<&AuditReport> {
         match &self.before {
-            Before::Audited(audit) => Some(audit),
+            Baseline::Audited(audit) => Some(audit),
             _ => None,
         }
     }
@@ -76,19 +76,19 @@ impl Audited {
         verdicts.max().unwrap_or(StrategyVerdict::Unknown)
     }
 
-    /// Returns the result of a check as far as this run answers for it.
+    /// Returns an invariant's verdict, or `Unknown` if it cannot be attributed to this run.
     fn result(&self, check: &str) -> Verdict {
         let now = self.after.invariants[check].verdict;
         let before = match &self.before {
-            Before::New | Before::Absent => return now,
-            Before::Unknown => return Verdict::Unknown,
-            Before::Audited(before) => before,
+            Baseline::New | Baseline::Absent => return now,
+            Baseline::Unknown => return Verdict::Unknown,
+            Baseline::Audited(before) => before,
         };
         let subject = Subject::of(check);
         let was_clean = before.invariants.iter().all(|(other, result)| {
             result.verdict == Verdict::Pass || (subject != Subject::Both && Subject::of(other) != subject)
         });
-        // An old double charge does not cause a new one.
+        // An old double charge cannot cause a new one, so any increase is due to this run.
         let has_charged_twice = subject == Subject::Money
             && before.invariants.get(check).is_some_and(|result| result.verdict != Verdict::Unknown)
             && self.growth(|audit| audit.double_charged) > 0;
@@ -98,10 +98,10 @@ impl Audited {
     fn notes(&self, promises: Promises) -> Vec<String> {
         let id = &self.after.event_id;
         let earlier = match &self.before {
-            Before::Unknown => Some(format!(
+            Baseline::Unknown => Some(format!(
                 "{id} could not be audited before this run, so its counts may include earlier sales"
             )),
-            Before::Audited(before) if before.verdict != Verdict::Pass => Some(format!(
+            Baseline::Audited(before) if before.verdict != Verdict::Pass => Some(format!(
                 "before this run, the audit of {id} said {}, with {} oversold and {} extra charges; the \
                  table leaves that out",
                 if before.verdict == Verdict::Fail { "fail" } else { "unknown" },

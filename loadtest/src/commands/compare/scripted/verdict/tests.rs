@@ -1,5 +1,5 @@
-//! Runs with random events, pasts and damage. The generator knows the cause of each damage, and so the
-//! verdict.
+//! Tests the verdict with random events, baselines and damage. The generator knows what caused the damage, so
+//! it knows the expected verdict.
 
 use buyers::StrategyVerdict::{Fail, Pass, RaceNotReproduced, RaceReproduced, Unknown};
 use rand::rngs::StdRng;
@@ -54,7 +54,7 @@ fn plus(a: Added, b: Added) -> Added {
 }
 
 #[test]
-fn a_run_answers_for_what_it_has_added_and_earlier_damage_is_named() {
+fn only_new_damage_is_attributed_to_a_run_and_earlier_damage_is_reported() {
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..CASES {
         let random = &mut StdRng::seed_from_u64(seed);
@@ -67,10 +67,10 @@ fn a_run_answers_for_what_it_has_added_and_earlier_damage_is_named() {
                 (random.random_range(0..10), sale(random), random.random_ratio(1, 12));
             let past = if kind < 5 { sale(random) } else { Added::default() };
             let before = match kind {
-                0..5 => Before::Audited(Box::new(audit(past, false))),
-                5..7 => Before::New,
-                7..9 => Before::Absent,
-                _ => Before::Unknown,
+                0..5 => Baseline::Audited(Box::new(audit(past, false))),
+                5..7 => Baseline::New,
+                7..9 => Baseline::Absent,
+                _ => Baseline::Unknown,
             };
             let is_known = kind < 9;
             breaks_seats |= is_known && past.oversold == 0 && run.oversold > 0;
@@ -89,7 +89,8 @@ fn a_run_answers_for_what_it_has_added_and_earlier_damage_is_named() {
         };
         let (verdict, notes) =
             judge(&events, Promises { seats, purchases: money, charges: money }, is_in_doubt);
-        assert_eq!((verdict, Added::to(&events)), (expected, added), "seed {seed}");
+        assert_eq!(verdict, expected, "seed {seed}");
+        assert_eq!(Added::to(&events), added, "seed {seed}");
         let is_named =
             notes.iter().any(|note| note.starts_with("before this run") || note.contains("left out"));
         assert!(is_named || !had_damage, "seed {seed}: {notes:?}");
@@ -106,5 +107,5 @@ fn a_run_without_an_audit_is_unknown() {
 #[test]
 fn a_ticket_whose_seat_has_returned_counts_as_sold() {
     let after = AuditReport { returned: 10, ..audit(Added::default(), false) };
-    assert_eq!(Added::to(&[Audited { before: Before::New, after }]).sold, 10);
+    assert_eq!(Added::to(&[Audited { before: Baseline::New, after }]).sold, 10);
 }
