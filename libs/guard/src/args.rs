@@ -1,4 +1,4 @@
-//! The flags of a service that guards its critical sections.
+//! Command-line flags for locking, and the [`Guards`] built from them.
 
 use std::time::Duration;
 

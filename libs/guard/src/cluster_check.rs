@@ -1,10 +1,8 @@
-//! [`Admission`]: lets an instance use its lock cluster only if all other instances on its database use the
-//! same one.
+//! Ensures that all instances on one database use the same lock cluster.
 //!
-//! Two clusters would both grant the lock of an event, and the lock would protect nothing. So a task asks the
-//! cluster for its id, and proposes that to the database's [`Agreement`]. It repeats this, because the
-//! cluster may start later than the instance, and gets a new id if it loses its data. Decision 0031 has the
-//! reasons.
+//! Two clusters could both grant an event's lock, which would then protect nothing. So a background task
+//! fetches the cluster id and proposes it to the database's [`Agreement`]. The check repeats, because the
+//! cluster may start after the instance, and gets a new id if it loses its data. See decision 0031.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,12 +20,13 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::GuardError;
 
 const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// The pause between two checks while a start or a request waits for the result.
+/// The delay between checks while startup or a request is waiting for the result.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
-/// How long one member may take to name its cluster: a new connection and a request on the slowest network.
-const ANSWER_MAX: Duration = Duration::from_secs(5);
-/// When the next member is asked, too.
-const NEXT_NODE_AFTER: Duration = Duration::from_secs(1);
+/// Timeout for fetching the cluster id from one member. Covers a new connection and a request on the slowest
+/// network.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The hedging delay: without a response by then, the next member is also asked.
+const HEDGE_AFTER: Duration = Duration::from_secs(1);
 /// Long enough for the other instances to notice a new cluster, and for the database to notice that a process
 /// has ended.
 pub(crate) const ADMITTED_WITHIN: Duration = Duration::from_secs(4);
@@ -39,8 +38,8 @@ const OTHER_CLUSTER: &str = "another instance is running on this database, with 
     could hold the same lock. Stop that instance, give all instances the same --lock-urls, or use another \
     database";
 
-/// One run of a whole shop. It has its own lock cluster, also if its data folder is a copy with the id of
-/// another cluster.
+/// Identifies one run of a whole shop. Each run has its own lock cluster, even if a copied data folder gives
+/// it the same cluster id as another.
 #[derive(Clone, Copy, Debug)]
 pub struct ShopRun(i32);
 
@@ -53,22 +52,22 @@ impl ShopRun {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Verdict {
     NotChecked,
-    /// No check has had an answer yet. The text says why.
+    /// No check has completed yet. Contains the latest error.
     Unknown(String),
     Admitted,
     Refused(&'static str),
 }
 
 #[derive(Debug)]
-pub(crate) struct Admission {
+pub(crate) struct ClusterIdCheck {
     verdict: watch::Receiver<Verdict>,
     check_now: Arc<Notify>,
     task: AbortOnDropHandle<()>,
 }
 
-impl Admission {
-    /// Begins the checks, and fails if the instance is refused. A single service also starts if its cluster
-    /// does not answer.
+impl ClusterIdCheck {
+    /// Starts the periodic check, and fails if the instance is rejected. A standalone service does not wait
+    /// for an unreachable cluster.
     pub(crate) async fn start(
         cluster: &ClientConfig,
         db: &Db,
@@ -77,15 +76,15 @@ impl Admission {
         let (report, verdict) = watch::channel(Verdict::NotChecked);
         let check_now = Arc::new(Notify::new());
         let task = tokio::spawn(Checker::new(cluster, db, shop)?.run(report, check_now.clone()));
-        let admission = Self { verdict, check_now, task: AbortOnDropHandle::new(task) };
+        let id_check = Self { verdict, check_now, task: AbortOnDropHandle::new(task) };
         let may_start = |verdict: &Verdict| match verdict {
             Verdict::Unknown(_) => shop.is_none(),
             verdict => *verdict == Verdict::Admitted,
         };
-        if let Verdict::Refused(why) = admission.wait_for(may_start, ADMITTED_WITHIN).await {
+        if let Verdict::Refused(why) = id_check.wait_for(may_start, ADMITTED_WITHIN).await {
             bail!(why);
         }
-        Ok(admission)
+        Ok(id_check)
     }
 
     /// Waits until the instance is admitted, which it usually is already.
@@ -102,12 +101,12 @@ impl Admission {
         Err(GuardError::LockUnavailable(format!("cannot check that all instances use the same one: {why}")))
     }
 
-    /// Leaves the database to instances with any cluster.
+    /// Stops checking, so that instances with a different cluster can use the database.
     pub(crate) fn end(&self) {
         self.task.abort();
     }
 
-    /// Returns the first verdict that `is_final`, or else the last one.
+    /// Returns the first verdict that satisfies `is_final`, or the latest one on timeout.
     async fn wait_for(&self, is_final: impl Fn(&Verdict) -> bool, within: Duration) -> Verdict {
         let mut verdicts = self.verdict.clone();
         let waiting = verdicts.wait_for(|verdict| {
@@ -121,10 +120,10 @@ impl Admission {
 
 struct Checker {
     http: reqwest::Client,
-    /// The member that has answered last is the first.
+    /// Member URLs, starting with the one that responded last.
     urls: Vec<String>,
     token: Option<String>,
-    /// The last 32 bits of the cluster's id, which are random. They remain while no member answers.
+    /// The low 32 bits of the cluster id, which are random. Kept while no member responds.
     cluster: Option<i32>,
     shop: Option<ShopRun>,
     agreement: Agreement,
@@ -133,7 +132,8 @@ struct Checker {
 impl Checker {
     fn new(cluster: &ClientConfig, db: &Db, shop: Option<ShopRun>) -> anyhow::Result<Self> {
         let urls: Vec<_> = cluster.urls.iter().filter_map(|url| http_url(url).ok()).collect();
-        let mut http = service_kit::http_client_builder().connect_timeout(ANSWER_MAX).timeout(ANSWER_MAX);
+        let mut http =
+            service_kit::http_client_builder().connect_timeout(RESPONSE_TIMEOUT).timeout(RESPONSE_TIMEOUT);
         if !urls.iter().any(|url| url.starts_with("https:")) {
             // Reading the system's certificates would delay each start.
             http = http.tls_certs_only([]);
@@ -148,7 +148,7 @@ impl Checker {
             let before = report.borrow().clone();
             let verdict = match (self.check().await, &before) {
                 (Ok(verdict), _) => verdict,
-                // A database that does not answer admits no other instance either.
+                // Keep the last verdict: an unreachable database cannot admit another instance either.
                 (Err(_), Verdict::Admitted | Verdict::Refused(_)) => before.clone(),
                 (Err(error), _) => Verdict::Unknown(error.to_string()),
             };
@@ -167,7 +167,7 @@ impl Checker {
         {
             return Ok(Verdict::Refused(OTHER_SHOP));
         }
-        self.cluster = self.ask_nodes().await.or(self.cluster);
+        self.cluster = self.fetch_cluster_id().await.or(self.cluster);
         let cluster = self.cluster.context("no lock cluster member reports its cluster id at /v1/cluster")?;
         Ok(match self.agreement.propose("lock-cluster", cluster).await? {
             Proposal::Accepted => Verdict::Admitted,
@@ -175,29 +175,30 @@ impl Checker {
         })
     }
 
-    async fn ask_nodes(&mut self) -> Option<i32> {
-        let mut questions = Vec::new();
+    async fn fetch_cluster_id(&mut self) -> Option<i32> {
+        let mut requests = Vec::new();
         for (at, url) in self.urls.iter().enumerate() {
             let mut request = self.http.get(format!("{url}/v1/cluster"));
             if let Some(token) = &self.token {
                 request = request.bearer_auth(token);
             }
-            questions.push(async move { Some((at, cluster_of(request).await?)) });
+            requests.push(async move { Some((at, cluster_of(request).await?)) });
         }
-        let (at, cluster) = first_answer(questions).await?;
+        let (at, cluster) = first_response(requests).await?;
         self.urls.rotate_left(at);
         Some(cluster)
     }
 }
 
-/// Begins each question when the one before has failed or is late. A late answer still counts.
-async fn first_answer<T>(questions: Vec<impl Future<Output = Option<T>>>) -> Option<T> {
-    let mut questions = questions.into_iter();
-    let mut open = FuturesUnordered::new();
+/// Returns the first successful response. Hedges: each request starts once the previous one fails or is
+/// overdue, and a late response is still accepted.
+async fn first_response<T>(requests: Vec<impl Future<Output = Option<T>>>) -> Option<T> {
+    let mut requests = requests.into_iter();
+    let mut in_flight = FuturesUnordered::new();
     loop {
-        open.extend(questions.next());
-        match timeout(NEXT_NODE_AFTER, open.next()).await {
-            Ok(Some(Some(answer))) => return Some(answer),
+        in_flight.extend(requests.next());
+        match timeout(HEDGE_AFTER, in_flight.next()).await {
+            Ok(Some(Some(response))) => return Some(response),
             Ok(None) => return None,
             Ok(Some(None)) | Err(_) => {}
         }
@@ -215,13 +216,13 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_frozen_node_is_passed_over_and_the_late_answer_of_a_far_one_counts() {
-        let after = async |seconds, answer| {
+    async fn hedging_skips_a_frozen_member_and_accepts_a_late_response() {
+        let after = async |seconds, response| {
             sleep(Duration::from_secs(seconds)).await;
-            answer
+            response
         };
-        let questions = vec![after(60, Some("frozen")), after(4, Some("far")), after(0, None)];
-        assert_eq!(first_answer(questions).await, Some("far"));
-        assert_eq!(first_answer(vec![after(0, None), after(4, None)]).await, None);
+        let requests = vec![after(60, Some("frozen")), after(4, Some("far")), after(0, None)];
+        assert_eq!(first_response(requests).await, Some("far"));
+        assert_eq!(first_response(vec![after(0, None), after(4, None)]).await, None);
     }
 }

@@ -1,8 +1,8 @@
-//! [`ClientConnection`]: ends a request's wait for a lock when its HTTP client disconnects.
+//! Cancels a request's lock wait when its HTTP client disconnects.
 //!
-//! When a client disconnects, the server drops the future of its request. Work that has begun must
-//! still finish, so it runs in its own task, which does not notice that. But a task that only waits
-//! for a lock has begun nothing, and should leave the queue. This type notifies it.
+//! When a client disconnects, the server drops the request's future. Work in progress must still finish, so
+//! it runs in a separate task that is not cancelled. But a task that is only waiting for a lock has done
+//! nothing yet, and should leave the queue. [`ClientConnection`] notifies it.
 
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -13,14 +13,14 @@ use crate::{Entry, GuardError};
 pub struct ClientConnection(CancellationToken);
 
 impl ClientConnection {
-    /// Returns a connection that is open until the second value is dropped.
+    /// Returns a connection that stays open until the returned guard is dropped.
     pub fn connected() -> (Self, DropGuard) {
         let closed = CancellationToken::new();
         (Self(closed.clone()), closed.drop_guard())
     }
 
-    /// For the request: awaits `answer`. If the server drops the request meanwhile, the connection
-    /// counts as closed. Once there is an answer, it counts as open forever.
+    /// Awaits `answer` in the request handler. Dropping the future closes the connection; once `answer`
+    /// completes, the connection stays open.
     pub async fn watch_during<T>(&self, answer: impl Future<Output = T>) -> T {
         let close_on_drop = self.0.clone().drop_guard();
         let answer = answer.await;
@@ -28,7 +28,7 @@ impl ClientConnection {
         answer
     }
 
-    /// For the task: waits for a lock, and fails when the connection closes. No client reads that error.
+    /// Awaits `lock` in the request's task. Fails if the connection closes first; no client sees that error.
     pub async fn waits_for(
         &self,
         lock: impl Future<Output = Result<Entry, GuardError>>,

@@ -1,5 +1,5 @@
-//! Checks that an instance can serve its default strategy. Otherwise it would start, and refuse each ordinary
-//! purchase.
+//! Checks that an instance can serve its default strategy. Otherwise it would start and then reject every
+//! ordinary purchase.
 
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ use crate::{GuardArgs, Guards};
 /// How long a probe waits for its lock. Only other probes of the same instance hold that lock.
 const PROBE_WAIT: Duration = Duration::from_secs(1);
 
-/// Finds out whether Redis, etcd or Consul grants locks. It has its own session, so the metrics do not count
-/// its locks.
+/// A readiness probe that checks whether Redis, etcd or Consul grants locks. It has its own [`Guards`], so
+/// its locks stay out of the metrics.
 #[derive(Debug, Clone)]
 pub struct ServerProbe {
     guards: Guards,
@@ -24,7 +24,7 @@ pub struct ServerProbe {
 }
 
 impl GuardArgs {
-    /// Checks the flags of an instance with this database. Creates nothing, and calls no server.
+    /// Validates the flags against the database URL, without creating anything or contacting a server.
     ///
     /// # Errors
     /// A URL is not valid, or the default strategy lacks its server. The error names the flag.
@@ -33,7 +33,7 @@ impl GuardArgs {
         let guards = self.without_database()?;
         let Some(server) = strategy.server() else { return Ok(()) };
         let is_served = match server {
-            // The database layer explains a URL that is neither.
+            // The database layer reports a URL that is neither SQLite nor PostgreSQL.
             Server::Postgres => !database_url.trim().starts_with("sqlite:"),
             _ => guards.offers(strategy),
         };
@@ -48,12 +48,12 @@ impl GuardArgs {
     /// A URL is not valid.
     pub fn server_probe(&self, instance: &str) -> anyhow::Result<Option<ServerProbe>> {
         let server = match self.strategy.server() {
-            // The lock cluster and the database have their own checks of readiness.
+            // The lock cluster and the database have their own readiness checks.
             None | Some(Server::LockCluster | Server::Postgres) => return Ok(None),
             Some(server) => server,
         };
-        // The prefix of the real locks, because a server may allow no other. The number separates instances
-        // of one name.
+        // Use the real locks' prefix, because the server's ACL may allow no other. The process id
+        // distinguishes instances with the same name.
         let name = format!("event/probe:{instance}:{}", std::process::id());
         let guards = self.without_database()?.passing_on(Duration::ZERO);
         Ok(Some(ServerProbe { guards, strategy: self.strategy, server, name }))

@@ -1,10 +1,10 @@
-//! [`Entry`]: a request that is inside a critical section, and what its write has to check.
+//! [`Entry`]: the RAII guard of a critical section, and the condition that its write must check.
 //!
 //! A section gets its entry from `guards.rs`. It reads, decides, and writes under [`Entry::rule`]. Dropping
-//! the entry ends the lock. After each step, the section calls its [`Observer`](crate::Observer).
+//! the entry releases the lock. After each step, the section calls its [`Observer`](crate::Observer).
 //!
-//! A lock service takes the lock away from a holder that is paused for too long. So each grant has a
-//! *fencing token*, a number that grows. With it, the database can refuse the old holder's write.
+//! A lock expires if its holder is paused for too long. So a grant can carry a *fencing token*, an increasing
+//! number that lets the database reject the old holder's write.
 
 use std::time::{Duration, Instant};
 
@@ -14,26 +14,27 @@ use tokio::runtime::Handle;
 
 use crate::GuardError;
 use crate::handoff::Turn;
-use crate::metrics::Costs;
+use crate::metrics::LockMetrics;
 use crate::queue::Front;
 use crate::strategy::raft_early;
 use crate::strategy::transaction::SectionTransaction;
 
-/// The permission to be in a critical section. Dropping it lets the next request in.
+/// The RAII guard of a critical section. Dropping it lets the next request in.
 #[derive(Debug)]
 #[must_use = "the section ends as soon as this is dropped"]
 pub struct Entry {
     pub rule: WriteRule,
-    /// How long the request has waited.
+    /// The lock wait time.
     pub waited: Duration,
     pub(crate) entered: Instant,
     pub(crate) strategy: Strategy,
     /// The name of the strategy in metrics.
     pub(crate) label: &'static str,
-    /// For how long after its grant the lock may go directly to the next request of this instance.
-    pub(crate) pass_on: Duration,
+    /// The local handoff window: how long after its grant the lock may go directly to this instance's next
+    /// request.
+    pub(crate) handoff_window: Duration,
     pub(crate) has_left: bool,
-    pub(crate) costs: Costs,
+    pub(crate) metrics: LockMetrics,
     pub(crate) held: Held,
 }
 
@@ -44,21 +45,21 @@ pub(crate) enum Held {
     Nothing,
     /// Mutexes of this process. Dropping the guards unlocks them.
     Mutexes { _guards: Vec<Front<()>> },
-    /// This request's turn with a lock of the lock cluster, Redis, etcd or Consul.
+    /// A lock from the lock cluster, Redis, etcd or Consul.
     Turn(Turn),
-    /// A transaction of PostgreSQL. Its locks, if any, end with it.
+    /// A PostgreSQL transaction. Its locks, if any, are released when it ends.
     Transaction(Box<SectionTransaction>),
 }
 
 /// What the write at the end of a section has to check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WriteRule {
-    /// Nothing. The write is what the section has computed from its read.
+    /// No check: the section writes whatever it computed from its read.
     Plain,
     /// The row has no newer fencing token than this one. Inventory also checks that the row's version
     /// is unchanged.
     Fenced(u64),
-    /// The row has the version that was read. If not, read again.
+    /// Optimistic locking: the row still has the version that was read. If not, read again.
     CompareVersion,
     /// The write contains its condition (`… where available >= $quantity`).
     Conditional,
@@ -88,27 +89,28 @@ impl Entry {
         }
     }
 
-    /// Must be called after the section's write. Counts it if the check of its [`WriteRule`] has refused it.
+    /// Records in the metrics whether the [`WriteRule`] rejected the write. Must be called after the
+    /// section's write.
     pub fn after_write(&self, was_refused: bool) {
-        self.costs.write(self.label, was_refused);
+        self.metrics.record_write(self.label, was_refused);
     }
 
-    /// Compares this holder's token with the `newest` one in the database. Returns `true` if this
-    /// holder's is older, so that its write will be refused.
+    /// Returns whether this holder's token is stale: lower than `newest`, the highest token in the database.
+    /// The write will then be rejected.
     ///
-    /// In that case, this instance asks for a token above `newest` with its next lock. Otherwise a lock
-    /// cluster that has lost its data, and counts from the beginning, would grant only useless tokens.
+    /// A stale token also raises the token floor, so this instance's next lock gets a token above `newest`.
+    /// Otherwise a lock cluster that lost its data and restarted its counter would grant only stale tokens.
     pub fn learn_token(&mut self, newest: i64) -> bool {
         let is_stale = self.rule.fencing_token().is_some_and(|token| token < newest);
         if is_stale && let Some(turn) = self.held.turn() {
             turn.raise_token_floor(newest.cast_unsigned());
-            // Do not pass this lock on: the next request would get the same stale token.
-            self.pass_on = Duration::ZERO;
+            // Disable local handoff: the next request would get the same stale token.
+            self.handoff_window = Duration::ZERO;
         }
         is_stale
     }
 
-    /// Returns a number that is higher for each later grant of the lock, if the strategy has one.
+    /// Returns the grant's fencing token, if the strategy has one. Later grants have higher tokens.
     pub fn fencing_token(&self) -> Option<u64> {
         self.held.fencing_token()
     }
@@ -118,8 +120,8 @@ impl Entry {
         self.held.turn().is_some_and(|turn| turn.lock.is_lost())
     }
 
-    /// Returns the transaction of a strategy that has one. The section must read and write in it.
-    /// After a refused write this begins another one, and waits for its locks again.
+    /// Returns the transaction of a strategy that has one. The section must read and write in it. After a
+    /// rejected write, this begins another one, and waits for its locks again.
     pub async fn transaction(&mut self) -> Result<Option<Tx>, GuardError> {
         match &mut self.held {
             Held::Transaction(transaction) => transaction.take().await.map(Some),
@@ -133,23 +135,23 @@ impl Entry {
             return;
         }
         self.has_left = true;
-        self.costs.section(self.label, self.waited, self.inside());
+        self.metrics.record_section(self.label, self.waited, self.inside());
         // The other kinds of locks are released by being dropped.
         if let Held::Turn(turn) = std::mem::replace(&mut self.held, Held::Nothing) {
             self.end_turn(turn);
         }
     }
 
-    /// Passes the lock to the next request of this instance, or releases it in the background.
+    /// Hands the lock to this instance's next request, or releases it in the background.
     fn end_turn(&self, turn: Turn) {
-        let Some(releasing) = turn.end(self.pass_on) else { return };
-        let costs = self.costs.clone();
+        let Some(releasing) = turn.end(self.handoff_window) else { return };
+        let metrics = self.metrics.clone();
         let strategy = self.label;
         let begun = Instant::now();
         if let Ok(runtime) = Handle::try_current() {
             runtime.spawn(async move {
                 releasing.await;
-                costs.released(strategy, begun.elapsed());
+                metrics.record_release(strategy, begun.elapsed());
             });
         }
     }
@@ -169,7 +171,7 @@ impl Held {
         }
     }
 
-    /// Makes the request look like a paused process. A keep-alive continues when the result is dropped.
+    /// Simulates a process pause. Keep-alives resume when the returned guard is dropped.
     pub(crate) fn pause(&self) -> Option<Box<dyn Send>> {
         if let Self::Transaction(transaction) = self {
             transaction.pause();
@@ -181,8 +183,8 @@ impl Held {
         self.turn()?.lock.fencing_token()
     }
 
-    /// Whether the lock came from a lock service, and not from the request before.
+    /// Whether the lock came from a lock service rather than a local handoff.
     pub(crate) fn is_new_grant(&self) -> bool {
-        self.turn().is_some_and(|turn| !turn.was_passed_on)
+        self.turn().is_some_and(|turn| !turn.was_handed_off)
     }
 }

@@ -1,4 +1,4 @@
-//! Why a critical section was not entered. In each case nothing was done, and the request can be sent again.
+//! Errors from entering a critical section. In every case nothing was done, so a retry is safe.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -18,27 +18,26 @@ pub enum GuardError {
         "the lock cluster rejected this service's client token; set LOCK_CLIENT_TOKEN to the cluster's token"
     )]
     LockRefused,
-    /// The text says what is missing.
+    /// The configuration does not allow this strategy. The text says what to change.
     #[error("{0}")]
     NotConfigured(String),
-    /// The server of this strategy did not answer as expected. The reason is for the log.
+    /// The strategy's server failed or did not respond. `why` is for the log.
     #[error("the server for the {strategy} strategy is not available: {why}")]
     Unavailable { strategy: Strategy, why: String },
 }
 
 impl GuardError {
-    /// Every slug (the name of a problem, for programs), for the description of an API.
+    /// The slugs (machine-readable problem types) of these errors, for API documentation.
     pub const SLUGS: [&'static str; 3] = [
         ProblemKind::LockWaitTimeout.slug(),
         ProblemKind::LockUnavailable.slug(),
         ProblemKind::StrategyUnavailable.slug(),
     ];
 
-    /// The member of a problem which says that no retry succeeds until the settings of the service are
-    /// changed.
+    /// The problem field which marks that retries will fail until the service is reconfigured.
     pub const PERMANENT: &'static str = service_kit::problem::PERMANENT;
 
-    /// The slug and the detail for the client, and when a retry makes sense. The status is always 503.
+    /// Returns the response's slug, detail and `Retry-After` delay. Its status is always 503.
     pub fn answer(&self) -> (&'static str, Cow<'static, str>, Duration) {
         let soon = Duration::from_secs(1);
         let later = Duration::from_secs(60);
@@ -85,7 +84,7 @@ impl GuardError {
     }
 }
 
-/// Logs the error, and returns the answer to the request.
+/// Logs the error and converts it to a 503 response.
 impl From<GuardError> for Problem {
     fn from(error: GuardError) -> Self {
         error.log();

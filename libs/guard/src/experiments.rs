@@ -1,6 +1,6 @@
 //! Interrupts a critical section on purpose: with an injected fault, or at a presenter's breakpoint.
 //!
-//! An ordinary request passes these methods without waiting.
+//! For an ordinary request, these methods return immediately.
 
 use service_kit::Problem;
 use service_kit::faults::Hit;
@@ -11,8 +11,8 @@ use crate::Entry;
 use crate::entry::Held;
 
 impl Entry {
-    /// Passes the fault point between the section's read and its write. `pause` also stops the
-    /// keep-alive of the lock.
+    /// Triggers the fault point between the section's read and write. A `pause` fault also suspends the
+    /// lock's keep-alives.
     pub async fn between_read_and_write(&mut self, point: Hit<'_>) -> Result<(), Problem> {
         self.before_write();
         let mut paused = None;
@@ -22,12 +22,12 @@ impl Entry {
         Ok(())
     }
 
-    /// Waits behind a step of the section, if the presenter runs this request step by step.
+    /// Waits at the breakpoint after `step`, if the presenter is single-stepping this request.
     pub async fn breakpoint(&mut self, context: &CallContext, step: Step) {
         self.breakpoint_with(context, step, None).await;
     }
 
-    /// [`Entry::breakpoint`] behind a read or a write, with the statement of the section's write.
+    /// Like [`Entry::breakpoint`], but also reports the SQL of the section's write.
     pub async fn breakpoint_with(&mut self, context: &CallContext, step: Step, sql: Option<&str>) {
         if let Some(request) = &context.fault.controlled {
             let report = Report { step, sql: sql.map(str::to_owned), waited_us: 0 };
@@ -40,8 +40,8 @@ impl Entry {
         }
     }
 
-    /// Stops the keep-alive of the lock until the result is dropped. To the lock service this looks
-    /// like a process that is paused.
+    /// Suspends keep-alives until the returned guard is dropped. To the lock service, this looks like a
+    /// process pause.
     pub fn pause_keep_alive(&self) -> Option<Box<dyn Send>> {
         self.held.pause()
     }

@@ -1,15 +1,15 @@
-//! The read and the write with which checkout and billing create something once: a purchase per
-//! key, a payment per id.
+//! The fenced read and write that let checkout create only one purchase per idempotency key, and billing one
+//! payment per id.
 //!
 //! Inventory stores its fencing token in the row of the event. A new purchase or payment has no row
 //! yet, so both services have a table `fence(name, token, owner)`. `token` is the highest fencing
 //! token that has read the name, and `owner` is what was created under the name. A unique
 //! index alone would be enough. Only the strategy `unique` relies on one, so that the lock's effect shows.
 //!
-//! The strategy `raft` uses the token as follows; the statements below show what the others do.
-//! A holder [`read`]s the owner and stores its token in the same statement. From then on, the
-//! [`write()`] of each earlier holder is refused. So a paused holder either has written before that
-//! read, and the new holder sees it, or never writes. Decision 0024 has the alternatives.
+//! The strategy `raft` uses the token as follows; the statements below show what the others do. A holder
+//! [`read`]s the owner and stores its token in the same statement. From then on, the [`write()`] of each
+//! earlier holder is rejected. So a paused holder either wrote before that read, which the new holder sees,
+//! or never writes. Decision 0024 has the alternatives.
 //!
 //! A row without an owner can be deleted at any time. A holder that has read it then finds its
 //! token gone, and reads again.
@@ -41,8 +41,8 @@ const WRITE_UNCHECKED: &str = "
     insert into fence (name, token, owner) values ($name, 0, $owner)
     on conflict (name) do update set owner = $owner";
 
-/// `unique`: the database decides, without a lock and without a read. It sets the token to 0, which
-/// no grant has. So [`WRITE_FENCED`] then refuses a `raft` request that has read "no owner" before.
+/// `unique`: the database decides, without a lock and without a read. It sets the token to 0, which no grant
+/// has. So [`WRITE_FENCED`] then rejects a `raft` request that read "no owner" earlier.
 const WRITE_IF_FREE: &str = "
     insert into fence (name, token, owner) values ($name, 0, $owner)
     on conflict (name) do update set owner = $owner, token = 0
@@ -56,10 +56,10 @@ pub enum Write {
     Refused,
 }
 
-/// Returns the id of what was created under `name`, and stores the token. Under `raft`, earlier
-/// holders of the lock cannot write after this. A strategy without a token stores 0, which refuses no write.
+/// Returns the id of what was created under `name`, and stores the token. Under `raft`, earlier holders of
+/// the lock cannot write after this. A strategy without a token stores 0, which fences out no holder.
 ///
-/// `unique` needs no read and gets `None`: its write finds out.
+/// `unique` skips the read and gets `None`: its write detects a duplicate.
 pub async fn read(db: &Db, name: &str, entry: &mut Entry) -> sqlx::Result<Option<String>> {
     if entry.rule == WriteRule::Conditional {
         return Ok(None);
@@ -68,7 +68,7 @@ pub async fn read(db: &Db, name: &str, entry: &mut Entry) -> sqlx::Result<Option
     let (newest, owner): (i64, Option<String>) =
         with_writer!(db, c => sqlx::query_as(RAISE_AND_READ).bind(name).bind(token).fetch_one(c).await)?;
     if owner.is_none() {
-        // If the stored token is higher, the write will be refused. The next lock must get a higher one.
+        // If the stored token is higher, the write will be rejected. The next lock must get a higher one.
         entry.learn_token(newest);
     }
     Ok(owner)
@@ -87,12 +87,13 @@ pub async fn write(db: &Db, name: &str, rule: WriteRule, owner: &str, row: NewRo
     Ok(if has_changed { Write::Saved } else { Write::Refused })
 }
 
-/// Returns the statement with which [`write()`] decides.
+/// Returns the SQL that [`write()`] runs for `rule`.
 pub fn write_statement(rule: WriteRule) -> &'static str {
     match rule {
         WriteRule::Fenced(_) => WRITE_FENCED,
         WriteRule::Plain => WRITE_UNCHECKED,
-        // Only inventory compares versions. Here that rule would get the statement that is safe alone.
+        // Only inventory compares versions. Here that rule falls back to the statement that is safe without a
+        // lock.
         WriteRule::Conditional | WriteRule::CompareVersion => WRITE_IF_FREE,
     }
 }
@@ -104,7 +105,7 @@ pub async fn show(db: &Db, name: &str) -> sqlx::Result<(i64, Option<String>)> {
         .map(Option::unwrap_or_default)
 }
 
-/// Deletes the row of `name` if nothing was created under it. For a request that has ended without an effect.
+/// Deletes the row of `name` if nothing was created under it. Call it after a request that had no effect.
 pub async fn delete_unused(db: &Db, name: &str) {
     const SQL: &str = "delete from fence where name = $1 and owner is null";
     if let Err(error) = with_writer!(db, c => sqlx::query(SQL).bind(name).execute(c).await.map(drop)) {
@@ -112,8 +113,7 @@ pub async fn delete_unused(db: &Db, name: &str) {
     }
 }
 
-/// Deletes the rows without an owner that a crash has left. Only for the start of an instance,
-/// because it reads the whole table.
+/// Deletes the ownerless rows left by crashes. Call it only at startup, because it scans the whole table.
 pub async fn delete_all_unused(db: Db) {
     const SQL: &str = "delete from fence where owner is null";
     if let Err(error) = with_writer!(db, c => sqlx::query(SQL).execute(c).await.map(drop)) {

@@ -20,11 +20,11 @@ use tokio::time::timeout;
 use tracing::{Instrument as _, Span};
 
 use crate::entry::Held;
-use crate::handoff::Turns;
-use crate::metrics::Costs;
+use crate::handoff::HandoffQueues;
+use crate::metrics::LockMetrics;
 use crate::queue::{Mutexes, Queues};
 use crate::strategy::raft::Cluster;
-use crate::strategy::transaction::{Opening, SectionTransaction};
+use crate::strategy::transaction::{BeginOptions, SectionTransaction};
 use crate::strategy::{advisory, isolation, raft_global, row};
 use crate::wait_times::WaitTimes;
 use crate::{Entry, GuardError, WriteRule};
@@ -37,40 +37,39 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 pub struct Guards {
     /// The session with the lock cluster.
     cluster: Arc<Cluster>,
-    // The four lock services; `None` if one is not configured. `Turns` is a queue in front of a
-    // service: the requests of this instance that want the same lock use it in turn.
-    raft: Option<Turns>,
-    redis: Option<Turns>,
-    etcd: Option<Turns>,
-    consul: Option<Turns>,
-    /// For this long after a lock was granted, its holder may pass it directly to the next request
-    /// in that queue. This saves two calls to the lock service.
-    pass_on: Duration,
-    /// The database of the strategies that run in a transaction.
+    // The four lock services, each behind this instance's local queues; `None` if not configured.
+    raft: Option<HandoffQueues>,
+    redis: Option<HandoffQueues>,
+    etcd: Option<HandoffQueues>,
+    consul: Option<HandoffQueues>,
+    /// The local handoff window: how long after a grant its holder may hand the lock directly to the next
+    /// queued request. This saves two calls to the lock service.
+    handoff_window: Duration,
+    /// The database for strategies that run in a transaction.
     db: Option<Db>,
-    /// The queues in front of the locks of that database.
+    /// The local queues for that database's locks.
     db_queues: Arc<Queues<()>>,
     /// The locks of the strategy `process`.
     mutexes: Arc<Mutexes>,
-    /// The metrics of the locks.
-    costs: Costs,
+    metrics: LockMetrics,
     wait_times: WaitTimes,
 }
 
 impl Guards {
-    /// Waits for the locks of all `names`, at most for `wait`. Dropping the future ends the wait.
+    /// Acquires the strategy's locks on all `names`, waiting at most `wait`. Dropping the future cancels the
+    /// wait.
     pub async fn enter(
         &self,
         strategy: Strategy,
         names: &[String],
         wait: Duration,
     ) -> Result<Entry, GuardError> {
-        // 1. Take the lock. The timer adds the wait to the metrics, also if it fails.
+        // 1. Acquire the lock. The timer records the wait even if it fails.
         let _timer = self.wait_times.start_timer(strategy);
         let called = Instant::now();
         let held = self.lock_in_span(strategy, names, wait.min(WAIT_MAX)).await?;
         if held.is_new_grant() {
-            self.costs.granted(strategy.name());
+            self.metrics.record_grant(strategy.name());
         }
         let token = held.fencing_token();
         Span::current().record("lock.name", names.join(",")).record("fencing_token", token);
@@ -82,9 +81,9 @@ impl Guards {
             entered: Instant::now(),
             strategy,
             label: strategy.name(),
-            pass_on: self.pass_on,
+            handoff_window: self.handoff_window,
             has_left: false,
-            costs: self.costs.clone(),
+            metrics: self.metrics.clone(),
             held,
         })
     }
@@ -101,20 +100,20 @@ impl Guards {
             ChargeStrategy::Process => Strategy::Process,
             ChargeStrategy::Raft => Strategy::Raft,
             ChargeStrategy::RaftUnfenced => Strategy::RaftUnfenced,
-            // Both take no lock, and let one statement of the database decide.
+            // Neither takes a lock: a single SQL statement decides.
             ChargeStrategy::Unique => Strategy::Atomic,
         };
         let mut entry = self.enter(same_for_seats, &[name], wait).await?;
         entry.label = strategy.name();
-        // Never pass this lock on. The next request would get the same fencing token, so the
-        // database could not recognize a delayed write of this one. Inventory may pass its locks on,
-        // because its write also compares the version of the row.
-        entry.pass_on = Duration::ZERO;
+        // Disable local handoff. The next request would get the same fencing token, so the database could not
+        // recognize a delayed write from this one. Inventory may hand its locks off, because its write also
+        // compares the row's version.
+        entry.handoff_window = Duration::ZERO;
         Ok(entry)
     }
 
-    /// Returns the charge strategy that this instance uses for a request: `unique` in place of a
-    /// missing lock cluster.
+    /// Returns the effective charge strategy. Without a lock cluster, those that need one fall back to
+    /// `unique`.
     pub fn charge_strategy(&self, requested: ChargeStrategy) -> ChargeStrategy {
         match requested {
             ChargeStrategy::Raft | ChargeStrategy::RaftUnfenced if self.raft.is_none() => {
@@ -165,31 +164,33 @@ impl Guards {
             Lock::Redis => lock_at(&self.redis, Server::Redis, names, wait).await,
             Lock::Etcd => lock_at(&self.etcd, Server::Etcd, names, wait).await,
             Lock::Consul => lock_at(&self.consul, Server::Consul, names, wait).await,
-            Lock::Row => self.begin(strategy, Opening::with_locks(row::lock), names, wait).await,
-            Lock::Advisory => self.begin(strategy, Opening::with_locks(advisory::lock), names, wait).await,
-            Lock::Transaction(level) => self.begin(strategy, isolation::opening(level), names, wait).await,
+            Lock::Row => self.begin(strategy, BeginOptions::with_locks(row::lock), names, wait).await,
+            Lock::Advisory => {
+                self.begin(strategy, BeginOptions::with_locks(advisory::lock), names, wait).await
+            }
+            Lock::Transaction(level) => self.begin(strategy, isolation::options(level), names, wait).await,
         }
     }
 
-    /// Begins the transaction of PostgreSQL in which the section reads and writes.
+    /// Begins the PostgreSQL transaction in which the section reads and writes.
     async fn begin(
         &self,
         strategy: Strategy,
-        opening: Opening,
+        options: BeginOptions,
         names: &[String],
         wait: Duration,
     ) -> Result<Held, GuardError> {
         let db = self.db.as_ref();
         let queues = &self.db_queues;
-        // Boxed: this future is large, and would be copied with each request of every strategy.
-        let begin = Box::pin(SectionTransaction::begin(db, queues, strategy, opening, names, wait));
+        // Boxed, because this large future would otherwise inflate every strategy's future.
+        let begin = Box::pin(SectionTransaction::begin(db, queues, strategy, options, names, wait));
         Ok(Held::Transaction(Box::new(begin.await?)))
     }
 }
 
-/// Takes a lock of a lock service. If the service is not configured, the error names its flag.
+/// Acquires a lock from a lock service. If the service is not configured, the error names its flag.
 async fn lock_at(
-    service: &Option<Turns>,
+    service: &Option<HandoffQueues>,
     server: Server,
     names: &[String],
     wait: Duration,

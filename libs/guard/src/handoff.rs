@@ -1,13 +1,12 @@
-//! [`Turns`]: how the requests of one instance share a lock service. The same for the lock cluster, Redis,
-//! etcd and Consul.
+//! Local handoff: lets one instance's requests share a grant from the lock cluster, Redis, etcd or Consul.
 //!
-//! Requests that want the same locks queue here, in the order of their arrival, and only the first one waits
-//! at the lock service. When its section ends, it may *pass the lock on* to the next request, which costs no
-//! message and no disk write. Other instances wait meanwhile, so a grant is passed on only while it is young
+//! Requests for the same locks queue here in FIFO order, and only the first waits at the lock service. When
+//! its section ends, it may hand the lock directly to the next request, with no network call or disk write.
+//! Other instances wait meanwhile, so this is allowed only within the *handoff window* after the grant
 //! (`--lock-pass-on-ms`).
 //!
 //! Requests that share a grant share its fencing token, which then cannot distinguish them. Inventory also
-//! compares the version of the row. Checkout and billing have only the token, and never pass a lock on.
+//! compares the row's version. Checkout and billing have only the token, so they never hand a lock off.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,64 +18,65 @@ use crate::GuardError;
 use crate::queue::{Front, Queues};
 use crate::strategy::{HeldLock, LockService, Releasing};
 
-/// Without a queue at the lock service, an instance that has held a lock for so long pauses for a tenth of
-/// that time. Otherwise it would get the lock again before another instance notices the release.
+/// If the lock service has no queue, an instance that held a lock at least this long backs off for a tenth of
+/// the hold time, up to [`BACKOFF_MAX`]. Otherwise it would reacquire the lock before another instance
+/// noticed the release.
 const LONG_HOLD: Duration = Duration::from_millis(20);
-const PAUSE_MAX: Duration = Duration::from_millis(15);
+const BACKOFF_MAX: Duration = Duration::from_millis(15);
 
-/// A lock service, and the queues of this instance in front of it.
+/// A lock service with this instance's local queues in front of it.
 #[derive(Debug, Clone)]
-pub(crate) struct Turns {
+pub(crate) struct HandoffQueues {
     service: Arc<dyn LockService>,
-    queues: Arc<Queues<Handover>>,
+    queues: Arc<Queues<HandoffState>>,
 }
 
-/// What a request leaves to those behind it.
+/// The state that a request passes to later ones in its queue.
 #[derive(Debug, Default)]
-struct Handover {
-    /// A lock, and when it was granted.
+struct HandoffState {
+    /// The lock being handed off, and when it was granted.
     lock: Option<(Box<dyn HeldLock>, Instant)>,
-    /// Why the lock service has failed, and when.
+    /// The lock service's latest error, and when it occurred.
     failure: Option<(GuardError, Instant)>,
 }
 
-/// The use of a lock by one request.
+/// One request's use of a grant.
 #[derive(Debug)]
 pub(crate) struct Turn {
     pub(crate) lock: Box<dyn HeldLock>,
-    /// Whether the lock came from the request before, without a new grant.
-    pub(crate) was_passed_on: bool,
+    /// Whether the lock came from a handoff rather than a new grant.
+    pub(crate) was_handed_off: bool,
     granted_at: Instant,
     service: Arc<dyn LockService>,
-    front: Mutex<Option<Front<Handover>>>,
+    front: Mutex<Option<Front<HandoffState>>>,
 }
 
-impl Turns {
+impl HandoffQueues {
     pub(crate) fn new(service: Arc<dyn LockService>) -> Self {
         Self { service, queues: Arc::default() }
     }
 
-    /// Waits until this request holds all of `names`. Dropped, it leaves the queues.
+    /// Waits until this request holds all of `names`. Dropping the future leaves the queues.
     pub(crate) async fn take(&self, names: &[String], wait: Duration) -> Result<Turn, GuardError> {
         let arrived_at = Instant::now();
-        // Always in the same order: otherwise two carts could wait for each other.
+        // Lock in a fixed order, or two carts could deadlock.
         let mut names = names.to_vec();
         names.sort_unstable();
         names.dedup();
         let front = timeout(wait, self.queues.front(&names.join("\n"))).await;
         let mut front = front.map_err(|_| GuardError::WaitTimeout)?;
 
-        // If each waiter found out by itself that the service is down, the last one would wait for all their
-        // timeouts.
+        // Share a failure with the requests that were already queued. Otherwise the last one would wait
+        // through all their timeouts.
         if let Some((error, failed_at)) = &front.value.failure
             && *failed_at > arrived_at
         {
             return Err(error.clone());
         }
-        let passed_on = front.value.lock.take().filter(|(lock, _)| !lock.is_lost());
-        let was_passed_on = passed_on.is_some();
-        let (lock, granted_at) = match passed_on {
-            Some(passed_on) => passed_on,
+        let handed_off = front.value.lock.take().filter(|(lock, _)| !lock.is_lost());
+        let was_handed_off = handed_off.is_some();
+        let (lock, granted_at) = match handed_off {
+            Some(handed_off) => handed_off,
             None => {
                 match self.service.clone().acquire(&names, wait.saturating_sub(arrived_at.elapsed())).await {
                     Ok(lock) => (lock, Instant::now()),
@@ -90,7 +90,7 @@ impl Turns {
         };
         Ok(Turn {
             lock,
-            was_passed_on,
+            was_handed_off,
             granted_at,
             service: self.service.clone(),
             front: Mutex::new(Some(front)),
@@ -99,36 +99,36 @@ impl Turns {
 }
 
 impl Turn {
-    /// Passes the lock on if a request waits and the grant is younger than `pass_on`. If not, returns what
-    /// releases it.
-    pub(crate) fn end(self, pass_on: Duration) -> Option<Releasing> {
+    /// Hands the lock off if a request is waiting and the handoff window is still open. Otherwise returns a
+    /// future that releases it.
+    pub(crate) fn end(self, handoff_window: Duration) -> Option<Releasing> {
         let mut front = self.take_front();
         let held = self.granted_at.elapsed();
         if let Some(front) = &mut front
-            && front.is_awaited()
-            && held < pass_on
+            && front.has_waiters()
+            && held < handoff_window
         {
             front.value.lock = Some((self.lock, self.granted_at));
             return None;
         }
         let releasing = self.lock.release();
         if self.service.has_queue() {
-            // The next request can join the service's queue while the release is on its way.
+            // The next request can join the service's queue while the release is in flight.
             return Some(releasing);
         }
         Some(Box::pin(async move {
             releasing.await;
             if held >= LONG_HOLD {
                 tokio::spawn(async move {
-                    sleep((held / 10).min(PAUSE_MAX)).await;
+                    sleep((held / 10).min(BACKOFF_MAX)).await;
                     drop(front);
                 });
             }
         }))
     }
 
-    /// Stops the keep-alive until the result is dropped. The request stands for a paused process, so the
-    /// other requests of this instance wait at the lock service, as those of another process would.
+    /// Simulates a process pause: suspends keep-alives until the returned guard is dropped. Also leaves the
+    /// local queue, so this instance's other requests wait at the lock service, as another process's would.
     pub(crate) fn pause(&self) -> Box<dyn Send> {
         drop(self.take_front());
         self.lock.pause_keep_alive()
@@ -139,7 +139,7 @@ impl Turn {
         self.service.raise_token_floor(token);
     }
 
-    fn take_front(&self) -> Option<Front<Handover>> {
+    fn take_front(&self) -> Option<Front<HandoffState>> {
         self.front.lock().take()
     }
 }
@@ -155,24 +155,24 @@ mod tests {
 
     /// A lock service without a queue that grants each lock at once.
     #[derive(Debug, Default)]
-    struct Free {
+    struct FakeService {
         /// Only the grant with this token is valid.
         newest_token: AtomicU64,
     }
 
     #[derive(Debug)]
     struct Grant {
-        service: Arc<Free>,
+        service: Arc<FakeService>,
         token: u64,
     }
 
-    impl Free {
+    impl FakeService {
         fn grant(self: Arc<Self>) -> Grant {
             Grant { token: self.newest_token.fetch_add(1, Relaxed) + 1, service: self }
         }
     }
 
-    impl LockService for Free {
+    impl LockService for FakeService {
         fn acquire(self: Arc<Self>, _: &[String], _: Duration) -> Acquiring<'_> {
             Box::pin(async { Ok(Box::new(self.grant()) as Box<dyn HeldLock>) })
         }
@@ -201,25 +201,25 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_old_grant_is_not_passed_on_and_the_next_request_leaves_time_for_other_instances() {
-        let (turns, names) = (Turns::new(Arc::new(Free::default())), ["a".to_owned()]);
-        let mut first = turns.take(&names, LONG).await.unwrap();
+    async fn after_the_handoff_window_the_lock_is_released_and_the_next_request_backs_off() {
+        let (queues, names) = (HandoffQueues::new(Arc::new(FakeService::default())), ["a".to_owned()]);
+        let mut first = queues.take(&names, LONG).await.unwrap();
         first.granted_at -= Duration::from_secs(1);
         let began = tokio::time::Instant::now();
-        let (second, ()) = tokio::join!(biased; turns.take(&names, LONG), async {
+        let (second, ()) = tokio::join!(biased; queues.take(&names, LONG), async {
             first.end(Duration::from_millis(500)).expect("it is released").await;
         });
-        assert!(!second.unwrap().was_passed_on);
-        assert!(began.elapsed() >= PAUSE_MAX);
+        assert!(!second.unwrap().was_handed_off);
+        assert!(began.elapsed() >= BACKOFF_MAX);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_young_grant_is_passed_on_unless_it_is_lost() {
+    async fn within_the_window_a_lock_is_handed_off_unless_it_is_lost() {
         for is_lost in [false, true] {
-            let service = Arc::new(Free::default());
-            let (turns, names) = (Turns::new(service.clone()), ["a".to_owned()]);
-            let first = turns.take(&names, LONG).await.unwrap();
-            let (second, ()) = tokio::join!(biased; turns.take(&names, LONG), async {
+            let service = Arc::new(FakeService::default());
+            let (queues, names) = (HandoffQueues::new(service.clone()), ["a".to_owned()]);
+            let first = queues.take(&names, LONG).await.unwrap();
+            let (second, ()) = tokio::join!(biased; queues.take(&names, LONG), async {
                 assert!(first.end(Duration::MAX).is_none(), "it is left to the second request");
                 // Before that request runs, the lock expires and another instance gets it.
                 if is_lost {
@@ -228,7 +228,7 @@ mod tests {
             });
             let second = second.unwrap();
             assert!(!second.lock.is_lost(), "the second request has got a lost lock");
-            assert_eq!(second.was_passed_on, !is_lost);
+            assert_eq!(second.was_handed_off, !is_lost);
         }
     }
 }

@@ -1,9 +1,9 @@
-//! [`Costs`]: the price of a lock. Counts for each strategy how long its critical sections waited for their
-//! lock, held it, and released it.
+//! Prometheus counters for each strategy: grants, rejected writes, and the time spent waiting for, holding
+//! and releasing locks.
 //!
 //! ```text
 //! critical_sections_total{strategy="raft"}
-//! lock_grants_total{strategy="raft"}                                 without locks that were passed on
+//! lock_grants_total{strategy="raft"}                                 excludes local handoffs
 //! critical_section_seconds_total{strategy="raft",phase="waiting"}    also "holding" and "releasing"
 //! refused_writes_total{strategy="raft"}                              by a token, a version or a condition
 //! ```
@@ -17,25 +17,25 @@ use prometheus_client::metrics::family::Family;
 use service_kit::Metrics;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Costs {
-    sections: Family<OfStrategy, Counter>,
-    grants: Family<OfStrategy, Counter>,
-    refused: Family<OfStrategy, Counter>,
-    seconds: Family<OfPhase, Counter<f64, AtomicU64>>,
+pub(crate) struct LockMetrics {
+    sections: Family<StrategyLabels, Counter>,
+    grants: Family<StrategyLabels, Counter>,
+    refused: Family<StrategyLabels, Counter>,
+    seconds: Family<PhaseLabels, Counter<f64, AtomicU64>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct OfStrategy {
+struct StrategyLabels {
     strategy: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct OfPhase {
+struct PhaseLabels {
     strategy: &'static str,
     phase: &'static str,
 }
 
-impl Costs {
+impl LockMetrics {
     pub(crate) fn register(&self, metrics: &Metrics) {
         metrics.register(|registry| {
             registry.register(
@@ -58,30 +58,30 @@ impl Costs {
         });
     }
 
-    /// Counts a section that has ended.
-    pub(crate) fn section(&self, strategy: &'static str, waiting: Duration, holding: Duration) {
-        self.sections.get_or_create(&OfStrategy { strategy }).inc();
+    /// Records a finished critical section.
+    pub(crate) fn record_section(&self, strategy: &'static str, waiting: Duration, holding: Duration) {
+        self.sections.get_or_create(&StrategyLabels { strategy }).inc();
         self.add(strategy, "waiting", waiting);
         self.add(strategy, "holding", holding);
     }
 
-    /// Counts a grant of a lock service.
-    pub(crate) fn granted(&self, strategy: &'static str) {
-        self.grants.get_or_create(&OfStrategy { strategy }).inc();
+    /// Records a grant from a lock service, as opposed to a local handoff.
+    pub(crate) fn record_grant(&self, strategy: &'static str) {
+        self.grants.get_or_create(&StrategyLabels { strategy }).inc();
     }
 
-    /// Counts a write if it was refused. An accepted one creates the series, so that a reader can tell 0 from
-    /// "not counted".
-    pub(crate) fn write(&self, strategy: &'static str, was_refused: bool) {
-        self.refused.get_or_create(&OfStrategy { strategy }).inc_by(was_refused.into());
+    /// Counts a rejected write. An accepted write only creates the series, so that 0 differs from "not
+    /// measured".
+    pub(crate) fn record_write(&self, strategy: &'static str, was_refused: bool) {
+        self.refused.get_or_create(&StrategyLabels { strategy }).inc_by(was_refused.into());
     }
 
-    /// Counts a release that the lock service has confirmed.
-    pub(crate) fn released(&self, strategy: &'static str, releasing: Duration) {
+    /// Records how long a release took.
+    pub(crate) fn record_release(&self, strategy: &'static str, releasing: Duration) {
         self.add(strategy, "releasing", releasing);
     }
 
     fn add(&self, strategy: &'static str, phase: &'static str, time: Duration) {
-        self.seconds.get_or_create(&OfPhase { strategy, phase }).inc_by(time.as_secs_f64());
+        self.seconds.get_or_create(&PhaseLabels { strategy, phase }).inc_by(time.as_secs_f64());
     }
 }

@@ -1,4 +1,5 @@
-//! [`Observer`]: all that watches or disturbs a critical section, so that the section itself stays short.
+//! Instrumentation for critical sections: metrics, breakpoints and fault injection. Keeping it in
+//! [`Observer`] keeps the sections short.
 //!
 //! A section has four steps: lock, read, decide and write. It calls its observer once after each step. For an
 //! ordinary request, the observer only measures and counts. In a demonstration, it also stops the request at
@@ -58,8 +59,8 @@ impl<'a> Observer<'a> {
         self.breakpoint_with_sql(entry, read).await;
     }
 
-    /// An experiment can delay or pause the request here, to make the race likely, or let it fail. The
-    /// strategy `raft-early` releases its lock here, to show that mistake.
+    /// Triggers the fault point before the write. A fault can fail the request, or delay or pause it to make
+    /// the race likely. The `raft-early` strategy releases its lock here, to demonstrate that mistake.
     pub async fn after_decision(&self, entry: &mut Entry) -> Result<(), Problem> {
         let fault_point = self.faults.at(self.section.fault_point, self.context).scope(self.scope);
         entry.between_read_and_write(fault_point).await
@@ -71,7 +72,7 @@ impl<'a> Observer<'a> {
         self.breakpoint_with_sql(entry, step).await;
     }
 
-    /// Returns which stock the section has read, and when. The page draws the race from it.
+    /// Returns the section's timings and the stock that it read. The page draws the race from them.
     pub fn timings(&self, entry: &Entry) -> SectionTimings {
         let write_uses_read = entry.rule != WriteRule::Conditional;
         SectionTimings {
@@ -93,7 +94,7 @@ impl<'a> Observer<'a> {
 
 /// The result of a section's write, as an [`Observer`] needs it.
 pub trait ObservedWrite {
-    /// Whether the check of the [`WriteRule`] has refused the write. The metrics count these.
+    /// Whether the [`WriteRule`]'s check rejected the write. The metrics count these rejections.
     fn is_refused_by_rule(&self) -> bool;
 
     /// Describes the write for a breakpoint.

@@ -1,4 +1,4 @@
-//! A queue for each name, in the memory of this instance. The last request that leaves a queue removes it.
+//! In-memory FIFO queues, keyed by name. A queue is removed when its last request leaves.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -15,8 +15,7 @@ impl std::panic::UnwindSafe for Mutexes {}
 impl std::panic::RefUnwindSafe for Mutexes {}
 
 impl Mutexes {
-    /// Locks all of `names`, always in the same order: two requests with the same names cannot wait for each
-    /// other.
+    /// Locks all of `names`, in sorted order to prevent deadlocks.
     pub async fn lock(&self, names: &[String]) -> Vec<Front<()>> {
         let mut locked = Vec::new();
         for name in names.iter().collect::<BTreeSet<_>>() {
@@ -43,7 +42,8 @@ impl<T: Default> Queues<T> {
     }
 }
 
-/// The front of a queue. Dropping it lets the next request in. The fields are dropped in this order.
+/// A guard for the front position in a queue. Dropping it lets the next request in. Field order matters:
+/// `value` must be dropped before `place`.
 #[derive(Debug)]
 pub struct Front<T: Default> {
     pub(crate) value: OwnedMutexGuard<T>,
@@ -52,13 +52,13 @@ pub struct Front<T: Default> {
 
 impl<T: Default> Front<T> {
     /// Whether another request is in the queue.
-    pub(crate) fn is_awaited(&self) -> bool {
+    pub(crate) fn has_waiters(&self) -> bool {
         // The map, this place and its guard have one reference each.
         Arc::strong_count(&self.place.mutex) > 3
     }
 }
 
-/// A request that is in a queue. The last one to leave removes the queue.
+/// A request's place in a queue. Dropping the last one removes the queue.
 #[derive(Debug)]
 struct Place<T: Default> {
     queues: Arc<Queues<T>>,
@@ -76,8 +76,8 @@ impl<T: Default> Place<T> {
 impl<T: Default> Drop for Place<T> {
     fn drop(&mut self) {
         let mut queues = self.queues.lock();
-        // Dropped under the map's lock: of two requests that leave at the same moment, each would still count
-        // the other.
+        // Drop this reference under the map's lock. Otherwise two requests leaving at once could each see the
+        // other's reference, and leak the queue.
         drop(std::mem::take(&mut self.mutex));
         if queues.get(&self.name).is_some_and(|mutex| Arc::strong_count(mutex) == 1) {
             queues.remove(&self.name);
@@ -141,14 +141,15 @@ mod tests {
     async fn a_queue_ends_with_its_last_request_and_shows_whether_another_one_waits() {
         let queues = Arc::new(Queues::<()>::default());
         let front = queues.front("a").await;
-        assert!(!front.is_awaited());
+        assert!(!front.has_waiters());
         {
             let mut second = Box::pin(queues.front("a"));
             let polled =
                 std::future::poll_fn(|cx| std::task::Poll::Ready(second.as_mut().poll(cx).is_ready()));
-            assert!(!polled.await && front.is_awaited());
+            assert!(!polled.await);
+            assert!(front.has_waiters());
         }
-        assert!(!front.is_awaited());
+        assert!(!front.has_waiters());
         drop(front);
         assert_eq!(queues.lock().len(), 0);
     }

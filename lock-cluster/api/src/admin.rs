@@ -1,4 +1,4 @@
-//! What tools and administrators ask for, in JSON.
+//! JSON requests and responses for inspecting and administering the cluster.
 
 use std::time::Duration;
 
@@ -165,7 +165,7 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
-    /// Joins the parts. `round_trips` has the id of each member, and the time.
+    /// Creates a status. `round_trips` pairs each peer's id with its round-trip time.
     pub fn new(
         status: ClusterStatus,
         hosted_by: Option<String>,

@@ -1,7 +1,7 @@
-//! Frames: a length in four bytes, little-endian, then that many bytes.
+//! Length-prefixed framing: a little-endian `u32`, then that many bytes.
 //!
-//! Reading can be cancelled at any point: what has arrived stays in the buffer. The length is checked before
-//! memory is allocated, and the buffer grows with what arrives, not with what is announced.
+//! Reading is cancel-safe, because a partial frame stays in the buffer. The length is checked before
+//! allocating, and the buffer grows with the bytes received, not with the declared length.
 
 use std::io;
 
@@ -10,10 +10,10 @@ use serde::Serialize;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 const LENGTH_BYTES: usize = 4;
-/// The room for one read, unless set otherwise.
+/// The default buffer space reserved for each read.
 const READ_BYTES: usize = 64 << 10;
 
-/// Reads frames.
+/// A buffered reader that splits a byte stream into frames.
 #[derive(Debug)]
 pub struct FrameReader<Io> {
     io: Io,
@@ -22,26 +22,26 @@ pub struct FrameReader<Io> {
 }
 
 impl<Io: AsyncRead + Unpin> FrameReader<Io> {
-    /// Reads from the beginning of `io`.
+    /// Creates a reader with an empty buffer.
     pub fn new(io: Io) -> Self {
         Self { io, buffer: BytesMut::new(), read_bytes: READ_BYTES }
     }
 
-    /// Begins with bytes that were read from `io` before.
+    /// Prefills the buffer with bytes that were already read from `io`.
     #[must_use]
     pub fn after(mut self, read: &[u8]) -> Self {
         self.buffer.extend_from_slice(read);
         self
     }
 
-    /// Sets the room for one read. An idle connection keeps it.
+    /// Sets the buffer space reserved for each read. An idle connection keeps this allocation.
     #[must_use]
     pub fn reading(mut self, bytes: usize) -> Self {
         self.read_bytes = bytes;
         self
     }
 
-    /// The next frame, of at most `bytes_max`; `None` at the end of the stream. Safe to cancel.
+    /// Reads the next frame, of at most `bytes_max`. Returns `None` at the end of the stream. Cancel-safe.
     pub async fn next(&mut self, bytes_max: usize) -> io::Result<Option<Bytes>> {
         loop {
             if let Some(frame) = self.take(bytes_max)? {
@@ -61,19 +61,19 @@ impl<Io: AsyncRead + Unpin> FrameReader<Io> {
         }
     }
 
-    /// The next frame, which must come.
+    /// Like [`Self::next`], but the end of the stream is an error.
     pub async fn expect(&mut self, bytes_max: usize) -> io::Result<Bytes> {
         let hung_up = || io::Error::new(io::ErrorKind::UnexpectedEof, "the peer closed the connection");
         self.next(bytes_max).await?.ok_or_else(hung_up)
     }
 
-    /// The next frame, if it has arrived as a whole.
+    /// Returns the next frame if it is fully buffered, without reading.
     pub fn take(&mut self, bytes_max: usize) -> io::Result<Option<Bytes>> {
         take(&mut self.buffer, bytes_max)
     }
 }
 
-/// Takes the first frame out of `buffer`, if it has arrived as a whole.
+/// Removes and returns the first frame in `buffer`, if it is complete.
 pub fn take(buffer: &mut BytesMut, bytes_max: usize) -> io::Result<Option<Bytes>> {
     let Some(length) = buffer.first_chunk::<LENGTH_BYTES>() else {
         return Ok(None);
@@ -94,12 +94,12 @@ pub fn take(buffer: &mut BytesMut, bytes_max: usize) -> io::Result<Option<Bytes>
 pub fn put<T: Serialize>(out: &mut BytesMut, value: &T, bytes_max: usize) -> io::Result<()> {
     let start = out.len();
     out.put_u32_le(0);
-    // `io::Write` takes the bytes of a log entry in one copy.
+    // Going through `io::Write` copies a log entry's bytes in bulk.
     if let Err(error) = postcard::to_io(value, (&mut *out).writer()) {
         out.truncate(start);
         return Err(io::Error::other(error));
     }
-    close(out, start, bytes_max)
+    finish_frame(out, start, bytes_max)
 }
 
 /// Appends `bytes` as one frame of at most `bytes_max`.
@@ -107,10 +107,10 @@ pub fn put_raw(out: &mut BytesMut, bytes: &[u8], bytes_max: usize) -> io::Result
     let start = out.len();
     out.put_u32_le(0);
     out.extend_from_slice(bytes);
-    close(out, start, bytes_max)
+    finish_frame(out, start, bytes_max)
 }
 
-fn close(out: &mut BytesMut, start: usize, bytes_max: usize) -> io::Result<()> {
+fn finish_frame(out: &mut BytesMut, start: usize, bytes_max: usize) -> io::Result<()> {
     let length = out.len() - start - LENGTH_BYTES;
     if length > bytes_max {
         out.truncate(start);

@@ -1,4 +1,4 @@
-//! The end of one member's log, for people to read. It contains no session ids, because they are secrets.
+//! A human-readable view of a member's latest log entries. It omits session ids, which are secrets.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,19 +1,19 @@
-//! Why a request was not carried out.
+//! Error responses and their reason codes.
 
 use std::fmt;
 
 use serde::de::IntoDeserializer;
 use serde::{Deserialize, Serialize};
 
-/// A request that was not carried out.
+/// An error response. For some reasons, [the outcome is unknown](Reason::outcome_unknown).
 ///
 /// Over HTTP it is a problem document (RFC 9457): `type` ends with the reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{reason}: {detail}")]
 pub struct Problem {
-    /// What programs decide by.
+    /// The machine-readable error code.
     pub reason: Reason,
-    /// The same for people.
+    /// A human-readable explanation.
     pub detail: String,
     /// The member to ask instead, with [`Reason::NotLeader`].
     pub leader: Option<Leader>,
@@ -28,21 +28,21 @@ pub struct Leader {
     pub client_url: String,
 }
 
-/// Why a request was not carried out. It is written in lower case with hyphens: `not-leader`.
+/// The error code of a [`Problem`], written in kebab case: `not-leader`.
 ///
-/// An *acquisition* is one request for locks, and what became of it.
+/// An *acquisition* is one request for locks, together with its outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reason {
-    /// Another member leads: ask that one.
+    /// Another member is the leader; retry there.
     NotLeader,
-    /// No leader is known: an election is in progress, or a majority of the members is missing.
+    /// No leader is known: an election is in progress, or there is no quorum.
     NoLeader,
     /// The member has too many requests. Nothing was done.
     Overloaded,
-    /// The command may have been carried out, or may still be. Repeat it with the same ids.
+    /// The command may have taken effect, or may still. Retry with the same ids.
     OutcomeUnknown,
-    /// The member is stopping. Ask another one with the same ids.
+    /// The member is shutting down. Retry on another with the same ids.
     ShuttingDown,
     /// The session has ended, or never existed.
     SessionExpired,
@@ -50,11 +50,11 @@ pub enum Reason {
     NotHeld,
     /// The acquire id was used for other names before.
     NamesDiffer,
-    /// The client has acknowledged this acquire id, and the cluster has forgotten its answer.
+    /// The client acknowledged this acquire id, so the cluster discarded its result.
     AlreadyAcknowledged,
-    /// A keep-alive acknowledges an acquire id that was never answered.
+    /// A keep-alive acknowledged an acquire id higher than any that the cluster has seen in this session.
     NeverAnswered,
-    /// The acquisition was released, given up or broken before.
+    /// The acquisition was already released, abandoned or broken.
     AlreadyReleased,
     /// Another session holds the lock, or waits for it.
     LockHeld,
@@ -74,26 +74,26 @@ pub enum Reason {
     StaleFencingToken,
     /// The fencing tokens cannot be raised that far.
     TokenFloorTooHigh,
-    /// The members cannot be changed like this, or not now. Nothing was done.
+    /// The membership change is invalid, or not possible now. Nothing was done.
     MembershipRefused,
-    /// A change of members is in the log and not yet committed. The leader completes it.
+    /// A membership change is in the log but not yet committed. The leader will complete it.
     MembershipPending,
     /// The last voter cannot be removed.
     LastMember,
     /// The request is malformed, or a value is out of range.
     InvalidRequest,
-    /// The request needs a token.
+    /// The bearer token is missing or wrong.
     Unauthorized,
     /// The member was started without an administrator's token.
     AdminDisabled,
     /// An error inside the member. Its log says more.
     Internal,
-    /// An answer that is not from a member, for example from a proxy.
+    /// An unrecognized error, for example from a proxy.
     Other,
 }
 
 impl Reason {
-    /// The status of the answer over HTTP.
+    /// Returns the HTTP status code.
     pub fn status(self) -> u16 {
         match self {
             Self::InvalidRequest | Self::Other => 400,
@@ -126,18 +126,18 @@ impl Reason {
         }
     }
 
-    /// Reads the last segment of a problem's `type`. An unknown one with a 5xx status leaves the outcome
-    /// unknown.
+    /// Parses the last segment of a problem's `type`. An unrecognized one becomes [`Self::OutcomeUnknown`]
+    /// for a 5xx status, and otherwise [`Self::Other`].
     pub fn read(slug: &str, status: u16) -> Self {
         let slug: serde::de::value::StrDeserializer<'_, serde::de::value::Error> = slug.into_deserializer();
         let unknown = if status >= 500 { Self::OutcomeUnknown } else { Self::Other };
         Self::deserialize(slug).unwrap_or(unknown)
     }
 
-    /// Whether the command may have been carried out nevertheless.
+    /// Whether the command may have taken effect despite the error.
     ///
-    /// An acquire that has waited also keeps its place after [`Self::NotLeader`] and [`Self::NoLeader`], and
-    /// can still be granted. Repeat it, or release it.
+    /// A queued acquire also keeps its place after [`Self::NotLeader`] and [`Self::NoLeader`], and can still
+    /// be granted. Retry or release it.
     pub fn outcome_unknown(self) -> bool {
         matches!(self, Self::OutcomeUnknown | Self::MembershipPending | Self::ShuttingDown)
     }
@@ -156,7 +156,7 @@ impl Problem {
         Self { reason, detail: detail.into(), leader: None }
     }
 
-    /// `leader` leads, not the member that was asked.
+    /// A [`Reason::NotLeader`] problem that redirects the client to `leader`.
     pub fn not_leader(leader: Leader) -> Self {
         let detail = format!("member {} is the leader; send the request there", leader.id);
         Self { leader: Some(leader), ..Self::new(Reason::NotLeader, detail) }
@@ -164,7 +164,7 @@ impl Problem {
 }
 
 impl From<Reason> for Problem {
-    /// Adds the text, for reasons that always have the same one.
+    /// Uses the reason's standard message, if it has one.
     fn from(reason: Reason) -> Self {
         let detail = match reason {
             Reason::NoLeader => {

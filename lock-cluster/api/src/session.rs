@@ -1,6 +1,6 @@
-//! The calls of a session, and their answers.
+//! A session's calls and their responses.
 //!
-//! The values are `lock-core`'s types, which check their bounds when they are read.
+//! The values are `lock-core`'s types, which check their bounds when deserialized.
 
 use lock_core::{AcquireId, FencingToken, Label, LockNames, SessionId, TtlMs, WaitMs};
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ use crate::Problem;
 /// A frame from the client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
-    /// Chosen by the client. The answer has the same.
+    /// The correlation id, chosen by the client and echoed in the response.
     pub id: u64,
     /// The call.
     pub call: Call,
@@ -22,11 +22,11 @@ pub struct Request {
 pub struct Response {
     /// The id of the call.
     pub id: u64,
-    /// Its answer.
+    /// The call's result.
     pub answer: Answer,
 }
 
-/// The answer to a call.
+/// The result of a call.
 pub type Answer = Result<Done, Problem>;
 
 /// A call of a session. The client chooses the session's id, a random UUID, and keeps it secret.
@@ -38,24 +38,24 @@ pub enum Call {
     KeepAlive(SessionId, KeepAlive),
     /// Closes a session, and releases all its locks.
     Close(SessionId),
-    /// Acquires all of the names or none. The answer comes when they are granted, or when they will not be.
+    /// Acquires all of the names or none. The response comes once they are granted or the acquire fails.
     Acquire(SessionId, Acquire),
     /// Releases an acquisition, or removes it from the queue.
     Release(SessionId, AcquireId),
 }
 
-/// What a call has done.
+/// The response to a successful call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Done {
-    /// To [`Call::Open`].
+    /// The response to [`Call::Open`].
     Opened(Opened),
-    /// To [`Call::KeepAlive`].
+    /// The response to [`Call::KeepAlive`].
     KeptAlive(KeptAlive),
-    /// To [`Call::Close`], also if the session was closed before.
+    /// The response to [`Call::Close`], even if the session was already closed.
     Closed,
-    /// To [`Call::Acquire`].
+    /// The response to [`Call::Acquire`].
     Granted(Granted),
-    /// To [`Call::Release`], also if the acquisition was released before.
+    /// The response to [`Call::Release`], even if the acquisition was already released.
     Released,
 }
 
@@ -147,7 +147,7 @@ mod tests {
     use super::*;
     use crate::{Leader, REQUEST_BYTES_MAX, Reason};
 
-    /// As documented in `lib.rs`, byte by byte: other programs are written from that description.
+    /// Checks the format in `lib.rs` byte by byte, because other implementations rely on that description.
     #[test]
     fn the_encoding_is_the_documented_one() {
         let session_id = SessionId::new(Uuid::from_u128(7));
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_acquire_fits_and_a_name_too_long_is_no_request() {
+    fn the_largest_acquire_fits_and_an_overlong_name_fails_to_decode() {
         let names: Vec<String> = (0..16).map(|n| format!("{n:02}{}", "x".repeat(254))).collect();
         let acquire = Acquire {
             acquire_id: AcquireId::new(u64::MAX),
@@ -183,7 +183,7 @@ mod tests {
         let largest = Request { id: u64::MAX, call: Call::Acquire(session_id, acquire) };
         let bytes = postcard::to_stdvec(&largest).unwrap();
         assert!(bytes.len() < REQUEST_BYTES_MAX);
-        // The last name one byte longer.
+        // Make the last name one byte longer.
         let wait = bytes.len() - 4;
         let mut longer = bytes[..wait].to_vec();
         longer.push(b'x');

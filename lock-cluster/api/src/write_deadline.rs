@@ -1,44 +1,44 @@
-//! A deadline for bytes that wait to be written.
+//! A write timeout that protects against slow readers.
 //!
-//! A deadline for each write would not be enough: the other end could take one byte at a time for ever. So
-//! the deadline is for a *portion*: all bytes that wait when it begins. Bytes that are added later belong to
-//! the next portion, so that a client which reads steadily is never disconnected.
+//! A timeout per write is not enough, because the peer could read one byte at a time forever. So the deadline
+//! covers a *batch*: all bytes that are pending when it starts. Bytes added later belong to the next batch,
+//! so a client that reads steadily is never disconnected.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How long the other end may take to read one portion.
+/// How long the peer may take to read one batch of pending bytes.
 pub const WRITE_DEADLINE: Duration = Duration::from_secs(5);
 
-/// The deadline of the oldest portion that is not written yet.
+/// The deadline for writing the oldest batch of pending bytes.
 #[derive(Debug)]
 pub struct WriteDeadline {
-    /// The bytes of it that are left; 0 if none wait.
-    portion: usize,
+    /// Unwritten bytes in the current batch; 0 if there is none.
+    batch_left: usize,
     until: Instant,
 }
 
 impl Default for WriteDeadline {
     fn default() -> Self {
-        Self { portion: 0, until: Instant::now() }
+        Self { batch_left: 0, until: Instant::now() }
     }
 }
 
 impl WriteDeadline {
-    /// Returns when the portion must be written. `waiting` is the number of bytes that wait now; if it is 0,
-    /// the result means nothing.
+    /// Returns the current batch's deadline, starting a new batch if needed. `waiting` is the number of
+    /// pending bytes; if it is 0, the result is meaningless.
     pub fn until(&mut self, waiting: usize) -> Instant {
-        if self.portion == 0 && waiting > 0 {
-            self.portion = waiting;
+        if self.batch_left == 0 && waiting > 0 {
+            self.batch_left = waiting;
             self.until = Instant::now() + WRITE_DEADLINE;
         }
         self.until
     }
 
-    /// Notes that so many bytes were written.
+    /// Records that `bytes` bytes were written.
     pub fn wrote(&mut self, bytes: usize) {
-        self.portion = self.portion.saturating_sub(bytes);
+        self.batch_left = self.batch_left.saturating_sub(bytes);
     }
 }
 
@@ -56,7 +56,7 @@ mod tests {
         for written in 1..100 {
             advance(WRITE_DEADLINE / 100).await;
             deadline.wrote(1);
-            // More bytes were added, too.
+            // Newly queued bytes do not extend the deadline either.
             assert_eq!(deadline.until(1_000 - written), until);
         }
     }

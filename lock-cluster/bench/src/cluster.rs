@@ -1,4 +1,4 @@
-//! A cluster of three server processes on this machine: of `lock-node` or of etcd.
+//! Runs a local three-member cluster of `lock-node` or etcd processes.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -29,7 +29,7 @@ pub(crate) struct Cluster {
     dir: PathBuf,
     client_ports: Vec<u16>,
     peer_ports: Vec<u16>,
-    /// The only ports that the members know of each other: those of the relays, or else `peer_ports`.
+    /// The peer ports that members dial: the relays' ports if there are relays, or else `peer_ports`.
     advertised_ports: Vec<u16>,
     servers: Vec<Child>,
     http: reqwest::Client,
@@ -90,7 +90,7 @@ impl Cluster {
         service_kit::profile::of_service(&self.http, &self.urls()[0]).await
     }
 
-    /// Returns the highest Raft term of the members. Each election raises it, also one without a winner.
+    /// Returns the highest Raft term of the members. Each election raises it, even one without a winner.
     pub(crate) async fn term(&self) -> anyhow::Result<u64> {
         let mut highest = 0;
         for url in self.urls() {
@@ -122,7 +122,7 @@ impl Cluster {
         bail!("the {} cluster has no leader after {READY_WITHIN:?}", self.name)
     }
 
-    /// Reads both facts from the metrics, which have the same form in both programs.
+    /// Reads `has_leader` and `is_leader` from the metrics, which both programs export in the same format.
     async fn find_leader(&self) -> Option<usize> {
         let prefix = if self.kind == Kind::Etcd { "etcd_server" } else { "raft" };
         let mut leader = None;
@@ -132,7 +132,7 @@ impl Cluster {
             if !is_set("has_leader") {
                 return None;
             }
-            // A restarted leader may report its old role until it receives a message of the new leader.
+            // A restarted leader may report its old role until it receives a message from the new leader.
             if is_set("is_leader") && leader.replace(at).is_some() {
                 return None;
             }

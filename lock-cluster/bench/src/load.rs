@@ -1,4 +1,4 @@
-//! Clients that acquire and release locks, and the time that it takes to replace a killed leader.
+//! Load generation: measures lock throughput, latency and failover time.
 //!
 //! In a *closed* workload, each client begins a cycle when its last one has ended. In an *open* workload,
 //! cycles begin at random times, however slow the cluster is, like the requests of independent buyers.
@@ -18,22 +18,22 @@ use crate::cluster::{Cluster, Kind};
 use crate::etcd::EtcdClient;
 
 /// Longer than any cycle takes, with all waiters and an election.
-const CYCLE_MAX: Duration = Duration::from_secs(30);
+const CYCLE_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_AFTER: Duration = Duration::from_millis(20);
-/// The clients that take turns in an open workload. Each can have many cycles in progress.
+/// The most clients that an open workload uses, round-robin. Each can have many cycles in flight.
 const OPEN_CLIENTS: u32 = 64;
-/// At a distance, it would take minutes to open one session after the other.
+/// How many clients connect concurrently. With high latency, connecting one by one would take minutes.
 const CONNECTING_MAX: usize = 32;
 
 /// A workload, which is one row of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Point {
+pub(crate) enum Workload {
     OwnLocks { clients: u32 },
     OneLock { clients: u32 },
     Open { per_s: u32 },
 }
 
-impl fmt::Display for Point {
+impl fmt::Display for Workload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::OwnLocks { clients } => write!(f, "{clients:>4} clients, own locks"),
@@ -72,34 +72,35 @@ impl Client {
     async fn cycle(&self, name: &str) -> anyhow::Result<()> {
         match self {
             Self::LockNode(client) => {
-                Ok(client.acquire(&[name.to_owned()], CYCLE_MAX).await?.release().await?)
+                Ok(client.acquire(&[name.to_owned()], CYCLE_TIMEOUT).await?.release().await?)
             }
             Self::Etcd(client) => client.cycle(name).await,
         }
     }
 
-    /// Retries until any lock is granted. Each try has its own lock, so it never waits for an earlier try.
+    /// Retries until any lock is granted. Each attempt has its own lock, so it never waits for an earlier
+    /// attempt.
     async fn next_grant(&self) {
         let new_name = || format!("next/{}", rand::random::<u64>());
         match self {
             Self::LockNode(client) => {
-                while client.acquire(&[new_name()], CYCLE_MAX).await.is_err() {
+                while client.acquire(&[new_name()], CYCLE_TIMEOUT).await.is_err() {
                     sleep(RETRY_AFTER).await;
                 }
             }
             // etcd's client does not retry by itself, and a request to a killed leader fails only after
-            // seconds. The tries overlap, because a timeout for each would add to etcd's time.
+            // seconds. The attempts overlap, because a timeout for each would add to etcd's time.
             Self::Etcd(client) => {
-                let mut tries = JoinSet::new();
+                let mut attempts = JoinSet::new();
                 let mut ticks = interval(RETRY_AFTER);
                 loop {
                     tokio::select! {
                         _ = ticks.tick() => {
                             let client = client.clone();
                             let name = new_name();
-                            tries.spawn(async move { client.acquire(&name).await });
+                            attempts.spawn(async move { client.acquire(&name).await });
                         }
-                        Some(tried) = tries.join_next() => if matches!(tried, Ok(Ok(_))) {
+                        Some(tried) = attempts.join_next() => if matches!(tried, Ok(Ok(_))) {
                             return;
                         }
                     }
@@ -115,33 +116,34 @@ impl Client {
     }
 }
 
-/// Runs the clients of one point for a third of `measured` as warm-up, and then for `measured`.
-/// The same `seed` gives an open workload the same start times.
+/// Runs a workload for a third of `measured` as warm-up, and then for `measured`. The same `seed` gives an
+/// open workload the same start times.
 pub(crate) async fn run(
     cluster: &mut Cluster,
-    point: Point,
+    workload: Workload,
     measured: Duration,
     seed: u64,
 ) -> anyhow::Result<Sample> {
-    let count = match point {
-        Point::OwnLocks { clients } | Point::OneLock { clients } => clients,
-        Point::Open { per_s } => per_s.min(OPEN_CLIENTS),
+    let count = match workload {
+        Workload::OwnLocks { clients } | Workload::OneLock { clients } => clients,
+        Workload::Open { per_s } => per_s.min(OPEN_CLIENTS),
     };
     let name = cluster.name();
     let first_term = cluster.term().await?;
     let clients = connect_all(cluster, count).await?;
     let begin = Instant::now() + measured / 3;
     let end = begin + measured;
-    let cycles = match point {
-        Point::OwnLocks { .. } => run_closed(&clients, |at| format!("own/{at}"), end).await,
-        Point::OneLock { .. } => run_closed(&clients, |_| "same".to_owned(), end).await,
-        Point::Open { per_s } => run_open(&clients, per_s, seed, end).await,
+    let cycles = match workload {
+        Workload::OwnLocks { .. } => run_closed(&clients, |at| format!("own/{at}"), end).await,
+        Workload::OneLock { .. } => run_closed(&clients, |_| "same".to_owned(), end).await,
+        Workload::Open { per_s } => run_open(&clients, per_s, seed, end).await,
     };
     let mut cycles = cycles.with_context(|| format!("a cycle of {name} failed"))?;
     let elections = cluster.term().await?.saturating_sub(first_term);
     clients.into_iter().map(Client::close).collect::<JoinSet<()>>().join_all().await;
 
-    // The times include the cycles that end too late for the rate: these may be the slowest ones.
+    // Drop the warm-up. Cycles that finish after `end` do not count for throughput, but do for latency: they
+    // may be the slowest.
     cycles.retain(|cycle| cycle.end >= begin);
     anyhow::ensure!(!cycles.is_empty(), "{name} completed no cycle in {measured:?}");
     let mut took_ms: Vec<f64> =
@@ -164,14 +166,14 @@ pub(crate) async fn first_cycle(cluster: &mut Cluster) -> anyhow::Result<Duratio
 
 /// Kills the leader and returns how long it takes until a client that had a session is granted a lock.
 pub(crate) async fn failover(cluster: &mut Cluster) -> anyhow::Result<Duration> {
-    // Waits for the member that the last failover has restarted.
+    // Wait for the member that the previous failover restarted.
     cluster.leader().await?;
     let client = Client::connect(cluster.kind(), &cluster.urls()).await?;
     client.cycle("failover").await?;
     let leader = cluster.leader().await?;
     let begun = Instant::now();
     cluster.kill(leader).await?;
-    timeout(CYCLE_MAX, client.next_grant())
+    timeout(CYCLE_TIMEOUT, client.next_grant())
         .await
         .context("no lock was granted after the leader was killed")?;
     let took = begun.elapsed();
@@ -185,7 +187,7 @@ async fn connect_all(cluster: &mut Cluster, count: u32) -> anyhow::Result<Vec<Cl
     let leader = cluster.leader().await?;
     let urls = match kind {
         Kind::LockNode => cluster.urls(),
-        // The fastest way: other members of etcd forward each request to the leader.
+        // Connect directly to the leader, which is fastest: etcd's followers would forward each request.
         Kind::Etcd => vec![cluster.urls().swap_remove(leader)],
     };
     let mut clients = Vec::new();
@@ -195,7 +197,7 @@ async fn connect_all(cluster: &mut Cluster, count: u32) -> anyhow::Result<Vec<Cl
             let urls = urls.clone();
             connecting.spawn(async move {
                 let client = Client::connect(kind, &urls).await?;
-                // Opens the session of a lock client.
+                // The first cycle opens the lock client's session.
                 client.cycle(&format!("own/{at}")).await?;
                 anyhow::Ok(client)
             });
@@ -247,8 +249,9 @@ async fn run_open(clients: &[Client], per_s: u32, seed: u64, end: Instant) -> an
         }
         sleep_until(start).await;
         running.spawn(async move {
-            timeout(CYCLE_MAX, client.cycle(&format!("open/{at}"))).await??;
-            // Counts from the intended start. Otherwise a stall of the machine would hide slow cycles.
+            timeout(CYCLE_TIMEOUT, client.cycle(&format!("open/{at}"))).await??;
+            // Measure from the scheduled start, or a machine stall would hide slow cycles (coordinated
+            // omission).
             anyhow::Ok(start..Instant::now())
         });
         while let Some(cycle) = running.try_join_next() {

@@ -26,7 +26,7 @@ use clap::Parser;
 use service_kit::profile;
 
 use crate::cluster::{Cluster, Kind};
-use crate::load::Point;
+use crate::load::Workload;
 
 /// Benchmark the lock cluster against etcd: throughput, latency and failover time.
 #[derive(Debug, Parser)]
@@ -136,9 +136,9 @@ async fn main() -> anyhow::Result<()> {
     let args = Args::try_parse().unwrap_or_else(|error| removed::explain(error).exit());
     // Each client needs a connection on both sides.
     rlimit::increase_nofile_limit(u64::MAX).context("raising the open file limit")?;
-    // Whichever ends first, the other is dropped: that kills the servers and deletes their data.
+    // Ctrl-C drops `run`, which kills the servers and deletes their data.
     tokio::select! {
-        // The signal is watched before the first server starts. Otherwise it could leave them running.
+        // Install the signal handler before the first server starts, or Ctrl-C could leave servers running.
         biased;
         _ = tokio::signal::ctrl_c() => anyhow::bail!("interrupted"),
         done = run(&args) => done,
@@ -152,8 +152,8 @@ async fn run(args: &Args) -> anyhow::Result<()> {
     };
     let dir = dir.context("creating the data directory")?;
     let mut clusters = start_clusters(args, dir.path()).await?;
-    let of_node = clusters[0].profile().await;
-    if of_node == "debug" || profile::NAME == "debug" {
+    let node_profile = clusters[0].profile().await;
+    if node_profile == "debug" || profile::NAME == "debug" {
         eprintln!("this is a debug build, so its results are not representative; build with --release");
     }
 
@@ -170,7 +170,7 @@ async fn run(args: &Args) -> anyhow::Result<()> {
     if args.rounds > 0 {
         run_rounds(args, &mut clusters).await?;
     }
-    println!("Build profiles: lock-node {of_node}, lock-bench {}.", profile::NAME);
+    println!("Build profiles: lock-node {node_profile}, lock-bench {}.", profile::NAME);
 
     if args.failovers == 0 {
         return Ok(());
@@ -205,20 +205,21 @@ async fn start_clusters(args: &Args, dir: &Path) -> anyhow::Result<Vec<Cluster>>
 /// Measures each workload on each cluster, and prints the table.
 async fn run_rounds(args: &Args, clusters: &mut [Cluster]) -> anyhow::Result<()> {
     let names: Vec<&str> = clusters.iter().map(Cluster::name).collect();
-    let mut points: Vec<Point> = args.clients.iter().map(|&clients| Point::OwnLocks { clients }).collect();
+    let mut workloads: Vec<Workload> =
+        args.clients.iter().map(|&clients| Workload::OwnLocks { clients }).collect();
     if args.waiters > 0 {
-        points.push(Point::OneLock { clients: args.waiters });
+        workloads.push(Workload::OneLock { clients: args.waiters });
     }
-    points.extend(args.rates.iter().map(|&per_s| Point::Open { per_s }));
-    let mut samples = vec![vec![Vec::new(); clusters.len()]; points.len()];
+    workloads.extend(args.rates.iter().map(|&per_s| Workload::Open { per_s }));
+    let mut samples = vec![vec![Vec::new(); clusters.len()]; workloads.len()];
     for round in 0..args.rounds as usize {
-        for (point, samples) in points.iter().zip(&mut samples) {
-            // Another cluster begins in each round, so that neither always runs after the other.
+        for (workload, samples) in workloads.iter().zip(&mut samples) {
+            // Alternate which cluster goes first, to avoid an ordering bias.
             for turn in 0..clusters.len() {
                 let at = (round + turn) % clusters.len();
-                let sample = load::run(&mut clusters[at], *point, args.measure, round as u64).await?;
+                let sample = load::run(&mut clusters[at], *workload, args.measure, round as u64).await?;
                 eprintln!(
-                    "round {}: {point}  {:<9} {:>6.0} cycles/s",
+                    "round {}: {workload}  {:<9} {:>6.0} cycles/s",
                     round + 1,
                     names[at],
                     sample.cycles_per_s
@@ -227,8 +228,8 @@ async fn run_rounds(args: &Args, clusters: &mut [Cluster]) -> anyhow::Result<()>
             }
         }
     }
-    println!("{}", report::table(&names, &points, &samples));
-    println!("{}", report::notes(&names, &points, &samples));
+    println!("{}", report::table(&names, &workloads, &samples));
+    println!("{}", report::notes(&names, &workloads, &samples));
     Ok(())
 }
 

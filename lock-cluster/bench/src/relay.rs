@@ -1,10 +1,10 @@
-//! A TCP relay that makes a member seem far away from the other members.
+//! A TCP relay that adds latency between members.
 //!
 //! Bytes arrive half a round trip after they were sent, in both directions. The relay continues to read while
 //! earlier bytes wait, so the delay does not limit the throughput. It loses and reorders nothing.
 //!
-//! The relay uses threads, because the timers of tokio would add about a millisecond in each direction, and
-//! busy clients would delay its tasks.
+//! The relay uses threads, because tokio's timers would add about a millisecond in each direction, and busy
+//! clients would delay its tasks.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
@@ -30,7 +30,7 @@ pub(crate) fn start(member_port: u16, round_trip: Duration) -> io::Result<u16> {
 }
 
 fn connect(caller: &TcpStream, member_port: u16, round_trip: Duration) -> io::Result<()> {
-    // On a real network, the caller cannot send before the handshake of TCP is complete.
+    // Simulate the TCP handshake, which takes one round trip.
     thread::sleep(round_trip);
     let member = TcpStream::connect((Ipv4Addr::LOCALHOST, member_port))?;
     caller.set_nodelay(true)?;

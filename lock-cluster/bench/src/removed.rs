@@ -1,4 +1,4 @@
-//! Names what replaces the commands and flags of version 0.1.
+//! Error messages that name the replacements for commands and flags removed since version 0.1.
 
 use clap::error::{ContextKind, ErrorKind};
 

@@ -1,27 +1,26 @@
 //! The results as text: medians over the rounds, and ratios that are calculated within each round.
 
-use crate::load::{Point, Sample};
+use crate::load::{Sample, Workload};
 
-/// The table. `samples` has a list for each point, in it a list for each cluster, in it a sample for each
-/// round.
-pub(crate) fn table(names: &[&str], points: &[Point], samples: &[Vec<Vec<Sample>>]) -> String {
+/// Renders the results table. `samples` is indexed by workload, then cluster, then round.
+pub(crate) fn table(names: &[&str], workloads: &[Workload], samples: &[Vec<Vec<Sample>>]) -> String {
     let p50 = "\np50 ms";
     let p99 = "\np99 ms";
     let second = format!("{}\ncycles/s", names.get(1).unwrap_or(&"etcd"));
     let header =
         ["", "lock-node\ncycles/s", p50, p99, second.as_str(), p50, p99, "\nratio (lowest to highest)"];
     let mut table = service_kit::table_of_numbers(header, 1);
-    for (point, clusters) in points.iter().zip(samples) {
-        let mut row = vec![point.to_string()];
+    for (workload, clusters) in workloads.iter().zip(samples) {
+        let mut row = vec![workload.to_string()];
         for rounds in clusters {
-            let of = |figure: fn(&Sample) -> f64| median(rounds.iter().map(figure).collect());
+            let of = |metric: fn(&Sample) -> f64| median(rounds.iter().map(metric).collect());
             row.push(format!("{:.0}", of(|sample| sample.cycles_per_s)));
             row.push(format!("{:.2}", of(|sample| sample.p50_ms)));
             row.push(format!("{:.2}", of(|sample| sample.p99_ms)));
         }
-        // The rate of an open workload is given, so its ratio says nothing.
+        // An open workload's rate is an input, so a throughput ratio would be meaningless.
         if let [ours, theirs] = &clusters[..]
-            && !matches!(point, Point::Open { .. })
+            && !matches!(workload, Workload::Open { .. })
         {
             row.push(ratio(ours, theirs, |sample| sample.cycles_per_s));
         }
@@ -30,12 +29,12 @@ pub(crate) fn table(names: &[&str], points: &[Point], samples: &[Vec<Vec<Sample>
     table.trim_fmt()
 }
 
-/// The lines below the table: the median cycle of each open workload in comparison, and the elections.
-pub(crate) fn notes(names: &[&str], points: &[Point], samples: &[Vec<Vec<Sample>>]) -> String {
+/// Renders the lines below the table: p50 latency ratios for the open workloads, and election counts.
+pub(crate) fn notes(names: &[&str], workloads: &[Workload], samples: &[Vec<Vec<Sample>>]) -> String {
     let mut lines = Vec::new();
-    let single = points.iter().position(|point| *point == Point::OwnLocks { clients: 1 });
-    for (point, clusters) in points.iter().zip(samples) {
-        let Point::Open { per_s } = point else { continue };
+    let single = workloads.iter().position(|workload| *workload == Workload::OwnLocks { clients: 1 });
+    for (workload, clusters) in workloads.iter().zip(samples) {
+        let Workload::Open { per_s } = workload else { continue };
         let mut compare = |at: usize, base_name: &str, base: &[Sample]| {
             let ratio = ratio(&clusters[at], base, |sample| sample.p50_ms);
             lines.push(format!(
@@ -60,7 +59,7 @@ pub(crate) fn notes(names: &[&str], points: &[Point], samples: &[Vec<Vec<Sample>
     lines.join("\n")
 }
 
-/// One line about the times between the death of a leader and the next granted lock.
+/// Summarizes failover times, each measured from killing the leader to the next grant.
 pub(crate) fn failovers(name: &str, took_ms: &[f64]) -> String {
     let longest = took_ms.iter().copied().fold(0.0, f64::max);
     let kills = took_ms.len();
@@ -68,10 +67,10 @@ pub(crate) fn failovers(name: &str, took_ms: &[f64]) -> String {
     format!("failover of {name}, {kills} kills: median {median:.0} ms, longest {longest:.0} ms")
 }
 
-/// Divides a figure by that of `base` in each round, and returns the median and the range.
-fn ratio(rounds: &[Sample], base: &[Sample], figure: fn(&Sample) -> f64) -> String {
+/// Divides a metric by that of `base` in each round, and formats the median ratio and the range.
+fn ratio(rounds: &[Sample], base: &[Sample], metric: fn(&Sample) -> f64) -> String {
     let mut ratios: Vec<f64> =
-        rounds.iter().zip(base).map(|(sample, base)| figure(sample) / figure(base)).collect();
+        rounds.iter().zip(base).map(|(sample, base)| metric(sample) / metric(base)).collect();
     ratios.sort_by(f64::total_cmp);
     let lowest = ratios[0];
     let highest = ratios[ratios.len() - 1];
@@ -97,7 +96,7 @@ mod tests {
             cycles.iter().map(sample).collect()
         };
         let samples = [vec![rounds(&[40.0, 8.0, 12.0]), rounds(&[10.0, 4.0, 6.0])]];
-        let table = table(&["lock-node", "etcd"], &[Point::OwnLocks { clients: 3 }], &samples);
+        let table = table(&["lock-node", "etcd"], &[Workload::OwnLocks { clients: 3 }], &samples);
         assert!(table.ends_with("2.00x (2.00x to 4.00x)"), "{table}");
     }
 

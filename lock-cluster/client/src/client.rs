@@ -15,12 +15,12 @@ use crate::grant::{Attempt, Grant};
 use crate::rules::{self, Acquired};
 use crate::session::KeepAlivePause;
 use crate::shared::Shared;
-use crate::transport::{Answered, Transport};
+use crate::transport::{CallOutcome, Transport};
 
-/// How long after its wait an acquire still looks for an answer: two elections of a busy cluster.
-const ANSWER_GRACE: Duration = Duration::from_secs(4);
-/// How long after its wait an acquire also asks the next member.
-const ACQUIRE_GRACE: Duration = Duration::from_millis(2_500);
+/// How long an acquire keeps trying after its wait timeout: two elections on a busy cluster.
+const RESPONSE_GRACE: Duration = Duration::from_secs(4);
+/// How long after its wait timeout an acquire is hedged to the next member.
+const ACQUIRE_HEDGE_AFTER: Duration = Duration::from_millis(2_500);
 
 /// A client of the lock cluster. Clones share one session.
 ///
@@ -64,13 +64,13 @@ impl LockClient {
     ///
     /// # Errors
     /// [`LockError::Held`] or [`LockError::WaitTimeout`] if another session holds one of the locks;
-    /// [`LockError::Unavailable`] if no member answered; [`LockError::Invalid`] if the names or the wait are
+    /// [`LockError::Unavailable`] if no member responded; [`LockError::Invalid`] if the names or the wait are
     /// out of range.
     pub async fn acquire(&self, names: &[String], wait: Duration) -> Result<Grant, LockError> {
         self.acquire_traced(names, wait, None).await
     }
 
-    /// Like [`LockClient::acquire`], but the leader also adds its part to the trace in `traceparent` (W3C
+    /// Like [`LockClient::acquire`], but the leader also adds its span to the trace in `traceparent` (W3C
     /// Trace Context).
     ///
     /// # Errors
@@ -85,23 +85,23 @@ impl LockClient {
         WaitMs::new(millis(wait)).map_err(out_of_range("wait timeout"))?;
         let names = LockNames::parse(names).map_err(out_of_range("lock names"))?;
         let begun = Instant::now();
-        // A far cluster needs time for three log entries: the session, the acquire and the end of its wait.
-        let deadline = || begun + wait + ANSWER_GRACE + 3 * self.answer_time();
+        // Allow a distant cluster three commits: the session, the acquire and the wait's expiry.
+        let deadline = || begun + wait + RESPONSE_GRACE + 3 * self.answer_time();
         let mut has_new_session = false;
         loop {
             let attempt = Attempt::begin(&self.shared, deadline()).await?;
             let session = &attempt.session;
             let acquire_id = attempt.id;
-            let next_try = || {
+            let next_request = || {
                 let wait = wait.saturating_sub(begun.elapsed());
                 let wait_ms = WaitMs::new(millis(wait).min(WAIT_MS_MAX)).unwrap_or(WaitMs::ZERO);
                 let names = names.clone();
                 let traceparent = traceparent.clone();
                 let acquire = Acquire { acquire_id, names, wait_ms, traceparent };
-                (Call::Acquire(session.id, acquire), wait + ACQUIRE_GRACE)
+                (Call::Acquire(session.id, acquire), wait + ACQUIRE_HEDGE_AFTER)
             };
-            let Answered { answer, in_doubt, .. } = tokio::select! {
-                answer = self.shared.transport.call(deadline(), next_try) => answer?,
+            let CallOutcome { answer, in_doubt, .. } = tokio::select! {
+                answer = self.shared.transport.call(deadline(), next_request) => answer?,
                 () = session.lost() => continue,
             };
             match session.change(|rules| rules.acquired(acquire_id, answer, in_doubt)) {
@@ -111,7 +111,7 @@ impl LockClient {
                     tracing::Span::current().record("fencing_token", token);
                     return Ok(Grant::new(attempt, token, &granted.names));
                 }
-                // A new attempt, at the end of the queue, for the rest of the wait.
+                // Start a new attempt at the back of the queue, with the remaining wait time.
                 Acquired::Granted(_) | Acquired::Ended => {}
                 Acquired::SessionUnusable(_) if !has_new_session => has_new_session = true,
                 Acquired::SessionUnusable(problem) | Acquired::Refused(problem) => return Err(problem.into()),
@@ -133,24 +133,23 @@ impl LockClient {
         timeout_at(deadline, attempt.release()).await.map_err(late)?
     }
 
-    /// Returns how long the leader took to open the session, or to answer its last keep-alive; zero before
-    /// the first answer. An acquire of a free lock takes about as long. Use it to fit your deadlines to a far
-    /// cluster.
+    /// Returns the leader's latest response time for a session open or keep-alive, or zero before the first.
+    /// Acquiring a free lock takes about as long. Use it to scale your deadlines for a distant cluster.
     pub fn answer_time(&self) -> Duration {
         self.shared.transport.answer_time()
     }
 
-    /// Makes the tokens of later acquires higher than `token`. Call it when the storage has refused a write
-    /// because it has seen this token: a cluster that has lost its data counts from a lower one.
+    /// Makes the tokens of later acquires higher than `token`. Call it when your storage rejects a write
+    /// because it has already seen `token`: a cluster that lost its data restarts from a lower one.
     pub fn raise_token_floor(&self, token: u64) {
         self.shared.remember_token(token);
-        // The cluster learns the floor when a session is opened. Grants of the old session continue.
+        // The floor is sent only when a session opens, so retire this one. Its grants stay valid.
         if let Some(session) = self.shared.session() {
             session.change(rules::Session::retire);
         }
     }
 
-    /// The id of the open session. It is a secret of this client: with it, others could end the session.
+    /// Returns the open session's id. Keep it secret: anyone who knows it can close the session.
     pub fn session_id(&self) -> Option<Uuid> {
         self.shared.session().filter(|session| !session.is_lost()).map(|session| session.id.get())
     }

@@ -1,4 +1,4 @@
-//! A clock that continues while the machine sleeps.
+//! A monotonic clock that keeps running during system suspend.
 //!
 //! On Linux and macOS, Rust's `Instant` and all timers stop during a suspend, but the time of the cluster
 //! continues. A laptop that wakes up after an hour has lost its sessions, and must know that before it writes
@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-/// The time since the machine was started, including the time asleep.
+/// Returns the time since boot, including time spent suspended.
 #[cfg(any(target_os = "linux", target_os = "macos"))]
 pub(crate) fn now() -> Duration {
     #[cfg(target_os = "linux")]

@@ -1,4 +1,4 @@
-//! Requests of tools and administrators, without a session.
+//! The client for inspecting and administering the cluster. It needs no session.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -15,14 +15,14 @@ use crate::lazy_pipe::Reply;
 use crate::rules::NodeUrl;
 use crate::transport::{Transport, read_problem, root_cause};
 
-/// How long a member may take for its status: a new connection and a request on the slowest network.
-const STATUS_MAX: Duration = Duration::from_secs(5);
-/// When the next member is asked, too, and how long members are asked altogether.
-const ASK: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(8)];
-/// The same for a change of members: a new voter has to receive the log first.
-const CHANGE_MEMBERS: [Duration; 2] = [Duration::from_secs(50), Duration::from_secs(60)];
+/// Timeout for one member's status. Covers a new connection and a request on the slowest network.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
+/// A request's hedging delay (when the next member is also asked) and its overall timeout.
+const REQUEST_LIMITS: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(8)];
+/// The same limits for a membership change, in which a new voter must first catch up.
+const MEMBERSHIP_LIMITS: [Duration; 2] = [Duration::from_secs(50), Duration::from_secs(60)];
 
-/// A client for tools and dashboards: it looks at the cluster, breaks locks and changes members.
+/// A client for tools and dashboards: inspects the cluster, breaks locks and changes its membership.
 #[derive(Debug)]
 pub struct ClusterClient {
     transport: Transport,
@@ -30,7 +30,7 @@ pub struct ClusterClient {
 }
 
 impl ClusterClient {
-    /// Creates a client of the cluster at `config.urls`. It uses neither the time to live nor the label.
+    /// Creates a client of the cluster at `config.urls`. The TTL and label are ignored.
     ///
     /// # Errors
     /// [`LockError::Invalid`] if there is no URL or a malformed one.
@@ -47,7 +47,7 @@ impl ClusterClient {
     /// Returns how one member sees itself and the cluster.
     ///
     /// # Errors
-    /// [`LockError::Unavailable`] if it does not answer.
+    /// [`LockError::Unavailable`] if the member does not respond.
     pub async fn status_of(&self, url: &str) -> Result<ClusterStatus, LockError> {
         Ok(self.node_status_of(url).await?.status)
     }
@@ -55,9 +55,10 @@ impl ClusterClient {
     /// Returns the same as [`ClusterClient::status_of`], with the member's host and its round trips.
     ///
     /// # Errors
-    /// [`LockError::Unavailable`] if it does not answer.
+    /// [`LockError::Unavailable`] if the member does not respond.
     pub async fn node_status_of(&self, url: &str) -> Result<NodeStatus, LockError> {
-        let request = self.transport.request(Method::GET, &format!("{url}/v1/cluster")).timeout(STATUS_MAX);
+        let request =
+            self.transport.request(Method::GET, &format!("{url}/v1/cluster")).timeout(STATUS_TIMEOUT);
         let failed = |error| LockError::unavailable(format!("{url}: {error}"));
         Ok(exchange(request).await.map_err(failed)??)
     }
@@ -68,27 +69,27 @@ impl ClusterClient {
     /// # Errors
     /// [`LockError::Unavailable`] if no leader commits the entry in time.
     pub async fn check(&self) -> Result<(), LockError> {
-        // Closes a session that was never open.
+        // Closing an unknown session is a no-op that still goes through the log.
         let path = format!("/v1/sessions/{}", uuid::Uuid::now_v7());
-        self.ask(Method::DELETE, &path, NO_BODY, ASK).await
+        self.ask(Method::DELETE, &path, NO_BODY, REQUEST_LIMITS).await
     }
 
     /// Returns the locks that are held or waited for, in the order of their names.
     ///
     /// # Errors
-    /// [`LockError::Unavailable`] if no leader answers in time.
+    /// [`LockError::Unavailable`] if no leader responds in time.
     pub async fn locks(&self, prefix: &str, limit: usize) -> Result<LockList, LockError> {
         let path = format!("/v1/locks?prefix={}&limit={limit}", encode(prefix));
-        self.ask(Method::GET, &path, NO_BODY, ASK).await
+        self.ask(Method::GET, &path, NO_BODY, REQUEST_LIMITS).await
     }
 
     /// Returns a lock, or `None` if it is free.
     ///
     /// # Errors
-    /// [`LockError::Unavailable`] if no leader answers in time.
+    /// [`LockError::Unavailable`] if no leader responds in time.
     pub async fn lock(&self, name: &str) -> Result<Option<Lock>, LockError> {
         let path = format!("/v1/locks?name={}", encode(name));
-        let mut found: LockList = self.ask(Method::GET, &path, NO_BODY, ASK).await?;
+        let mut found: LockList = self.ask(Method::GET, &path, NO_BODY, REQUEST_LIMITS).await?;
         Ok(found.locks.pop())
     }
 
@@ -99,7 +100,7 @@ impl ClusterClient {
     /// administrator.
     pub async fn break_lock(&self, name: &str, fencing_token: u64) -> Result<Broken, LockError> {
         let path = format!("/v1/locks/break?name={}", encode(name));
-        self.ask(Method::POST, &path, Some(Break { fencing_token }), ASK).await
+        self.ask(Method::POST, &path, Some(Break { fencing_token }), REQUEST_LIMITS).await
     }
 
     /// Adds a member to the cluster.
@@ -107,7 +108,7 @@ impl ClusterClient {
     /// # Errors
     /// [`LockError::Invalid`] if the cluster rejects it.
     pub async fn add_member(&self, member: &AddMember) -> Result<ClusterStatus, LockError> {
-        self.ask(Method::POST, "/v1/cluster/members", Some(member), CHANGE_MEMBERS).await
+        self.ask(Method::POST, "/v1/cluster/members", Some(member), MEMBERSHIP_LIMITS).await
     }
 
     /// Makes a member a voter, after it has received the log.
@@ -116,7 +117,7 @@ impl ClusterClient {
     /// [`LockError::Invalid`] if the cluster rejects it.
     pub async fn promote_member(&self, id: u64) -> Result<ClusterStatus, LockError> {
         let path = format!("/v1/cluster/members/{id}/promote");
-        self.ask(Method::POST, &path, NO_BODY, CHANGE_MEMBERS).await
+        self.ask(Method::POST, &path, NO_BODY, MEMBERSHIP_LIMITS).await
     }
 
     /// Removes a member from the cluster.
@@ -125,25 +126,25 @@ impl ClusterClient {
     /// [`LockError::Invalid`] if the cluster rejects it.
     pub async fn remove_member(&self, id: u64) -> Result<ClusterStatus, LockError> {
         let path = format!("/v1/cluster/members/{id}");
-        self.ask(Method::DELETE, &path, NO_BODY, CHANGE_MEMBERS).await
+        self.ask(Method::DELETE, &path, NO_BODY, MEMBERSHIP_LIMITS).await
     }
 
-    /// Returns what a new cluster needs if this one is lost: see [`ClusterClient::restore`].
+    /// Returns a backup, which contains the latest fencing token. See [`ClusterClient::restore`].
     ///
     /// # Errors
-    /// [`LockError::Unavailable`] if no leader answers in time.
+    /// [`LockError::Unavailable`] if no leader responds in time.
     pub async fn backup(&self) -> Result<Backup, LockError> {
-        self.ask(Method::GET, "/v1/cluster/backup", NO_BODY, ASK).await
+        self.ask(Method::GET, "/v1/cluster/backup", NO_BODY, REQUEST_LIMITS).await
     }
 
-    /// Makes all later fencing tokens higher than those of the cluster that `backup` is from: above
-    /// `token_floor`, or far above the backup's.
+    /// Raises the fencing tokens above those of the backed-up cluster: above `token_floor` if given, or else
+    /// far above the backup's token.
     ///
     /// # Errors
     /// [`LockError::Invalid`] if the floor is below the backup's tokens. Nothing is changed then.
     pub async fn restore(&self, backup: &Backup, token_floor: Option<u64>) -> Result<Restored, LockError> {
         let query = token_floor.map(|floor| format!("?token_floor={floor}")).unwrap_or_default();
-        self.ask(Method::POST, &format!("/v1/cluster/restore{query}"), Some(backup), ASK).await
+        self.ask(Method::POST, &format!("/v1/cluster/restore{query}"), Some(backup), REQUEST_LIMITS).await
     }
 
     async fn ask<T: DeserializeOwned>(
@@ -151,7 +152,7 @@ impl ClusterClient {
         method: Method,
         path: &str,
         body: Option<impl Serialize>,
-        [time, total]: [Duration; 2],
+        [hedge_after, total]: [Duration; 2],
     ) -> Result<T, LockError> {
         let send = |node| {
             let request = self.transport.request(method.clone(), &format!("{node}{path}"));
@@ -159,7 +160,7 @@ impl ClusterClient {
                 Some(body) => request.json(body),
                 None => request,
             };
-            (exchange(request), time)
+            (exchange(request), hedge_after)
         };
         let (answer, _) = self.transport.ask_nodes(Instant::now() + total, send).await?;
         Ok(answer?)
@@ -172,7 +173,7 @@ async fn exchange<T: DeserializeOwned>(request: RequestBuilder) -> Reply<T> {
     let response = request.send().await.map_err(root_cause)?;
     if response.status().is_success() {
         let body = response.bytes().await.map_err(root_cause)?;
-        // An answer without a body is read as `()`.
+        // Decode an empty body as `()`.
         let json = if body.is_empty() { b"null" } else { &body[..] };
         Ok(Ok(serde_json::from_slice(json).map_err(|error| format!("cannot decode the response: {error}"))?))
     } else {
@@ -180,8 +181,8 @@ async fn exchange<T: DeserializeOwned>(request: RequestBuilder) -> Reply<T> {
     }
 }
 
-/// A lock name for a query, percent-encoded. Not for a path, where URL libraries resolve the names `.` and
-/// `..`.
+/// Percent-encodes a lock name for a query string. Do not use it in a path, where URL libraries would resolve
+/// the names `.` and `..`.
 fn encode(text: &str) -> String {
     text.bytes().fold(String::with_capacity(text.len()), |mut encoded, byte| {
         if byte.is_ascii_alphanumeric() || b"-_~.".contains(&byte) {
@@ -199,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_one_value_of_a_query() {
+    fn a_lock_name_is_percent_encoded() {
         assert_eq!(encode("event/1 ä"), "event%2F1%20%C3%A4");
         assert_eq!(encode("a&b=c+d"), "a%26b%3Dc%2Bd");
     }

@@ -9,14 +9,14 @@ pub struct ClientConfig {
     /// Base URLs of the members' client ports, for example `http://127.0.0.1:8501`. One is enough; all are
     /// better.
     pub urls: Vec<String>,
-    /// How long the session outlives this process (0.5 s to 300 s). It is kept alive every third of this
-    /// time.
+    /// The session's time to live (TTL), 0.5 s to 300 s: how long it lasts without a keep-alive. Keep-alives
+    /// are sent every third of the TTL.
     ///
     /// A lock survives a change of leader if the other two thirds cover the election and the search for the
     /// new leader. If the members are far away, choose at least 5 s and at least 30 round trips. For
     /// example, choose 10 s if a round trip takes 300 ms.
     pub ttl: Duration,
-    /// The name of this client for people who look at the cluster: at most 128 bytes.
+    /// This client's name in lock listings; at most 128 bytes.
     pub label: String,
     /// The highest fencing token that this client's storage has seen, 0 if none. A cluster that has lost its
     /// data then continues with higher tokens.

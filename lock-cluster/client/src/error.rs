@@ -1,4 +1,4 @@
-//! Why there is no lock, named for what the caller can do next.
+//! The client's errors, grouped by what the caller can do next.
 
 use lock_api::{Problem, Reason};
 
@@ -11,10 +11,10 @@ pub enum LockError {
     /// The lock was not granted within the wait. Nothing of the attempt remains.
     #[error("the lock was not granted in time")]
     WaitTimeout,
-    /// No member gave an answer before the deadline. The attempt is given up in the background.
+    /// No member could serve the request before the deadline. The attempt is released in the background.
     #[error("the lock cluster did not respond: {detail}")]
     Unavailable {
-        /// What the last member answered, or why it could not be reached.
+        /// The last member's error, or why it could not be reached.
         detail: String,
     },
     /// The session has ended. Another client may hold the locks that it held.
@@ -23,15 +23,15 @@ pub enum LockError {
     /// The lock is not held, or the acquisition was never granted.
     #[error("not found: {detail}")]
     NotFound {
-        /// The cluster's answer.
+        /// The cluster's error message.
         detail: String,
     },
-    /// The cluster rejected the request. Repeating it does not help.
+    /// The cluster rejected the request. Retrying will not help.
     #[error("rejected as {slug}: {detail}")]
     Invalid {
         /// The last segment of the problem's type, for example `invalid-request`.
         slug: String,
-        /// The cluster's answer.
+        /// The cluster's error message.
         detail: String,
     },
 }

@@ -1,8 +1,7 @@
-//! Attempts to acquire locks, and the locks that they hold.
+//! Acquire attempts and grants, both of which release their locks on drop.
 //!
-//! An [`Attempt`] exists from before its first request is sent. If it is dropped at any point and may hold a
-//! lock or a place in the queue, a background task releases it until the cluster confirms that, or the
-//! session has ended.
+//! An [`Attempt`] is created before its first request is sent. If it is dropped while it may hold a lock or a
+//! queue position, a background task retries the release until the cluster confirms it or the session ends.
 
 use std::fmt;
 use std::future::Future;
@@ -17,14 +16,14 @@ use crate::error::LockError;
 use crate::rules;
 use crate::session::{KeepAlivePause, SharedSession};
 use crate::shared::Shared;
-use crate::transport::Answered;
+use crate::transport::CallOutcome;
 
-/// When a release also asks the next member. Short, because the next client is waiting for it.
-const RELEASE_MAX: Duration = Duration::from_millis(1_500);
-/// The pause before a release that the cluster had no room for is repeated.
+/// The hedging delay for a release. Short, because the next client is waiting for the lock.
+const RELEASE_HEDGE_AFTER: Duration = Duration::from_millis(1_500);
+/// The delay before retrying a release that hit a cluster limit.
 const RELEASE_PAUSE: Duration = Duration::from_millis(100);
 
-/// One attempt of a session.
+/// One attempt to acquire locks, identified by its session and acquire id.
 #[derive(Debug)]
 pub(crate) struct Attempt {
     client: Arc<Shared>,
@@ -53,7 +52,7 @@ impl Attempt {
 
 impl Drop for Attempt {
     fn drop(&mut self) {
-        if !self.is_released && !self.session.look(|rules| rules.has_finished(self.id)) {
+        if !self.is_released && !self.session.read(|rules| rules.has_finished(self.id)) {
             drop(self.spawn_release());
         }
     }
@@ -62,15 +61,15 @@ impl Drop for Attempt {
 /// Sends the release until the cluster has confirmed it, or until the session has ended and released
 /// everything.
 async fn release(client: Arc<Shared>, session: Arc<SharedSession>, id: AcquireId) -> Result<(), LockError> {
-    let next_try = || (Call::Release(session.id, id), RELEASE_MAX);
+    let next_request = || (Call::Release(session.id, id), RELEASE_HEDGE_AFTER);
     loop {
-        // A keep-alive can postpone the end of the session meanwhile, so this call may have to be repeated.
+        // A keep-alive can extend the session past this deadline, in which case the loop retries.
         let deadline = Instant::now() + session.time_left();
         let answer = tokio::select! {
-            answer = client.transport.call(deadline, next_try) => answer,
+            answer = client.transport.call(deadline, next_request) => answer,
             () = session.lost() => return Err(LockError::SessionLost),
         };
-        let Ok(Answered { answer, .. }) = answer else { continue };
+        let Ok(CallOutcome { answer, .. }) = answer else { continue };
         match session.change(|rules| rules.released(id, answer)) {
             Some(result) => return Ok(result?),
             None => sleep(RELEASE_PAUSE).await,
@@ -113,26 +112,25 @@ impl Grant {
         Self { attempt, fencing_token, names: names.iter().map(ToString::to_string).collect() }
     }
 
-    /// The fencing token, higher than the token of every earlier grant. With it, your storage can refuse a
-    /// holder that was stopped for too long. If you read before you write, store the token before that read,
+    /// The fencing token, higher than the token of every earlier grant. With it, your storage can reject a
+    /// holder that was paused for too long. If you read before you write, store the token before that read,
     /// or let the write also compare a version. Otherwise the earlier holder can still write between your
     /// read and your write.
     pub fn fencing_token(&self) -> u64 {
         self.fencing_token
     }
 
-    /// The number of the request in its session, as lists of locks show it.
+    /// The acquisition's id within its session, as shown in lock listings.
     pub fn acquire_id(&self) -> u64 {
         self.attempt.id.get()
     }
 
-    /// The locks.
+    /// The names of the locks.
     pub fn names(&self) -> &[String] {
         &self.names
     }
 
-    /// The session that holds the locks. It is a secret of this client: with it, others could end the
-    /// session.
+    /// The id of the session that holds the locks. Keep it secret: anyone who knows it can close the session.
     pub fn session_id(&self) -> uuid::Uuid {
         self.attempt.session.id.get()
     }
@@ -143,7 +141,7 @@ impl Grant {
         self.attempt.session.lost_or_broken(self.attempt.id).await;
     }
 
-    /// Whether the locks are lost, by the clock and the last keep-alive.
+    /// Whether the locks are lost, according to the local clock and the last keep-alive.
     pub fn is_lost(&self) -> bool {
         self.attempt.session.is_lost() || self.is_broken()
     }
@@ -153,9 +151,9 @@ impl Grant {
         std::time::Instant::now() + self.attempt.session.time_left()
     }
 
-    /// Whether an administrator broke the locks. The session and its other grants continue.
+    /// Whether an administrator broke the locks. The session and its other grants stay valid.
     pub fn is_broken(&self) -> bool {
-        self.attempt.session.look(|rules| rules.is_broken(self.attempt.id))
+        self.attempt.session.read(|rules| rules.is_broken(self.attempt.id))
     }
 
     /// Stops the keep-alive of this grant's session until the returned value is dropped.
@@ -163,7 +161,7 @@ impl Grant {
         self.attempt.session.pause()
     }
 
-    /// Makes the client open another session for later acquires. This grant continues.
+    /// Makes the client open another session for later acquires. This grant stays valid.
     pub fn retire_session(&self) {
         self.attempt.session.change(rules::Session::retire);
     }

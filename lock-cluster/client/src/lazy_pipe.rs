@@ -1,8 +1,8 @@
-//! [`Link`]: the pipe to one member, from the moment when a call first needs it.
+//! [`LazyPipe`]: a connection to one member, opened in the background when a call first needs it.
 //!
-//! A new pipe costs two round trips, and more with TLS. Until then, a far member looks like a missing one.
-//! So the calls wait only briefly, and then ask other members. A task continues to open the pipe, and a later
-//! try uses it.
+//! Opening a pipe takes two round trips, or more with TLS. Meanwhile, a distant member looks the same as an
+//! unreachable one. So calls wait only briefly before trying other members, while a task keeps opening the
+//! pipe for later requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,29 +14,32 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::pipe::Pipe;
 
-/// The reply of one member: its answer, or why there is none.
+/// One member's response, or a transport error.
 pub(crate) type Reply<T> = Result<Result<T, Problem>, String>;
 
-/// Calls wait for a new pipe until it is this old, so a missing machine does not use up their time.
+/// Calls wait for a new pipe only until it is this old, so an unreachable member cannot use up their
+/// deadlines.
 const WAIT_MAX: Duration = Duration::from_millis(800);
-/// The same for an address that only a member has named. Behind a load balancer, it never answers.
-const NAMED_WAIT_MAX: Duration = Duration::from_millis(200);
-/// When the task gives up: after four round trips of the slowest network that the members support.
-const OPEN_MAX: Duration = Duration::from_secs(8);
+/// The same limit for an address known only from a leader hint. Behind a load balancer, such an address is
+/// unreachable.
+const HINTED_WAIT_MAX: Duration = Duration::from_millis(200);
+/// The timeout for opening a pipe: four round trips on the slowest supported network.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(8);
 const TOO_SLOW: &str = "connection timed out";
 
 /// A pipe that is being opened, is open, or has failed.
 #[derive(Debug)]
-pub(crate) struct Link {
+pub(crate) struct LazyPipe {
     opened: Arc<SetOnce<Reply<Pipe>>>,
     wait_until: Instant,
-    /// Why the member rejected the previous link. The rejection of a far member arrives when no call waits.
+    /// Why the member rejected the previous pipe. Kept because a distant member's rejection arrives after its
+    /// callers have stopped waiting.
     rejection: Option<Problem>,
     task: AbortOnDropHandle<()>,
 }
 
-impl Link {
-    /// Runs `opening` in the background. `previous` is the failed link that this one replaces.
+impl LazyPipe {
+    /// Runs `opening` in the background. `previous` is the failed pipe that this one replaces.
     pub(crate) fn open(
         opening: impl Future<Output = Reply<Pipe>> + Send + 'static,
         previous: Option<&Self>,
@@ -44,18 +47,19 @@ impl Link {
         let opened = Arc::new(SetOnce::new());
         let result = opened.clone();
         let task = AbortOnDropHandle::new(tokio::spawn(async move {
-            let _ = result.set(timeout(OPEN_MAX, opening).await.unwrap_or_else(|_| Err(TOO_SLOW.to_owned())));
+            let _ =
+                result.set(timeout(OPEN_TIMEOUT, opening).await.unwrap_or_else(|_| Err(TOO_SLOW.to_owned())));
         }));
-        let rejection = match previous.and_then(|link| link.opened.get()) {
+        let rejection = match previous.and_then(|lazy_pipe| lazy_pipe.opened.get()) {
             Some(Ok(Err(problem))) => Some(problem.clone()),
             _ => None,
         };
         Self { opened, wait_until: Instant::now() + WAIT_MAX, rejection, task }
     }
 
-    /// Lets calls wait less for this link, because its address is not a configured one.
+    /// Shortens the callers' wait. For an address that came from a leader hint and is not configured.
     pub(crate) fn shorten_wait(&mut self) {
-        self.wait_until = Instant::now() + NAMED_WAIT_MAX;
+        self.wait_until = Instant::now() + HINTED_WAIT_MAX;
     }
 
     pub(crate) fn is_opening(&self) -> bool {

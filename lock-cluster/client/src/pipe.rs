@@ -1,19 +1,18 @@
-//! One connection to a member, shared by all calls of a client.
+//! [`Pipe`]: a multiplexed connection to one member, shared by all of a client's calls.
 //!
-//! A task owns the connection. It writes the calls that have come together with one write, and passes each
-//! answer to its caller. When the connection ends, the callers in progress get no answer; what became of
-//! their calls is then unknown.
+//! A task owns the connection. It batches queued calls into one write, and routes each response to its
+//! caller. If the connection ends, the outcome of in-flight calls is unknown.
 //!
-//! A member that is frozen or unreachable neither answers nor closes the connection. The same happens if a
-//! firewall has forgotten the connection. So a member that has calls to answer and is silent gets an empty
-//! frame, which it has to return. If that does not come back, two things begin:
+//! A frozen or unreachable member neither responds nor closes the connection. The same happens if a firewall
+//! drops the connection's state. So a member that is silent while calls are in flight gets a ping (an empty
+//! frame). If it does not echo the ping:
 //!
 //! * The keep-alive task is notified, and looks for another leader.
 //! * A new connection to the same member is opened. If the old one is still silent when the new one is open,
-//!   the new one takes its place, and gets all calls without an answer again.
+//!   the new one takes its place, and all in-flight calls are resent.
 //!
-//! The silent connection is closed much later, because a wait loses its place in the queue with its last
-//! connection.
+//! The silent connection is closed much later, because a waiting acquire loses its queue position when its
+//! last connection closes.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -33,39 +32,40 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Size of one read; the buffer stays while the connection is idle.
+/// The read buffer's size. An idle connection keeps this allocation.
 const READ_BYTES: usize = 16 << 10;
-/// Calls that wait to be written. Further callers wait until there is room.
+/// The call queue's capacity. Further callers wait (backpressure).
 const QUEUE_MAX: usize = 1_024;
-/// Bytes that wait to be written before no more calls are taken from the queue.
+/// No more calls are dequeued while this many bytes are unwritten.
 const OUT_BYTES_MAX: usize = 256 << 10;
-/// A connection is closed after so much silence of a member that has calls to answer, or so long after it was
+/// A connection is closed once it has been silent this long with calls in flight, or this long after it was
 /// replaced.
-const SILENT_MAX: Duration = Duration::from_secs(10);
+const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Queued = (Call, oneshot::Sender<Answer>);
 
-/// A connection to a member. It is closed when this is dropped.
+/// A multiplexed connection to a member. Closed on drop.
 #[derive(Debug)]
 pub(crate) struct Pipe {
     calls: mpsc::Sender<Queued>,
     _task: AbortOnDropHandle<()>,
 }
 
-/// What a pipe does about a silent member.
+/// How a pipe detects and reports an unresponsive member.
 #[derive(Clone, Debug)]
-pub(crate) struct Silence {
-    /// How often it checks. A member is silent at the second check without a word.
+pub(crate) struct LivenessCheck {
+    /// The check interval. A member is unresponsive from the second consecutive check with calls in flight
+    /// and no frame received.
     pub(crate) check_every: Duration,
-    /// Notified at each check that finds the member silent.
-    pub(crate) noticed: Arc<Notify>,
+    /// Notified by every check that finds the member unresponsive.
+    pub(crate) unresponsive: Arc<Notify>,
 }
 
 impl Pipe {
-    /// Uses a connection that was upgraded. `reconnect` tries to open another one to the same member.
+    /// Wraps an upgraded connection. `reconnect` tries to open another to the same member.
     pub(crate) fn new<Io, F>(
         io: Io,
-        silence: Silence,
+        liveness: LivenessCheck,
         reconnect: impl Fn() -> F + Send + Sync + 'static,
     ) -> Self
     where
@@ -75,7 +75,7 @@ impl Pipe {
         let (calls, queue) = mpsc::channel(QUEUE_MAX);
         let task = tokio::spawn(async move {
             let Err(error) =
-                run(io, Calls { queue, open: BTreeMap::new(), last_id: 0 }, &silence, reconnect).await;
+                run(io, Calls { queue, in_flight: BTreeMap::new(), last_id: 0 }, &liveness, reconnect).await;
             tracing::debug!(%error, "a connection to a member of the lock cluster has ended");
         });
         Self { calls, _task: AbortOnDropHandle::new(task) }
@@ -85,7 +85,8 @@ impl Pipe {
         !self.calls.is_closed()
     }
 
-    /// Makes a call. Returns `None` if its outcome is unknown, as when the connection ends before the answer.
+    /// Makes a call. Returns `None` if its outcome is unknown, as when the connection ends before the
+    /// response.
     pub(crate) async fn call(&self, call: Call) -> Option<Answer> {
         let (caller, answer) = oneshot::channel();
         self.calls.send((call, caller)).await.ok()?;
@@ -93,19 +94,19 @@ impl Pipe {
     }
 }
 
-/// The calls of a pipe, which outlive a connection that is replaced.
+/// A pipe's pending calls, which survive a reconnect.
 struct Calls {
     queue: mpsc::Receiver<Queued>,
-    /// Those that were sent and have no answer, in the order of their sending.
-    open: BTreeMap<u64, (Request, oneshot::Sender<Answer>)>,
+    /// Calls awaiting a response, keyed by request id and thus in sending order.
+    in_flight: BTreeMap<u64, (Request, oneshot::Sender<Answer>)>,
     last_id: u64,
 }
 
-/// Uses one connection after the other, until one ends without a successor.
+/// Drives the pipe across reconnects, until a connection fails without a replacement.
 async fn run<Io, F>(
     mut io: Io,
     mut calls: Calls,
-    silence: &Silence,
+    liveness: &LivenessCheck,
     reconnect: impl Fn() -> F,
 ) -> io::Result<Infallible>
 where
@@ -114,36 +115,36 @@ where
 {
     let mut replaced = JoinSet::new();
     loop {
-        let new = converse(&mut io, &mut calls, silence, &reconnect).await?;
+        let new = drive_connection(&mut io, &mut calls, liveness, &reconnect).await?;
         tracing::info!("a connection to a member of the lock cluster was silent, and was replaced");
         let old = std::mem::replace(&mut io, new);
         while replaced.try_join_next().is_some() {}
         replaced.spawn(async move {
-            sleep(SILENT_MAX).await;
+            sleep(UNRESPONSIVE_TIMEOUT).await;
             drop(old);
         });
-        calls.open.retain(|_, (_, caller)| !caller.is_closed());
+        calls.in_flight.retain(|_, (_, caller)| !caller.is_closed());
     }
 }
 
-/// Sends calls and receives answers. Returns the connection that replaces this one.
-async fn converse<Io: AsyncRead + AsyncWrite + Unpin, F: Future<Output = Option<Io>>>(
+/// Exchanges calls and responses over one connection. Returns the connection that replaces it.
+async fn drive_connection<Io: AsyncRead + AsyncWrite + Unpin, F: Future<Output = Option<Io>>>(
     io: &mut Io,
-    Calls { queue, open, last_id }: &mut Calls,
-    &Silence { check_every, ref noticed }: &Silence,
+    Calls { queue, in_flight, last_id }: &mut Calls,
+    &LivenessCheck { check_every, ref unresponsive }: &LivenessCheck,
     reconnect: &impl Fn() -> F,
 ) -> io::Result<Io> {
     let (reader, mut writer) = split(io);
     let mut reader = FrameReader::new(reader).reading(READ_BYTES);
     let mut out = BytesMut::new();
-    let repeated = ..=*last_id;
-    for (request, _) in open.values() {
+    let resent = ..=*last_id;
+    for (request, _) in in_flight.values() {
         put(&mut out, request, REQUEST_BYTES_MAX)?;
     }
     let mut deadline = WriteDeadline::default();
     let mut checks = interval_at(Instant::now() + check_every, check_every);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    // Checks since the member was last heard: while it had calls to answer, and altogether.
+    // Both count checks since the last received frame; the first only while calls are in flight.
     let mut silent_checks = 0;
     let mut idle_checks = 0;
     let mut opening: Option<Pin<Box<F>>> = None;
@@ -157,14 +158,14 @@ async fn converse<Io: AsyncRead + AsyncWrite + Unpin, F: Future<Output = Option<
                 idle_checks = 0;
                 opening = None;
                 let mut next = Some(frame?.ok_or(io::ErrorKind::UnexpectedEof)?);
-                // All answers that have arrived are passed on before a caller runs.
+                // Deliver all buffered responses before yielding to a caller.
                 while let Some(frame) = next {
                     if !frame.is_empty() {
                         let Response { id, answer } = decode(&frame)?;
-                        let call = open.remove(&id);
-                        // The refusal of a repeated call does not say what became of the first one.
+                        let call = in_flight.remove(&id);
+                        // If a resent call is rejected, the original's outcome is still unknown.
                         if let Some((_, caller)) = call
-                            && (answer.is_ok() || !repeated.contains(&id))
+                            && (answer.is_ok() || !resent.contains(&id))
                         {
                             // The caller may have stopped waiting.
                             let _ = caller.send(answer);
@@ -177,7 +178,7 @@ async fn converse<Io: AsyncRead + AsyncWrite + Unpin, F: Future<Output = Option<
                 *last_id += 1;
                 let request = Request { id: *last_id, call };
                 put(&mut out, &request, REQUEST_BYTES_MAX)?;
-                open.insert(*last_id, (request, caller));
+                in_flight.insert(*last_id, (request, caller));
             }
             written = writer.write_buf(&mut out), if !out.is_empty() => match written? {
                 0 => return Err(io::ErrorKind::WriteZero.into()),
@@ -189,13 +190,13 @@ async fn converse<Io: AsyncRead + AsyncWrite + Unpin, F: Future<Output = Option<
                 None => opening = None,
             },
             _ = checks.tick() => {
-                silent_checks = if open.is_empty() { 0 } else { silent_checks + 1 };
+                silent_checks = if in_flight.is_empty() { 0 } else { silent_checks + 1 };
                 idle_checks += 1;
-                if check_every * silent_checks >= SILENT_MAX {
+                if check_every * silent_checks >= UNRESPONSIVE_TIMEOUT {
                     return timed_out("the member is not responding");
                 }
                 if silent_checks > 1 {
-                    noticed.notify_waiters();
+                    unresponsive.notify_waiters();
                     opening.get_or_insert_with(|| Box::pin(reconnect()));
                 }
                 if silent_checks > 0 || check_every * idle_checks >= SILENCE_MAX / 3 {

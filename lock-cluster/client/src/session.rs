@@ -16,18 +16,18 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock;
 use crate::rules;
-use crate::transport::{Answered, Transport};
+use crate::transport::{CallOutcome, Transport};
 
-/// When a keep-alive also asks the next member: after a quarter of the time to live, within these limits.
-const KEEP_ALIVE_MIN: Duration = Duration::from_millis(250);
-const KEEP_ALIVE_MAX: Duration = Duration::from_millis(1_500);
-/// How much longer than a keep-alive a close may take. Without an answer, the session expires.
-const CLOSE_MAX: Duration = Duration::from_millis(1_500);
-/// How often the clock is read. Timers stop while the machine sleeps, so one timer until the end would fire
-/// too late.
+/// Bounds on a keep-alive's hedging delay, which is otherwise a quarter of the TTL.
+const HEDGE_AFTER_MIN: Duration = Duration::from_millis(250);
+const HEDGE_AFTER_MAX: Duration = Duration::from_millis(1_500);
+/// The timeout for a close, on top of the measured response time. If the close fails, the session expires.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// How often the clock is polled. Timers stop during system suspend, so a single timer for the deadline would
+/// fire too late.
 const CLOCK_EVERY: Duration = Duration::from_millis(250);
 
-/// A session, shared by its task and all its grants. Changes of the rules wake those who wait for them.
+/// A session shared by its keep-alive task and all its grants, which can wait for its state to change.
 #[derive(Debug)]
 pub(crate) struct SharedSession {
     pub(crate) id: SessionId,
@@ -46,12 +46,11 @@ impl SharedSession {
         Self { id: rules.id(), state: watch::Sender::new(State { rules, pauses: 0 }) }
     }
 
-    /// Reads the rules.
-    pub(crate) fn look<T>(&self, look: impl FnOnce(&rules::Session) -> T) -> T {
-        look(&self.state.borrow().rules)
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&rules::Session) -> T) -> T {
+        read(&self.state.borrow().rules)
     }
 
-    /// Changes the rules, and wakes the waiting tasks if a deadline has changed.
+    /// Updates the session's state, and wakes waiting tasks if a deadline changed.
     pub(crate) fn change<T>(&self, change: impl FnOnce(&mut rules::Session) -> T) -> T {
         let mut result = None;
         self.state.send_if_modified(|State { rules, .. }| {
@@ -68,12 +67,12 @@ impl SharedSession {
     }
 
     pub(crate) fn time_left(&self) -> Duration {
-        self.look(rules::Session::lost_at).saturating_sub(clock::now())
+        self.read(rules::Session::lost_at).saturating_sub(clock::now())
     }
 
-    /// Reads the clock: when the process was stopped, no task has run yet that could have recorded the loss.
+    /// Checks the clock directly: right after a process pause, no task has recorded the loss yet.
     pub(crate) fn is_lost(&self) -> bool {
-        self.look(|rules| rules.is_lost(clock::now()))
+        self.read(|rules| rules.is_lost(clock::now()))
     }
 
     /// Completes when the session is lost.
@@ -96,7 +95,7 @@ impl SharedSession {
         let _ = self.state.subscribe().wait_for(condition).await;
     }
 
-    /// Records the loss of the session when its time has passed.
+    /// Waits until the session's deadline passes, then marks it as lost.
     async fn watch_clock(&self) {
         while !self.is_lost() {
             let _ = timeout(self.time_left().min(CLOCK_EVERY), self.lost()).await;
@@ -109,18 +108,18 @@ impl SharedSession {
         loop {
             tokio::select! {
                 () = self.keep_alive_is_due() => {}
-                // Calls that wait for this member cannot ask another one. The keep-alive can, and finds the
-                // leader for them.
-                () = transport.silence() => {}
+                // Calls waiting on an unresponsive member cannot fail over by themselves. An early keep-alive
+                // finds the new leader for them.
+                () = transport.member_unresponsive() => {}
             }
-            if self.look(rules::Session::is_finished) {
+            if self.read(rules::Session::is_finished) {
                 return;
             }
             self.until(|state| state.pauses == 0).await;
             let call = self.change(|rules| rules.keep_alive(clock::now()));
-            let time = (self.look(rules::Session::ttl) / 4).clamp(KEEP_ALIVE_MIN, KEEP_ALIVE_MAX);
-            match transport.keep_alive(Instant::now() + self.time_left(), call, time).await {
-                Ok(Answered { answer, sent_at, .. }) => {
+            let hedge_after = (self.read(rules::Session::ttl) / 4).clamp(HEDGE_AFTER_MIN, HEDGE_AFTER_MAX);
+            match transport.keep_alive(Instant::now() + self.time_left(), call, hedge_after).await {
+                Ok(CallOutcome { answer, sent_at, .. }) => {
                     if let Err(problem) = &answer {
                         tracing::warn!(service.instance = label, %problem, "keep-alive rejected");
                     }
@@ -135,7 +134,7 @@ impl SharedSession {
     async fn keep_alive_is_due(&self) {
         let mut changes = self.state.subscribe();
         loop {
-            let left = self.look(rules::Session::keep_alive_at).saturating_sub(clock::now());
+            let left = self.read(rules::Session::keep_alive_at).saturating_sub(clock::now());
             if left.is_zero() {
                 return;
             }
@@ -147,7 +146,7 @@ impl SharedSession {
     }
 }
 
-/// Keeps a session alive until it ends; see the module.
+/// The keep-alive task: renews the session until it ends, then closes it unless it was lost.
 pub(crate) async fn run(
     session: Arc<SharedSession>,
     log: Arc<SessionLog>,
@@ -162,10 +161,10 @@ pub(crate) async fn run(
         }
         () = closing.cancelled() => {}
     }
-    let deadline = Instant::now() + session.time_left().min(CLOSE_MAX + transport.answer_time());
-    // Before the request is sent: the cluster may grant the locks to others before its answer arrives.
+    let deadline = Instant::now() + session.time_left().min(CLOSE_TIMEOUT + transport.answer_time());
+    // Mark it lost before sending: the cluster may grant the locks to others before its response arrives.
     session.change(rules::Session::lose);
-    if let Err(error) = transport.call(deadline, || (Call::Close(session.id), CLOSE_MAX / 3)).await {
+    if let Err(error) = transport.call(deadline, || (Call::Close(session.id), CLOSE_TIMEOUT / 3)).await {
         tracing::debug!(%error, "the session could not be closed and will expire");
     }
 }
@@ -201,8 +200,8 @@ impl SessionLog {
     }
 }
 
-/// While this exists, the session is not kept alive. Tests and demonstrations use it to simulate a stopped
-/// process.
+/// A guard that suspends the session's keep-alives. Tests and demonstrations use it to simulate a process
+/// pause.
 #[derive(Debug)]
 #[must_use = "the keep-alive continues when this is dropped"]
 pub struct KeepAlivePause {

@@ -1,4 +1,4 @@
-//! [`Shared`]: the current session of a client, and how the next one is opened.
+//! The state behind a `LockClient`. Tracks the current session, and opens a new one when needed.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,17 +17,17 @@ use uuid::Uuid;
 use crate::error::LockError;
 use crate::rules;
 use crate::session::{self, SessionLog, SharedSession};
-use crate::transport::{Answered, Transport};
+use crate::transport::{CallOutcome, Transport};
 
-/// When an open also asks the next member.
-const OPEN_MAX: Duration = Duration::from_millis(1_500);
-/// How long an open continues after the deadline of its caller. Otherwise callers with short deadlines, such
-/// as checks of readiness, would never get a session from a far cluster.
+/// The hedging delay for opening a session.
+const OPEN_HEDGE_AFTER: Duration = Duration::from_millis(1_500);
+/// How long an open continues after the caller's deadline. Otherwise callers with short deadlines, such as
+/// readiness checks, would never get a session from a distant cluster.
 const OPEN_GRACE: Duration = Duration::from_secs(15);
-/// How long a client that closes waits for releases in progress.
-const CLOSE_MAX: Duration = Duration::from_secs(3);
+/// How long `close` waits for pending releases.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What clones, attempts and background tasks share.
+/// State shared by a client's clones, attempts and background tasks.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) transport: Arc<Transport>,
@@ -36,11 +36,11 @@ pub(crate) struct Shared {
     log: Arc<SessionLog>,
     highest_token: AtomicU64,
     session: Mutex<Option<Arc<SharedSession>>>,
-    /// Locked while a session is opened, so that many first acquires at the same time open only one.
+    /// Held while opening a session, so that concurrent acquires open only one.
     opening: Arc<tokio::sync::Mutex<()>>,
     closing: CancellationToken,
     tasks: TaskTracker,
-    /// For the release of a grant that is dropped outside of a runtime.
+    /// Needed to release a grant that is dropped outside a runtime.
     runtime: Handle,
 }
 
@@ -68,7 +68,7 @@ impl Shared {
     pub(crate) async fn close(&self) {
         self.closing.cancel();
         self.tasks.close();
-        if timeout(CLOSE_MAX, self.tasks.wait()).await.is_err() {
+        if timeout(CLOSE_TIMEOUT, self.tasks.wait()).await.is_err() {
             let label = self.label.as_str();
             tracing::warn!(service.instance = label, "some locks are still held until their session expires");
         }
@@ -108,8 +108,8 @@ impl Shared {
             if let Some(attempt) = begin() {
                 return Ok(attempt);
             }
-            // In its own task: a session that is opened after this future was dropped is still kept alive,
-            // and closed.
+            // Open in a separate task, so the session is still kept alive and eventually closed if this
+            // future is dropped.
             let task = self.spawn(open_session(self.clone(), deadline, opening));
             let opened = timeout_at(deadline, task).await.map_err(|_| self.no_session())?;
             opened.unwrap_or_else(|stopped| Err(LockError::unavailable(stopped.to_string())))?;
@@ -140,14 +140,14 @@ async fn open_session(
     let highest_token = shared.highest_token.load(Ordering::Relaxed);
     let token_floor = (highest_token > 0).then(|| FencingToken::new(highest_token));
     let open = OpenSession { ttl_ms: shared.ttl, label: shared.label.clone(), token_floor };
-    let next_try = || (Call::Open(id, open.clone()), OPEN_MAX);
+    let next_request = || (Call::Open(id, open.clone()), OPEN_HEDGE_AFTER);
     let unwanted = async {
         sleep_until(deadline).await;
         shared.closing.cancelled().await;
     };
-    // A repeated open keeps the session alive, so its time counts from the try that was answered.
-    let Answered { answer, sent_at, .. } = tokio::select! {
-        answered = shared.transport.call(deadline + OPEN_GRACE, next_try) => answered?,
+    // Reopening a session renews it, so its TTL counts from the request that got the response.
+    let CallOutcome { answer, sent_at, .. } = tokio::select! {
+        answered = shared.transport.call(deadline + OPEN_GRACE, next_request) => answered?,
         () = unwanted => return Err(shared.no_session()),
     };
     let Done::Opened(opened) = answer? else {

@@ -5,11 +5,12 @@
 //! its member is alive, because it would lose its place in the queue. Instead it moves on when another call,
 //! usually the keep-alive, finds a new leader.
 //!
-//! The time of a try only decides when the next member is asked. It ends neither the try ([`Tries`]) nor a
-//! connection that is being opened ([`Link`]). So the same times work at any distance.
+//! A call's *hedging delay* only decides when the next member is also asked. It cancels neither the request
+//! ([`HedgedRequests`]) nor a connection that is being opened ([`LazyPipe`]). So the same delays work at any
+//! latency.
 //!
-//! A URL may be that of a load balancer. Then the only way to another member is a new connection to the same
-//! URL. A link that is replaced for that reason stays open until its calls have ended.
+//! A URL may point to a load balancer. Then the only way to another member is a new connection to the same
+//! URL. A pipe that is replaced for that reason stays open until its calls have ended.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -28,30 +29,31 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::clock;
 use crate::config::ClientConfig;
 use crate::error::LockError;
-use crate::hedging::Tries;
-use crate::lazy_pipe::{Link, Reply};
-use crate::pipe::{Pipe, Silence};
+use crate::hedging::HedgedRequests;
+use crate::lazy_pipe::{LazyPipe, Reply};
+use crate::pipe::{LivenessCheck, Pipe};
 use crate::rules::{NodeUrl, Nodes, Route};
 
 /// Enough for TCP and TLS at a round trip of 2 seconds, the longest that the members support.
-const CONNECT_MAX: Duration = Duration::from_secs(5);
-/// Connections that are being opened for one pipe at the same time.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The limit on concurrent connection attempts for one pipe.
 const OPENINGS_MAX: usize = 8;
-/// The first pause between them behind a load balancer, which can choose a member that hangs again and again.
+/// The initial delay between those attempts behind a load balancer, which may keep choosing a hung member.
 const BALANCED_PAUSE: Duration = Duration::from_millis(50);
-/// How often a pipe checks its member. A keep-alive leaves after a third of the time to live, and two checks
-/// notice a silent connection. So two fifths of that time are left for a new one.
+/// Liveness checks per TTL. A keep-alive is sent after a third of the TTL, and two checks detect a silent
+/// connection. That leaves at least two fifths of the TTL to reconnect.
 const CHECKS_PER_TTL: u32 = 10;
 const CHECK_MIN: Duration = Duration::from_millis(50);
 const CHECK_MAX: Duration = Duration::from_secs(1);
 
-/// How a call has ended.
+/// The final response to a call.
 #[derive(Debug)]
-pub(crate) struct Answered {
+pub(crate) struct CallOutcome {
     pub(crate) answer: Answer,
-    /// Whether another try may have been carried out.
+    /// Whether another request for the same call may have taken effect.
     pub(crate) in_doubt: bool,
-    /// When the successful try was sent, by [`clock::now`]. It need not be the last try. Zero after an error.
+    /// When the successful request was sent, by [`clock::now`]. With hedging, that need not be the latest
+    /// request. Zero after an error.
     pub(crate) sent_at: Duration,
 }
 
@@ -62,12 +64,12 @@ pub(crate) struct Transport {
     token: Option<String>,
     has_batching_delay: bool,
     nodes: watch::Sender<Nodes>,
-    links: Mutex<BTreeMap<NodeUrl, Arc<Link>>>,
-    /// Whether this client has needed a new connection to reach another member.
+    pipes: Mutex<BTreeMap<NodeUrl, Arc<LazyPipe>>>,
+    /// Set once reaching another member required a new connection, which suggests a load balancer.
     may_be_balanced: AtomicBool,
     answer_time_ms: AtomicU64,
     last_failure: Mutex<Option<String>>,
-    silence: Silence,
+    liveness: LivenessCheck,
 }
 
 impl Transport {
@@ -76,28 +78,30 @@ impl Transport {
         if urls.is_empty() {
             return Err(LockError::invalid("no-nodes", "a lock client needs the URL of at least one member"));
         }
-        // Without a pool: behind a load balancer, a reused connection would always lead to the same follower.
+        // Disable connection pooling: behind a load balancer, a reused connection would always lead to the
+        // same follower.
         let builder = || {
             Client::builder()
                 .tcp_nodelay(true)
                 .no_proxy()
-                .connect_timeout(CONNECT_MAX)
+                .connect_timeout(CONNECT_TIMEOUT)
                 .pool_max_idle_per_host(0)
         };
-        // reqwest builds no client on a machine without CA certificates, although plain HTTP needs none.
+        // reqwest fails to build a client on a machine without CA certificates, although plain HTTP needs
+        // none.
         let http = builder().build().or_else(|_| builder().tls_certs_only([]).build());
         Ok(Self {
             http: http.map_err(|error| LockError::invalid("http-client", error.to_string()))?,
             token: config.token.clone(),
             has_batching_delay: false,
             nodes: watch::Sender::new(Nodes::new(urls)),
-            links: Mutex::default(),
+            pipes: Mutex::default(),
             may_be_balanced: AtomicBool::new(false),
             answer_time_ms: AtomicU64::new(0),
             last_failure: Mutex::default(),
-            silence: Silence {
+            liveness: LivenessCheck {
                 check_every: (config.ttl / CHECKS_PER_TTL).clamp(CHECK_MIN, CHECK_MAX),
-                noticed: Arc::default(),
+                unresponsive: Arc::default(),
             },
         })
     }
@@ -111,49 +115,49 @@ impl Transport {
         self.nodes.borrow().urls().to_vec()
     }
 
-    /// Returns how long the leader took to answer the last open or keep-alive.
+    /// Returns the leader's response time for the last open or keep-alive.
     pub(crate) fn answer_time(&self) -> Duration {
         Duration::from_millis(self.answer_time_ms.load(Ordering::Relaxed))
     }
 
-    /// Returns why the last failed try of any call has failed.
+    /// Returns the most recent retryable error of any call.
     pub(crate) fn last_failure(&self) -> Option<String> {
         self.last_failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Makes a call until there is an answer or the deadline has passed. `next_try` returns the call and the
-    /// time for one try.
+    /// Retries a call until it gets a final response or the deadline passes. `next_request` returns the call
+    /// to send and its hedging delay.
     pub(crate) async fn call(
         &self,
         deadline: Instant,
-        mut next_try: impl FnMut() -> (Call, Duration),
-    ) -> Result<Answered, LockError> {
+        mut next_request: impl FnMut() -> (Call, Duration),
+    ) -> Result<CallOutcome, LockError> {
         let send = |node| {
-            let (call, time) = next_try();
-            (self.send(node, call), time)
+            let (call, hedge_after) = next_request();
+            (self.send(node, call), hedge_after)
         };
         let (answer, in_doubt) = self.ask_nodes(deadline, send).await?;
         let sent_at = answer.as_ref().map_or(Duration::ZERO, |(_, sent_at)| *sent_at);
-        Ok(Answered { answer: answer.map(|(done, _)| done), in_doubt, sent_at })
+        Ok(CallOutcome { answer: answer.map(|(done, _)| done), in_doubt, sent_at })
     }
 
-    /// Sends a keep-alive. If it has no answer after `time`, another member is asked, too: the leader may be
-    /// cut off from its followers. With only one URL, that needs a new connection.
+    /// Sends a keep-alive, and also asks another member after `hedge_after`, because the leader may be
+    /// partitioned from its followers. With only one URL, that takes a new connection.
     pub(crate) async fn keep_alive(
         &self,
         deadline: Instant,
         call: Call,
-        time: Duration,
-    ) -> Result<Answered, LockError> {
-        let send = || self.call(deadline, || (call.clone(), time));
+        hedge_after: Duration,
+    ) -> Result<CallOutcome, LockError> {
+        let send = || self.call(deadline, || (call.clone(), hedge_after));
         if !self.has_one_url() {
             return send().await;
         }
         let over_new_connections = async {
-            sleep(time).await;
+            sleep(hedge_after).await;
             loop {
-                self.links().retain(|_, link| link.is_opening());
-                if let Ok(answered) = timeout(time, send()).await {
+                self.pipes().retain(|_, lazy_pipe| lazy_pipe.is_opening());
+                if let Ok(answered) = timeout(hedge_after, send()).await {
                     return answered;
                 }
             }
@@ -165,22 +169,22 @@ impl Transport {
         }
     }
 
-    /// Asks one member after the other until there is an answer or the deadline has passed. The `bool` says
-    /// whether another try may have been carried out.
+    /// Asks the members in turn until one gives a final response or the deadline passes. The `bool` says
+    /// whether another of these requests may have taken effect.
     pub(crate) async fn ask_nodes<T, F: Future<Output = Reply<T>>>(
         &self,
         deadline: Instant,
         mut send: impl FnMut(NodeUrl) -> (F, Duration),
     ) -> Result<(Result<T, Problem>, bool), LockError> {
         let mut route = Route::default();
-        let mut tries = Tries::new();
+        let mut requests = HedgedRequests::new();
         let mut failure = None;
         while Instant::now() < deadline {
             let node = route.node(&self.nodes.borrow(), &mut rand::rng());
             let mut nodes = self.nodes.subscribe();
-            let due_at = tries.ask(&node, &mut send);
+            let due_at = requests.ask(&node, &mut send);
             let replied = tokio::select! {
-                replied = timeout_at(due_at.min(deadline), tries.reply()) => replied,
+                replied = timeout_at(due_at.min(deadline), requests.reply()) => replied,
                 () = other_leader(&mut nodes, &node) => {
                     route.follow_leader();
                     continue;
@@ -209,7 +213,7 @@ impl Transport {
         Err(LockError::unavailable(failure.as_deref().unwrap_or("timed out before sending the request")))
     }
 
-    /// A request to one member.
+    /// Builds an HTTP request, with the bearer token if there is one.
     pub(crate) fn request(&self, method: Method, url: &str) -> RequestBuilder {
         let request = self.http.request(method, url);
         match &self.token {
@@ -218,15 +222,15 @@ impl Transport {
         }
     }
 
-    /// Completes when a member that has calls to answer does not react.
-    pub(crate) async fn silence(&self) {
-        self.silence.noticed.notified().await;
+    /// Completes when any pipe's liveness check finds its member unresponsive.
+    pub(crate) async fn member_unresponsive(&self) {
+        self.liveness.unresponsive.notified().await;
     }
 
-    /// Makes one try. Returns its result, and when it was sent.
+    /// Sends a call to one member. Returns the result and when the call was sent.
     async fn send(&self, node: NodeUrl, call: Call) -> Reply<(Done, Duration)> {
-        let link = self.link(node);
-        let pipe = match link.pipe().await? {
+        let lazy_pipe = self.lazy_pipe(node);
+        let pipe = match lazy_pipe.pipe().await? {
             Ok(pipe) => pipe,
             Err(problem) => return Ok(Err(problem)),
         };
@@ -238,12 +242,12 @@ impl Transport {
         }
         if answer.as_ref().is_err_and(|problem| self.needs_new_connection(problem)) {
             self.may_be_balanced.store(true, Ordering::Relaxed);
-            self.links().retain(|_, other| !Arc::ptr_eq(other, &link));
+            self.pipes().retain(|_, other| !Arc::ptr_eq(other, &lazy_pipe));
         }
         Ok(answer.map(|done| (done, sent_at)))
     }
 
-    /// Whether the member with this answer does not lead, and no other configured URL may lead to the leader.
+    /// Whether `problem` came from a non-leader, and no other configured URL is expected to reach the leader.
     fn needs_new_connection(&self, problem: &Problem) -> bool {
         let does_not_lead = matches!(problem.reason, Reason::NotLeader | Reason::NoLeader);
         let names_unknown_url =
@@ -259,23 +263,23 @@ impl Transport {
         self.nodes.borrow().urls().iter().any(|configured| **configured == *url)
     }
 
-    fn links(&self) -> MutexGuard<'_, BTreeMap<NodeUrl, Arc<Link>>> {
-        self.links.lock().unwrap_or_else(PoisonError::into_inner)
+    fn pipes(&self) -> MutexGuard<'_, BTreeMap<NodeUrl, Arc<LazyPipe>>> {
+        self.pipes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the link that all calls to `node` share. Replaces one that has failed.
-    fn link(&self, node: NodeUrl) -> Arc<Link> {
-        let mut links = self.links();
-        match links.get(&node) {
-            Some(link) if !link.has_failed() => link.clone(),
+    /// Returns the pipe that all calls to `node` share, replacing it if it has failed.
+    fn lazy_pipe(&self, node: NodeUrl) -> Arc<LazyPipe> {
+        let mut pipes = self.pipes();
+        match pipes.get(&node) {
+            Some(lazy_pipe) if !lazy_pipe.has_failed() => lazy_pipe.clone(),
             failed => {
-                let mut link = Link::open(self.open_pipe(&node), failed.map(Arc::as_ref));
+                let mut lazy_pipe = LazyPipe::open(self.open_pipe(&node), failed.map(Arc::as_ref));
                 if !self.is_configured(&node) {
-                    link.shorten_wait();
+                    lazy_pipe.shorten_wait();
                 }
-                let link = Arc::new(link);
-                links.insert(node, link.clone());
-                link
+                let lazy_pipe = Arc::new(lazy_pipe);
+                pipes.insert(node, lazy_pipe.clone());
+                lazy_pipe
             }
         }
     }
@@ -287,23 +291,23 @@ impl Transport {
             request = request.header("prefer", BATCHING_DELAY);
         }
         let request = Arc::new(request);
-        let silence = self.silence.clone();
+        let liveness = self.liveness.clone();
         let may_be_balanced = self.may_be_balanced.load(Ordering::Relaxed);
-        let first_pause = if may_be_balanced { BALANCED_PAUSE } else { silence.check_every };
-        let connect = move || connect(request.clone(), first_pause, silence.check_every);
+        let first_pause = if may_be_balanced { BALANCED_PAUSE } else { liveness.check_every };
+        let connect = move || connect(request.clone(), first_pause, liveness.check_every);
         async move {
             let connected = connect().await?;
             let reconnect = move || {
                 let connecting = connect();
                 async { connecting.await.ok()?.ok() }
             };
-            Ok(connected.map(|connection| Pipe::new(connection, silence, reconnect)))
+            Ok(connected.map(|connection| Pipe::new(connection, liveness, reconnect)))
         }
     }
 }
 
-/// Opens a connection for a pipe. It can be silent, too, or have lost its first packet. So another
-/// one begins after each `pause`, which grows up to `pause_max`. The first result counts.
+/// Opens a connection for a pipe. An attempt can hang or lose its first packet, so another starts after each
+/// `pause`, which grows up to `pause_max`. The first result wins.
 async fn connect(request: Arc<RequestBuilder>, mut pause: Duration, pause_max: Duration) -> Reply<Upgraded> {
     let mut openings = JoinSet::new();
     loop {
@@ -321,13 +325,13 @@ async fn upgrade(request: RequestBuilder) -> Reply<Upgraded> {
     let response = request.send().await.map_err(root_cause)?;
     match response.status() {
         StatusCode::SWITCHING_PROTOCOLS => Ok(Ok(response.upgrade().await.map_err(root_cause)?)),
-        // All members have the same token.
+        // A final error, because all members expect the same token.
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Ok(Err(read_problem(response).await?)),
         _ => Err(format!("cannot upgrade to {PROTOCOL}: {}", read_problem(response).await?)),
     }
 }
 
-/// Reads the URL of a member. `HOST:PORT` needs no scheme.
+/// Parses a member URL. A bare `HOST:PORT` gets the scheme `http`.
 fn node_url(text: &str) -> Result<NodeUrl, LockError> {
     let text = text.trim().trim_end_matches('/');
     let lacks_scheme = text.contains(':') && !text.contains("://");
@@ -338,7 +342,7 @@ fn node_url(text: &str) -> Result<NodeUrl, LockError> {
     }
 }
 
-/// Waits for the news that a member other than `node` leads.
+/// Waits until another call finds a leader other than `node`.
 async fn other_leader(nodes: &mut watch::Receiver<Nodes>, node: &str) {
     while nodes.changed().await.is_ok() {
         if nodes.borrow_and_update().leader().is_some_and(|leader| **leader != *node) {
@@ -347,7 +351,7 @@ async fn other_leader(nodes: &mut watch::Receiver<Nodes>, node: &str) {
     }
 }
 
-/// Reads an answer that is not a success (RFC 9457). A proxy may have sent it, so it may have any form.
+/// Parses an error response (RFC 9457). Accepts any body, because a proxy may have sent it.
 pub(crate) async fn read_problem(response: Response) -> Result<Problem, String> {
     #[derive(Default, Deserialize)]
     #[serde(default)]
@@ -366,7 +370,7 @@ pub(crate) async fn read_problem(response: Response) -> Result<Problem, String> 
     Ok(Problem { reason, detail, leader })
 }
 
-/// The last cause of an error: the message of `reqwest` itself only repeats the URL.
+/// Returns an error's root cause. reqwest's own message only repeats the URL.
 pub(crate) fn root_cause(error: reqwest::Error) -> String {
     let mut cause: &dyn std::error::Error = &error;
     while let Some(source) = cause.source() {

@@ -19,9 +19,9 @@ pub enum Command {
     /// Extends a session by its time to live.
     KeepAlive {
         session_id: SessionId,
-        /// The client needs no answers any more for this id and all lower ones. They are forgotten, and new
-        /// requests with these ids are refused. An id that was never answered is refused here: it would block
-        /// future requests.
+        /// A cumulative acknowledgement: the client no longer needs the results for this id and all lower
+        /// ones. They are discarded, and new requests with these ids are rejected. Acknowledging beyond the
+        /// highest known id is rejected, because it would block future requests.
         acknowledged: Option<AcquireId>,
     },
     /// Ends a session, releases its locks and removes its waiting requests.
@@ -31,16 +31,16 @@ pub enum Command {
         session_id: SessionId,
         acquire_id: AcquireId,
         names: LockNames,
-        /// How long the request may wait in the queues. A repeated request does not extend it.
+        /// How long the request may wait in the queues. A retry does not extend it.
         wait: WaitMs,
         delivery: Delivery,
     },
-    /// A member gives up a request because its client has disconnected. See [`Delivery`].
+    /// A member cancels a request because its client disconnected. See [`Delivery`].
     Abandon { session_id: SessionId, acquire_id: AcquireId, delivery: Delivery },
     /// The client releases its locks, or stops waiting for them.
     Release { session_id: SessionId, acquire_id: AcquireId },
-    /// An administrator takes a lock away from its holder, with all other locks that were granted together
-    /// with it. Does nothing if another holder has the lock by now: then the token differs.
+    /// An administrator forces the release of a lock, and of all others in the same grant. The token must
+    /// match, so a later holder is unaffected.
     Break { name: LockName, fencing_token: FencingToken },
     /// Ends all sessions and waits whose deadline has passed.
     Expire,

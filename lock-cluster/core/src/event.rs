@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{AcquireId, FencingToken, SessionId};
 use crate::name::LockNames;
 
-/// One request for locks that a command has changed.
+/// A change in the state of one acquisition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the fields are explained by their types")]
 pub enum Event {
@@ -31,7 +31,7 @@ pub enum Event {
 pub enum EndReason {
     /// The request was not allowed to wait, and one of the locks was not free.
     Held,
-    /// The longest wait that the client allowed has passed.
+    /// The wait timed out.
     TimedOut,
     /// The client disconnected, and the member gave up the request.
     Abandoned,

@@ -1,7 +1,7 @@
 //! The ids of sessions and requests, and the fencing token.
 //!
-//! The client chooses all ids that it uses in a repeated request. So the state recognises the second request,
-//! also if it arrives over another member or after an election, and sends the first answer again.
+//! The client chooses its ids and reuses them in retries. So the state can deduplicate a retry, even through
+//! another member or after an election.
 
 use std::str::FromStr;
 
@@ -12,7 +12,7 @@ use uuid::Uuid;
 /// The id of a client's session, a random UUID that the client chooses.
 ///
 /// It is a secret: a client that knows it can end the session and release its locks. So it must not be in any
-/// list, log or answer to another client.
+/// list, log or response to another client.
 #[derive(Clone, Copy, Debug, Display, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SessionId(Uuid);
 
@@ -36,8 +36,8 @@ impl FromStr for SessionId {
     }
 }
 
-/// The number of a request for locks. The client increases it for each new request of a session, and repeats
-/// it when it sends the same request again.
+/// An acquire's sequence number within its session. The client increases it for each new acquire, and reuses
+/// it for retries.
 #[derive(Clone, Copy, Debug, Display, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct AcquireId(u64);
 
@@ -53,7 +53,7 @@ impl AcquireId {
     }
 }
 
-/// One arrival of a request for locks at a member. The member chooses a random number for it.
+/// Identifies one arrival of an acquire at a member, which chooses this number at random.
 ///
 /// If a client sends a request twice, the two have the same [`AcquireId`] and different deliveries. When a
 /// client disconnects, its member sends [`Command::Abandon`](crate::Command::Abandon) for its own delivery
@@ -75,7 +75,7 @@ impl Delivery {
 }
 
 /// The number of a grant. Each grant in the cluster has a higher token than all earlier ones, for any name. A
-/// database that remembers the highest token can refuse writes of a client that has lost its lock.
+/// database that remembers the highest token can reject writes from a client that has lost its lock.
 #[derive(Clone, Copy, Debug, Display, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct FencingToken(u64);
 

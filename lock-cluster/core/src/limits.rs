@@ -1,6 +1,6 @@
 //! The limits of the state. Without them, a client could fill the memory of all members.
 //!
-//! All members must refuse the same commands, so the limits are constants and not settings. They are part of
+//! All members must reject the same commands, so the limits are constants and not settings. They are part of
 //! each snapshot. Tests use smaller [`Limits`].
 
 use serde::{Deserialize, Serialize};

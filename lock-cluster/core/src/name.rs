@@ -26,14 +26,14 @@ pub enum NameError {
     ManyNames,
 }
 
-/// A text of `MIN` to `MAX` bytes of UTF-8.
+/// A UTF-8 string of `MIN` to `MAX` bytes.
 #[derive(Clone, Debug, Display, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Text<const MIN: usize, const MAX: usize>(Arc<str>);
 
-/// The name of a lock: 1 to 256 bytes. Each different text is a different lock: `a/../b` is not `b`.
+/// A lock name of 1 to 256 bytes. Names are not normalized: `a/../b` and `b` are different locks.
 pub type LockName = Text<1, NAME_BYTES_MAX>;
 
-/// A text that tells people which client a session belongs to. It has at most 128 bytes and may be empty.
+/// A human-readable name for a session's client: 0 to 128 bytes.
 pub type Label = Text<0, LABEL_BYTES_MAX>;
 
 impl<const MIN: usize, const MAX: usize> Text<MIN, MAX> {
@@ -72,14 +72,15 @@ impl<const MIN: usize, const MAX: usize> Serialize for Text<MIN, MAX> {
 
 impl<'de, const MIN: usize, const MAX: usize> Deserialize<'de> for Text<MIN, MAX> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_str(Reader::<MIN, MAX>)
+        deserializer.deserialize_str(TextVisitor::<MIN, MAX>)
     }
 }
 
-/// Reads a text without a `String` in between: each member reads every name, so this saves many allocations.
-struct Reader<const MIN: usize, const MAX: usize>;
+/// Deserializes without an intermediate `String`. Every member decodes every name, so this saves many
+/// allocations.
+struct TextVisitor<const MIN: usize, const MAX: usize>;
 
-impl<const MIN: usize, const MAX: usize> Visitor<'_> for Reader<MIN, MAX> {
+impl<const MIN: usize, const MAX: usize> Visitor<'_> for TextVisitor<MIN, MAX> {
     type Value = Text<MIN, MAX>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

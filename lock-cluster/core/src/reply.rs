@@ -1,4 +1,4 @@
-//! The answers to commands. All members compute the same answers, also when they refuse a command.
+//! Replies to commands. All members compute the same replies, including rejections.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,42 +7,42 @@ use crate::id::{AcquireId, FencingToken, SessionId};
 use crate::name::LockNames;
 use crate::time::TtlMs;
 
-/// The answer to one command.
+/// The reply to one command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their types")]
 pub enum Reply {
-    /// To `OpenSession`.
+    /// The reply to `OpenSession`.
     SessionOpened {
         /// The time to live with which the session was first opened.
         ttl: TtlMs,
         /// False if the session was open already.
         created: bool,
     },
-    /// To `KeepAlive`.
+    /// The reply to `KeepAlive`.
     KeptAlive {
         ttl: TtlMs,
         /// Acquisitions whose locks an administrator has taken away. Each keep-alive lists them until the
         /// client releases them.
         broken: Vec<AcquireId>,
     },
-    /// To `CloseSession`, also if there was no such session.
+    /// The reply to `CloseSession`, even if there was no such session.
     SessionClosed,
-    /// To `Acquire`. To `Abandon` as well: then it says what the acquisition's state is now.
+    /// The reply to `Acquire` or `Abandon`: the acquisition's current state.
     Acquire(AcquireAnswer),
-    /// To `Release`, also if it was released before.
+    /// The reply to `Release`, even if the acquisition was already released.
     Released,
-    /// To `Break`, with all locks that the holder has lost.
+    /// The reply to `Break`, with all locks that the holder lost.
     Broken { session_id: SessionId, acquire_id: AcquireId, names: LockNames },
-    /// To `Expire`.
+    /// The reply to `Expire`.
     Expired {
         /// Number of sessions that expired.
         sessions: u64,
-        /// Number of other requests that have waited too long.
+        /// Number of waits that timed out, excluding those of the expired sessions.
         waits: u64,
     },
-    /// To `RaiseTokenFloor`. All future tokens are higher than `floor`.
+    /// The reply to `RaiseThe reply tokenFloor`. All future tokens are higher than `floor`.
     TokenFloor { floor: FencingToken },
-    /// The command was refused and changed nothing, except for [`Refusal::NotHeld`].
+    /// The command was rejected and changed nothing, except that [`Refusal::NotHeld`] may leave a tombstone.
     Refused(Refusal),
 }
 
@@ -53,26 +53,26 @@ pub enum Reply {
 pub enum AcquireAnswer {
     /// It holds all its locks. `names` has the client's order.
     Granted { fencing_token: FencingToken, names: LockNames },
-    /// It waits.
+    /// It is waiting in the queues.
     Queued,
     /// It has ended, perhaps before the acquire arrived.
     Ended(EndReason),
 }
 
-/// Why a command was refused. The state does not remember it, so the same command may succeed later.
+/// Why a command was rejected. Rejections are not stored, so the same command may succeed later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// There is no session with this id.
     #[error("the session has ended or was never opened; open a new session")]
     SessionExpired,
-    /// To a release: the session does not hold these locks. If the id is new, it is closed now. So an acquire
-    /// that arrives later cannot lock anything for a client that does not need it any more.
+    /// A release or abandon found no locks under this id. An unknown id gets a tombstone, so a delayed
+    /// acquire cannot take locks that the client no longer wants.
     #[error("this session holds no locks under this acquire id")]
     NotHeld,
     /// A request used the same id for other names. This is an error in the client.
     #[error("this acquire id was already used for different locks; use a new one")]
     NamesDiffer,
-    /// The client has acknowledged this id, so its answer is forgotten.
+    /// The client acknowledged this id, so its result was discarded.
     #[error("this acquire id was acknowledged and its result discarded; use a higher one")]
     Acknowledged,
     /// See [`ACQUISITIONS_PER_SESSION_MAX`](crate::limits::ACQUISITIONS_PER_SESSION_MAX).
@@ -93,13 +93,13 @@ pub enum Refusal {
     /// See [`WAITERS_PER_NAME_MAX`](crate::limits::WAITERS_PER_NAME_MAX).
     #[error("the lock's wait queue is full; retry later")]
     TooManyWaiters,
-    /// A keep-alive acknowledged an id that was never answered. It does not extend the session.
+    /// A keep-alive acknowledged an id higher than any known one. The session is not extended.
     #[error("cannot acknowledge an acquire id that has had no response")]
     NeverAnswered,
-    /// To `Break`: the lock is free, or it has another holder.
+    /// `Break` found the lock free, or held with a different token.
     #[error("no client holds this lock with this fencing token")]
     StaleToken,
-    /// To `RaiseTokenFloor`.
+    /// See [`TOKEN_FLOOR_MAX`](crate::limits::TOKEN_FLOOR_MAX).
     #[error("the fencing token floor cannot exceed 2^62")]
     TokenFloorTooHigh,
 }

@@ -1,4 +1,4 @@
-//! Cluster time, and durations within their limits.
+//! Cluster time and range-checked durations.
 //!
 //! The leader adds the time to each command; nothing in this crate reads a clock. Cluster time starts at 0
 //! when the cluster is created, and never goes back. If a new leader sends an earlier time, the state keeps

@@ -1,4 +1,4 @@
-//! What can be read from the state: the values behind lists of locks, the status and the metrics.
+//! Read-only views of the state, for lock listings, status and metrics.
 
 use crate::id::{AcquireId, FencingToken, SessionId};
 use crate::name::{Label, LockName};
@@ -11,7 +11,7 @@ pub struct LockView {
     pub name: LockName,
     /// `None` while the first in the queue still waits for another of its names.
     pub holder: Option<HolderView>,
-    /// The next one first. The caller can limit how many are listed.
+    /// The waiters in queue order. The caller can limit how many are listed.
     pub waiters: Vec<WaiterView>,
     /// The number of all waiters, listed or not.
     pub waiters_total: usize,

@@ -193,7 +193,8 @@ pub(crate) struct LockArgs {
 }
 
 impl ClusterArgs {
-    /// The administrator's token if there is one, because the members also accept it from clients.
+    /// Builds the client configuration. Prefers the admin token, which members also accept for client
+    /// requests.
     pub(crate) fn client_config(&self) -> anyhow::Result<ClientConfig> {
         let mut config = ClientConfig::new(&self.urls);
         config.token = match token(self.token_file.as_deref(), "LOCK_ADMIN_TOKEN")? {

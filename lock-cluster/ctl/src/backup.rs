@@ -1,4 +1,5 @@
-//! `backup` and `restore`: what a new cluster needs to know of a lost one, in a file.
+//! `backup` and `restore`: save the latest fencing token to a file, and raise a new cluster's tokens above
+//! it.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -10,25 +11,25 @@ use anyhow::{Context, bail, ensure};
 use lock_api::Backup;
 use lock_client::ClusterClient;
 
-use crate::out::{say_json, say_line};
+use crate::out::{print_json, print_line};
 
-/// The same limit as in Linux.
+/// The most symbolic links to follow, as in Linux.
 const LINKS_MAX: usize = 40;
-/// The beginning of a backup of version 0.1.
-const BINARY: &[u8] = b"LTBACK01";
+/// The magic number of version 0.1's binary backups.
+const BINARY_MAGIC: &[u8] = b"LTBACK01";
 
 pub(crate) async fn backup(cluster: &ClusterClient, file: &Path, json: bool) -> anyhow::Result<ExitCode> {
     let backup = cluster.backup().await?;
     let save = || {
-        check_old(file, backup)?;
+        check_replaceable(file, backup)?;
         anyhow::Ok(write(&real_path(file)?, &serde_json::to_vec(&backup)?)?)
     };
     save().with_context(|| format!("writing {}", file.display()))?;
     if json {
-        say_json(&backup)?;
+        print_json(&backup)?;
     } else {
         let token = backup.last_token;
-        say_line(format_args!("saved backup to {}: the last fencing token is {token}", file.display()))?;
+        print_line(format_args!("saved backup to {}: the last fencing token is {token}", file.display()))?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -42,11 +43,11 @@ pub(crate) async fn restore(
     let backup = read(file)?;
     let restored = cluster.restore(&backup, token_floor).await?;
     if json {
-        say_json(&restored)?;
+        print_json(&restored)?;
     } else {
         let floor = restored.token_floor;
         let last = backup.last_token;
-        say_line(format_args!(
+        print_line(format_args!(
             "restored backup: fencing tokens continue above {floor} (the backup's last token is {last})"
         ))?;
     }
@@ -55,14 +56,14 @@ pub(crate) async fn restore(
 
 fn read(file: &Path) -> anyhow::Result<Backup> {
     let bytes = fs::read(file).with_context(|| format!("reading {}", file.display()))?;
-    let backup = match bytes.strip_prefix(BINARY) {
+    let backup = match bytes.strip_prefix(BINARY_MAGIC) {
         Some(binary) => read_binary(binary).context("the file is corrupt"),
         None => serde_json::from_slice(&bytes).map_err(anyhow::Error::from),
     };
     backup.with_context(|| format!("{} is not a backup", file.display()))
 }
 
-/// Reads a backup of version 0.1: the length and the checksum of a header, the header, and the state.
+/// Parses a version 0.1 backup: the header's length and checksum, the header, then the state.
 fn read_binary(bytes: &[u8]) -> Option<Backup> {
     let (length, bytes) = bytes.split_first_chunk()?;
     let (header_crc, bytes) = bytes.split_first_chunk()?;
@@ -74,7 +75,7 @@ fn read_binary(bytes: &[u8]) -> Option<Backup> {
     is_whole.then_some(Backup { last_token })
 }
 
-/// Follows symbolic links, also to a file that does not exist yet.
+/// Follows symbolic links, even to a file that does not exist yet.
 fn real_path(file: &Path) -> anyhow::Result<PathBuf> {
     let mut path = std::path::absolute(file)?;
     for _ in 0..LINKS_MAX {
@@ -84,8 +85,9 @@ fn real_path(file: &Path) -> anyhow::Result<PathBuf> {
     bail!("too many levels of symbolic links (more than {LINKS_MAX})")
 }
 
-/// Fails if the file has something that the new backup could not replace.
-fn check_old(file: &Path, new: Backup) -> anyhow::Result<()> {
+/// Fails if overwriting the file would lose data: it is not a backup, or has a higher token. A missing or
+/// empty file is fine.
+fn check_replaceable(file: &Path, new: Backup) -> anyhow::Result<()> {
     let old = match file.metadata() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         old => old?,
@@ -106,7 +108,7 @@ fn check_old(file: &Path, new: Backup) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Replaces the file as a whole, or not at all. It keeps its permissions.
+/// Replaces the file atomically, keeping its permissions.
 fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut new = path.as_os_str().to_owned();
     new.push(format!(".{}.new", std::process::id()));
@@ -124,7 +126,7 @@ fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
         let _ = fs::remove_file(&new);
     }
     written?;
-    // Otherwise a power failure could undo the new name. A folder without read access cannot be synced.
+    // Sync the directory so that the rename survives a power failure. That needs read access to it.
     if let Some(parent) = path.parent()
         && let Ok(folder) = File::open(parent)
     {

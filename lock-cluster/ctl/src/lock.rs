@@ -2,10 +2,10 @@
 //!
 //! The command finds the lock in its environment: `LOCK_NAME`, `LOCK_FENCING_TOKEN`.
 //!
-//! If no keep-alive succeeds, the command is stopped before the session ends, and so before another client
-//! can hold the lock: with SIGTERM [`NOTICE`] before the end, and SIGKILL shortly before it. A lock that an
-//! administrator breaks has another holder at once; then the command gets SIGTERM, and SIGKILL after
-//! [`NOTICE`]. In both cases only a database that checks the fencing token is safe.
+//! If keep-alives fail, the command is stopped before the session expires, and so before another client can
+//! get the lock. It gets SIGTERM [`GRACE_PERIOD`] before the expiry, and SIGKILL shortly before it. If an
+//! administrator breaks the lock, another client can hold it immediately; the command then gets SIGTERM, and
+//! SIGKILL after [`GRACE_PERIOD`]. In both cases, only a database that checks the fencing token is safe.
 //!
 //! This code runs in the keeper (`keeper.rs`). The command stays in the process group of `lockctl`, so it
 //! uses the terminal as it would alone. The lock is released when the command and all its descendants have
@@ -30,23 +30,26 @@ use crate::args::LockArgs;
 use crate::signals::{Signals, exit_code};
 use crate::{keeper, process_tree};
 
-/// The time between SIGTERM and SIGKILL; a quarter of the time to live if that is less.
-const NOTICE: Duration = Duration::from_millis(500);
-/// How long the command's processes may continue after its end. For example, a filter still writes the end of
-/// its log.
+/// The time between SIGTERM and SIGKILL, capped at a quarter of the TTL.
+const GRACE_PERIOD: Duration = Duration::from_millis(500);
+/// How long descendants may keep running after the command exits, for example to finish writing its log.
 const LINGER: Duration = Duration::from_secs(3);
 
-pub(crate) async fn run(mut config: ClientConfig, args: LockArgs, owner: Pid) -> anyhow::Result<ExitCode> {
+pub(crate) async fn run(
+    mut config: ClientConfig,
+    args: LockArgs,
+    supervisor: Pid,
+) -> anyhow::Result<ExitCode> {
     config.ttl = args.ttl;
-    config.label = args.label.clone().unwrap_or_else(|| label(owner));
+    config.label = args.label.clone().unwrap_or_else(|| label(supervisor));
     let mut signals = Signals::listen()?;
     let client = tokio::select! {
         client = LockClient::connect(config) => client?,
-        signal = interrupted(&mut signals, owner) => return Ok(ended_by(signal)),
+        signal = interrupted(&mut signals, supervisor) => return Ok(ended_by(signal)),
     };
     let grant = tokio::select! {
         grant = client.acquire(&args.names, args.wait) => grant,
-        signal = interrupted(&mut signals, owner) => {
+        signal = interrupted(&mut signals, supervisor) => {
             // The acquire was dropped. Closing the session removes it from the queue.
             client.close().await;
             return Ok(ended_by(signal));
@@ -59,23 +62,28 @@ pub(crate) async fn run(mut config: ClientConfig, args: LockArgs, owner: Pid) ->
             return Err(error).with_context(|| format!("locking {}", args.names.join(", ")));
         }
     };
-    let code = hold(&grant, &args, &mut signals, owner).await;
+    let code = hold(&grant, &args, &mut signals, supervisor).await;
     // Closing the session releases the lock before this process exits.
     drop(grant);
     client.close().await;
     code
 }
 
-/// Waits for a reason to give up before the command has started.
-async fn interrupted(signals: &mut Signals, owner: Pid) -> Signal {
+/// Waits for a signal, or for the supervisor's death, which is reported as SIGKILL.
+async fn interrupted(signals: &mut Signals, supervisor: Pid) -> Signal {
     tokio::select! {
         signal = signals.next() => signal,
-        () = keeper::outlived(owner) => Signal::KILL,
+        () = keeper::supervisor_exited(supervisor) => Signal::KILL,
     }
 }
 
 /// Runs the command, and returns when none of its processes is left.
-async fn hold(grant: &Grant, args: &LockArgs, signals: &mut Signals, owner: Pid) -> anyhow::Result<ExitCode> {
+async fn hold(
+    grant: &Grant,
+    args: &LockArgs,
+    signals: &mut Signals,
+    supervisor: Pid,
+) -> anyhow::Result<ExitCode> {
     process_tree::adopt_orphans()?;
     let mut child_ended = signal(SignalKind::child())?;
     let command = match start(grant, args) {
@@ -85,7 +93,7 @@ async fn hold(grant: &Grant, args: &LockArgs, signals: &mut Signals, owner: Pid)
             return Ok(ExitCode::from(if error.kind() == ErrorKind::NotFound { 127 } else { 126 }));
         }
     };
-    let notice = NOTICE.min(args.ttl / 4);
+    let grace_period = GRACE_PERIOD.min(args.ttl / 4);
     let watching = async {
         // From now on, Ctrl-Z, a closed terminal and a kill of the whole job do not reach this process.
         setsid()?;
@@ -94,13 +102,13 @@ async fn hold(grant: &Grant, args: &LockArgs, signals: &mut Signals, owner: Pid)
                 _ = child_ended.recv() => if let Some(status) = process_tree::status_of(command)? {
                     let why = tokio::select! {
                         _ = timeout(LINGER, all_ended(&mut child_ended)) => "the command has ended",
-                        () = ends_within(grant, notice) => why_lost(grant),
-                        _ = interrupted(signals, owner) => "interrupted",
+                        () = ends_within(grant, grace_period) => why_lost(grant),
+                        _ = interrupted(signals, supervisor) => "interrupted",
                     };
                     return io::Result::Ok((exit_code(status), why));
                 },
-                () = ends_within(grant, notice) => return Ok((ExitCode::from(70), why_lost(grant))),
-                () = keeper::outlived(owner) => return Ok((ended_by(Signal::KILL), "killed")),
+                () = ends_within(grant, grace_period) => return Ok((ExitCode::from(70), why_lost(grant))),
+                () = keeper::supervisor_exited(supervisor) => return Ok((ended_by(Signal::KILL), "killed")),
                 // This fails if the command runs as another user. It keeps the lock then.
                 signal = signals.next() => {
                     let _ = kill_process(command, signal);
@@ -111,10 +119,10 @@ async fn hold(grant: &Grant, args: &LockArgs, signals: &mut Signals, owner: Pid)
     let ended = watching.await;
 
     let were_left = process_tree::has_children();
-    // A fifth of the notice remains for SIGKILL to take effect. This thread continues to keep the session
-    // alive.
-    let grace = notice.min(time_left(grant).saturating_sub(notice / 5));
-    spawn_blocking(move || process_tree::end(grace, &[])).await?;
+    // Reserve a fifth of the grace period for SIGKILL to take effect. Block on another thread, so that this
+    // one can keep the session alive.
+    let grace = grace_period.min(time_left(grant).saturating_sub(grace_period / 5));
+    spawn_blocking(move || process_tree::terminate(grace, &[])).await?;
     let (code, why) = ended?;
     if were_left {
         errln!("lockctl: {why}; stopped the command's remaining processes");
@@ -154,13 +162,13 @@ fn spawn(grant: &Grant, words: &[OsString]) -> io::Result<Pid> {
         .args(&words[1..])
         .env("LOCK_NAME", grant.names().join(","))
         .env("LOCK_FENCING_TOKEN", grant.fencing_token().to_string())
-        .env_remove(keeper::OWNER);
+        .env_remove(keeper::SUPERVISOR_VAR);
     command.spawn().map(|child| Pid::from_child(&child))
 }
 
-/// Waits until the lock is lost, or has only `notice` left because no keep-alive succeeds.
-async fn ends_within(grant: &Grant, notice: Duration) {
-    while let Some(left) = time_left(grant).checked_sub(notice).filter(|left| !left.is_zero()) {
+/// Waits until the lock is lost, or has only `grace_period` left because no keep-alive succeeds.
+async fn ends_within(grant: &Grant, grace_period: Duration) {
+    while let Some(left) = time_left(grant).checked_sub(grace_period).filter(|left| !left.is_zero()) {
         if timeout(left, grant.lost()).await.is_ok() {
             return;
         }
@@ -171,14 +179,14 @@ fn time_left(grant: &Grant) -> Duration {
     grant.deadline().saturating_duration_since(Instant::now())
 }
 
-/// The exit code of a process that a signal has ended.
+/// Returns the exit code that shells report for a process killed by `signal`.
 fn ended_by(signal: Signal) -> ExitCode {
     ExitCode::from(u8::try_from(128 + signal.as_raw()).unwrap_or(1))
 }
 
-fn label(owner: Pid) -> String {
+fn label(supervisor: Pid) -> String {
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let user = std::env::var("USER").unwrap_or_else(|_| "lockctl".to_owned());
-    let label = format!("{user}@{host} pid {}", owner.as_raw_nonzero());
+    let label = format!("{user}@{host} pid {}", supervisor.as_raw_nonzero());
     label.chars().take(64).collect()
 }

@@ -15,16 +15,15 @@
 //!
 //! # Exit codes
 //!
-//! | code | meaning |
-//! |---|---|
-//! | 0 | done |
-//! | 1 | refused, or not found |
-//! | 2 | wrong usage, or a value out of range |
-//! | 69 | the cluster did not answer, or cannot grant locks |
+//! | code | meaning | |---|---|
+//! | 0 | success |
+//! | 1 | rejected, or not found |
+//! | 2 | invalid usage, or a value out of range |
+//! | 69 | the cluster did not respond, or cannot grant locks |
 //! | 70 | the lock was lost while the command ran; the command was killed |
 //! | 75 | the lock was not granted in time |
 //! | 126, 127 | the command could not be run, or was not found |
-//! | 141 | the reader of a table or of JSON has closed its pipe; the command was executed |
+//! | 141 | standard output is a broken pipe; the command was executed |
 //! | other | `lock` returns the exit code of the command; 128 + n if signal n ended it |
 
 mod args;
@@ -64,8 +63,8 @@ async fn main() -> ExitCode {
 async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let json = args.json;
     if let Command::Lock(lock) = args.command {
-        return match keeper::owner() {
-            Some(owner) => lock::run(args.cluster.client_config()?, lock, owner).await,
+        return match keeper::supervisor() {
+            Some(supervisor) => lock::run(args.cluster.client_config()?, lock, supervisor).await,
             None => keeper::supervise().context("running the process that holds the lock"),
         };
     }
@@ -95,21 +94,21 @@ async fn run(args: Args) -> anyhow::Result<ExitCode> {
 /// Prints the error, and returns its exit code.
 fn report(error: &anyhow::Error) -> ExitCode {
     if is_broken_pipe(error) {
-        // Like a program that SIGPIPE has ended, because its reader is gone.
+        // The reader is gone, so exit as if killed by SIGPIPE.
         return ExitCode::from(128 + 13);
     }
-    errln!("lockctl: {}", show::without_passwords(&format!("{error:#}")));
+    errln!("lockctl: {}", show::redact_passwords(&format!("{error:#}")));
     match error.downcast_ref::<LockError>() {
         Some(LockError::Held | LockError::WaitTimeout) => ExitCode::from(75),
         Some(LockError::Unavailable { .. }) => ExitCode::from(status::EXIT_UNAVAILABLE),
         Some(LockError::SessionLost) => ExitCode::from(70),
-        Some(LockError::Invalid { slug, .. }) if OUT_OF_RANGE.contains(&slug.as_str()) => ExitCode::from(2),
+        Some(LockError::Invalid { slug, .. }) if USAGE_ERRORS.contains(&slug.as_str()) => ExitCode::from(2),
         Some(LockError::NotFound { .. } | LockError::Invalid { .. }) | None => ExitCode::FAILURE,
     }
 }
 
-/// What the client and the cluster answer to a value that is never valid.
-const OUT_OF_RANGE: [&str; 3] = ["invalid-request", "bad-url", "no-nodes"];
+/// The error slugs for invalid values, which count as usage errors.
+const USAGE_ERRORS: [&str; 3] = ["invalid-request", "bad-url", "no-nodes"];
 
 fn is_broken_pipe(error: &anyhow::Error) -> bool {
     let error = error.downcast_ref::<std::io::Error>();

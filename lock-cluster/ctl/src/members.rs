@@ -7,10 +7,10 @@ use lock_api::AddMember;
 use lock_client::ClusterClient;
 
 use crate::args::MembersCommand;
-use crate::out::{say, say_json, say_line};
+use crate::out::{print_json, print_line, print_text};
 use crate::show::age;
 use crate::status::{best_status, leads};
-use crate::table::{Table, known};
+use crate::table::{Table, or_dash};
 
 const SAFE_START: &str = "without --bootstrap, or with all members in --member.\nOtherwise a member with an \
     empty data directory can create a second cluster.";
@@ -30,12 +30,12 @@ pub(crate) async fn run(
             cluster.promote_member(id).await?;
         }
         MembersCommand::Remove { id } => {
-            // Only the leader's list counts, because that of a follower can be outdated.
+            // Trust only the leader's member list: a follower's can be stale.
             let is_absent = best_status(cluster)
                 .await
                 .is_ok_and(|status| leads(&status) && status.members.iter().all(|member| member.id != id));
             cluster.remove_member(id).await?;
-            // No error, so that a script can repeat the command.
+            // Not an error, so that removal is idempotent for scripts.
             if is_absent {
                 errln!("{id} is not a member, so nothing has changed");
             }
@@ -51,7 +51,7 @@ async fn list(cluster: &ClusterClient, json: bool) -> anyhow::Result<ExitCode> {
         errln!("no leader responded, so this list from member {} may be outdated", status.id);
     }
     if json {
-        say_json(&status.members)?;
+        print_json(&status.members)?;
         return Ok(ExitCode::SUCCESS);
     }
     let mut table = Table::new("id role peers clients matched lag silent");
@@ -67,14 +67,14 @@ async fn list(cluster: &ClusterClient, json: bool) -> anyhow::Result<ExitCode> {
             role.to_owned(),
             member.peer_addr.clone(),
             member.client_url.clone(),
-            known(progress.and_then(|progress| progress.matched_index)),
-            known(progress.map(|progress| progress.lag)),
+            or_dash(progress.and_then(|progress| progress.matched_index)),
+            or_dash(progress.map(|progress| progress.lag)),
             progress.and_then(|progress| progress.silent_ms).map_or_else(|| "-".to_owned(), age),
         ]);
     }
-    say(table)?;
+    print_text(table)?;
     if status.changing_members {
-        say_line("\na membership change is in progress; it needs a quorum to complete")?;
+        print_line("\na membership change is in progress; it needs a quorum to complete")?;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -7,18 +7,18 @@ use std::io::{self, Write};
 
 /// Prints without buffering.
 #[expect(clippy::disallowed_methods, reason = "the error decides the exit code")]
-pub(crate) fn say(text: impl Display) -> io::Result<()> {
+pub(crate) fn print_text(text: impl Display) -> io::Result<()> {
     let mut out = io::stdout().lock();
     write!(out, "{text}")?;
     out.flush()
 }
 
 /// Prints a line.
-pub(crate) fn say_line(text: impl Display) -> io::Result<()> {
-    say(format_args!("{text}\n"))
+pub(crate) fn print_line(text: impl Display) -> io::Result<()> {
+    print_text(format_args!("{text}\n"))
 }
 
 /// Prints JSON for scripts.
-pub(crate) fn say_json(value: &impl serde::Serialize) -> anyhow::Result<()> {
-    Ok(say_line(serde_json::to_string_pretty(value)?)?)
+pub(crate) fn print_json(value: &impl serde::Serialize) -> anyhow::Result<()> {
+    Ok(print_line(serde_json::to_string_pretty(value)?)?)
 }

@@ -1,7 +1,8 @@
-//! Finds and ends the descendants of this process.
+//! Finds, reaps and terminates this process's descendants.
 //!
-//! On Linux, this process adopts each descendant whose parent ends. So none gets away through a new process
-//! group, a new session or a double fork. Other systems give such a process to `init`, and it is not found.
+//! On Linux, this process becomes a child subreaper and adopts orphaned descendants. So none can escape
+//! through a new process group, a new session or a double fork. Other systems reparent orphans to `init`,
+//! where they are not found.
 
 use std::time::{Duration, Instant};
 use std::{io, thread};
@@ -9,17 +10,17 @@ use std::{io, thread};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process, wait};
 
-/// The pause between two looks at processes that should end.
-const PAUSE: Duration = Duration::from_millis(5);
+/// The polling interval while waiting for processes to exit.
+const POLL_EVERY: Duration = Duration::from_millis(5);
 
-/// Makes this process the parent of its descendants that lose theirs.
+/// Makes this process a child subreaper (Linux only).
 pub(crate) fn adopt_orphans() -> io::Result<()> {
     #[cfg(target_os = "linux")]
     rustix::process::set_child_subreaper(Some(getpid()))?;
     Ok(())
 }
 
-/// Collects children that have ended. Returns the status of `child` if it is one of them.
+/// Reaps exited children. Returns the status of `child` if it is among them.
 pub(crate) fn status_of(child: Pid) -> io::Result<Option<WaitStatus>> {
     while let Some((ended, status)) = wait(WaitOptions::NOHANG)? {
         if ended == child {
@@ -29,7 +30,7 @@ pub(crate) fn status_of(child: Pid) -> io::Result<Option<WaitStatus>> {
     Ok(None)
 }
 
-/// Collects children that have ended. Returns whether others are left.
+/// Reaps exited children. Returns whether any children remain.
 pub(crate) fn has_children() -> bool {
     loop {
         match wait(WaitOptions::NOHANG) {
@@ -40,19 +41,19 @@ pub(crate) fn has_children() -> bool {
     }
 }
 
-/// Sends SIGTERM to the descendants, and after `grace` SIGKILL. Blocks until all have ended, except for the
-/// `spared` ones.
-pub(crate) fn end(grace: Duration, spared: &[Pid]) {
+/// Sends SIGTERM to the descendants, then SIGKILL after `grace`. Blocks until all but the `spared` ones have
+/// exited.
+pub(crate) fn terminate(grace: Duration, spared: &[Pid]) {
     let kill_at = Instant::now() + grace;
     if has_children() && !grace.is_zero() {
         signal(Signal::TERM, spared);
     }
     while has_children() && Instant::now() < kill_at {
-        thread::sleep(PAUSE);
+        thread::sleep(POLL_EVERY);
     }
-    // Repeated, because a process can start another one before the signal reaches it.
+    // Repeat, because a process can fork before the signal reaches it.
     while has_children() && signal(Signal::KILL, spared) {
-        thread::sleep(PAUSE);
+        thread::sleep(POLL_EVERY);
     }
 }
 
@@ -60,7 +61,8 @@ pub(crate) fn end(grace: Duration, spared: &[Pid]) {
 fn signal(signal: Signal, spared: &[Pid]) -> bool {
     let found = descendants(spared);
     for &pid in &found {
-        // It has just ended, or it belongs to another user. Then the caller waits for its end.
+        // This fails if the process just exited or belongs to another user. The caller then waits for it to
+        // exit.
         let _ = kill_process(pid, signal);
     }
     !found.is_empty()
@@ -69,15 +71,15 @@ fn signal(signal: Signal, spared: &[Pid]) -> bool {
 /// Returns the descendants, parents first, without the `spared` processes and their descendants.
 pub(crate) fn descendants(spared: &[Pid]) -> Vec<Pid> {
     let mut others = processes();
-    let mut family = vec![getpid()];
+    let mut tree = vec![getpid()];
     let mut next = 0;
-    while let Some(&parent) = family.get(next) {
+    while let Some(&parent) = tree.get(next) {
         next += 1;
         let children =
             others.extract_if(.., |(pid, its_parent)| *its_parent == parent && !spared.contains(pid));
-        family.extend(children.map(|(pid, _)| pid));
+        tree.extend(children.map(|(pid, _)| pid));
     }
-    family.split_off(1)
+    tree.split_off(1)
 }
 
 /// Returns all processes, each with its parent.
@@ -89,12 +91,12 @@ fn processes() -> Vec<(Pid, Pid)> {
         let table = ps.ok().and_then(|ps| String::from_utf8(ps.stdout).ok()).unwrap_or_default();
         let rows = table.lines().filter_map(|line| line.trim().split_once(' '));
         let all = rows.filter_map(|(child, parent)| pid(child).zip(pid(parent)));
-        // `ps` has listed itself.
+        // Drop processes that have exited since, such as `ps` itself.
         return all
             .filter(|(child, _)| rustix::process::test_kill_process(*child) != Err(Errno::SRCH))
             .collect();
     }
-    // What cannot be read is skipped: a process can end at any moment.
+    // Skip unreadable entries: a process can exit at any moment.
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     let with_parent = entries.filter_map(|entry| {
         let child = pid(entry.file_name().to_str()?)?;

@@ -1,4 +1,4 @@
-//! `list`, `show` and `break`.
+//! `list`, `show` and `break`: inspect locks, and force their release.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -8,8 +8,8 @@ use kit_text::input::without_password;
 use lock_api::Lock;
 use lock_client::ClusterClient;
 
-use crate::out::{say, say_json, say_line};
-use crate::table::{Table, known, printable};
+use crate::out::{print_json, print_line, print_text};
+use crate::table::{Table, or_dash, printable};
 
 pub(crate) async fn list(
     cluster: &ClusterClient,
@@ -22,14 +22,14 @@ pub(crate) async fn list(
         errln!("there may be more locks than these {limit}: raise --limit, or use --prefix");
     }
     if json {
-        say_json(&list)?;
+        print_json(&list)?;
         return Ok(ExitCode::SUCCESS);
     }
     let mut table = Table::new("name token held holder waiters");
     for lock in &list.locks {
         table.row(row(lock));
     }
-    say(table)?;
+    print_text(table)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -38,7 +38,7 @@ fn row(lock: &Lock) -> [String; 5] {
     let dash = || "-".to_owned();
     [
         lock.name.clone(),
-        known(holder.map(|holder| holder.fencing_token)),
+        or_dash(holder.map(|holder| holder.fencing_token)),
         holder.map_or_else(dash, |holder| age(holder.held_ms)),
         holder.map_or_else(dash, |holder| holder.label.clone()),
         lock.waiters_total.to_string(),
@@ -51,28 +51,28 @@ pub(crate) async fn show(cluster: &ClusterClient, name: &str, json: bool) -> any
         return Ok(ExitCode::FAILURE);
     };
     if json {
-        say_json(&lock)?;
+        print_json(&lock)?;
         return Ok(ExitCode::SUCCESS);
     }
     match &lock.holder {
-        Some(holder) => say_line(format_args!(
+        Some(holder) => print_line(format_args!(
             "{} has been held by {} for {} with fencing token {}",
             printable(&lock.name),
             printable(&holder.label),
             age(holder.held_ms),
             holder.fencing_token
         ))?,
-        None => say_line(format_args!("{} is about to be granted", printable(&lock.name)))?,
+        None => print_line(format_args!("{} is about to be granted", printable(&lock.name)))?,
     }
     if !lock.waiters.is_empty() {
         let mut table = Table::new("place waiter");
         for (place, waiter) in lock.waiters.iter().enumerate() {
             table.row([(place + 1).to_string(), waiter.label.clone()]);
         }
-        say(format_args!("\n{table}"))?;
+        print_text(format_args!("\n{table}"))?;
         match lock.waiters_total.saturating_sub(lock.waiters.len()) {
             0 => {}
-            more => say_line(format_args!("and {more} more"))?,
+            more => print_line(format_args!("and {more} more"))?,
         }
     }
     Ok(ExitCode::SUCCESS)
@@ -86,9 +86,9 @@ pub(crate) async fn break_lock(
 ) -> anyhow::Result<ExitCode> {
     let broken = cluster.break_lock(name, fencing_token).await?;
     if json {
-        say_json(&broken)?;
+        print_json(&broken)?;
     } else {
-        say_line(format_args!(
+        print_line(format_args!(
             "broke lock {}, which was held with fencing token {fencing_token}",
             printable(name)
         ))?;
@@ -96,8 +96,8 @@ pub(crate) async fn break_lock(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Hides the password of each URL in a message.
-pub(crate) fn without_passwords(message: &str) -> String {
+/// Redacts the password of every URL in a message.
+pub(crate) fn redact_passwords(message: &str) -> String {
     let hide = |word: &str| if word.contains("://") { without_password(word) } else { word.to_owned() };
     message.split(' ').map(hide).collect::<Vec<_>>().join(" ")
 }

@@ -1,10 +1,9 @@
-//! The signals that `lockctl` passes on to its command.
+//! Signal forwarding from `lockctl` to its command.
 //!
-//! These are all signals that ask a program to do something, and end it by default.
+//! It covers the signals that ask a program to do something, and terminate it by default.
 //!
-//! A signal that `lockctl` was started to ignore stays ignored, also by the command. That is how `nohup`
-//! works, and how a shell starts commands in the background. Listening to such a signal would replace that
-//! setting.
+//! A signal that was ignored at startup stays ignored, by the command too. `nohup` and a shell's background
+//! jobs rely on that, and installing a handler would undo it.
 
 use std::future::poll_fn;
 use std::io;
@@ -18,23 +17,24 @@ pub(crate) struct Signals(Vec<(Signal, unix::Signal)>);
 
 impl Signals {
     pub(crate) fn listen() -> io::Result<Self> {
-        let listening = passed_on().map(|name| Ok((name, signal(SignalKind::from_raw(name.as_raw()))?)));
+        let listening = forwarded().map(|name| Ok((name, signal(SignalKind::from_raw(name.as_raw()))?)));
         listening.collect::<io::Result<_>>().map(Self)
     }
 
-    /// The next signal. Safe to cancel.
+    /// Waits for the next signal. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Signal {
         poll_fn(|cx| {
             let mut names = self.0.iter_mut();
-            let came = names.find_map(|(name, comes)| comes.poll_recv(cx).is_ready().then_some(*name));
-            came.map_or(Poll::Pending, Poll::Ready)
+            let received =
+                names.find_map(|(name, listener)| listener.poll_recv(cx).is_ready().then_some(*name));
+            received.map_or(Poll::Pending, Poll::Ready)
         })
         .await
     }
 }
 
-/// Returns the signals to listen to.
-pub(crate) fn passed_on() -> impl Iterator<Item = Signal> {
+/// Returns the signals to forward, without those that are ignored.
+pub(crate) fn forwarded() -> impl Iterator<Item = Signal> {
     let ignored = ignored_on_linux();
     let all = [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT, Signal::USR1, Signal::USR2];
     all.into_iter().filter(move |signal| {
@@ -42,8 +42,8 @@ pub(crate) fn passed_on() -> impl Iterator<Item = Signal> {
     })
 }
 
-/// Whether a key of the terminal has sent the signal. The terminal sends it to the whole process group, so
-/// the command has it already. Only Linux tells a key from `kill`, by the signal's `si_code`.
+/// Whether the signal came from a keypress such as Ctrl-C. The terminal sends those to the whole process
+/// group, so the command already has it. Only Linux can distinguish a keypress from `kill`, by `si_code`.
 pub(crate) fn is_from_keyboard(signal: Signal, code: i32) -> bool {
     const SI_KERNEL: i32 = 0x80;
     (signal == Signal::INT || signal == Signal::QUIT) && (code == SI_KERNEL || cfg!(not(target_os = "linux")))
@@ -71,7 +71,7 @@ fn is_ignored_by_child(signal: Signal) -> bool {
     shell.is_ok_and(|shell| shell.status.success())
 }
 
-/// Signal 1 is the lowest bit.
+/// Tests a signal mask, whose lowest bit is signal 1.
 fn is_in(set: u64, signal: Signal) -> bool {
     set >> (signal.as_raw() - 1) & 1 == 1
 }

@@ -10,35 +10,35 @@ use kit_text::input::without_password;
 use lock_api::{ClusterStatus, NodeStatus, Role, RoundTrip};
 use lock_client::{ClusterClient, LockError};
 
-use crate::out::{say, say_json};
-use crate::show::without_passwords;
-use crate::table::{Table, known};
+use crate::out::{print_json, print_text};
+use crate::show::redact_passwords;
+use crate::table::{Table, or_dash};
 
 /// The exit status if the cluster does not respond or cannot grant locks.
 pub(crate) const EXIT_UNAVAILABLE: u8 = 69;
 
-/// The URL of each member, and its view.
-type Answers = Vec<(String, Result<NodeStatus, LockError>)>;
+/// Each member's URL, with its status or error.
+type Responses = Vec<(String, Result<NodeStatus, LockError>)>;
 
 pub(crate) async fn run(cluster: &ClusterClient, json: bool) -> anyhow::Result<ExitCode> {
-    let mut answers = ask_all(cluster).await;
-    let can_grant = match silence(&answers) {
+    let mut responses = ask_all(cluster).await;
+    let can_grant = match error_if_all_failed(&responses) {
         Some(error) => Err(error),
         None => {
             let checked = cluster.check().await;
-            // The check has waited for a leader, so the views may be outdated by now.
-            if checked.is_err() || !views(&answers).any(leads) {
-                answers = ask_all(cluster).await;
+            // The check had to wait for a leader, so the statuses may be stale by now.
+            if checked.is_err() || !views(&responses).any(leads) {
+                responses = ask_all(cluster).await;
             }
             checked
         }
     };
     if json {
-        say_json(&as_json(&answers))?;
+        print_json(&as_json(&responses))?;
     } else {
-        say(status_table(&answers))?;
+        print_text(status_table(&responses))?;
     }
-    let clusters: BTreeSet<_> = views(&answers).filter_map(|view| view.cluster_id).collect();
+    let clusters: BTreeSet<_> = views(&responses).filter_map(|view| view.cluster_id).collect();
     ensure!(
         clusters.len() <= 1,
         "these members belong to different clusters, so a lock can have two holders"
@@ -48,10 +48,10 @@ pub(crate) async fn run(cluster: &ClusterClient, json: bool) -> anyhow::Result<E
         Err(refused) if !refused.retryable() => return Err(refused.into()),
         Err(error) => error,
     };
-    let answering = views(&answers).count();
+    let responding = views(&responses).count();
     let summary =
-        format!("the cluster cannot grant locks ({answering} of {} members responded)", answers.len());
-    if answering > 0 && views(&answers).all(|view| view.leader.is_none()) {
+        format!("the cluster cannot grant locks ({responding} of {} members responded)", responses.len());
+    if responding > 0 && views(&responses).all(|view| view.leader.is_none()) {
         // The client's error would only say that its request got no response.
         errln!(
             "lockctl: {summary}: none has a leader with a quorum. Check that a majority of the members are \
@@ -62,46 +62,46 @@ pub(crate) async fn run(cluster: &ClusterClient, json: bool) -> anyhow::Result<E
     Err(error).context(summary)
 }
 
-/// Returns the most telling error if no member has answered: a refusal of this client, or else any.
-fn silence(answers: &Answers) -> Option<LockError> {
-    let errors: Option<Vec<_>> = answers.iter().map(|(_, answer)| answer.as_ref().err()).collect();
+/// If every status request failed, returns the most informative error: preferably a rejection.
+fn error_if_all_failed(responses: &Responses) -> Option<LockError> {
+    let errors: Option<Vec<_>> = responses.iter().map(|(_, response)| response.as_ref().err()).collect();
     errors?.into_iter().min_by_key(|error| error.retryable()).cloned()
 }
 
-fn views(answers: &Answers) -> impl Iterator<Item = &ClusterStatus> {
-    answers.iter().filter_map(|(_, answer)| Some(&answer.as_ref().ok()?.status))
+fn views(responses: &Responses) -> impl Iterator<Item = &ClusterStatus> {
+    responses.iter().filter_map(|(_, response)| Some(&response.as_ref().ok()?.status))
 }
 
-/// Whether this member leads, and a majority answers it.
+/// Whether this member is a leader with a quorum.
 pub(crate) fn leads(view: &ClusterStatus) -> bool {
     view.leader == Some(view.id)
 }
 
-fn as_json(answers: &Answers) -> Vec<serde_json::Value> {
-    let member = |(url, answer): &(String, Result<NodeStatus, LockError>)| match answer {
+fn as_json(responses: &Responses) -> Vec<serde_json::Value> {
+    let member = |(url, response): &(String, Result<NodeStatus, LockError>)| match response {
         Ok(status) => serde_json::json!({ "url": url, "status": status }),
-        Err(error) => serde_json::json!({ "url": url, "error": without_passwords(&error.to_string()) }),
+        Err(error) => serde_json::json!({ "url": url, "error": redact_passwords(&error.to_string()) }),
     };
-    answers.iter().map(member).collect()
+    responses.iter().map(member).collect()
 }
 
-fn status_table(answers: &Answers) -> Table {
+fn status_table(responses: &Responses) -> Table {
     let header =
         "url id cluster role term leader log committed applied snapshot sessions locks waiters round-trip-to";
     let mut table = Table::new(header);
-    for (url, answer) in answers {
-        match answer {
+    for (url, response) in responses {
+        match response {
             Ok(NodeStatus { status, round_trips: measured, .. }) => table.row([
                 url.clone(),
                 status.id.to_string(),
                 cluster(status),
                 role(status),
                 status.term.to_string(),
-                known(status.leader),
-                known(status.last_log_index),
-                known(status.committed_index),
-                known(status.applied_index),
-                known(status.snapshot_index),
+                or_dash(status.leader),
+                or_dash(status.last_log_index),
+                or_dash(status.committed_index),
+                or_dash(status.applied_index),
+                or_dash(status.snapshot_index),
                 status.sessions.to_string(),
                 status.locks.to_string(),
                 status.waiters.to_string(),
@@ -118,7 +118,8 @@ fn status_table(answers: &Answers) -> Table {
     table
 }
 
-/// The round trips from a member to the others, such as `2:0.4ms,3:81ms`. Scripts split a row at spaces.
+/// Formats a member's round-trip times, such as `2:0.4ms,3:81ms`. No spaces, because scripts split rows on
+/// them.
 fn round_trips(measured: &[RoundTrip]) -> String {
     let show = |RoundTrip { id, round_trip_ms: ms, .. }: &RoundTrip| {
         let decimals = if *ms < 10.0 { 1 } else { 0 };
@@ -134,22 +135,22 @@ fn role(view: &ClusterStatus) -> String {
     }
 }
 
-/// The beginning of the cluster's id, which is enough to compare two members.
+/// Returns a prefix of the cluster id, long enough to compare members.
 fn cluster(status: &ClusterStatus) -> String {
     let id = status.cluster_id.map(|id| id.to_string());
     id.map_or_else(|| "-".to_owned(), |id| id.chars().take(8).collect())
 }
 
-/// The view of each member, in the order of the URLs.
-async fn ask_all(cluster: &ClusterClient) -> Answers {
+/// Fetches every member's status concurrently. Results are in URL order.
+async fn ask_all(cluster: &ClusterClient) -> Responses {
     join_all(cluster.urls().map(async |url| (without_password(url), cluster.node_status_of(url).await))).await
 }
 
-/// The leader's view if it answers, because it knows the progress of the others; or another member's.
+/// Returns the leader's status, which includes replication progress. Falls back to another member's.
 pub(crate) async fn best_status(cluster: &ClusterClient) -> Result<ClusterStatus, LockError> {
     let mut best = Err(LockError::Unavailable { detail: "no member was contacted".to_owned() });
-    for (_, answer) in ask_all(cluster).await {
-        match answer.map(|node| node.status) {
+    for (_, response) in ask_all(cluster).await {
+        match response.map(|node| node.status) {
             Ok(status) if leads(&status) => return Ok(status),
             Ok(status) => best = Ok(status),
             Err(error) if best.is_err() => best = Err(error),

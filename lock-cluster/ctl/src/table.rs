@@ -5,7 +5,7 @@ use std::fmt;
 pub(crate) struct Table(comfy_table::Table);
 
 impl Table {
-    /// The titles are the words of `header`.
+    /// Creates a table with one column per word of `header`.
     pub(crate) fn new(header: &str) -> Self {
         Self(kit_text::table(header.split_whitespace().map(str::to_uppercase)))
     }
@@ -35,7 +35,7 @@ pub(crate) fn printable(text: &str) -> String {
 }
 
 /// A number, or a dash if there is none.
-pub(crate) fn known(number: Option<u64>) -> String {
+pub(crate) fn or_dash(number: Option<u64>) -> String {
     number.map_or_else(|| "-".to_owned(), |number| number.to_string())
 }
 

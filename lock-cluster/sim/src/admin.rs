@@ -1,4 +1,4 @@
-//! An administrator, who looks at locks, breaks some of them, and changes the members of the cluster.
+//! A simulated administrator, who reads locks, breaks some of them, and changes the cluster's membership.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,9 +21,9 @@ use crate::world::{World, member};
 
 /// The administrator's endpoint. Its connections never fail.
 const ADMIN: Endpoint = 199;
-/// With fewer voters, a cluster cannot lose any.
+/// With fewer voters, a cluster tolerates no failure.
 const VOTERS_MIN: usize = 3;
-/// A change of members may meet a leader that is just leaving.
+/// Restoring the membership needs retries, because the leader may be stepping down.
 const RESTORE_TRIES: usize = 50;
 const CALL_MAX: Duration = Duration::from_secs(1);
 
@@ -56,13 +56,13 @@ impl World {
         } else {
             return;
         }
-        self.trace.tell(format!("the voters are to be {voters:?}"));
+        self.trace.record_text(format!("the voters are to be {voters:?}"));
         let change = async move { drop(set_voters(&service, voters).await) };
         drop(Scope::spawn(Some(leader.scope().clone()), change));
     }
 
-    /// Makes all nodes voters again. An earlier change may still be completed meanwhile, so the result is
-    /// checked.
+    /// Makes all nodes voters again. Verifies the result, because an earlier change may still complete
+    /// concurrently.
     pub(crate) async fn restore_members(&self) -> bool {
         let all: BTreeSet<Endpoint> = self.ids().collect();
         for _ in 0..RESTORE_TRIES {
@@ -80,7 +80,7 @@ impl World {
         false
     }
 
-    /// Looks at a lock in the background, and breaks it in half of the cases.
+    /// Reads a random lock in the background, and breaks it half of the time.
     pub(crate) fn break_some_lock(&mut self, rng: &mut SmallRng) {
         let name = self.names[rng.random_range(0..self.names.len())].clone();
         let look: u64 = rng.random();

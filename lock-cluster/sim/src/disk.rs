@@ -1,10 +1,10 @@
 //! A simulated disk, in place of the node's log folder.
 //!
 //! The node sees its writes at once. They are durable only after a flush, which takes time. A crash keeps a
-//! random number of the writes that were not flushed, always the first ones. Lost flushes, torn records and
-//! wrong bits are not simulated: the checksums of the real log have their own tests.
+//! random prefix of the unflushed writes. Lost flushes, torn records and bit flips are not simulated: the
+//! checksums of the real log have their own tests.
 //!
-//! A snapshot is stored completely or not at all, and only replaced by a newer one, as in the real store.
+//! A snapshot is stored atomically, and only replaced by a newer one, as in the real store.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -26,7 +26,7 @@ use crate::plan::{self, Plant};
 use crate::runtime::SimRt;
 use crate::trace::Trace;
 
-/// The time of a flush, of one in a hundred flushes, and of a flush on a slow disk.
+/// Flush latencies: normal, the slowest 1 %, and during a slow-disk fault.
 const FLUSH_US: Range<u64> = 300..6_000;
 const SLOW_FLUSH_US: Range<u64> = 50_000..300_000;
 const SLOW_FLUSH_PER_MILLE: u32 = 10;
@@ -42,12 +42,12 @@ struct Inner {
     trace: Trace,
     plant: Option<Plant>,
     is_slow: bool,
-    /// What each flush of this disk takes in addition.
-    lasting_delay: Duration,
+    /// Latency added to every flush for the whole run.
+    base_latency: Duration,
     /// What remains after a crash.
     durable: Contents,
     snapshot: Option<Snapshot>,
-    /// Later writes, in order.
+    /// Unflushed writes, in order.
     dirty: VecDeque<Write>,
     /// Writes that were lost in crashes.
     lost: u64,
@@ -100,7 +100,7 @@ impl Disk {
     pub(crate) fn new(
         node: u64,
         seed: u64,
-        lasting_delay: Duration,
+        base_latency: Duration,
         trace: Trace,
         plant: Option<Plant>,
     ) -> Self {
@@ -110,7 +110,7 @@ impl Disk {
             trace,
             plant,
             is_slow: false,
-            lasting_delay,
+            base_latency,
             durable: Contents::default(),
             snapshot: None,
             dirty: VecDeque::new(),
@@ -118,7 +118,7 @@ impl Disk {
         })))
     }
 
-    /// Opens the log. The task that writes it back belongs to the calling node.
+    /// Opens the log. Its write-back task runs in the calling node's scope.
     pub(crate) fn open_log(&self) -> Box<dyn LogDevice> {
         let flushes = Arc::new(Flushes::default());
         drop(SimRt::spawn(write_back(self.clone(), flushes.clone())));
@@ -130,7 +130,7 @@ impl Disk {
         Arc::new(SimSnapshots(self.clone()))
     }
 
-    /// Loses a random number of the last writes.
+    /// Simulates a crash: keeps a random prefix of the unflushed writes, and loses the rest.
     pub(crate) fn crash(&self) {
         let mut inner = self.inner();
         let written = inner.dirty.len();
@@ -140,7 +140,7 @@ impl Disk {
         }
         inner.lost += (written - kept) as u64;
         let node = inner.node;
-        inner.trace.note(&[node, 0xd15c, kept as u64, written as u64], || {
+        inner.trace.record(&[node, 0xd15c, kept as u64, written as u64], || {
             format!("n{node} disk: {kept} of {written} unflushed writes survived the crash")
         });
     }
@@ -172,20 +172,20 @@ impl Inner {
         } else {
             FLUSH_US
         };
-        self.lasting_delay + Duration::from_micros(self.rng.random_range(range))
+        self.base_latency + Duration::from_micros(self.rng.random_range(range))
     }
 }
 
 /// The flushes that a node has requested.
 #[derive(Default)]
 struct Flushes {
-    /// The number of writes since the start that each one covers, and its callback.
+    /// For each pending flush: how many writes since startup it covers, and its callback.
     waiting: Mutex<VecDeque<(u64, Flushed)>>,
     asked: Notify,
     done: AtomicU64,
 }
 
-/// Flushes repeatedly. Each flush covers all requests that were made before it began.
+/// The write-back loop. Each flush covers all requests made before it began (group commit).
 async fn write_back(disk: Disk, flushes: Arc<Flushes>) {
     let mut written = 0;
     loop {
@@ -207,7 +207,7 @@ async fn write_back(disk: Disk, flushes: Arc<Flushes>) {
             }
             written = upto;
             let node = inner.node;
-            inner.trace.note(&[node, 0xf1u64, upto], || format!("n{node} disk: flushed"));
+            inner.trace.record(&[node, 0xf1u64, upto], || format!("n{node} disk: flushed"));
         }
         flushes.done.fetch_add(1, Ordering::Relaxed);
         for (_, done) in batch {
@@ -220,7 +220,7 @@ async fn write_back(disk: Disk, flushes: Arc<Flushes>) {
 struct SimLog {
     disk: Disk,
     cache: Contents,
-    /// Writes since the node has started.
+    /// Writes since the node started.
     written: u64,
     flushes: Arc<Flushes>,
 }
@@ -312,7 +312,7 @@ impl SnapshotStore for SimSnapshots {
                 let index = snapshot.meta.last_log_id.map_or(0, |last| last.index);
                 inner
                     .trace
-                    .note(&[node, 0x5afe, index], || format!("n{node} disk: snapshot of index {index}"));
+                    .record(&[node, 0x5afe, index], || format!("n{node} disk: snapshot of index {index}"));
                 inner.snapshot = Some(snapshot);
             }
             Ok(())

@@ -1,7 +1,8 @@
 //! Injects random faults.
 //!
-//! Each seed uses only some kinds of faults. A run in which everything fails all the time tests less than one
-//! that, for example, only pauses leaders and slows disks. Half of the faults of nodes affect the leader.
+//! Each seed uses a random subset of the fault kinds (swarm testing). A run in which everything fails all the
+//! time tests less than one that, for example, only pauses leaders and slows disks. Half of the node faults
+//! target the leader.
 
 use std::time::Duration;
 
@@ -11,17 +12,17 @@ use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 
-use crate::network::Weather;
+use crate::network::FaultRates;
 use crate::runtime::{Scope, SimRt};
 use crate::site::Endpoint;
 use crate::world::World;
 
 /// The time between two faults.
 const PAUSE_MS: std::ops::Range<u64> = 50..1_200;
-/// More than a heartbeat, and at most a few commands.
+/// Message size limits that let a heartbeat through, but at most a few commands.
 const SIZE_LIMIT_BYTES: std::ops::Range<usize> = 24..160;
-/// A good network also loses, repeats and delays some messages.
-const GOOD_WEATHER: Weather = Weather { lost: 5, doubled: 5, slow: 5 };
+/// Even a healthy network drops, duplicates and delays a few messages.
+const HEALTHY_RATES: FaultRates = FaultRates { lost: 5, duplicated: 5, slow: 5 };
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Fault {
@@ -68,23 +69,23 @@ pub(crate) async fn inject(world: &mut World, seed: u64, mut end: Duration) -> R
     let mut rng = SmallRng::seed_from_u64(seed);
     let kinds: Vec<Fault> =
         Fault::value_variants().iter().copied().filter(|_| rng.random_range(0..100) < 55).collect();
-    world.trace.tell(format!("faults of this seed: {kinds:?}"));
+    world.trace.record_text(format!("faults of this seed: {kinds:?}"));
     while world.elapsed() < end {
         SimRt::sleep(Duration::from_millis(rng.random_range(PAUSE_MS))).await;
-        // Faults are also repaired meanwhile. Otherwise nothing would work after a while.
+        // Heal some faults along the way, or the cluster would soon stop working entirely.
         if rng.random_range(0..100) < 45 {
             repair_something(world, &mut rng).await;
         } else if let Some(fault) = kinds.choose(&mut rng) {
             inject_one(world, *fault, &mut rng).await;
         }
-        // Not after each fault, because faults must also happen during an election.
+        // Check liveness only occasionally, because faults must also strike during elections.
         if rng.random_range(0..100) < 15 {
             let began = world.elapsed();
-            world.demand_progress().await?;
+            world.check_progress().await?;
             end += world.elapsed() - began;
         }
     }
-    world.demand_progress().await
+    world.check_progress().await
 }
 
 async fn repair_something(world: &mut World, rng: &mut SmallRng) {
@@ -95,12 +96,12 @@ async fn repair_something(world: &mut World, rng: &mut SmallRng) {
             }
         }
         2 => {
-            world.trace.tell("all connections are repaired");
+            world.trace.record_text("all connections are repaired");
             world.network.connect_all();
         }
         3 => {
-            world.trace.tell("the network and the disks are good");
-            world.network.set_weather(GOOD_WEATHER);
+            world.trace.record_text("the network and the disks are good");
+            world.network.set_fault_rates(HEALTHY_RATES);
             world.repair_disks();
         }
         _ => world.resume_all(),
@@ -112,7 +113,7 @@ async fn inject_one(world: &mut World, fault: Fault, rng: &mut SmallRng) {
     let node = leader.unwrap_or_else(|| rng.random_range(1..=world.nodes()));
     let other = rng.random_range(1..=world.nodes());
     let client = *world.clients().choose(rng).expect("there are clients");
-    world.trace.tell(format!("fault: {fault:?} at n{node}"));
+    world.trace.record_text(format!("fault: {fault:?} at n{node}"));
     match fault {
         Fault::Crash => world.crash(node).await,
         Fault::PowerCut => {
@@ -133,11 +134,11 @@ async fn inject_one(world: &mut World, fault: Fault, rng: &mut SmallRng) {
         Fault::Pause => world.pause(node),
         Fault::Isolate => {
             let others: Vec<Endpoint> = world.ids().chain(world.clients()).collect();
-            world.network.separate(&[node], &others);
+            world.network.partition(&[node], &others);
         }
         Fault::Split => {
             let (far, near): (Vec<Endpoint>, Vec<Endpoint>) = world.ids().partition(|_| rng.random_bool(0.5));
-            world.network.separate(&near, &far);
+            world.network.partition(&near, &far);
         }
         Fault::CutOneWay => world.network.cut(node, other),
         Fault::CutHalf => {
@@ -154,9 +155,9 @@ async fn inject_one(world: &mut World, fault: Fault, rng: &mut SmallRng) {
             }
         }
         Fault::BadWeather => {
-            world.network.set_weather(Weather {
+            world.network.set_fault_rates(FaultRates {
                 lost: rng.random_range(0..150),
-                doubled: rng.random_range(0..100),
+                duplicated: rng.random_range(0..100),
                 slow: rng.random_range(0..200),
             });
         }
@@ -172,7 +173,7 @@ async fn inject_one(world: &mut World, fault: Fault, rng: &mut SmallRng) {
         Fault::PauseClient => world.pause_client(client),
         Fault::Break => world.break_some_lock(rng),
         Fault::HandOver => {
-            // Not to itself: a lone node would wait for its own election for ever.
+            // Never transfer to the leader itself: a single node would wait forever for its own election.
             if let Some(leader) = world.leader().filter(|leader| leader.id() != other) {
                 let raft = leader.raft();
                 let hand_over = async move { drop(raft.trigger().transfer_leader(other).await) };

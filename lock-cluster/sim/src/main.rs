@@ -125,7 +125,7 @@ fn main() -> ExitCode {
     if has_failed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
-/// Runs all seeds. Returns whether a check found something.
+/// Runs all seeds. Returns whether any had a violation.
 fn run_all(seeds: RangeInclusive<u64>, threads: Option<usize>, size: &Size) -> bool {
     let began = Instant::now();
     let cores = || std::thread::available_parallelism().map_or(1, usize::from);
@@ -162,7 +162,7 @@ fn run_all(seeds: RangeInclusive<u64>, threads: Option<usize>, size: &Size) -> b
     failed > 0
 }
 
-/// Runs one seed twice. Returns whether the runs differ or a check found something.
+/// Runs one seed twice. Returns whether the runs differ or had a violation.
 fn replay(seed: u64, trace: bool, size: &Size) -> bool {
     let plan = Plan { readable: trace, ..size.plan(seed) };
     let report = run(&plan);

@@ -1,11 +1,12 @@
-//! The network between nodes, and between clients and nodes.
+//! The simulated network between nodes and clients.
 //!
-//! A message can be lost, late or delivered twice. A connection can fail in one direction. A lost message is
-//! not reported to its sender. A caller that stops waiting closes its connection; that is also a message,
-//! which arrives after the call, late or never, and ends the work of the receiver.
+//! Messages can be silently dropped, delayed or duplicated, and a link can fail in one direction. A caller
+//! that stops waiting closes its connection. That hang-up is a message too: it follows the call, may be
+//! delayed or dropped, and cancels the receiver's work.
 //!
-//! Two faults pass some messages and not others. A firewall can forget the open connections between two
-//! endpoints, and pass new ones. And a path can lose all messages above a size, as with a wrong MTU.
+//! Two faults affect only some messages. A firewall can *forget* the open connections between two endpoints:
+//! it drops their traffic but allows new ones. And a path can drop all messages above a size, as with a wrong
+//! MTU.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -24,13 +25,13 @@ use crate::runtime::{Scope, SimRt};
 use crate::site::{Endpoint, Site};
 use crate::trace::Trace;
 
-/// The delays of a normal message, of a slow one, and of one in ten slow ones: TCP repeats a lost packet
-/// after seconds.
+/// Message delays: normal, slow, and retransmitted. One in ten slow messages stands for a lost packet, which
+/// TCP can take seconds to retransmit.
 const DELAY_US: Range<u64> = 200..2_000;
 const SLOW_DELAY_US: Range<u64> = 20_000..400_000;
-const REPEATED_DELAY_US: Range<u64> = 400_000..5_000_000;
+const RETRANSMIT_DELAY_US: Range<u64> = 400_000..5_000_000;
 
-/// The network. Clones are the same one.
+/// A handle to the network. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Network(Arc<Mutex<Inner>>);
 
@@ -41,27 +42,27 @@ struct Inner {
     cut: BTreeSet<(Endpoint, Endpoint)>,
     /// The largest message that passes, in bytes.
     size_limits: BTreeMap<(Endpoint, Endpoint), usize>,
-    /// How often the connections between two endpoints were forgotten.
+    /// How many times the firewall has forgotten the connections on each path.
     forgotten: BTreeMap<(Endpoint, Endpoint), u64>,
     site: Site,
-    weather: Weather,
+    fault_rates: FaultRates,
     has_streams: bool,
     messages: u64,
     lost: u64,
 }
 
-/// How many of a thousand messages are lost, delivered twice, and slow.
+/// The per-mille rates of dropped, duplicated and slow messages.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Weather {
+pub(crate) struct FaultRates {
     pub(crate) lost: u32,
-    pub(crate) doubled: u32,
+    pub(crate) duplicated: u32,
     pub(crate) slow: u32,
 }
 
-/// What a firewall knows of a connection.
+/// A connection's entry in the firewall's state. It is invalid once its path is forgotten.
 #[derive(Clone, Copy)]
 pub(crate) struct Flow {
-    way: (Endpoint, Endpoint),
+    path: (Endpoint, Endpoint),
     forgotten_before: u64,
 }
 
@@ -79,7 +80,7 @@ impl Network {
     pub(crate) fn new(seed: u64, site: Site, trace: Trace) -> Self {
         let mut rng = SmallRng::seed_from_u64(seed);
         Self(Arc::new(Mutex::new(Inner {
-            // At a distance, single requests would be much slower than real nodes are.
+            // With added latency, unpipelined requests would be much slower than real nodes.
             has_streams: !site.is_one_rack() || rng.random_bool(0.3),
             site,
             rng,
@@ -88,7 +89,7 @@ impl Network {
             cut: BTreeSet::new(),
             size_limits: BTreeMap::new(),
             forgotten: BTreeMap::new(),
-            weather: Weather::default(),
+            fault_rates: FaultRates::default(),
             messages: 0,
             lost: 0,
         })))
@@ -107,13 +108,13 @@ impl Network {
         self.inner().members.get(&id).cloned()
     }
 
-    /// Loses all messages from one endpoint to another.
+    /// Drops all messages from one endpoint to another.
     pub(crate) fn cut(&self, from: Endpoint, to: Endpoint) {
         self.inner().cut.insert((from, to));
     }
 
-    /// Loses all messages between two groups of endpoints.
-    pub(crate) fn separate(&self, some: &[Endpoint], others: &[Endpoint]) {
+    /// Drops all messages between two groups of endpoints.
+    pub(crate) fn partition(&self, some: &[Endpoint], others: &[Endpoint]) {
         for one in some {
             for other in others {
                 self.cut(*one, *other);
@@ -122,33 +123,33 @@ impl Network {
         }
     }
 
-    /// Loses the messages between two endpoints that have more bytes than this.
+    /// Drops messages larger than `bytes` between two endpoints.
     pub(crate) fn limit_size(&self, one: Endpoint, other: Endpoint, bytes: usize) {
         self.inner().size_limits.extend([((one, other), bytes), ((other, one), bytes)]);
     }
 
-    /// Whether a message is small enough for its way.
-    pub(crate) fn fits(&self, way: (Endpoint, Endpoint), bytes: impl FnOnce() -> usize) -> bool {
-        self.inner().size_limits.get(&way).is_none_or(|limit| bytes() <= *limit)
+    /// Whether a message is within the path's size limit.
+    pub(crate) fn fits(&self, path: (Endpoint, Endpoint), bytes: impl FnOnce() -> usize) -> bool {
+        self.inner().size_limits.get(&path).is_none_or(|limit| bytes() <= *limit)
     }
 
-    /// Loses all further messages of the connections that are open between two endpoints.
+    /// Silently drops all further messages on the connections now open between two endpoints.
     pub(crate) fn forget(&self, one: Endpoint, other: Endpoint) {
-        for way in [(one, other), (other, one)] {
-            *self.inner().forgotten.entry(way).or_default() += 1;
+        for path in [(one, other), (other, one)] {
+            *self.inner().forgotten.entry(path).or_default() += 1;
         }
     }
 
-    /// Returns the flow of a connection that is opened now.
-    pub(crate) fn flow(&self, way: (Endpoint, Endpoint)) -> Flow {
-        Flow { way, forgotten_before: self.inner().forgotten.get(&way).copied().unwrap_or_default() }
+    /// Returns the flow for a new connection.
+    pub(crate) fn flow(&self, path: (Endpoint, Endpoint)) -> Flow {
+        Flow { path, forgotten_before: self.inner().forgotten.get(&path).copied().unwrap_or_default() }
     }
 
     pub(crate) fn is_forgotten(&self, flow: Flow) -> bool {
-        self.flow(flow.way).forgotten_before > flow.forgotten_before
+        self.flow(flow.path).forgotten_before > flow.forgotten_before
     }
 
-    /// Ends all cuts and limits of size.
+    /// Heals all partitions and removes all size limits.
     pub(crate) fn connect_all(&self) {
         let mut inner = self.inner();
         inner.cut.clear();
@@ -161,14 +162,14 @@ impl Network {
         !inner.cut.contains(&(from, to)) && !inner.size_limits.contains_key(&(from, to))
     }
 
-    /// Changes the lasting round trip between two endpoints.
+    /// Sets the base round-trip time between two endpoints.
     pub(crate) fn set_round_trip(&self, one: Endpoint, other: Endpoint, round_trip: Duration) {
         self.inner().site.round_trips.insert((one.min(other), one.max(other)), round_trip);
     }
 
-    /// Returns the weather before.
-    pub(crate) fn set_weather(&self, weather: Weather) -> Weather {
-        std::mem::replace(&mut self.inner().weather, weather)
+    /// Sets the fault rates, and returns the previous ones.
+    pub(crate) fn set_fault_rates(&self, fault_rates: FaultRates) -> FaultRates {
+        std::mem::replace(&mut self.inner().fault_rates, fault_rates)
     }
 
     /// See [`Site::request_delay`].
@@ -198,7 +199,7 @@ impl Network {
     ) -> T {
         let (reply, replied) = oneshot::channel();
         let (_dropped_to_hang_up, hung_up) = oneshot::channel();
-        let call = Call { network: self.clone(), way: (from, to), kind };
+        let call = Call { network: self.clone(), path: (from, to), kind };
         drop(Scope::spawn(None, call.deliver(serve, reply, hung_up)));
         match replied.await {
             Ok(value) => value,
@@ -206,7 +207,7 @@ impl Network {
         }
     }
 
-    /// Returns true in half of the cases.
+    /// Flips a fair coin.
     pub(crate) fn flip(&self) -> bool {
         self.inner().rng.random_bool(0.5)
     }
@@ -215,11 +216,11 @@ impl Network {
     pub(crate) fn send(&self, (from, to): (Endpoint, Endpoint), kind: Kind, step: Step) -> Option<Duration> {
         let mut inner = self.inner();
         inner.messages += 1;
-        let Weather { lost, slow, .. } = inner.weather;
+        let FaultRates { lost, slow, .. } = inner.fault_rates;
         let is_lost = inner.rng.random_range(0..1_000) < lost || inner.cut.contains(&(from, to));
         let range = match (inner.rng.random_range(0..1_000) < slow, inner.rng.random_range(0..10)) {
             (false, _) => DELAY_US,
-            (true, 0) => REPEATED_DELAY_US,
+            (true, 0) => RETRANSMIT_DELAY_US,
             (true, _) => SLOW_DELAY_US,
         };
         let delay_us = inner.rng.random_range(range) + inner.site.round_trip(from, to).as_micros() as u64 / 2;
@@ -227,7 +228,7 @@ impl Network {
             inner.lost += 1;
         }
         let fate = if is_lost { 0 } else { delay_us };
-        inner.trace.note(&[from, to, step as u64, kind.len() as u64, fate], || {
+        inner.trace.record(&[from, to, step as u64, kind.len() as u64, fate], || {
             let lost = if is_lost { ": lost" } else { "" };
             format!("{} > {} {kind} {step:?}{lost}", name(from), name(to))
         });
@@ -239,10 +240,10 @@ impl Network {
     }
 }
 
-/// A call on its way. It continues when its sender is dead.
+/// A call in flight. It is delivered even if its sender crashes.
 struct Call {
     network: Network,
-    way: (Endpoint, Endpoint),
+    path: (Endpoint, Endpoint),
     kind: Kind,
 }
 
@@ -253,21 +254,21 @@ impl Call {
         reply: oneshot::Sender<T>,
         hung_up: oneshot::Receiver<()>,
     ) {
-        let Self { network, way, kind } = self;
-        let flow = network.flow(way);
-        let Some(delay) = network.send(way, kind, Step::Call) else {
+        let Self { network, path, kind } = self;
+        let flow = network.flow(path);
+        let Some(delay) = network.send(path, kind, Step::Call) else {
             return;
         };
         SimRt::sleep(delay).await;
-        let (member, is_doubled) = {
+        let (member, is_duplicated) = {
             let mut inner = network.inner();
-            let is_doubled = inner.rng.random_range(0..1_000) < inner.weather.doubled;
-            (inner.members.get(&way.1).cloned(), is_doubled)
+            let is_duplicated = inner.rng.random_range(0..1_000) < inner.fault_rates.duplicated;
+            (inner.members.get(&path.1).cloned(), is_duplicated)
         };
         let Some(member) = member.filter(|member| member.scope().is_alive()) else {
             return;
         };
-        if is_doubled {
+        if is_duplicated {
             let work = serve(&member);
             drop(Scope::spawn(Some(member.scope().clone()), async move { drop(work.await) }));
         }
@@ -283,7 +284,7 @@ impl Call {
             if let Select2::Second(value) = SimRt::select2(Box::pin(cancelled), work).await {
                 let answer = async move {
                     if !answers.is_forgotten(flow)
-                        && let Some(delay) = answers.send((way.1, way.0), kind, Step::Answer)
+                        && let Some(delay) = answers.send((path.1, path.0), kind, Step::Answer)
                     {
                         SimRt::sleep(delay).await;
                         let _ = reply.send(value);
@@ -293,11 +294,10 @@ impl Call {
             }
         };
         drop(Scope::spawn(Some(member.scope().clone()), working));
-        // Nothing is sent on this channel. It closes when the caller has its answer, or no longer waits for
-        // it.
+        // Nothing is sent on this channel. It closes when the caller has its response or stops waiting.
         let _ = hung_up.await;
         if !network.is_forgotten(flow)
-            && let Some(delay) = network.send(way, kind, Step::HangUp)
+            && let Some(delay) = network.send(path, kind, Step::HangUp)
         {
             SimRt::sleep(delay).await;
             let _ = cancel.send(());

@@ -59,7 +59,7 @@ impl std::fmt::Display for Plant {
     }
 }
 
-/// Removes the remembered answers from a snapshot.
+/// Removes the stored results of finished acquisitions from a snapshot.
 pub(crate) fn without_answers(snapshot: &Bytes) -> Bytes {
     let snapshot: Snapshot = postcard::from_bytes(snapshot).expect("a stored snapshot can be read");
     let mut value = serde_json::to_value(snapshot).expect("the state is plain data");

@@ -1,4 +1,4 @@
-//! Checks that the cluster works while faults last, as long as a majority can talk to each other.
+//! The liveness check: a healthy, connected quorum must commit entries even while faults are active.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use openraft::AsyncRuntime;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::mpsc;
 
-use crate::network::Weather;
+use crate::network::FaultRates;
 use crate::runtime::{Scope, SimRt};
 use crate::site::Endpoint;
 use crate::world::World;
@@ -18,18 +18,18 @@ const PROGRESS_MAX: Duration = Duration::from_secs(15);
 const TRY_EVERY: Duration = Duration::from_millis(100);
 
 impl World {
-    /// Demands a commit if a majority is healthy. Crashes, pauses, cuts and slow disks remain; only
-    /// random losses and delays stop meanwhile, because they have no limit.
-    pub(crate) async fn demand_progress(&mut self) -> Result<(), String> {
+    /// Fails if a healthy majority exists but commits nothing. Crashes, pauses, partitions and slow disks
+    /// stay active. Random message faults are suspended, because the delay they can cause is unbounded.
+    pub(crate) async fn check_progress(&mut self) -> Result<(), String> {
         if self.healthy_majority().is_none() {
             return Ok(());
         }
         self.count("demands for progress");
-        self.trace.tell("a majority is healthy, so the cluster has to commit");
-        let weather = self.network.set_weather(Weather::default());
+        self.trace.record_text("a majority is healthy, so the cluster has to commit");
+        let fault_rates = self.network.set_fault_rates(FaultRates::default());
         let took = self.next_commit().await;
-        self.network.set_weather(weather);
-        // A change of members can have ended that majority meanwhile.
+        self.network.set_fault_rates(fault_rates);
+        // Check again: a membership change may have invalidated that majority meanwhile.
         match (took, self.healthy_majority()) {
             (None, Some(nodes)) => Err(format!(
                 "progress: members {nodes:?} are connected, but nothing was committed in the \
@@ -40,7 +40,7 @@ impl World {
         }
     }
 
-    /// Proposes a command at all nodes again and again. Returns the time until one is committed.
+    /// Keeps proposing a command on all nodes. Returns the time until one commits, or `None` on timeout.
     pub(crate) async fn next_commit(&self) -> Option<Duration> {
         let began = self.elapsed();
         let (committed, mut first) = mpsc::unbounded_channel();
@@ -59,8 +59,8 @@ impl World {
         None
     }
 
-    /// Returns healthy nodes that all reach each other, and are a majority of each set of voters
-    /// that a running node knows. One of them must know the cluster.
+    /// Returns healthy, fully connected nodes that form a majority of every voter set known to a running
+    /// node. At least one of them must have a membership configuration.
     fn healthy_majority(&self) -> Option<BTreeSet<Endpoint>> {
         let voters = |id: Endpoint| match self.network.member(id) {
             Some(member) => member

@@ -20,7 +20,7 @@ use crate::world::{Counts, World};
 
 /// Enough for two elections and a snapshot.
 const SETTLE: Duration = Duration::from_secs(8);
-/// Cluster time can stop for so long while a leader is elected; then the session expires.
+/// How late a session may expire, because cluster time stops during an election.
 const EXPIRY_MAX: Duration = Duration::from_secs(2);
 /// The client that acquires every lock at the end.
 const LAST_CLIENT: u64 = 198;
@@ -34,9 +34,9 @@ pub struct Report {
     pub hash: u64,
     /// The number of events in the hash.
     pub events: u64,
-    /// What must not happen, each with the name of the check that found it.
+    /// The violations found, each prefixed with the check's name.
     pub violations: Vec<String>,
-    /// How often things happened.
+    /// How often each kind of event occurred.
     pub counts: Counts,
     /// All events as text, if the plan asked for them.
     pub lines: Vec<String>,
@@ -109,12 +109,12 @@ async fn recover(world: &mut World, rng: &mut SmallRng) -> Vec<String> {
     if !eventually(SETTLE, is_idle).await {
         missing.push("liveness: a member still has requests in progress".to_owned());
     }
-    let is_level = || {
+    let is_caught_up = || {
         let mut applied: Vec<_> = world.statuses().iter().map(|status| status.applied_index).collect();
         applied.dedup();
         applied.len() == 1
     };
-    if !eventually(SETTLE, is_level).await {
+    if !eventually(SETTLE, is_caught_up).await {
         missing.push("liveness: a member does not catch up".to_owned());
     }
     missing

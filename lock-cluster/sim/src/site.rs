@@ -1,4 +1,4 @@
-//! Where the machines of a run stand, and how fast their disks are. No repair changes that.
+//! A run's baseline network and disk latencies. They are not faults, so repairs leave them unchanged.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,15 +9,15 @@ use rand::{RngExt, SeedableRng};
 
 use crate::plan::Plan;
 
-/// Nodes by their ids, clients from 101.
+/// A network address: a node's id, or 101 and above for clients.
 pub(crate) type Endpoint = u64;
 
-/// The lasting delays of a run. The default has none: one rack with fast disks.
+/// The baseline latencies of a run. The default has none: one rack with fast disks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Site {
-    /// For each pair of endpoints, the lower one first.
+    /// Round-trip times, keyed by pairs of endpoints with the lower one first.
     pub(crate) round_trips: BTreeMap<(Endpoint, Endpoint), Duration>,
-    /// What each flush of a node takes in addition.
+    /// Each node's additional flush latency.
     pub(crate) flushes: BTreeMap<Endpoint, Duration>,
 }
 
@@ -33,7 +33,7 @@ impl Site {
         }
         let limit = Timing::default().max_round_trip();
         let farthest = limit / rng.random_range(1..=3);
-        // A third of the values are the highest one, where errors are most likely.
+        // Clamp a third of the values to the maximum, where bugs are most likely.
         let up_to = |most: Duration, rng: &mut SmallRng| most.mul_f64(rng.random_range(0.0..1.5)).min(most);
         for node in 1..=plan.nodes {
             for other in (node + 1..=plan.nodes).chain(101..=100 + plan.clients) {

@@ -23,9 +23,9 @@ impl Trace {
         Self(Arc::new(Mutex::new(Inner { hash: FNV_OFFSET, events: 0, lines: readable.then(Vec::new) })))
     }
 
-    /// Records an event that happens now. `numbers` must differ from those of other events that could have
-    /// happened.
-    pub(crate) fn note(&self, numbers: &[u64], line: impl FnOnce() -> String) {
+    /// Records an event at the current time. Only `numbers` is hashed, so it must distinguish the event from
+    /// any other that could have happened.
+    pub(crate) fn record(&self, numbers: &[u64], line: impl FnOnce() -> String) {
         let now = true_ns();
         let mut inner = self.inner();
         inner.events += 1;
@@ -35,10 +35,10 @@ impl Trace {
         }
     }
 
-    /// The same for rare events that only a text describes.
-    pub(crate) fn tell(&self, line: impl Into<String>) {
+    /// Records an event by hashing its text. For rare events, because the text is always formatted.
+    pub(crate) fn record_text(&self, line: impl Into<String>) {
         let line = line.into();
-        self.note(&[hash_bytes(line.as_bytes())], || line);
+        self.record(&[hash_bytes(line.as_bytes())], || line);
     }
 
     /// Returns the hash and the number of events in it.

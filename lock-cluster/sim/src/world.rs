@@ -13,15 +13,15 @@ use rand::{RngExt, SeedableRng};
 use crate::client::{Caller, Client, Recorder};
 use crate::cluster::{Agreement, Machine, Member};
 use crate::disk::Disk;
-use crate::network::{Network, Weather, name};
+use crate::network::{FaultRates, Network, name};
 use crate::plan::Plan;
 use crate::runtime::{Scope, SimRt, true_ns};
 use crate::site::Endpoint;
 use crate::site::Site;
 use crate::trace::Trace;
 
-/// The largest error of a clock, in millionths. Quartz clocks have an error of 100; a clock that is being
-/// corrected runs up to 500 off.
+/// The maximum clock drift in either direction, in parts per million. Quartz clocks drift by about 100, and a
+/// clock being slewed by up to 500.
 const DRIFT_PPM: i64 = 250;
 /// The locks that clients use.
 const NAMES: [&str; 4] = ["gate", "yard", "event/rock", "event/jazz"];
@@ -61,7 +61,7 @@ pub(crate) fn node_id(url: &str) -> Endpoint {
 impl World {
     /// Starts all nodes and clients.
     pub(crate) async fn start_all(plan: &Plan, site: Site, trace: Trace) -> Self {
-        trace.tell(format!("{site:?}"));
+        trace.record_text(format!("{site:?}"));
         let mut rng = SmallRng::seed_from_u64(plan.seed);
         let network = Network::new(rng.random(), site.clone(), trace.clone());
         let agreement = Agreement::new(trace.clone());
@@ -121,7 +121,7 @@ impl World {
         &self.machines[&id].disk
     }
 
-    /// Returns the node that leads. If several say so, the one with the highest term does.
+    /// Returns the leader with the highest term, since a deposed leader may still claim the role.
     pub(crate) fn leader(&self) -> Option<Arc<Member>> {
         let leading = self.statuses().into_iter().filter(|status| status.role == Role::Leader);
         leading.max_by_key(|status| status.term).and_then(|status| self.network.member(status.id))
@@ -143,7 +143,7 @@ impl World {
     }
 
     pub(crate) async fn start(&mut self, id: Endpoint) {
-        self.trace.tell(format!("{} starts", name(id)));
+        self.trace.record_text(format!("{} starts", name(id)));
         let scope = Scope::new(name(id), self.drift());
         self.scopes.insert(id, scope.clone());
         self.machines[&id].start(scope).await;
@@ -153,12 +153,12 @@ impl World {
         let Some(scope) = self.scopes.remove(&id) else {
             return;
         };
-        self.trace.tell(format!("{} crashes", name(id)));
+        self.trace.record_text(format!("{} crashes", name(id)));
         self.count("member crashes");
         self.paused.remove(&id);
         scope.kill();
         self.network.connect(id, None);
-        // The tasks of the node are dropped before time continues.
+        // Yield, so that the node's tasks are dropped.
         SimRt::sleep(Duration::from_nanos(1)).await;
         assert_eq!(scope.tasks(), 0, "no task of a dead member continues");
         self.machines[&id].disk.crash();
@@ -175,7 +175,7 @@ impl World {
 
     pub(crate) fn resume_all(&mut self) {
         for id in std::mem::take(&mut self.paused) {
-            self.trace.tell(format!("{} continues", name(id)));
+            self.trace.record_text(format!("{} continues", name(id)));
             self.scopes[&id].resume();
         }
         for client in self.clients.values() {
@@ -212,9 +212,9 @@ impl World {
 
     /// Ends all faults and starts all dead nodes.
     pub(crate) async fn repair(&mut self) {
-        self.trace.tell("everything is repaired");
+        self.trace.record_text("everything is repaired");
         self.network.connect_all();
-        self.network.set_weather(Weather::default());
+        self.network.set_fault_rates(FaultRates::default());
         self.repair_disks();
         self.resume_all();
         for id in self.dead() {

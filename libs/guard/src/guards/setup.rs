@@ -15,17 +15,17 @@ use service_kit::args::defaults;
 use super::Guards;
 use crate::ShopRun;
 use crate::args::{PassingArgs, RivalArgs};
-use crate::handoff::Turns;
-use crate::metrics::Costs;
+use crate::handoff::HandoffQueues;
+use crate::metrics::LockMetrics;
 use crate::queue::Mutexes;
 use crate::strategy::consul::Consul;
 use crate::strategy::etcd::Etcd;
 use crate::strategy::raft::Cluster;
 use crate::strategy::redis::Redis;
-use crate::strategy::session::Sessions;
+use crate::strategy::session::SessionPool;
 use crate::wait_times::WaitTimes;
 
-/// How long a check of readiness waits for the admission of the instance.
+/// How long a readiness check waits for the cluster id check.
 const READY_WITHIN: Duration = Duration::from_millis(500);
 
 impl Guards {
@@ -35,8 +35,8 @@ impl Guards {
         Self::of(Cluster::new(cluster))
     }
 
-    /// [`Guards::new`] for checkout and billing. Their locks are rarely contended, so their calls
-    /// can wait for a later entry of the cluster's log (decision 0028).
+    /// [`Guards::new`] for checkout and billing. Their locks are rarely contended, so the cluster may delay
+    /// their calls to batch them (decision 0028).
     pub(crate) fn for_charges(cluster: ClientConfig) -> Self {
         Self::of(Cluster::new(cluster).with_batching_delay())
     }
@@ -44,24 +44,24 @@ impl Guards {
     fn of(cluster: Cluster) -> Self {
         let cluster = Arc::new(cluster);
         Self {
-            raft: cluster.has_urls().then(|| Turns::new(cluster.clone())),
+            raft: cluster.has_urls().then(|| HandoffQueues::new(cluster.clone())),
             cluster,
-            pass_on: defaults::<PassingArgs>().pass_on,
+            handoff_window: defaults::<PassingArgs>().pass_on,
             redis: None,
             etcd: None,
             consul: None,
             db: None,
             db_queues: Arc::default(),
             mutexes: Arc::default(),
-            costs: Costs::default(),
+            metrics: LockMetrics::default(),
             wait_times: WaitTimes::default(),
         }
     }
 
-    /// Lets a request pass its lock on to the next request of this instance while the grant is
-    /// younger than `pass_on`.
+    /// Sets the local handoff window: for `pass_on` after a grant, the lock may go directly to this
+    /// instance's next request.
     pub fn passing_on(self, pass_on: Duration) -> Self {
-        Self { pass_on, ..self }
+        Self { handoff_window: pass_on, ..self }
     }
 
     /// Adds the strategies that run in a transaction of this database.
@@ -75,17 +75,20 @@ impl Guards {
     /// # Errors
     /// A URL is not valid.
     pub fn with_rivals(mut self, urls: &RivalArgs, ttl: Duration) -> anyhow::Result<Self> {
-        // Compose files and `.env` files often set a variable to nothing.
+        // Compose files and `.env` files often set a variable to the empty string.
         let is_set = |url: &&str| !url.trim().is_empty();
         if let Some(url) = urls.redis_url.as_deref().filter(is_set) {
-            self.redis = Some(Turns::new(Sessions::new(Redis::new(url, ttl).context("--redis-url")?)));
+            self.redis =
+                Some(HandoffQueues::new(SessionPool::new(Redis::new(url, ttl).context("--redis-url")?)));
         }
         let members: Vec<_> = urls.etcd_urls.iter().map(String::as_str).filter(is_set).collect();
         if !members.is_empty() {
-            self.etcd = Some(Turns::new(Sessions::new(Etcd::new(&members, ttl).context("--etcd-urls")?)));
+            self.etcd =
+                Some(HandoffQueues::new(SessionPool::new(Etcd::new(&members, ttl).context("--etcd-urls")?)));
         }
         if let Some(url) = urls.consul_url.as_deref().filter(is_set) {
-            self.consul = Some(Turns::new(Sessions::new(Consul::new(url, ttl).context("--consul-url")?)));
+            self.consul =
+                Some(HandoffQueues::new(SessionPool::new(Consul::new(url, ttl).context("--consul-url")?)));
         }
         Ok(self)
     }
@@ -93,7 +96,7 @@ impl Guards {
     /// From now on, uses the lock cluster only while all running instances on this database use the same one.
     ///
     /// # Errors
-    /// An instance with another cluster is running, or one of another `shop`.
+    /// A running instance uses a different cluster, or belongs to a different `shop`.
     pub async fn require_one_cluster(&self, db: &Db, shop: Option<ShopRun>) -> anyhow::Result<()> {
         if self.raft.is_none() {
             return Ok(());
@@ -101,9 +104,9 @@ impl Guards {
         self.cluster.admit(db, shop).await
     }
 
-    /// Adds what the locks cost to the metrics of the instance.
+    /// Registers the lock metrics.
     pub fn register(&self, metrics: &Metrics) {
-        self.costs.register(metrics);
+        self.metrics.register(metrics);
         self.wait_times.register(metrics, |strategy| self.offers(strategy));
     }
 
@@ -117,7 +120,8 @@ impl Guards {
         self.mutexes.clone()
     }
 
-    /// Whether this instance can acquire locks. Without a lock cluster there is nothing to wait for.
+    /// The readiness check: whether this instance can acquire locks. Always passes if no lock cluster is
+    /// configured.
     pub async fn ready(self) -> Result<(), String> {
         if self.raft.is_none() {
             return Ok(());

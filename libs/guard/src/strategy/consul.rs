@@ -4,8 +4,8 @@
 //! for the session, or none. If a key belongs to another session, the client waits until the key is free, and
 //! tries again. When a session is not renewed, Consul ends it and deletes its keys.
 //!
-//! **What it promises.** No seat is sold twice, if the write is checked. The index of the transaction grows
-//! with each grant: it is the fencing token.
+//! **What it guarantees.** No seat is sold twice, if the write is checked. The transaction's index grows with
+//! each grant: it is the fencing token.
 //!
 //! **What breaks it.** A holder that is paused for longer than its session, if the write is *not* checked.
 //! This shop compares the version of the row, as for `etcd`. A crash costs more time than elsewhere: a
@@ -29,17 +29,17 @@ use ticketing_types::Strategy;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
-use super::session::{Answer, CALL_MAX, LockServer};
+use super::session::{CALL_TIMEOUT, LockServer, ServerResult};
 
-/// Calls in progress. Each needs a connection, and Consul accepts 200 from one machine, which may run several
-/// instances.
+/// The limit on concurrent calls. Each needs a connection, and Consul accepts 200 per machine, which may run
+/// several instances.
 const CALLS_MAX: usize = 40;
-/// How many of them may wait for a key. Other waiters ask again after [`PAUSE`], so that releases find a
-/// connection.
+/// How many of those calls may be blocking queries. Other waiters poll every [`POLL_EVERY`], which leaves
+/// connections free for releases.
 const WATCHES_MAX: usize = 16;
-const PAUSE: Duration = Duration::from_millis(20);
-/// How long one call waits for a key to change.
-const WATCH_MAX: Duration = Duration::from_secs(2);
+const POLL_EVERY: Duration = Duration::from_millis(20);
+/// How long one blocking query waits for a key to change.
+const WATCH_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause between attempts during another client's lock-delay. Its end triggers no watch, and Consul logs
 /// a warning for each attempt.
 const LOCK_DELAY_PAUSE: Duration = Duration::from_millis(250);
@@ -66,12 +66,13 @@ impl Consul {
         })
     }
 
-    /// Returns the status, the index of the data and the answer.
-    async fn call(&self, method: Method, path: &str, body: Value) -> Answer<(StatusCode, u64, Value)> {
+    /// Returns the response's status, `X-Consul-Index` and body.
+    async fn call(&self, method: Method, path: &str, body: Value) -> ServerResult<(StatusCode, u64, Value)> {
         let _connection = self.calls.acquire().await;
         let token = self.token.lock().clone();
         let mut response = self.send(&method, path, &body, token.as_ref()).await?;
-        // A token can expire. `consul login` or an administrator then writes the next one into its file.
+        // The token may have expired. `consul login` or an administrator writes its replacement to the token
+        // file.
         if response.status() == StatusCode::FORBIDDEN
             && let Ok(newest) = read_token()
             && newest != token
@@ -96,9 +97,10 @@ impl Consul {
         path: &str,
         body: &Value,
         token: Option<&Secret>,
-    ) -> Answer<Response> {
+    ) -> ServerResult<Response> {
         let mut request = self.http.lock().request(method.clone(), format!("{}/{path}", self.url));
-        // With a body that it does not read, Consul would not notice that a waiting client has disconnected.
+        // Send no needless body: while one is unread, Consul does not notice that a waiting client
+        // disconnected.
         if !body.is_null() {
             request = request.json(body);
         }
@@ -108,8 +110,9 @@ impl Consul {
         request.send().await.map_err(|error| causes(&error))
     }
 
-    /// Applies the verbs to all keys or to none. An error of Consul is returned as an answer.
-    async fn transaction(&self, verbs: &[&str], session: &str, names: &[String]) -> Answer<Value> {
+    /// Atomically applies `verbs` to all keys. If Consul rejects the transaction, the result is `Ok`, with
+    /// the errors in its body.
+    async fn transaction(&self, verbs: &[&str], session: &str, names: &[String]) -> ServerResult<Value> {
         let mut changes = Vec::new();
         for name in names {
             for verb in verbs {
@@ -120,19 +123,19 @@ impl Consul {
         Ok(answer)
     }
 
-    /// Waits until no session has the key. It only reads: each refused transaction would be a write to
-    /// Consul's log.
-    async fn release_of(&self, key: &str) -> Answer<()> {
+    /// Waits until no session holds the key. Uses reads, because each rejected transaction would be a write
+    /// to Consul's log.
+    async fn wait_for_release(&self, key: &str) -> ServerResult<()> {
         let mut read = self.call(Method::GET, &format!("kv/{key}"), Value::Null).await?;
         while let (_, index, entries) = &read
             && entries[0]["Session"].is_string()
         {
             let watch = self.watches.try_acquire();
             let path = if watch.is_ok() {
-                // Answers when the key has changed since that index.
-                format!("kv/{key}?index={index}&wait={}s", WATCH_MAX.as_secs())
+                // A blocking query: returns once the key has changed since `index`.
+                format!("kv/{key}?index={index}&wait={}s", WATCH_TIMEOUT.as_secs())
             } else {
-                sleep(PAUSE).await;
+                sleep(POLL_EVERY).await;
                 format!("kv/{key}")
             };
             read = self.call(Method::GET, &path, Value::Null).await?;
@@ -144,10 +147,10 @@ impl Consul {
 /// Without its timeout, a lock request on a dead connection would wait while the keep-alives use another one.
 fn http_client() -> reqwest::Result<reqwest::Client> {
     let builder = shared_tls_client_builder().pool_max_idle_per_host(CALLS_MAX);
-    builder.timeout(WATCH_MAX + CALL_MAX).build()
+    builder.timeout(WATCH_TIMEOUT + CALL_TIMEOUT).build()
 }
 
-/// Takes the ACL token from the same variables as Consul's own programs.
+/// Reads the ACL token from the same environment variables as Consul's CLI.
 fn read_token() -> anyhow::Result<Option<Secret>> {
     let file = std::env::var_os("CONSUL_HTTP_TOKEN_FILE").filter(|path| !path.is_empty());
     Secret::read(file.map(PathBuf::from).as_deref(), "CONSUL_HTTP_TOKEN")
@@ -168,7 +171,7 @@ impl LockServer for Consul {
         }
     }
 
-    async fn open(&self) -> Answer<String> {
+    async fn open(&self) -> ServerResult<String> {
         let session = json!({
             "TTL": format!("{}s", self.ttl.as_secs()),
             "LockDelay": "0s",
@@ -182,12 +185,12 @@ impl LockServer for Consul {
             .ok_or_else(|| format!("Consul returned no session ID: {session}"))
     }
 
-    async fn keep_alive(&self, session: &str, _: &[String]) -> Answer<bool> {
+    async fn keep_alive(&self, session: &str, _: &[String]) -> ServerResult<bool> {
         let (status, _, _) = self.call(Method::PUT, &format!("session/renew/{session}"), Value::Null).await?;
         Ok(status != StatusCode::NOT_FOUND)
     }
 
-    async fn lock(&self, session: &str, names: &[String]) -> Answer<Option<u64>> {
+    async fn lock(&self, session: &str, names: &[String]) -> ServerResult<Option<u64>> {
         loop {
             let answer = self.transaction(&["lock"], session, names).await?;
             if let Some(locked) = answer["Results"].as_array() {
@@ -196,15 +199,15 @@ impl LockServer for Consul {
             let refused = &answer["Errors"][0];
             let reason = refused["What"].as_str().unwrap_or_default();
             match refused["OpIndex"].as_u64().and_then(|at| names.get(at as usize)) {
-                Some(key) if reason.contains("already held") => self.release_of(key).await?,
+                Some(key) if reason.contains("already held") => self.wait_for_release(key).await?,
                 Some(_) if reason.contains("due to lock delay") => sleep(LOCK_DELAY_PAUSE).await,
                 _ => return Err(format!("Consul rejected the lock request: {answer}")),
             }
         }
     }
 
-    async fn unlock(&self, session: &str, names: &[String]) -> Answer<()> {
-        // Without the check, a late holder would delete the key of the next one.
+    async fn unlock(&self, session: &str, names: &[String]) -> ServerResult<()> {
+        // Without the session check, a stale holder would delete the next holder's key.
         let answer = self.transaction(&["check-session", "delete"], session, names).await?;
         if answer["Results"].is_array() {
             Ok(())
@@ -213,7 +216,7 @@ impl LockServer for Consul {
         }
     }
 
-    async fn end(&self, session: &str, _: &[String]) -> Answer<()> {
+    async fn end(&self, session: &str, _: &[String]) -> ServerResult<()> {
         self.call(Method::PUT, &format!("session/destroy/{session}"), Value::Null).await.map(|_| ())
     }
 }

@@ -5,8 +5,8 @@
 //! queue, and the lock of a crashed holder becomes free when its lease expires. These are the keys and steps
 //! of etcd's own lock, so `etcdctl lock` waits in the same queue.
 //!
-//! **What it promises.** No seat is sold twice, if the write is checked. etcd stores a lock on a majority of
-//! its members before it grants the lock. The revision at which the key was created grows with each grant:
+//! **What it guarantees.** No seat is sold twice, if the write is checked. etcd stores a lock on a majority
+//! of its members before it grants the lock. The revision at which the key was created grows with each grant:
 //! it is the fencing token.
 //!
 //! **What breaks it.** A holder that is paused for longer than its lease, if the write is *not* checked. This
@@ -29,11 +29,12 @@ use serde_json::{Value, json};
 use ticketing_types::Strategy;
 use tokio::time::timeout;
 
-use super::session::{Answer, LockServer};
+use super::session::{LockServer, ServerResult};
 use members::Members;
 
-/// How long a watch is trusted. Its member may have stopped, so the waiter then reads the queue again.
-const WATCH_MAX: Duration = Duration::from_secs(1);
+/// After this long, a waiter drops its watch and rereads the queue, because the watched member may have
+/// stopped.
+const WATCH_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(crate) struct Etcd {
@@ -43,16 +44,16 @@ pub(crate) struct Etcd {
 
 impl Etcd {
     pub(crate) fn new(urls: &[&str], ttl: Duration) -> anyhow::Result<Self> {
-        // A lease has whole seconds, and at least two.
+        // etcd's lease TTLs are whole seconds, with a minimum of two.
         let ttl = Duration::from_secs(ttl.as_secs_f64().ceil().max(2.0) as u64);
         Ok(Self { members: Members::new(urls)?, ttl })
     }
 
     /// Joins the queue of a name, and waits until no older key is left. Returns the revision of its own key.
-    async fn lock_one(&self, lease: &str, name: &str) -> Answer<u64> {
+    async fn lock_one(&self, lease: &str, name: &str) -> ServerResult<u64> {
         let key = key_of(lease, name)?;
-        let read = json!({ "request_range": queue_of(name) });
-        // The comparison makes a second try change nothing.
+        let read = json!({ "request_range": queue_request(name) });
+        // The comparison makes retries idempotent.
         let join = json!({
             "compare": [{ "key": key, "target": "CREATE", "create_revision": 0 }],
             "success": [{ "request_put": { "key": key, "lease": lease } }, read],
@@ -67,19 +68,19 @@ impl Etcd {
                 0 => return number(&queue["kvs"][0]["create_revision"]),
                 place => &queue["kvs"][place - 1]["key"],
             };
-            if let Ok(Err(why)) = timeout(WATCH_MAX, self.deletion_of(before)).await {
+            if let Ok(Err(why)) = timeout(WATCH_TIMEOUT, self.wait_for_deletion(before)).await {
                 tracing::debug!(why, "etcd watch failed; rereading the lock queue");
             }
-            queue = self.members.call("kv/range", &queue_of(name)).await?;
+            queue = self.members.call("kv/range", &queue_request(name)).await?;
         }
     }
 
     /// Waits until a key is deleted.
     ///
     /// etcd's own lock call watches from a past revision, and etcd serves such a watch only every 100 ms.
-    /// With two instances that would delay each handover. So this watches from now on, and then checks that
-    /// the key is still there.
-    async fn deletion_of(&self, key: &Value) -> Answer<()> {
+    /// With two instances that would delay every change of holder. So this watches from the current revision,
+    /// and then checks that the key is still there.
+    async fn wait_for_deletion(&self, key: &Value) -> ServerResult<()> {
         let watch = json!({ "create_request": { "key": key, "filters": ["NOPUT"] } });
         let mut messages = self.members.stream("watch", &watch).await?;
         messages.skip_to(1).await?; // "created"
@@ -90,26 +91,26 @@ impl Etcd {
     }
 }
 
-/// Returns the key of a lease in the queue of a name.
-fn key_of(lease: &str, name: &str) -> Answer<String> {
+/// Returns the base64 key that represents `lease` in the queue for `name`.
+fn key_of(lease: &str, name: &str) -> ServerResult<String> {
     let lease: u64 = lease.parse().map_err(|_| format!("invalid etcd lease ID: {lease}"))?;
     Ok(STANDARD.encode(format!("{name}/{lease:x}")))
 }
 
-/// Returns the request for all keys under a name, the oldest first. `0` is the character after `/`.
-fn queue_of(name: &str) -> Value {
+/// Returns a range request for all keys under `name/`, oldest first. `0` follows `/` in ASCII.
+fn queue_request(name: &str) -> Value {
     let first = STANDARD.encode(format!("{name}/"));
     let end = STANDARD.encode(format!("{name}0"));
     json!({ "key": first, "range_end": end, "sort_target": "CREATE", "sort_order": "ASCEND" })
 }
 
-fn place_of(key: &str, queue: &Value) -> Answer<usize> {
+fn place_of(key: &str, queue: &Value) -> ServerResult<usize> {
     let place = queue["kvs"].as_array().and_then(|keys| keys.iter().position(|entry| entry["key"] == key));
     place.ok_or_else(|| "the etcd lease expired during the lock wait".to_owned())
 }
 
-/// etcd writes 64-bit numbers as text.
-fn number(value: &Value) -> Answer<u64> {
+/// Parses a 64-bit number, which etcd encodes as a JSON string.
+fn number(value: &Value) -> ServerResult<u64> {
     value
         .as_str()
         .and_then(|text| text.parse().ok())
@@ -128,22 +129,22 @@ impl LockServer for Etcd {
         self.members.drop_connections();
     }
 
-    fn repeated_calls(&self) -> usize {
+    fn retried_calls(&self) -> usize {
         self.members.failures()
     }
 
-    async fn open(&self) -> Answer<String> {
+    async fn open(&self) -> ServerResult<String> {
         let lease = self.members.call("lease/grant", &json!({ "TTL": self.ttl.as_secs() })).await?;
         Ok(number(&lease["ID"])?.to_string())
     }
 
-    async fn keep_alive(&self, lease: &str, _: &[String]) -> Answer<bool> {
+    async fn keep_alive(&self, lease: &str, _: &[String]) -> ServerResult<bool> {
         let answer = self.members.call("lease/keepalive", &json!({ "ID": lease })).await?;
-        // The answer for a lease that has expired has no TTL.
+        // The response for an expired lease has no TTL.
         Ok(answer["result"]["TTL"].is_string())
     }
 
-    async fn lock(&self, lease: &str, names: &[String]) -> Answer<Option<u64>> {
+    async fn lock(&self, lease: &str, names: &[String]) -> ServerResult<Option<u64>> {
         let mut token = None;
         for name in names {
             token = Some(self.lock_one(lease, name).await?);
@@ -151,14 +152,14 @@ impl LockServer for Etcd {
         Ok(token)
     }
 
-    async fn unlock(&self, lease: &str, names: &[String]) -> Answer<()> {
+    async fn unlock(&self, lease: &str, names: &[String]) -> ServerResult<()> {
         for name in names {
             self.members.call("kv/deleterange", &json!({ "key": key_of(lease, name)? })).await?;
         }
         Ok(())
     }
 
-    async fn end(&self, lease: &str, _: &[String]) -> Answer<()> {
+    async fn end(&self, lease: &str, _: &[String]) -> ServerResult<()> {
         self.members.call("lease/revoke", &json!({ "ID": lease })).await.map(|_| ())
     }
 }

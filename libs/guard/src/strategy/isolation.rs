@@ -1,4 +1,4 @@
-//! `transaction` and `serializable`: the read and the write are in one transaction, and take no lock before.
+//! `transaction` and `serializable`: the read and the write share one transaction, with no explicit lock.
 //!
 //! **How it works.** Both make the plain write, which checks nothing. They differ only in the *isolation
 //! level*: what PostgreSQL does about other transactions that run at the same time.
@@ -8,12 +8,12 @@
 //! - `serializable` has the strictest level. The second `update` fails with the error 40001, and the section
 //!   begins again.
 //!
-//! **What it promises.** `transaction` promises only that a hold is written completely or not at all. With
-//! `serializable`, no seat is sold twice. That also holds beside other strategies, because each of them
-//! changes the event's row.
+//! **What it guarantees.** `transaction` guarantees only that a hold is written completely or not at all.
+//! With `serializable`, no seat is sold twice. That also holds when mixed with other strategies, because each
+//! of them changes the event's row.
 //!
-//! **What breaks it.** Each refused transaction repeats its work, as with `optimistic`. PostgreSQL also
-//! refuses some that were harmless, even for different events. A rule about several rows, such as a count,
+//! **What breaks it.** Each aborted transaction repeats its work, as with `optimistic`. PostgreSQL also
+//! aborts some that were harmless, even for different events. A rule about several rows, such as a count,
 //! holds only if *all* writers use this level.
 //!
 //! **Source.**
@@ -21,9 +21,9 @@
 
 use ticketing_types::strategy::Isolation;
 
-use super::transaction::Opening;
+use super::transaction::BeginOptions;
 
-/// Begins a transaction with this level, and with no lock.
-pub(crate) fn opening(level: Isolation) -> Opening {
-    Opening { level, lock: None }
+/// Returns the options for a transaction at `level` with no explicit lock.
+pub(crate) fn options(level: Isolation) -> BeginOptions {
+    BeginOptions { level, lock: None }
 }

@@ -29,11 +29,11 @@ pub(crate) type Acquiring<'a> =
 
 /// The lock cluster, Redis, etcd or Consul.
 pub(crate) trait LockService: Debug + Send + Sync {
-    /// Acquires all of `names`, which are sorted. If dropped, it withdraws its request; a lock that it
-    /// cannot release expires.
+    /// Acquires all of `names`, which are sorted. Dropping the future cancels the request; a lock that cannot
+    /// be released expires.
     fn acquire(self: Arc<Self>, names: &[String], wait: Duration) -> Acquiring<'_>;
 
-    /// Whether the service grants a lock to its waiters in the order of their arrival.
+    /// Whether the service queues its waiters in FIFO order.
     fn has_queue(&self) -> bool;
 
     /// Makes the tokens of later grants higher than this one. Only for a service whose tokens are stored.
@@ -42,15 +42,15 @@ pub(crate) trait LockService: Debug + Send + Sync {
 
 /// A lock that a request holds. Dropping it releases the lock in the background.
 pub(crate) trait HeldLock: Debug + Send + Sync {
-    /// Returns a number that is higher for each later holder, if the lock service has one.
+    /// Returns the grant's fencing token, if the lock service has one.
     fn fencing_token(&self) -> Option<u64>;
 
     /// Whether another request may hold the lock by now.
     fn is_lost(&self) -> bool;
 
-    /// Stops the keep-alive until the result is dropped, as if the process was paused.
+    /// Simulates a process pause: suspends keep-alives until the returned guard is dropped.
     fn pause_keep_alive(&self) -> Box<dyn Send>;
 
-    /// Returns what releases the lock.
+    /// Returns a future that releases the lock.
     fn release(self: Box<Self>) -> Releasing;
 }

@@ -4,8 +4,8 @@
 //! holder of each lock, and the requests wait in a queue. See
 //! [the lock cluster](../../../../lock-cluster/README.md).
 //!
-//! **What it promises.** No seat is sold twice with `raft`: the row compares the fencing token, and refuses a
-//! holder that has lost its lock. It also compares the row's version, because a paused holder may write
+//! **What it guarantees.** No seat is sold twice with `raft`: the write checks the fencing token, and rejects
+//! a holder that has lost its lock. It also compares the row's version, because a paused holder may write
 //! *before* its successor, when its token is still the newest (decision 0013). `raft-unfenced` leaves both
 //! checks out.
 //!
@@ -25,30 +25,31 @@ use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::{sleep, timeout};
 
 use super::{Acquiring, HeldLock, LockService, Releasing};
-use crate::cluster_check::{ADMITTED_WITHIN, Admission};
+use crate::cluster_check::{ADMITTED_WITHIN, ClusterIdCheck};
 use crate::{GuardError, ShopRun};
 
 /// How long a readiness check may take: longer than most elections.
 const CHECK_WITHIN: Duration = Duration::from_millis(1_800);
 /// How long a request waits for a cluster that commits nothing: two elections.
-const SILENCE_MAX: Duration = Duration::from_secs(4);
-/// How often the waiting requests check that the cluster still has a majority.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(4);
+/// How often waiting requests check that the cluster still has a quorum.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
-/// A slow cluster gets this many of its measured answer times, if that is longer than the limits above.
-const ANSWER_TIMES: u32 = 3;
-/// For how long the result of a slow check can answer later ones: two intervals of Compose's health check.
+/// For a slow cluster, [`CHECK_WITHIN`] and [`QUORUM_TIMEOUT`] stretch to this multiple of its measured
+/// response time.
+const RESPONSE_TIME_FACTOR: u32 = 3;
+/// How long a slow check's result may be reused: two intervals of Compose's health check.
 const SLOW_RESULT_VALID: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 pub(crate) struct Cluster {
     config: ClientConfig,
     has_batching_delay: bool,
-    /// Connected at its first use.
+    /// Created on first use.
     client: OnceCell<LockClient>,
-    admission: OnceCell<Admission>,
-    /// When a majority last committed a command of this instance.
-    answered_at: Mutex<Instant>,
-    /// One waiting request checks the cluster for all.
+    id_check: OnceCell<ClusterIdCheck>,
+    /// When a quorum last committed an acquire or a quorum check from this instance.
+    committed_at: Mutex<Instant>,
+    /// Lets one waiting request check the quorum on behalf of all.
     checking: Semaphore,
     slow_checks: SlowChecks,
 }
@@ -77,14 +78,16 @@ impl HeldLock for Grant {
 impl LockService for Cluster {
     fn acquire(self: Arc<Self>, names: &[String], wait: Duration) -> Acquiring<'_> {
         Box::pin(async move {
-            let client = self.client().await.map_err(refused)?;
+            let client = self.client().await.map_err(guard_error)?;
             let grant = tokio::select! {
                 biased;
-                grant = client.acquire_traced(names, wait, traces::traceparent()) => grant.map_err(refused)?,
-                error = self.silence(client) => return Err(error),
+                grant = client.acquire_traced(names, wait, traces::traceparent()) => {
+                    grant.map_err(guard_error)?
+                }
+                error = self.quorum_lost(client) => return Err(error),
             };
-            *self.answered_at() = Instant::now();
-            // After the grant, so that a cluster that is down is reported as that.
+            *self.committed_at() = Instant::now();
+            // Check after the grant, so that an outage is not reported as a failed cluster id check.
             self.ensure_admitted(ADMITTED_WITHIN).await?;
             Ok(Box::new(grant) as Box<dyn HeldLock>)
         })
@@ -107,8 +110,8 @@ impl Cluster {
             config,
             has_batching_delay: false,
             client: OnceCell::new(),
-            admission: OnceCell::new(),
-            answered_at: Mutex::new(Instant::now()),
+            id_check: OnceCell::new(),
+            committed_at: Mutex::new(Instant::now()),
             checking: Semaphore::new(1),
             slow_checks: SlowChecks::default(),
         }
@@ -128,23 +131,23 @@ impl Cluster {
     }
 
     pub(crate) async fn admit(&self, db: &Db, shop: Option<ShopRun>) -> anyhow::Result<()> {
-        self.admission.get_or_try_init(|| Admission::start(&self.config, db, shop)).await.map(drop)
+        self.id_check.get_or_try_init(|| ClusterIdCheck::start(&self.config, db, shop)).await.map(drop)
     }
 
     pub(crate) async fn ensure_admitted(&self, within: Duration) -> Result<(), GuardError> {
-        match self.admission.get() {
-            Some(admission) => admission.ensure(within).await,
+        match self.id_check.get() {
+            Some(id_check) => id_check.ensure(within).await,
             None => Ok(()),
         }
     }
 
-    /// Completes when the cluster has committed nothing for [`SILENCE_MAX`]. An acquire alone cannot tell a
-    /// long queue from a missing majority: in both cases no answer comes.
-    async fn silence(&self, client: &LockClient) -> GuardError {
+    /// Completes when the cluster has committed nothing for [`QUORUM_TIMEOUT`]. An acquire alone cannot tell
+    /// a long queue from quorum loss: it gets no response in either case.
+    async fn quorum_lost(&self, client: &LockClient) -> GuardError {
         let called = Instant::now();
         loop {
-            let silent_for = called.max(*self.answered_at()).elapsed();
-            let limit = SILENCE_MAX.max(ANSWER_TIMES * client.answer_time());
+            let silent_for = called.max(*self.committed_at()).elapsed();
+            let limit = QUORUM_TIMEOUT.max(RESPONSE_TIME_FACTOR * client.answer_time());
             let Some(left) = limit.checked_sub(silent_for) else {
                 return GuardError::LockUnavailable(format!("no response from a quorum for {limit:?}"));
             };
@@ -153,20 +156,20 @@ impl Cluster {
                 && let Ok(_checking) = self.checking.try_acquire()
                 && Box::pin(client.check(left)).await.is_ok()
             {
-                *self.answered_at() = Instant::now();
+                *self.committed_at() = Instant::now();
             }
             pause.await;
         }
     }
 
-    fn answered_at(&self) -> MutexGuard<'_, Instant> {
-        self.answered_at.lock()
+    fn committed_at(&self) -> MutexGuard<'_, Instant> {
+        self.committed_at.lock()
     }
 
     /// Whether a lock could be acquired now.
     pub(crate) async fn check(&self) -> Result<(), LockError> {
         let client = self.client().await?.clone();
-        let needed = ANSWER_TIMES * client.answer_time();
+        let needed = RESPONSE_TIME_FACTOR * client.answer_time();
         if needed <= CHECK_WITHIN {
             return client.check(CHECK_WITHIN).await;
         }
@@ -189,13 +192,13 @@ impl Cluster {
         if let Some(client) = self.client.get() {
             client.close().await;
         }
-        if let Some(admission) = self.admission.get() {
-            admission.end();
+        if let Some(id_check) = self.id_check.get() {
+            id_check.end();
         }
     }
 }
 
-/// The readiness checks of a cluster that may need longer than [`CHECK_WITHIN`] for an answer.
+/// Runs readiness checks for a cluster that may take longer than [`CHECK_WITHIN`] to respond.
 #[derive(Debug, Default)]
 struct SlowChecks {
     last: Arc<Mutex<Option<EndedCheck>>>,
@@ -208,7 +211,8 @@ struct EndedCheck {
 }
 
 impl SlowChecks {
-    /// Runs `check` to its end in the background. If it is late, returns the result of a recent check.
+    /// Runs `check` to completion in the background. If it exceeds [`CHECK_WITHIN`], returns a recent check's
+    /// result, or an error if there is none.
     async fn run(
         &self,
         check: impl Future<Output = Result<(), LockError>> + Send + 'static,
@@ -228,7 +232,7 @@ impl SlowChecks {
     }
 }
 
-fn refused(error: LockError) -> GuardError {
+fn guard_error(error: LockError) -> GuardError {
     match error {
         LockError::Held | LockError::WaitTimeout => GuardError::WaitTimeout,
         LockError::Invalid { ref slug, .. } if slug == "unauthorized" => GuardError::LockRefused,

@@ -6,14 +6,14 @@
 //! late holder would delete the lock of the next one. Redis has no queue for locks, so a request that waits
 //! tries again after a short random pause.
 //!
-//! **What it promises.** Few collisions, at a low price. It has no fencing token, and the write of `redis`
-//! checks nothing. That of `redis-checked` compares the row's version, so no seat is sold twice, even if two
-//! requests have the lock.
+//! **What it guarantees.** Few collisions, at low cost. It has no fencing token, and the write of `redis`
+//! checks nothing. `redis-checked` compares the row's version, so no seat is sold twice, even if two requests
+//! have the lock.
 //!
 //! **What breaks `redis`.** A holder that is paused for longer than the key lives continues to write, and a
-//! seat is sold twice. And Redis copies its data to replicas after it has answered: when a replica takes
-//! over, the lock can be lost while it is held. "Redlock" uses five servers against the second problem, and
-//! still has the first one. Use it to save work, not to protect money.
+//! seat is sold twice. Redis also replicates asynchronously, so a failover can lose a held lock. "Redlock"
+//! uses five servers against the second problem, and still has the first one. Use it to save work, not to
+//! protect money.
 //!
 //! **Source.**
 //! [Redis: Distributed Locks](https://redis.io/docs/latest/develop/clients/patterns/distributed-locks/) and
@@ -31,10 +31,10 @@ use redis::{Client, RedisResult, Script};
 use service_kit::input::with_scheme;
 use ticketing_types::Strategy;
 
-use super::session::{Answer, CALL_MAX, LockServer};
+use super::session::{CALL_TIMEOUT, LockServer, ServerResult};
 use crate::Attempts;
 
-/// Sets all keys or none. A key with the same value is from an earlier try whose answer was lost.
+/// Sets all keys or none. A key with the same value is from an earlier attempt whose response was lost.
 const LOCK: &str = "
 for i, key in ipairs(KEYS) do
   if not redis.call('set', key, ARGV[1], 'nx', 'px', ARGV[2]) and redis.call('get', key) ~= ARGV[1] then
@@ -43,7 +43,7 @@ for i, key in ipairs(KEYS) do
   end
 end
 return true";
-/// Extends the holder's keys. Returns whether all were there.
+/// Extends the TTL of the holder's keys. Returns whether it still held all of them.
 const EXTEND: &str = "
 local extended = 0
 for _, key in ipairs(KEYS) do
@@ -56,10 +56,10 @@ for _, key in ipairs(KEYS) do
   if redis.call('get', key) == ARGV[1] then redis.call('del', key) end
 end
 return true";
-/// After a restart of Redis, the first call only finds out that its connection is closed. The next one
-/// connects again.
-const TRIES_MAX: u32 = 3;
-/// The longest pause between two tries.
+/// Attempts per call. After Redis restarts, the first only discovers the closed connection, and the next
+/// reconnects.
+const ATTEMPTS_MAX: u32 = 3;
+/// The longest random delay between attempts to acquire a held lock.
 const PAUSE_MAX: Duration = Duration::from_millis(10);
 
 pub(crate) struct Redis {
@@ -72,19 +72,19 @@ pub(crate) struct Redis {
 }
 
 impl Redis {
-    /// Connects when it is used first.
+    /// Creates a client that connects on first use.
     pub(crate) fn new(url: &str, ttl: Duration) -> RedisResult<Self> {
         let client = Client::open(with_scheme("redis", url))?;
-        let connection = Arc::new(Mutex::new(connect_later(&client)?));
+        let connection = Arc::new(Mutex::new(connect_lazily(&client)?));
         Ok(Self { client, connection, needs_reconnect: AtomicBool::new(false), ttl })
     }
 
-    async fn run(&self, script: &str, value: &str, names: &[String]) -> Answer<bool> {
+    async fn run(&self, script: &str, value: &str, names: &[String]) -> ServerResult<bool> {
         let mut connection = self.connection.lock().clone();
         let script = Script::new(script);
         let mut call = script.prepare_invoke();
         call.key(names).arg(value).arg(self.ttl.as_millis() as u64);
-        let mut attempts = Attempts::few(TRIES_MAX);
+        let mut attempts = Attempts::few(ATTEMPTS_MAX);
         loop {
             match call.invoke_async(&mut connection).await {
                 Err(error) if error.is_io_error() && !error.is_timeout() && attempts.again().await => {}
@@ -100,12 +100,12 @@ impl Redis {
     }
 }
 
-fn connect_later(client: &Client) -> RedisResult<ConnectionManager> {
+fn connect_lazily(client: &Client) -> RedisResult<ConnectionManager> {
     let config = ConnectionManagerConfig::new()
         .set_number_of_retries(1)
         // This includes TLS and the login.
-        .set_connection_timeout(Some(CALL_MAX))
-        .set_response_timeout(Some(CALL_MAX));
+        .set_connection_timeout(Some(CALL_TIMEOUT))
+        .set_response_timeout(Some(CALL_TIMEOUT));
     ConnectionManager::new_lazy_with_config(client.clone(), config)
 }
 
@@ -132,11 +132,12 @@ impl LockServer for Redis {
         self.needs_reconnect.load(Relaxed)
     }
 
-    /// After a timeout, the old connection stays if it responds before a new one and within [`CALL_MAX`],
-    /// because one connection keeps each unlock behind its lock. So a Redis that pauses for 5 seconds loses
-    /// it. An unlock can then overtake a timed-out acquire, whose key remains until its TTL.
+    /// After a timeout, keeps the old connection if it responds before a new one and within [`CALL_TIMEOUT`],
+    /// because a single connection orders each unlock after its lock. If Redis pauses for 5 seconds, the
+    /// connection is therefore replaced. An unlock can then overtake a timed-out acquire, whose key remains
+    /// until its TTL.
     fn reconnect(&self) {
-        let Ok(new) = connect_later(&self.client) else { return };
+        let Ok(new) = connect_lazily(&self.client) else { return };
         if self.needs_reconnect.swap(false, Relaxed) {
             *self.connection.lock() = new;
             return;
@@ -153,16 +154,16 @@ impl LockServer for Redis {
         });
     }
 
-    /// Redis has no sessions. The id is the random value of the keys.
-    async fn open(&self) -> Answer<String> {
+    /// Redis has no sessions, so the id is just the random value to store in the keys.
+    async fn open(&self) -> ServerResult<String> {
         Ok(format!("{:032x}", rand::random::<u128>()))
     }
 
-    async fn keep_alive(&self, value: &str, held: &[String]) -> Answer<bool> {
+    async fn keep_alive(&self, value: &str, held: &[String]) -> ServerResult<bool> {
         self.run(EXTEND, value, held).await
     }
 
-    async fn lock(&self, value: &str, names: &[String]) -> Answer<Option<u64>> {
+    async fn lock(&self, value: &str, names: &[String]) -> ServerResult<Option<u64>> {
         while !self.run(LOCK, value, names).await? {
             let pause = rand::rng().random_range(Duration::ZERO..PAUSE_MAX);
             tokio::time::sleep(pause).await;
@@ -170,11 +171,11 @@ impl LockServer for Redis {
         Ok(None)
     }
 
-    async fn unlock(&self, value: &str, names: &[String]) -> Answer<()> {
+    async fn unlock(&self, value: &str, names: &[String]) -> ServerResult<()> {
         self.run(UNLOCK, value, names).await.map(|_| ())
     }
 
-    async fn end(&self, value: &str, names: &[String]) -> Answer<()> {
+    async fn end(&self, value: &str, names: &[String]) -> ServerResult<()> {
         self.unlock(value, names).await
     }
 }

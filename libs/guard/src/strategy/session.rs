@@ -1,8 +1,8 @@
-//! [`Sessions`]: what the clients of Redis, etcd and Consul have in common.
+//! The session pool, keep-alives and reconnects shared by the Redis, etcd and Consul clients.
 //!
-//! A lock belongs to a session, which the server ends if it is not kept alive. Each request has a session for
-//! itself while it waits for its lock and holds it; the next request uses the session again. So a request
-//! that stops waiting can end its session, and the server forgets everything that the request has asked for.
+//! A lock belongs to a session, which expires unless kept alive. A request has exclusive use of a session
+//! while it waits for and holds its lock, then returns it to the pool. So a request that stops waiting can
+//! end its session, which cancels everything it asked the server for.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -17,18 +17,18 @@ use tokio::time::{sleep, timeout};
 use super::{Acquiring, HeldLock, LockService, Releasing};
 use crate::GuardError;
 
-/// How long a server may take for anything but a lock.
-pub(crate) const CALL_MAX: Duration = Duration::from_secs(2);
-/// How often a waiting request checks that the server still answers: with [`CALL_MAX`], it gives up within 3
-/// seconds.
+/// The timeout for every call except the lock wait.
+pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often a waiting request checks that the server still responds. With [`CALL_TIMEOUT`], it gives up
+/// within 3 seconds.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
-/// The shortest time between two reconnects. It exceeds [`CALL_MAX`], so most calls that were still using the
-/// old connections have failed by then.
+/// The shortest time between two reconnects. It exceeds [`CALL_TIMEOUT`], so most calls that were still using
+/// the old connections have failed by then.
 const RECONNECT_EVERY: Duration = Duration::from_secs(3);
 
-/// An answer of a server, or the reason why there is none, for the log.
-pub(crate) type Answer<T> = Result<T, String>;
+/// A server's response, or an error message for the log.
+pub(crate) type ServerResult<T> = Result<T, String>;
 
 /// A server that grants locks to sessions.
 pub(crate) trait LockServer: Debug + Send + Sync + 'static {
@@ -39,9 +39,9 @@ pub(crate) trait LockServer: Debug + Send + Sync + 'static {
     /// How long the server keeps a session that is not kept alive.
     fn ttl(&self) -> Duration;
 
-    /// Counts the calls that were sent again because they had no answer. Their first copy may still arrive,
-    /// so a session from before is ended after its use.
-    fn repeated_calls(&self) -> usize {
+    /// Counts retried calls. The original of such a call may still reach the server, so a session opened
+    /// before a retry is ended instead of reused.
+    fn retried_calls(&self) -> usize {
         0
     }
 
@@ -55,24 +55,25 @@ pub(crate) trait LockServer: Debug + Send + Sync + 'static {
     }
 
     /// Opens a session and returns its id.
-    fn open(&self) -> impl Future<Output = Answer<String>> + Send;
+    fn open(&self) -> impl Future<Output = ServerResult<String>> + Send;
 
     /// Keeps a session and its locks alive. Returns `false` if the server has ended the session or released a
     /// lock.
-    fn keep_alive(&self, session: &str, held: &[String]) -> impl Future<Output = Answer<bool>> + Send;
+    fn keep_alive(&self, session: &str, held: &[String]) -> impl Future<Output = ServerResult<bool>> + Send;
 
     /// Waits until the session has all locks, which are sorted, and returns their fencing token.
-    fn lock(&self, session: &str, names: &[String]) -> impl Future<Output = Answer<Option<u64>>> + Send;
+    fn lock(&self, session: &str, names: &[String])
+    -> impl Future<Output = ServerResult<Option<u64>>> + Send;
 
     /// Releases the locks. The session can be used again.
-    fn unlock(&self, session: &str, names: &[String]) -> impl Future<Output = Answer<()>> + Send;
+    fn unlock(&self, session: &str, names: &[String]) -> impl Future<Output = ServerResult<()>> + Send;
 
     /// Ends the session, which may have some of the locks or wait for them.
-    fn end(&self, session: &str, names: &[String]) -> impl Future<Output = Answer<()>> + Send;
+    fn end(&self, session: &str, names: &[String]) -> impl Future<Output = ServerResult<()>> + Send;
 }
 
 #[derive(Debug)]
-pub(crate) struct Sessions<S> {
+pub(crate) struct SessionPool<S> {
     server: S,
     idle: Mutex<Vec<Arc<Session>>>,
     reconnected_at: Mutex<Option<tokio::time::Instant>>,
@@ -81,11 +82,12 @@ pub(crate) struct Sessions<S> {
 #[derive(Debug)]
 struct Session {
     id: String,
-    /// By our clock, measured from before the last keep-alive was sent: earlier than by the server's.
+    /// The session's local deadline. Measured from before the last successful keep-alive was sent, so it
+    /// passes before the server's.
     alive_until: Mutex<Instant>,
     pauses: AtomicU32,
-    /// [`LockServer::repeated_calls`] when it was opened.
-    repeated_calls: usize,
+    /// The value of [`LockServer::retried_calls`] when the session was opened.
+    retried_calls: usize,
 }
 
 impl Session {
@@ -99,7 +101,7 @@ impl Session {
     }
 }
 
-impl<S: LockServer> LockService for Sessions<S> {
+impl<S: LockServer> LockService for SessionPool<S> {
     fn acquire(self: Arc<Self>, names: &[String], wait: Duration) -> Acquiring<'_> {
         Box::pin(async move { self.lock(names, wait).await })
     }
@@ -109,7 +111,7 @@ impl<S: LockServer> LockService for Sessions<S> {
     }
 }
 
-impl<S: LockServer> Sessions<S> {
+impl<S: LockServer> SessionPool<S> {
     pub(crate) fn new(server: S) -> Arc<Self> {
         Arc::new(Self { server, idle: Mutex::default(), reconnected_at: Mutex::default() })
     }
@@ -126,34 +128,34 @@ impl<S: LockServer> Sessions<S> {
             self.reconnect();
         }
         let session = self.session().await.map_err(unavailable)?;
-        let place = Place { sessions: self.clone(), session, names: names.to_vec(), is_held: false };
-        let mut lock = Lock { place: Some(place), token: None, keeper: None };
+        let request = LockRequest { sessions: self.clone(), session, names: names.to_vec(), is_held: false };
+        let mut lock = Lock { request: Some(request), token: None, keep_alive_task: None };
 
-        let place = lock.place.as_mut().expect("not released yet");
+        let request = lock.request.as_mut().expect("not released yet");
         let left = wait.saturating_sub(called.elapsed());
         lock.token = tokio::select! {
-            locked = timeout(left, self.server.lock(&place.session.id, names)) => {
+            locked = timeout(left, self.server.lock(&request.session.id, names)) => {
                 let locked = locked.map_err(|_| GuardError::WaitTimeout)?;
                 locked.inspect_err(|_| self.reconnect()).map_err(unavailable)?
             }
-            why = self.keep_alive(&place.session, &[], CHECK_EVERY) => return Err(unavailable(why)),
+            why = self.keep_alive(&request.session, &[], CHECK_EVERY) => return Err(unavailable(why)),
         };
-        place.is_held = true;
+        request.is_held = true;
         let sessions = self.clone();
-        let session = place.session.clone();
+        let session = request.session.clone();
         let names = names.to_vec();
-        let keeper = tokio::spawn(async move {
+        let keep_alive_task = tokio::spawn(async move {
             while !session.time_left().is_zero() {
                 let why = sessions.keep_alive(&session, &names, sessions.server.ttl() / 4).await;
                 tracing::warn!(strategy = %S::STRATEGY, why, "lock keep-alive failed");
             }
         });
-        lock.keeper = Some(keeper.abort_handle());
+        lock.keep_alive_task = Some(keep_alive_task.abort_handle());
         Ok(Box::new(lock))
     }
 
-    /// Returns an idle session, or opens one.
-    async fn session(&self) -> Answer<Arc<Session>> {
+    /// Returns an idle session with more than half its TTL left, or opens a new one.
+    async fn session(&self) -> ServerResult<Arc<Session>> {
         let fresh = self.server.ttl() / 2;
         let idle = {
             let mut idle = self.idle.lock();
@@ -165,10 +167,10 @@ impl<S: LockServer> Sessions<S> {
         }
         let alive_until = Instant::now() + self.server.ttl();
         let id = self.call(self.server.open()).await?;
-        let repeated_calls = self.server.repeated_calls();
+        let retried_calls = self.server.retried_calls();
         Ok(Arc::new(Session {
             id,
-            repeated_calls,
+            retried_calls,
             alive_until: Mutex::new(alive_until),
             pauses: AtomicU32::new(0),
         }))
@@ -193,11 +195,11 @@ impl<S: LockServer> Sessions<S> {
         }
     }
 
-    /// Waits at most [`CALL_MAX`] for a call, and reconnects if it fails.
-    async fn call<T>(&self, call: impl Future<Output = Answer<T>>) -> Answer<T> {
-        let answer = timeout(CALL_MAX, call).await;
-        let answer = answer.unwrap_or_else(|_| Err(format!("no response within {CALL_MAX:?}")));
-        answer.inspect_err(|_| self.reconnect())
+    /// Waits at most [`CALL_TIMEOUT`] for a call, and reconnects if it fails.
+    async fn call<T>(&self, call: impl Future<Output = ServerResult<T>>) -> ServerResult<T> {
+        let result = timeout(CALL_TIMEOUT, call).await;
+        let result = result.unwrap_or_else(|_| Err(format!("no response within {CALL_TIMEOUT:?}")));
+        result.inspect_err(|_| self.reconnect())
     }
 
     /// Reconnects, unless that was done recently: a slow server must not get a flood of new connections.
@@ -210,22 +212,22 @@ impl<S: LockServer> Sessions<S> {
     }
 }
 
-/// What a request has at the server: locks, or a place in their queues.
+/// A request's state on the server: its locks, or its places in their queues.
 #[derive(Debug)]
-struct Place<S> {
-    sessions: Arc<Sessions<S>>,
+struct LockRequest<S> {
+    sessions: Arc<SessionPool<S>>,
     session: Arc<Session>,
     names: Vec<String>,
     is_held: bool,
 }
 
-impl<S: LockServer> Place<S> {
+impl<S: LockServer> LockRequest<S> {
     async fn leave(self) {
         let Self { sessions, session, names, is_held } = self;
         let server = &sessions.server;
         if is_held
             && sessions.call(server.unlock(&session.id, &names)).await.is_ok()
-            && session.repeated_calls == server.repeated_calls()
+            && session.retried_calls == server.retried_calls()
         {
             sessions.idle.lock().push(session);
         } else if let Err(why) = sessions.call(server.end(&session.id, &names)).await {
@@ -237,9 +239,9 @@ impl<S: LockServer> Place<S> {
 #[derive(Debug)]
 struct Lock<S: LockServer> {
     /// `None` after its release.
-    place: Option<Place<S>>,
+    request: Option<LockRequest<S>>,
     token: Option<u64>,
-    keeper: Option<tokio::task::AbortHandle>,
+    keep_alive_task: Option<tokio::task::AbortHandle>,
 }
 
 impl<S: LockServer> HeldLock for Lock<S> {
@@ -248,35 +250,35 @@ impl<S: LockServer> HeldLock for Lock<S> {
     }
 
     fn is_lost(&self) -> bool {
-        self.place.as_ref().is_none_or(|place| place.session.time_left().is_zero())
+        self.request.as_ref().is_none_or(|request| request.session.time_left().is_zero())
     }
 
     fn pause_keep_alive(&self) -> Box<dyn Send> {
-        Box::new(self.place.as_ref().map(|place| {
-            place.session.pauses.fetch_add(1, Relaxed);
-            Pause(place.session.clone())
+        Box::new(self.request.as_ref().map(|request| {
+            request.session.pauses.fetch_add(1, Relaxed);
+            PauseGuard(request.session.clone())
         }))
     }
 
     fn release(mut self: Box<Self>) -> Releasing {
-        Box::pin(self.place.take().expect("a lock is released once").leave())
+        Box::pin(self.request.take().expect("a lock is released once").leave())
     }
 }
 
 impl<S: LockServer> Drop for Lock<S> {
     fn drop(&mut self) {
-        if let Some(keeper) = &self.keeper {
-            keeper.abort();
+        if let Some(keep_alive_task) = &self.keep_alive_task {
+            keep_alive_task.abort();
         }
-        if let (Some(place), Ok(runtime)) = (self.place.take(), Handle::try_current()) {
-            runtime.spawn(place.leave());
+        if let (Some(request), Ok(runtime)) = (self.request.take(), Handle::try_current()) {
+            runtime.spawn(request.leave());
         }
     }
 }
 
-struct Pause(Arc<Session>);
+struct PauseGuard(Arc<Session>);
 
-impl Drop for Pause {
+impl Drop for PauseGuard {
     fn drop(&mut self) {
         self.0.pauses.fetch_sub(1, Relaxed);
     }

@@ -1,4 +1,4 @@
-//! [`SectionTransaction`]: the transaction of PostgreSQL in which a section reads and writes.
+//! [`SectionTransaction`]: the PostgreSQL transaction in which a section reads and writes.
 //!
 //! The strategies that have one differ in how it begins: with locks (`row.rs`, `advisory.rs`), or
 //! only with an isolation level (`isolation.rs`).
@@ -23,20 +23,20 @@ use crate::queue::{Front, Queues};
 /// SQLSTATE of a lock that was not free within `lock_timeout`.
 const LOCK_NOT_AVAILABLE: &str = "55P03";
 
-/// How long after the wait the server may take to answer. Without a limit, a host that has vanished would
-/// never end it.
-const ANSWER_MAX: Duration = Duration::from_secs(1);
+/// How long after the wait deadline the server may still respond. Without this limit, a vanished host would
+/// block the request forever.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How a transaction begins.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Opening {
+pub(crate) struct BeginOptions {
     pub(crate) level: Isolation,
     /// Returns the statement that locks a name. `None` if the transaction takes no lock before it reads.
     pub(crate) lock: Option<fn(&str) -> String>,
 }
 
-impl Opening {
-    /// Begins with a lock for each name, and has the default level.
+impl BeginOptions {
+    /// Returns options that lock each name, at the default isolation level.
     pub(crate) fn with_locks(lock: fn(&str) -> String) -> Self {
         Self { level: Isolation::ReadCommitted, lock: Some(lock) }
     }
@@ -46,25 +46,25 @@ impl Opening {
 pub(crate) struct SectionTransaction {
     db: Db,
     strategy: Strategy,
-    opening: Opening,
+    options: BeginOptions,
     /// What runs right after `begin`, such as the statements that take the locks.
     first_statements: String,
     wait: Duration,
     deadline: Instant,
-    /// A transaction that has its locks, until the section takes it.
+    /// A transaction that already holds its locks, kept until the section takes it.
     open: Option<Tx>,
-    /// The front of the queue for these locks. It is dropped after `open`, and then lets the next request in.
+    /// This request's place at the front of the local queue. Declared after `open`, so the transaction is
+    /// dropped before the next request proceeds.
     front: Mutex<Option<Front<()>>>,
 }
 
 impl SectionTransaction {
-    /// Waits for the locks of `names`, in the order of the names: otherwise two transactions could wait for
-    /// each other.
+    /// Waits for the locks on `names`, in sorted order to prevent deadlocks.
     pub(crate) async fn begin(
         db: Option<&Db>,
         queues: &Arc<Queues<()>>,
         strategy: Strategy,
-        opening: Opening,
+        options: BeginOptions,
         names: &[String],
         wait: Duration,
     ) -> Result<Self, GuardError> {
@@ -72,14 +72,14 @@ impl SectionTransaction {
         let deadline = Instant::now() + wait;
         let first_statements = String::new();
         let front = Mutex::default();
-        let mut this = Self { db, strategy, opening, first_statements, wait, deadline, open: None, front };
+        let mut this = Self { db, strategy, options, first_statements, wait, deadline, open: None, front };
         // Without locks there is nothing to wait for, and the transaction begins when the section takes it.
-        if let Some(lock) = opening.lock {
+        if let Some(lock) = options.lock {
             let mut names: Vec<_> = names.iter().map(String::as_str).collect();
             names.sort_unstable();
             names.dedup();
             this.first_statements = names.into_iter().map(lock).collect::<Vec<_>>().join("; ");
-            // The statements are equal for requests that want the same locks, so they name the queue.
+            // Requests for the same locks have identical statements, so those serve as the queue's key.
             let front = timeout_at(deadline, queues.front(&this.first_statements)).await;
             *this.front.get_mut() = Some(front.map_err(|_| GuardError::WaitTimeout)?);
             this.open = Some(this.take().await?);
@@ -87,16 +87,17 @@ impl SectionTransaction {
         Ok(this)
     }
 
-    /// Leaves the queue. The request stands for a paused process, so the other requests of this instance wait
-    /// in the database, as those of another process would.
+    /// Simulates a process pause by leaving the local queue. This instance's other requests then wait in the
+    /// database, as another process's would.
     pub(crate) fn pause(&self) {
         drop(self.front.lock().take());
     }
 
-    /// Gives the next transaction new time to begin, and lets it stay open while a presenter explains its
-    /// read. One with locks keeps its limits, because others wait for it.
+    /// Resets the deadline and extends the next transaction's idle timeout, so it stays open while a
+    /// presenter explains its read. A transaction with locks keeps its limits, because others are waiting for
+    /// it.
     pub(crate) fn after_breakpoint(&mut self) {
-        if self.opening.lock.is_none() {
+        if self.options.lock.is_none() {
             self.deadline = Instant::now() + self.wait;
             self.first_statements = "set local idle_in_transaction_session_timeout = '1h'".to_owned();
         }
@@ -107,7 +108,7 @@ impl SectionTransaction {
         if let Some(tx) = self.open.take() {
             return Ok(tx);
         }
-        let locked = timeout_at(self.deadline + ANSWER_MAX, self.lock()).await;
+        let locked = timeout_at(self.deadline + RESPONSE_TIMEOUT, self.lock()).await;
         match locked.map_err(|_| GuardError::WaitTimeout)? {
             Ok(tx) => tx.ok_or_else(needs_postgres),
             Err(sqlx::Error::Database(error)) if error.code().as_deref() == Some(LOCK_NOT_AVAILABLE) => {
@@ -119,13 +120,14 @@ impl SectionTransaction {
 
     async fn lock(&self) -> sqlx::Result<Option<Tx>> {
         loop {
-            // 0 would mean to wait for ever.
+            // A `lock_timeout` of 0 would disable the timeout.
             let wait_ms = self.deadline.saturating_duration_since(Instant::now()).as_millis().max(1);
-            let level = self.opening.level.sql();
+            let level = self.options.level.sql();
             let first = &self.first_statements;
             let begin = format!("begin isolation level {level}; set local lock_timeout = {wait_ms}; {first}");
             match self.db.begin_with(&begin).await {
-                // Requests that wait for other locks can occupy the connections, so this is part of the wait.
+                // Requests waiting for other locks can exhaust the pool, so treat this as part of the lock
+                // wait.
                 Err(sqlx::Error::PoolTimedOut) => {}
                 locked => return locked,
             }

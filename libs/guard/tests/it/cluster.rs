@@ -1,4 +1,4 @@
-//! Strategies that need the lock cluster: a real node, and two processes that compete.
+//! Strategies that use the lock cluster, tested with a real member and two competing instances.
 
 use std::time::Duration;
 
@@ -9,17 +9,17 @@ use testkit::{DEADLINE, LockCluster, eventually};
 use ticketing_types::{ChargeStrategy, Strategy};
 
 const SHORT: Duration = Duration::from_millis(100);
-/// The wait for a lock that must be granted. It ends before [`TTL`].
+/// The wait timeout for a lock that must be granted. Shorter than [`TTL`].
 const LONG: Duration = Duration::from_secs(30);
 /// No session expires during a test.
 const TTL: Duration = Duration::from_secs(120);
 
-/// Returns the guards of one process: they have their own session.
+/// Returns the guards for one instance, with its own session.
 fn guards_of(cluster: &LockCluster, label: &str) -> Guards {
-    guards_showing(cluster, label, None)
+    guards_with_token(cluster, label, None)
 }
 
-fn guards_showing(cluster: &LockCluster, label: &str, token: Option<&str>) -> Guards {
+fn guards_with_token(cluster: &LockCluster, label: &str, token: Option<&str>) -> Guards {
     Guards::new(ClientConfig {
         ttl: TTL,
         label: label.to_owned(),
@@ -40,7 +40,7 @@ fn token(rule: WriteRule) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_is_inside_and_the_next_one_has_a_higher_token() {
+async fn a_lock_excludes_others_and_the_next_holder_gets_a_higher_token() {
     let cluster = LockCluster::start(1).await;
     let (one, two) = (guards_of(&cluster, "one"), guards_of(&cluster, "two"));
     let first = one.enter(Strategy::Raft, &names(), LONG).await.expect("free");
@@ -63,7 +63,7 @@ async fn one_is_inside_and_the_next_one_has_a_higher_token() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_paused_holder_does_not_know_that_somebody_else_is_inside_but_its_token_tells() {
+async fn a_paused_holder_loses_its_lock_to_one_with_a_higher_token() {
     let cluster = LockCluster::start(1).await;
     // The session of the later request must survive a stall of two seconds.
     let one = Guards::new(ClientConfig { ttl: Duration::from_secs(4), ..ClientConfig::new(cluster.urls()) });
@@ -77,7 +77,7 @@ async fn a_paused_holder_does_not_know_that_somebody_else_is_inside_but_its_toke
     drop((later, pause));
     drop(paused);
 
-    // The first one has released a lock that it no longer held.
+    // The stale holder's release must not free the new holder's lock.
     assert!(one.enter(Strategy::Raft, &names(), SHORT).await.is_err());
     drop(other);
     assert!(one.enter(Strategy::Raft, &names(), LONG).await.is_ok(), "with a new session");
@@ -87,7 +87,7 @@ async fn a_paused_holder_does_not_know_that_somebody_else_is_inside_but_its_toke
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_stops_waiting_leaves_no_place_behind() {
+async fn a_cancelled_wait_leaves_the_queue() {
     let cluster = LockCluster::start(1).await;
     let (one, two) = (guards_of(&cluster, "one"), guards_of(&cluster, "two"));
     let held = one.enter(Strategy::Raft, &names(), LONG).await.expect("free");
@@ -95,7 +95,7 @@ async fn whoever_stops_waiting_leaves_no_place_behind() {
     let waiting = two.enter(Strategy::Raft, &names, LONG);
     assert!(tokio::time::timeout(SHORT, waiting).await.is_err(), "given up from outside");
     drop(held);
-    // Were the abandoned place granted, this would wait for a session that is kept alive for ever.
+    // If the cancelled request got the lock, this would time out, because that session is kept alive.
     assert!(one.enter(Strategy::Raft, &names, LONG).await.is_ok());
     one.close().await;
     two.close().await;
@@ -155,11 +155,11 @@ async fn one_lock_for_the_whole_shop_makes_buyers_of_different_events_wait() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_that_wants_a_token_takes_who_shows_it_and_tells_the_others_why_not() {
+async fn only_the_right_client_token_is_accepted_and_the_error_names_the_variable() {
     let cluster =
         LockCluster::start_with(1, |node| node.client_token = Secret::new("what clients say")).await;
     for token in [None, Some("a guess")] {
-        let stranger = guards_showing(&cluster, "stranger", token);
+        let stranger = guards_with_token(&cluster, "stranger", token);
         for strategy in [Strategy::Raft, Strategy::RaftUnfenced] {
             let refused = stranger.enter(strategy, &names(), LONG).await;
             let refused = refused.map(|_| ()).expect_err("a stranger");
@@ -171,7 +171,7 @@ async fn a_cluster_that_wants_a_token_takes_who_shows_it_and_tells_the_others_wh
         assert!(free.is_ok(), "without the cluster no token is needed");
         stranger.close().await;
     }
-    let known = guards_showing(&cluster, "known", Some("what clients say"));
+    let known = guards_with_token(&cluster, "known", Some("what clients say"));
     let entry = known.enter(Strategy::Raft, &names(), LONG).await.expect("free");
     drop(entry);
     known.close().await;
@@ -179,7 +179,7 @@ async fn a_cluster_that_wants_a_token_takes_who_shows_it_and_tells_the_others_wh
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_lock_of_a_charge_is_never_passed_on() {
+async fn a_charge_lock_is_never_handed_off() {
     let cluster = LockCluster::start(1).await;
     let guards = guards_of(&cluster, "one").passing_on(LONG);
     let enter = async || {
@@ -194,7 +194,7 @@ async fn the_lock_of_a_charge_is_never_passed_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_long_wait_for_a_held_lock_is_not_taken_for_a_missing_majority() {
+async fn a_long_lock_wait_is_not_mistaken_for_quorum_loss() {
     let cluster = LockCluster::start(1).await;
     let (one, two) = (guards_of(&cluster, "one"), guards_of(&cluster, "two"));
     let held = one.enter(Strategy::Raft, &names(), LONG).await.expect("free");
@@ -226,7 +226,7 @@ async fn the_late_read_of_an_earlier_holder_does_not_lower_the_fence() {
     let (cluster, database) = (LockCluster::start(1).await, testkit::sqlite());
     let db = Db::connect(database.url(), ticketing_migrations::BILLING).await.expect("a database");
     let guards = guards_of(&cluster, "one");
-    // Two different locks give two tokens without a wait for an expiry.
+    // Use two different locks to get two tokens without waiting for an expiry.
     let mut earlier = guards.enter(Strategy::Raft, &names()[..1], LONG).await.expect("free");
     let mut later = guards.enter(Strategy::Raft, &names()[1..], LONG).await.expect("free");
     for holder in [&mut later, &mut earlier] {

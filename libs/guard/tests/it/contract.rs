@@ -1,4 +1,4 @@
-//! What every strategy with a lock promises, checked against its real server.
+//! Contract tests: the guarantees of every locking strategy, checked against its real server.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
@@ -16,13 +16,13 @@ use tokio::time::{sleep, timeout};
 use crate::stalls;
 
 const SHORT: Duration = Duration::from_millis(100);
-/// The wait for a lock that must be granted. It ends before [`TTL_LONG`].
+/// The wait timeout for a lock that must be granted. Shorter than [`TTL_LONG`].
 const LONG: Duration = Duration::from_secs(45);
-/// What a request leaves behind would be there for this long.
+/// Long enough that a leaked lock or queue position makes the test fail before it expires.
 const TTL_LONG: Duration = Duration::from_secs(120);
 const TTL_SHORT: Duration = Duration::from_secs(2);
 
-struct World {
+struct Fixture {
     strategy: Strategy,
     server: Server,
 }
@@ -33,7 +33,7 @@ enum Server {
     Database(TestDb),
 }
 
-impl World {
+impl Fixture {
     /// `None` if the server is not installed.
     async fn start(strategy: Strategy) -> Option<Self> {
         let server = match strategy.server().expect("a lock across instances") {
@@ -84,8 +84,8 @@ impl World {
         stalls::enter_retrying(guards, self.strategy, &names, wait).await
     }
 
-    /// Takes a lock that stays held until the result is dropped. Without the setting, PostgreSQL would end
-    /// the idle transaction after two seconds.
+    /// Acquires a lock that stays held until the result is dropped. Disables PostgreSQL's idle timeout, which
+    /// would end the transaction after two seconds.
     async fn hold(&self, guards: &Guards, event: &str) -> (Entry, Option<Tx>) {
         testkit::repeat_until("the transaction lasts until that setting", async || {
             let mut entry = self.enter(guards, &[event], LONG).await.expect("free");
@@ -104,19 +104,19 @@ macro_rules! contract {
         $(#[$attribute])*
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
         async fn $name() {
-            let Some(world) = World::start(Strategy::$strategy).await else { return };
-            tasks_exclude_each_other_and_later_holders_have_higher_tokens(&world).await;
-            if !matches!(world.server, Server::Database(_)) {
-                requests_of_one_instance_share_a_grant_unless_that_is_switched_off(&world).await;
+            let Some(fixture) = Fixture::start(Strategy::$strategy).await else { return };
+            tasks_exclude_each_other_and_later_holders_have_higher_tokens(&fixture).await;
+            if !matches!(fixture.server, Server::Database(_)) {
+                requests_of_one_instance_share_a_grant_unless_that_is_switched_off(&fixture).await;
             }
-            a_busy_instance_does_not_keep_the_lock_from_the_other(&world).await;
-            a_wait_ends(&world).await;
-            a_cancelled_wait_leaves_nothing(&world).await;
-            carts_in_another_order_do_not_block_each_other(&world).await;
-            if world.strategy == Strategy::Consul {
-                a_holder_whose_session_consul_has_ended_releases_nothing(&world).await;
+            a_busy_instance_does_not_keep_the_lock_from_the_other(&fixture).await;
+            a_wait_for_a_held_lock_times_out(&fixture).await;
+            a_cancelled_wait_leaves_nothing(&fixture).await;
+            carts_in_another_order_do_not_block_each_other(&fixture).await;
+            if fixture.strategy == Strategy::Consul {
+                a_holder_whose_session_consul_has_ended_releases_nothing(&fixture).await;
             } else {
-                a_crashed_holder_frees_the_lock_and_a_paused_one_notices_the_loss(&world).await;
+                a_crashed_holder_frees_the_lock_and_a_paused_one_notices_the_loss(&fixture).await;
             }
         }
     )+};
@@ -143,17 +143,17 @@ contract! {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_crashed_holder_loses_its_lock_in_consul() {
-    let Some(world) = World::start(Strategy::Consul).await else { return };
-    a_crashed_holder_frees_the_lock_and_a_paused_one_notices_the_loss(&world).await;
+    let Some(fixture) = Fixture::start(Strategy::Consul).await else { return };
+    a_crashed_holder_frees_the_lock_and_a_paused_one_notices_the_loss(&fixture).await;
 }
 
-async fn tasks_exclude_each_other_and_later_holders_have_higher_tokens(world: &World) {
-    let [one, two] = world.instances(TTL_LONG).await;
+async fn tasks_exclude_each_other_and_later_holders_have_higher_tokens(fixture: &Fixture) {
+    let [one, two] = fixture.instances(TTL_LONG).await;
     let (inside, tokens) = (AtomicU32::new(0), Mutex::new(Vec::new()));
     let work = async |guards: &Guards| {
         for _ in 0..10 {
-            let (entry, _transaction) = world.hold(guards, "a").await;
-            assert_eq!(inside.fetch_add(1, SeqCst), 0, "{} lets two in", world.strategy);
+            let (entry, _transaction) = fixture.hold(guards, "a").await;
+            assert_eq!(inside.fetch_add(1, SeqCst), 0, "{} lets two in", fixture.strategy);
             tokens.lock().expect("no panic").extend(entry.fencing_token());
             sleep(Duration::from_millis(1)).await;
             inside.fetch_sub(1, SeqCst);
@@ -162,18 +162,18 @@ async fn tasks_exclude_each_other_and_later_holders_have_higher_tokens(world: &W
     tokio::join!(work(&one), work(&one), work(&two), work(&two));
     let tokens = tokens.into_inner().expect("no panic");
     assert!(tokens.is_sorted(), "{tokens:?}");
-    let has_tokens = !matches!(world.strategy.properties().lock, Lock::Row | Lock::Advisory | Lock::Redis);
+    let has_tokens = !matches!(fixture.strategy.properties().lock, Lock::Row | Lock::Advisory | Lock::Redis);
     assert_eq!(tokens.first() < tokens.last(), has_tokens, "{tokens:?}");
 }
 
-async fn requests_of_one_instance_share_a_grant_unless_that_is_switched_off(world: &World) {
+async fn requests_of_one_instance_share_a_grant_unless_that_is_switched_off(fixture: &Fixture) {
     for (pass_on, grants) in [(LONG, " 1"), (Duration::ZERO, " 3")] {
         let (guards, metrics) =
-            (world.guards(TTL_LONG).await.passing_on(pass_on), Metrics::new("test", "test-1"));
+            (fixture.guards(TTL_LONG).await.passing_on(pass_on), Metrics::new("test", "test-1"));
         guards.register(&metrics);
         let work = async || {
-            let _entry = world.enter(&guards, &["a"], LONG).await.expect("a turn");
-            // Lets the others join the queue. A fast server can answer before this task has waited once.
+            let _entry = fixture.enter(&guards, &["a"], LONG).await.expect("a turn");
+            // Let the others join the queue: with a fast server, this task may not have yielded yet.
             tokio::task::yield_now().await;
         };
         tokio::join!(work(), work(), work());
@@ -183,21 +183,21 @@ async fn requests_of_one_instance_share_a_grant_unless_that_is_switched_off(worl
     }
 }
 
-/// Three clients at one instance take the lock without end, for sections of 100 ms. The other instance gets a
-/// turn. `handoff.rs` tests the two rules that make this turn come soon.
-async fn a_busy_instance_does_not_keep_the_lock_from_the_other(world: &World) {
-    let [one, two] = world.instances(TTL_LONG).await;
-    drop(world.enter(&two, &["a"], LONG).await.expect("free"));
+/// Three clients on one instance keep taking the lock for 100 ms each, and the other instance must still get
+/// it. `handoff.rs` tests the two rules that keep its wait short: the handoff window and the backoff.
+async fn a_busy_instance_does_not_keep_the_lock_from_the_other(fixture: &Fixture) {
+    let [one, two] = fixture.instances(TTL_LONG).await;
+    drop(fixture.enter(&two, &["a"], LONG).await.expect("free"));
     let sections = AtomicU32::new(0);
     let client = async || {
-        while let Ok(_entry) = world.enter(&one, &["a"], LONG).await {
+        while let Ok(_entry) = fixture.enter(&one, &["a"], LONG).await {
             sections.fetch_add(1, SeqCst);
             sleep(Duration::from_millis(100)).await;
         }
     };
     let buyer = async {
         testkit::eventually(DEADLINE, "a section", async || (sections.load(SeqCst) > 0).then_some(())).await;
-        world.enter(&two, &["a"], LONG).await.map(drop)
+        fixture.enter(&two, &["a"], LONG).await.map(drop)
     };
     tokio::select! {
         _ = async { tokio::join!(client(), client(), client()) } => panic!("a client got no lock"),
@@ -205,48 +205,48 @@ async fn a_busy_instance_does_not_keep_the_lock_from_the_other(world: &World) {
     }
 }
 
-async fn a_wait_ends(world: &World) {
-    let [one, two] = world.instances(TTL_LONG).await;
-    let held = world.hold(&one, "a").await;
+async fn a_wait_for_a_held_lock_times_out(fixture: &Fixture) {
+    let [one, two] = fixture.instances(TTL_LONG).await;
+    let held = fixture.hold(&one, "a").await;
     for guards in [&one, &two] {
-        let refused = timeout(LONG, world.enter(guards, &["b", "a"], SHORT)).await.expect("an end");
+        let refused = timeout(LONG, fixture.enter(guards, &["b", "a"], SHORT)).await.expect("an end");
         assert_eq!(refused.map(|_| ()), Err(GuardError::WaitTimeout));
     }
     drop(held);
 }
 
-async fn a_cancelled_wait_leaves_nothing(world: &World) {
-    let [one, two] = world.instances(TTL_LONG).await;
-    // What is left behind would be in the way for TTL_LONG, which is longer than LONG.
+async fn a_cancelled_wait_leaves_nothing(fixture: &Fixture) {
+    let [one, two] = fixture.instances(TTL_LONG).await;
+    // A leaked request would block the lock for TTL_LONG, which outlasts the wait of LONG.
     for polls in 0..6 {
-        let held = world.hold(&one, "b").await;
-        let waiting = timeout(SHORT, cut_after(polls, world.enter(&two, &["a", "b"], LONG))).await;
+        let held = fixture.hold(&one, "b").await;
+        let waiting = timeout(SHORT, cut_after(polls, fixture.enter(&two, &["a", "b"], LONG))).await;
         assert!(!matches!(waiting, Ok(Some(_))), "it is held");
         drop(held);
     }
     for polls in 0..12 {
-        drop(cut_after(polls, world.enter(&two, &["a", "b"], LONG)).await);
-        drop(world.enter(&one, &["b", "a"], LONG).await.expect("free"));
+        drop(cut_after(polls, fixture.enter(&two, &["a", "b"], LONG)).await);
+        drop(fixture.enter(&one, &["b", "a"], LONG).await.expect("free"));
     }
 }
 
-async fn carts_in_another_order_do_not_block_each_other(world: &World) {
-    let [one, two] = world.instances(TTL_LONG).await;
+async fn carts_in_another_order_do_not_block_each_other(fixture: &Fixture) {
+    let [one, two] = fixture.instances(TTL_LONG).await;
     let work = async |guards: &Guards, events: [&str; 2]| {
         for _ in 0..10 {
-            drop(world.enter(guards, &events, LONG).await.expect("a turn"));
+            drop(fixture.enter(guards, &events, LONG).await.expect("a turn"));
         }
     };
     tokio::join!(work(&one, ["c", "d"]), work(&two, ["d", "c"]), work(&one, ["d", "c"]));
 }
 
 /// For the server, a paused holder is the same as a crashed one: no keep-alive and no release.
-async fn a_crashed_holder_frees_the_lock_and_a_paused_one_notices_the_loss(world: &World) {
-    let (one, two) = (world.guards(TTL_SHORT).await, world.guards(TTL_LONG).await);
-    let mut paused = world.enter(&one, &["a"], LONG).await.expect("free");
+async fn a_crashed_holder_frees_the_lock_and_a_paused_one_notices_the_loss(fixture: &Fixture) {
+    let (one, two) = (fixture.guards(TTL_SHORT).await, fixture.guards(TTL_LONG).await);
+    let mut paused = fixture.enter(&one, &["a"], LONG).await.expect("free");
     let pause = paused.pause_keep_alive();
     let tx = paused.transaction().await.expect("the one of the lock");
-    let next = world.hold(&two, "a").await;
+    let next = fixture.hold(&two, "a").await;
     match tx {
         // The database has ended the transaction, and with it the lock.
         Some(mut tx) => {
@@ -256,48 +256,48 @@ async fn a_crashed_holder_frees_the_lock_and_a_paused_one_notices_the_loss(world
     }
     // A late release does not free the lock of the next holder.
     drop((pause, paused));
-    assert!(world.enter(&one, &["a"], 3 * SHORT).await.is_err());
+    assert!(fixture.enter(&one, &["a"], 3 * SHORT).await.is_err());
     drop(next);
-    drop(world.enter(&one, &["a"], LONG).await.expect("free"));
+    drop(fixture.enter(&one, &["a"], LONG).await.expect("free"));
 }
 
-async fn a_holder_whose_session_consul_has_ended_releases_nothing(world: &World) {
-    let Server::Other(consul) = &world.server else { panic!("Consul is a program") };
-    let [one, two] = world.instances(TTL_LONG).await;
-    let late = world.hold(&one, "a").await;
+async fn a_holder_whose_session_consul_has_ended_releases_nothing(fixture: &Fixture) {
+    let Server::Other(consul) = &fixture.server else { panic!("Consul is a program") };
+    let [one, two] = fixture.instances(TTL_LONG).await;
+    let late = fixture.hold(&one, "a").await;
     let (http, url) = (testkit::http_client(), consul.url());
     let key = http.get(format!("{url}/v1/kv/event/a")).send().await.expect("an answer");
     let key: Value = key.json().await.expect("JSON");
     let session = key[0]["Session"].as_str().expect("a holder");
     http.put(format!("{url}/v1/session/destroy/{session}")).send().await.expect("an answer");
 
-    let _next = world.hold(&two, "a").await;
+    let _next = fixture.hold(&two, "a").await;
     drop(late);
-    assert!(world.enter(&one, &["a"], 3 * SHORT).await.is_err());
+    assert!(fixture.enter(&one, &["a"], 3 * SHORT).await.is_err());
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_paused_holder_of_a_row_does_not_block_the_queue_of_its_instance() {
-    let Some(world) = World::start(Strategy::Row).await else { return };
-    let guards = world.guards(TTL_LONG).await;
-    let paused = world.enter(&guards, &["a"], LONG).await.expect("free");
+    let Some(fixture) = Fixture::start(Strategy::Row).await else { return };
+    let guards = fixture.guards(TTL_LONG).await;
+    let paused = fixture.enter(&guards, &["a"], LONG).await.expect("free");
     let _pause = paused.pause_keep_alive();
-    drop(world.enter(&guards, &["a"], LONG).await.expect("the database ends the idle transaction"));
+    drop(fixture.enter(&guards, &["a"], LONG).await.expect("the database ends the idle transaction"));
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn more_waiters_than_connections_wait_for_a_row_as_long_as_configured() {
-    let Some(world) = World::start(Strategy::Row).await else { return };
-    let [one, two] = world.instances(TTL_LONG).await;
-    let mut held = world.enter(&one, &["a"], LONG).await.expect("free");
+    let Some(fixture) = Fixture::start(Strategy::Row).await else { return };
+    let [one, two] = fixture.instances(TTL_LONG).await;
+    let mut held = fixture.enter(&one, &["a"], LONG).await.expect("free");
     let mut tx = held.transaction().await.expect("a lock").expect("its transaction");
-    // Longer than a caller waits for a connection.
+    // Hold the lock for longer than the pool's connection timeout.
     let holder =
         async move { with_tx!(tx, c => sqlx::query("select pg_sleep(11)").execute(c).await.map(drop)) };
     // Each cart has its own queue in the instance, so all of them want a connection.
-    let waiters = (0..10).map(async |n| world.enter(&two, &["a", &format!("b{n}")], LONG).await.map(drop));
+    let waiters = (0..10).map(async |n| fixture.enter(&two, &["a", &format!("b{n}")], LONG).await.map(drop));
     let (slept, entered) = tokio::join!(holder, futures::future::join_all(waiters));
     slept.expect("the holder keeps its lock");
     assert_eq!(entered, vec![Ok(()); 10]);

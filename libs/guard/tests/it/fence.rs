@@ -38,11 +38,11 @@ async fn after_reading_a_higher_token_the_next_lock_gets_a_token_above_it() {
     cluster.shutdown().await;
 }
 
-/// Requests that share a grant share its token, so the database would refuse the next write, too.
+/// Requests that share a grant share its token, so the database would reject the next write, too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lock_is_not_passed_on_after_its_token_was_found_stale() {
+async fn a_lock_with_a_stale_token_is_not_handed_off() {
     let cluster = LockCluster::start(1).await;
-    // Neither the age of a grant nor the end of its session keeps it from being passed on.
+    // A long TTL and handoff window, so that only a stale token can prevent the handoff.
     let config = ClientConfig { ttl: DEADLINE, ..ClientConfig::new(cluster.urls()) };
     let guards = Guards::new(config).passing_on(DEADLINE);
     let names = ["event/1".to_owned()];

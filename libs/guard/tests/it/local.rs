@@ -1,4 +1,4 @@
-//! Strategies that need nothing but this process.
+//! Strategies that need no server, and errors for those whose server is missing.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ async fn strategies_without_a_lock_let_everybody_in_and_differ_in_the_write_only
 }
 
 #[tokio::test]
-async fn a_mutex_of_one_instance_is_unknown_to_the_other() {
+async fn a_process_mutex_does_not_exclude_another_instance() {
     let (one, two) = (Guards::new(ClientConfig::default()), Guards::new(ClientConfig::default()));
     let held = one.enter(Strategy::Process, &names(), WAIT).await.expect("free");
     assert_eq!(held.rule, WriteRule::Plain);
@@ -53,7 +53,7 @@ async fn a_strategy_whose_server_is_not_configured_says_so() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_that_is_away_is_an_answer_in_bounded_time() {
+async fn an_unreachable_cluster_is_reported_in_bounded_time() {
     let nowhere = format!("http://127.0.0.1:{}", testkit::free_ports(1)[0]);
     let guards = Guards::new(ClientConfig::new([nowhere]));
     let names = names();

@@ -1,4 +1,4 @@
-//! Logins that are slow, and logins that an administrator ends.
+//! Authentication with etcd and Redis: slow logins, rejected logins and invalidated tokens.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,12 +20,12 @@ async fn add_root(server: &LockServer) {
     call_etcd(server, "auth/user/grant", json!({ "user": "root", "role": "root" })).await;
 }
 
-pub(crate) fn tell_redis(server: &LockServer, line: &str) {
+pub(crate) fn redis_command(server: &LockServer, line: &str) {
     let mut connection = redis::Client::open(server.url()).expect("a URL").get_connection().expect("it runs");
     redis::Cmd::new().arg(Vec::from_iter(line.split(' '))).exec(&mut connection).expect(line);
 }
 
-/// Returns a URL with the user, at which each message with the password is delayed.
+/// Starts a proxy that delays every message containing the password. Returns its URL, with credentials.
 async fn with_slow_login(server: &LockServer, delay: Duration) -> String {
     let url = server.url();
     let (scheme, target) = url.split_once("://").expect("a URL");
@@ -34,13 +34,13 @@ async fn with_slow_login(server: &LockServer, delay: Duration) -> String {
     let slow_url = format!("{scheme}{USER}{}", listener.local_addr().expect("it listens"));
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
-            tokio::spawn(pass_on(client, target.clone(), delay));
+            tokio::spawn(forward(client, target.clone(), delay));
         }
     });
     slow_url
 }
 
-async fn pass_on(client: TcpStream, target: Arc<str>, delay: Duration) -> std::io::Result<()> {
+async fn forward(client: TcpStream, target: Arc<str>, delay: Duration) -> std::io::Result<()> {
     let (mut requests, mut to_client) = client.into_split();
     let (mut answers, mut to_server) = TcpStream::connect(&*target).await?.into_split();
     tokio::spawn(async move { tokio::io::copy(&mut answers, &mut to_client).await });
@@ -79,7 +79,7 @@ async fn etcd_grants_the_next_lock_after_logins_are_switched_on_and_after_a_user
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_login_may_take_longer_than_a_call_to_one_of_several_members_of_etcd() {
+async fn an_etcd_login_may_outlast_the_per_member_timeout() {
     let Some(server) = LockServer::start_with("etcd", "--bcrypt-cost 4").await else { return };
     add_root(&server).await;
     call_etcd(&server, "auth/enable", json!({})).await;
@@ -93,12 +93,12 @@ async fn a_login_may_take_longer_than_a_call_to_one_of_several_members_of_etcd()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn redis_is_asked_again_after_a_refused_login_and_may_answer_it_slowly() {
+async fn a_rejected_redis_login_is_retried_and_a_slow_one_succeeds() {
     let Some(server) = LockServer::start("redis").await else { return };
     let at = |url| guards(RivalArgs { redis_url: Some(url), ..RivalArgs::default() });
     let guards = at(server.url().replace("://", USER));
     cycle(&guards, Strategy::Redis).await.expect_err("the user does not exist yet");
-    tell_redis(&server, "ACL SETUSER root on >secret ~* +@all");
+    redis_command(&server, "ACL SETUSER root on >secret ~* +@all");
     eventually(DEADLINE, "a new login", async || cycle(&guards, Strategy::Redis).await.ok()).await;
 
     let slow = at(with_slow_login(&server, Duration::from_millis(1100)).await);

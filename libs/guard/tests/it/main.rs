@@ -1,4 +1,4 @@
-//! The strategies as a service uses them.
+//! Integration tests for the locking strategies, through the API that the services use.
 
 mod cluster;
 mod cluster_check;

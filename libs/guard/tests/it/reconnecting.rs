@@ -9,7 +9,7 @@ use guard::Guards;
 use testkit::{Cut, DEADLINE, LockServer, Relay, StallWatch, eventually, free_ports};
 use ticketing_types::Strategy;
 
-use crate::logins::tell_redis;
+use crate::logins::redis_command;
 use crate::stalls::enter_retrying;
 use crate::unavailable::{RIVALS, guards};
 
@@ -50,7 +50,7 @@ async fn after_its_connections_have_died_silently_at_most_two_requests_fail() {
         let Some(server) = LockServer::start(strategy.name()).await else { return };
         if strategy == Strategy::Redis {
             // Only the commands that locking needs, so no PING.
-            tell_redis(&server, "ACL SETUSER default -@all +evalsha +script|load +set +get +del +pexpire");
+            redis_command(&server, "ACL SETUSER default -@all +evalsha +script|load +set +get +del +pexpire");
         }
         let (relay, guards) = behind_relay(&server).await;
         open_connections(&guards, strategy).await;
@@ -104,7 +104,7 @@ async fn a_redis_that_returns_errors_gets_few_new_connections() {
         let before = relay.accepted();
 
         let started = Instant::now();
-        tell_redis(&server, fault);
+        redis_command(&server, fault);
         for number in 100..130 {
             guards.enter(Strategy::Redis, &name(number), DEADLINE).await.expect_err(fault);
         }
@@ -120,7 +120,7 @@ async fn the_connection_to_a_demoted_redis_primary_is_replaced_although_it_respo
     let (relay, guards) = behind_relay(&old).await;
     open_connections(&guards, Strategy::Redis).await;
 
-    tell_redis(&old, &format!("REPLICAOF 127.0.0.1 {}", address_of(&new).port()));
+    redis_command(&old, &format!("REPLICAOF 127.0.0.1 {}", address_of(&new).port()));
     relay.lead_to(address_of(&new));
     let acquire = async || guards.enter(Strategy::Redis, &name(100), DEADLINE).await.ok().map(drop);
     eventually(DEADLINE, "a lock from the new primary", acquire).await;
@@ -140,7 +140,7 @@ async fn a_rejected_redis_login_is_retried_only_after_the_reconnect_interval() {
     let opened = relay.accepted();
     assert!(opened <= 2 + connections_allowed(started), "{opened} connections");
 
-    tell_redis(&server, "ACL SETUSER shop on >secret ~* +@all");
+    redis_command(&server, "ACL SETUSER shop on >secret ~* +@all");
     // Polling would hide that the first request gets a stale error.
     tokio::time::sleep(2 * RECONNECT_EVERY).await;
     drop(enter_retrying(&guards, Strategy::Redis, &name(100), DEADLINE).await.expect("a new login"));

@@ -1,4 +1,5 @@
-//! Redis, etcd and Consul as people run them: several members, passwords, limits, restarts.
+//! Redis, etcd and Consul under production conditions: several members, passwords, connection limits and
+//! restarts.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use ticketing_types::Strategy;
 
 use crate::stalls;
 
-/// The wait for a lock that must be granted.
+/// The wait timeout for a lock that must be granted.
 const LONG: Duration = Duration::from_secs(30);
 
 pub(crate) fn guards(rivals: RivalArgs) -> Guards {
@@ -33,7 +34,7 @@ pub(crate) async fn call_etcd(server: &LockServer, path: &str, body: Value) -> V
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn etcd_grants_every_lock_while_one_of_three_members_is_frozen_or_killed() {
     let Some(mut members) = LockServer::etcd_cluster().await else { return };
-    // The clients begin at a follower. How long an election takes is up to etcd.
+    // Make the first member, which will fail, a follower: the test must not depend on etcd's election time.
     let status = call_etcd(&members[0], "maintenance/status", json!({})).await;
     if status["leader"] == status["header"]["member_id"] {
         members.swap(0, 1);
@@ -60,19 +61,20 @@ async fn etcd_gets_the_user_and_password_of_its_url_and_no_error_shows_them() {
     let with = |login| etcd(vec![server.url().replace("http://", login)]);
     let refused =
         cycle(&with("root:a-guess@"), Strategy::Etcd).await.expect_err("a wrong password").to_string();
-    assert!(refused.contains("authentication failed") && !refused.contains("a-guess"), "{refused}");
+    assert!(refused.contains("authentication failed"), "{refused}");
+    assert!(!refused.contains("a-guess"), "{refused}");
 
     let instances = [with("root:se%40cret@"), with("root:se%40cret@")];
     let both = async || join_all(instances.iter().map(|guards| cycle(guards, Strategy::Etcd))).await;
     assert_eq!(both().await, [Ok(()), Ok(())]);
-    // A restart ends the tokens.
+    // A restart invalidates the auth tokens.
     server.kill().await;
     server.start_again().await;
     eventually(DEADLINE, "a new login", async || (both().await == [Ok(()), Ok(())]).then_some(())).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_events_stay_within_the_connections_of_consul_and_leave_no_keys() {
+async fn many_events_stay_within_the_consul_connection_limit_and_leave_no_keys() {
     let Some(server) = LockServer::start("consul").await else { return };
     let instances =
         [(); 2].map(|()| guards(RivalArgs { consul_url: Some(server.url()), ..RivalArgs::default() }));
@@ -105,7 +107,7 @@ async fn the_first_request_after_a_restart_of_redis_gets_its_lock() {
 }
 
 #[tokio::test]
-async fn an_empty_url_is_no_url() {
+async fn an_empty_url_counts_as_not_configured() {
     let empty = Some(String::new());
     let guards =
         guards(RivalArgs { redis_url: empty.clone(), etcd_urls: vec![String::new()], consul_url: empty });

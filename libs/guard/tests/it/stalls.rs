@@ -1,8 +1,8 @@
-//! Requests that a stall of the machine interrupts.
+//! A test helper that retries lock requests after a machine stall.
 //!
-//! A lock server counts as unavailable if it does not answer for two seconds. That also happens if the whole
-//! machine stands still. A buyer then gets a 503 and retries, and so do these tests. Without a stall, the
-//! same error reaches the test.
+//! A lock server counts as unavailable if it does not respond for two seconds. That also happens if the whole
+//! machine stalls. A buyer then gets a 503 and retries, and so do these tests. Without a stall, the same
+//! error reaches the test.
 
 use std::time::Duration;
 

@@ -12,7 +12,7 @@ use tokio::net::TcpListener;
 use crate::stalls::enter_retrying;
 
 pub(crate) const RIVALS: [Strategy; 3] = [Strategy::Redis, Strategy::Etcd, Strategy::Consul];
-/// A request that does not notice the failure ends after this time, with another error.
+/// The lock wait timeout. A request that misses the failure ends with `WaitTimeout`, which fails the test.
 const WAIT: Duration = Duration::from_secs(30);
 
 pub(crate) fn guards(address: &str) -> Guards {
@@ -25,7 +25,7 @@ pub(crate) fn guards(address: &str) -> Guards {
     Guards::new(ClientConfig::default()).with_rivals(&rivals, Duration::from_secs(5)).expect("valid URLs")
 }
 
-async fn is_unavailable(guards: &Guards, strategy: Strategy, why: &str) {
+async fn assert_unavailable(guards: &Guards, strategy: Strategy, why: &str) {
     let refused = guards.enter(strategy, &["event/a".to_owned()], WAIT).await.expect_err(why);
     assert!(matches!(refused, GuardError::Unavailable { .. }), "{strategy}, {why}: {refused}");
     let (slug, detail, _) = refused.answer();
@@ -33,14 +33,14 @@ async fn is_unavailable(guards: &Guards, strategy: Strategy, why: &str) {
     assert!(detail.contains(strategy.name()), "{detail}");
 }
 
-/// A server that accepts connections and sends `says` on each, or nothing.
-async fn stranger(says: &'static str) -> String {
+/// Starts a server that sends `greeting` on each connection and then hangs. Returns its address.
+async fn fake_server(greeting: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address").to_string();
     tokio::spawn(async move {
         let mut open = Vec::new();
         while let Ok((mut connection, _)) = listener.accept().await {
-            _ = connection.write_all(says.as_bytes()).await;
+            _ = connection.write_all(greeting.as_bytes()).await;
             open.push(connection);
         }
     });
@@ -48,21 +48,20 @@ async fn stranger(says: &'static str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_that_is_down_or_hangs_or_speaks_another_protocol_is_named_to_all_waiters() {
+async fn a_server_that_is_down_or_hangs_or_speaks_another_protocol_is_reported_to_all_waiters() {
     let cases = [
         ("it is down", format!("127.0.0.1:{}", free_ports(1)[0])),
-        ("it hangs", stranger("").await),
-        ("it speaks SMTP", stranger("220 mail.example.com ESMTP\r\n").await),
-        ("it is a web server", stranger("HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nhello").await),
+        ("it hangs", fake_server("").await),
+        ("it speaks SMTP", fake_server("220 mail.example.com ESMTP\r\n").await),
+        ("it is a web server", fake_server("HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nhello").await),
     ];
     let mut buyers = Vec::new();
     for (why, address) in &cases {
         let guards = guards(address);
-        // If each buyer waited for the timeout of its own call, the last ones in the queue would wait longer
-        // than WAIT.
+        // If the buyers timed out one after another, the last ones in the queue would exceed WAIT.
         for strategy in RIVALS.repeat(30) {
             let guards = guards.clone();
-            buyers.push(async move { is_unavailable(&guards, strategy, why).await });
+            buyers.push(async move { assert_unavailable(&guards, strategy, why).await });
         }
     }
     join_all(buyers).await;
@@ -70,10 +69,10 @@ async fn a_server_that_is_down_or_hangs_or_speaks_another_protocol_is_named_to_a
 
 /// The clock is paused, so only the timers count, and not the speed of the machine.
 #[tokio::test(start_paused = true)]
-async fn a_server_that_hangs_is_named_to_all_waiters_within_3_seconds() {
-    let guards = guards(&stranger("").await);
+async fn a_server_that_hangs_is_reported_to_all_waiters_within_3_seconds() {
+    let guards = guards(&fake_server("").await);
     let began = tokio::time::Instant::now();
-    join_all(RIVALS.repeat(3).into_iter().map(|strategy| is_unavailable(&guards, strategy, "it hangs")))
+    join_all(RIVALS.repeat(3).into_iter().map(|strategy| assert_unavailable(&guards, strategy, "it hangs")))
         .await;
     assert!(began.elapsed() <= Duration::from_secs(3), "{:?}", began.elapsed());
 }
@@ -92,7 +91,7 @@ async fn a_wait_for_a_lock_ends_when_the_server_hangs_and_works_again_afterwards
             tokio::time::sleep(Duration::from_millis(200)).await;
             server.pause().await;
         };
-        tokio::join!(is_unavailable(&two, strategy, "it hangs"), hangs);
+        tokio::join!(assert_unavailable(&two, strategy, "it hangs"), hangs);
         server.resume().await;
         drop(held);
         let works_again = async || two.enter(strategy, &names, WAIT).await.ok().map(drop);

@@ -1,4 +1,4 @@
-//! The histogram of the wait for a lock.
+//! The lock wait histogram.
 
 use std::time::Duration;
 

@@ -7,7 +7,7 @@ use testkit::{DEADLINE, Program, binary, eventually};
 use tokio::process::Command;
 use tokio::sync::Mutex;
 
-/// `cargo test` runs the tests of one program at the same time, but two clusters would slow each other down.
+/// Serializes the tests, because concurrent clusters would slow each other down.
 static MACHINE: Mutex<()> = Mutex::const_new(());
 
 fn lock_bench(dir: &Path) -> Command {
@@ -26,7 +26,7 @@ async fn finished(mut command: Command) -> (Output, String) {
 
 #[thorough::only]
 #[tokio::test]
-async fn a_small_comparison_measures_every_point_on_both_clusters() {
+async fn a_small_comparison_measures_every_workload_on_both_clusters() {
     let _machine = MACHINE.lock().await;
     let dir = tempfile::tempdir().expect("a temporary folder");
     let mut command = lock_bench(dir.path());
@@ -97,7 +97,7 @@ async fn ctrl_c_ends_all_servers_and_deletes_their_data() {
     assert_eq!(std::fs::read_dir(dir.path()).expect("the folder").count(), 0, "the data is deleted");
 }
 
-/// Counts the processes with a data folder in this one.
+/// Counts the processes whose command line names a path under `dir`.
 fn servers(dir: &Path) -> usize {
     let below = format!("{}/", dir.display());
     let processes = std::fs::read_dir("/proc").expect("Linux").flatten();

@@ -1,4 +1,4 @@
-//! A pipe to a member that is slow or silent, in virtual time.
+//! Tests a pipe against a slow or silent member, in virtual time.
 
 use lock_api::{Done, Reason, WRITE_DEADLINE};
 use lock_core::SessionId;
@@ -11,14 +11,14 @@ const CALL: Call = Call::Close(SessionId::new(uuid::Uuid::nil()));
 
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
-fn silence() -> Silence {
-    Silence { check_every: CHECK_EVERY, noticed: Arc::default() }
+fn liveness() -> LivenessCheck {
+    LivenessCheck { check_every: CHECK_EVERY, unresponsive: Arc::default() }
 }
 
 fn pipe() -> (Pipe, FrameReader<DuplexStream>, Arc<Notify>) {
     let (near, far) = duplex(1 << 10);
-    let silence = silence();
-    (Pipe::new(near, silence.clone(), async || None), FrameReader::new(far), silence.noticed)
+    let liveness = liveness();
+    (Pipe::new(near, liveness.clone(), async || None), FrameReader::new(far), liveness.unresponsive)
 }
 
 async fn expect_call(node: &mut FrameReader<impl AsyncRead + Unpin>) {
@@ -28,13 +28,13 @@ async fn expect_call(node: &mut FrameReader<impl AsyncRead + Unpin>) {
 
 #[tokio::test(start_paused = true)]
 async fn a_silent_node_is_reported_soon_and_its_connection_is_closed_later() {
-    let (pipe, mut node, silence) = pipe();
+    let (pipe, mut node, liveness) = pipe();
     let begun = Instant::now();
     let listening = async {
         expect_call(&mut node).await;
         assert!(node.expect(REQUEST_BYTES_MAX).await.unwrap().is_empty());
         assert_eq!(begun.elapsed(), CHECK_EVERY);
-        silence.notified().await;
+        liveness.notified().await;
         assert_eq!(begun.elapsed(), 2 * CHECK_EVERY);
         std::future::pending::<()>().await;
     };
@@ -42,15 +42,15 @@ async fn a_silent_node_is_reported_soon_and_its_connection_is_closed_later() {
         answer = pipe.call(CALL) => assert_eq!(answer, None),
         () = listening => unreachable!(),
     }
-    assert_eq!(begun.elapsed(), SILENT_MAX);
+    assert_eq!(begun.elapsed(), UNRESPONSIVE_TIMEOUT);
     assert!(!pipe.is_open());
     assert_eq!(pipe.call(CALL).await, None);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_reads_one_byte_per_second_is_given_up_in_time() {
+async fn a_node_that_reads_one_byte_per_second_hits_the_write_deadline() {
     let (near, mut far) = duplex(1);
-    let pipe = Pipe::new(near, silence(), async || None);
+    let pipe = Pipe::new(near, liveness(), async || None);
     let reading = async {
         while far.read_u8().await.is_ok() {
             sleep(Duration::from_secs(1)).await;
@@ -73,12 +73,12 @@ async fn an_idle_client_sends_something_before_the_node_closes_the_connection() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_had_nothing_to_answer_is_not_silent() {
+async fn idle_time_does_not_count_as_unresponsiveness() {
     let (pipe, mut node, _) = pipe();
     sleep(SILENCE_MAX / 4).await;
     let listening = async {
         expect_call(&mut node).await;
-        sleep(SILENT_MAX - CHECK_EVERY - Duration::from_millis(1)).await;
+        sleep(UNRESPONSIVE_TIMEOUT - CHECK_EVERY - Duration::from_millis(1)).await;
     };
     tokio::select! {
         answer = pipe.call(CALL) => panic!("{answer:?}"),
@@ -87,13 +87,13 @@ async fn a_node_that_had_nothing_to_answer_is_not_silent() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_end_of_the_connection_is_no_answer() {
+async fn a_closed_connection_leaves_the_outcome_unknown() {
     let (pipe, node, _) = pipe();
     drop(node);
     assert_eq!(pipe.call(CALL).await, None);
 }
 
-/// Returns a pipe that gets a second connection after this time, and the member's ends of both.
+/// Returns a pipe whose reconnect takes `opening`, and the member's ends of both connections.
 fn pipe_with_successor(opening: Duration) -> (Pipe, DuplexStream, DuplexStream) {
     let ((near, first), (successor, second)) = (duplex(1 << 10), duplex(1 << 10));
     let successor = Arc::new(std::sync::Mutex::new(Some(successor)));
@@ -104,11 +104,11 @@ fn pipe_with_successor(opening: Duration) -> (Pipe, DuplexStream, DuplexStream) 
             successor.lock().unwrap().take()
         }
     };
-    (Pipe::new(near, silence(), reconnect), first, second)
+    (Pipe::new(near, liveness(), reconnect), first, second)
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_connection_is_replaced_and_stays_open_and_only_a_success_of_the_repetition_counts() {
+async fn a_silent_connection_is_replaced_but_kept_open_and_a_resent_call_only_reports_success() {
     for (answer, passed_on) in [(Ok(Done::Closed), true), (Err(Reason::Overloaded.into()), false)] {
         let (pipe, mut first, mut second) = pipe_with_successor(Duration::ZERO);
         let begun = Instant::now();
@@ -119,9 +119,10 @@ async fn a_silent_connection_is_replaced_and_stays_open_and_only_a_success_of_th
             second.write_all(&out).await.unwrap();
         };
         let (answered, ()) = tokio::join!(pipe.call(CALL), answering);
-        assert_eq!((answered, begun.elapsed()), (passed_on.then_some(answer), 2 * CHECK_EVERY));
+        assert_eq!(answered, passed_on.then_some(answer));
+        assert_eq!(begun.elapsed(), 2 * CHECK_EVERY);
         first.read_to_end(&mut Vec::new()).await.unwrap();
-        assert_eq!(begun.elapsed(), 2 * CHECK_EVERY + SILENT_MAX);
+        assert_eq!(begun.elapsed(), 2 * CHECK_EVERY + UNRESPONSIVE_TIMEOUT);
         assert!(pipe.is_open());
     }
 }
@@ -139,6 +140,6 @@ async fn a_member_that_is_only_far_away_gets_no_call_twice() {
     tokio::select! {
         answer = pipe.call(CALL) => panic!("{answer:?}"),
         byte = second.read_u8() => panic!("the second connection was used: {byte:?}"),
-        _ = timeout(3 * SILENT_MAX, returning_empty_frames) => {}
+        _ = timeout(3 * UNRESPONSIVE_TIMEOUT, returning_empty_frames) => {}
     }
 }

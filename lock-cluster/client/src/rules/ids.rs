@@ -1,10 +1,9 @@
-//! The ids of one session's attempts: assigned in order, finished in any order, acknowledged up to one
-//! number.
+//! Tracks a session's acquire ids: assigned in order, finished in any order, and acknowledged cumulatively.
 //!
-//! The cluster remembers the answer to every id until the client acknowledges it, and at most 1,024 of them
-//! per session. An acknowledgement covers all ids up to one number, so a lock that is held for long keeps all
-//! later answers remembered. A session therefore assigns at most [`Ids::SPAN_MAX`] ids beyond the last
-//! acknowledged one. Then the client continues with a new session.
+//! The cluster stores each id's result until the client acknowledges it, up to 1,024 per session. An
+//! acknowledgement covers all ids up to a given one, so a long-held lock blocks the acknowledgement of all
+//! later ids. A session therefore assigns at most [`Ids::SPAN_MAX`] ids beyond the last acknowledged one.
+//! After that, the client opens a new session.
 
 use std::collections::BTreeSet;
 
@@ -15,9 +14,10 @@ pub(super) struct Ids {
     last: u64,
     /// All ids up to this one are finished.
     finished_up_to: u64,
-    /// The finished ids above it.
+    /// The finished ids above `finished_up_to`.
     finished: BTreeSet<u64>,
-    /// The highest id that the cluster has answered. It rejects an acknowledgement above that.
+    /// The highest finished id that the cluster is known to have seen. Acknowledging a higher one could be
+    /// rejected.
     answered: u64,
     acknowledged: u64,
 }
@@ -25,7 +25,7 @@ pub(super) struct Ids {
 impl Ids {
     /// Well below the cluster's limit of 1,024.
     const SPAN_MAX: u64 = 768;
-    /// So many finished ids are worth a keep-alive before its time.
+    /// A keep-alive is sent early once this many ids are ready to acknowledge.
     const UNACKNOWLEDGED_MAX: u64 = 128;
 
     /// Assigns the next id, unless the session is full.
@@ -37,8 +37,8 @@ impl Ids {
         Some(self.last)
     }
 
-    /// Marks an attempt that holds nothing and waits for nothing any more. `answered`: the cluster knows the
-    /// id.
+    /// Marks an attempt as no longer holding or waiting for a lock. `answered` means that the cluster knows
+    /// the id.
     pub(super) fn finish(&mut self, id: u64, answered: bool) {
         debug_assert!(id <= self.last && id > 0, "only an assigned id can be finished");
         if answered {
@@ -66,8 +66,8 @@ impl Ids {
         (up_to > 0).then_some(up_to)
     }
 
-    /// Whether so many are unacknowledged that a keep-alive should be sent soon.
-    pub(super) fn are_piling_up(&self) -> bool {
+    /// Whether enough ids are ready to acknowledge to justify an early keep-alive.
+    pub(super) fn should_acknowledge_early(&self) -> bool {
         self.to_acknowledge() >= Some(self.acknowledged + Self::UNACKNOWLEDGED_MAX)
     }
 
@@ -113,8 +113,9 @@ mod tests {
         }
         assert_eq!(ids.last, Ids::SPAN_MAX);
         ids.finish(held, true);
-        assert!(ids.are_piling_up());
+        assert!(ids.should_acknowledge_early());
         ids.acknowledge(ids.to_acknowledge().unwrap());
-        assert!(ids.begin().is_some() && !ids.are_piling_up());
+        assert!(ids.begin().is_some());
+        assert!(!ids.should_acknowledge_early());
     }
 }

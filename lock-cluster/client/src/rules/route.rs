@@ -1,13 +1,11 @@
-//! Which member to ask next.
+//! Leader discovery and retry policy: which member to ask next, and when.
 //!
-//! Every request can be repeated safely, because the client chooses all ids and the cluster remembers its
-//! answers. So an answer that says what happened ends the call. Anything else (a timeout, a closed
-//! connection, a member that does not lead) leaves the outcome unknown, and the same request goes to another
-//! member.
+//! Every request is safe to retry, because the client chooses all ids and the cluster deduplicates by them. A
+//! definite response ends the call. After anything else (a timeout, a closed connection, a member that is not
+//! the leader), the same request goes to another member.
 //!
-//! A call asks each member once, and then pauses. The member that is proven to lead comes first, then the one
-//! that another member names as the leader. A follower may still name a leader that has failed, so its word
-//! is not proof.
+//! A call tries each member once, then backs off. It starts with the last confirmed leader, and then follows
+//! leader hints. A hint confirms nothing, because a follower may still name a failed leader.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -16,15 +14,15 @@ use std::time::Duration;
 use lock_api::{Problem, Reason};
 use rand::{Rng, RngExt as _};
 
-/// The first and the longest pause. Many clients lose the leader at the same moment, so half of each pause is
-/// random. The longest one is much shorter than an election.
-const PAUSE_MIN: Duration = Duration::from_millis(20);
-const PAUSE_MAX: Duration = Duration::from_millis(160);
+/// The bounds of the exponential backoff. Half of each delay is jitter, because many clients lose the leader
+/// at once. The maximum is much shorter than an election.
+const BACKOFF_MIN: Duration = Duration::from_millis(20);
+const BACKOFF_MAX: Duration = Duration::from_millis(160);
 
 /// A member, by the base URL of its client port.
 pub type NodeUrl = Arc<str>;
 
-/// The configured members, and the one that leads.
+/// The configured members and the last confirmed leader.
 #[derive(Clone, Debug)]
 pub struct Nodes {
     urls: Vec<NodeUrl>,
@@ -32,7 +30,10 @@ pub struct Nodes {
 }
 
 impl Nodes {
-    /// At least one member, and no known leader.
+    /// Creates the list with no known leader.
+    ///
+    /// # Panics
+    /// If `urls` is empty.
     pub fn new(urls: Vec<NodeUrl>) -> Self {
         assert!(!urls.is_empty(), "a client needs at least one member");
         Self { urls, leader: None }
@@ -43,32 +44,32 @@ impl Nodes {
         &self.urls
     }
 
-    /// The member that has last proven to lead.
+    /// The last member whose response proved it to be the leader.
     pub fn leader(&self) -> Option<&NodeUrl> {
         self.leader.as_ref()
     }
 
-    /// Records `node` as the leader if its final answer proves that. Returns whether the leader has changed.
+    /// Records `node` as the leader if its final response proves that. Returns whether the leader changed.
     pub fn learn<T>(&mut self, node: &NodeUrl, answer: &Result<T, Problem>) -> bool {
-        // Any member rejects a malformed request or a wrong token.
+        // Other errors prove nothing: any member can reject a malformed request or a wrong token.
         let is_proof = match answer {
             Ok(_) => true,
             Err(problem) => matches!(problem.reason.status(), 404 | 409 | 410 | 503),
         };
-        let is_news = is_proof && self.leader.as_ref() != Some(node);
-        if is_news {
+        let has_changed = is_proof && self.leader.as_ref() != Some(node);
+        if has_changed {
             self.leader = Some(node.clone());
         }
-        is_news
+        has_changed
     }
 }
 
-/// The way of one call from member to member.
+/// The retry state of one call: the members already tried, and the current backoff.
 #[derive(Debug)]
 pub struct Route {
-    /// The member to ask now; if there is none, the leader or a random member.
+    /// The member to ask next. `None` means the known leader, or else a random member.
     next: Option<NodeUrl>,
-    /// The members that were asked since the last pause.
+    /// The members tried since the last backoff.
     asked: Vec<NodeUrl>,
     pause: Duration,
     in_doubt: bool,
@@ -76,7 +77,7 @@ pub struct Route {
 
 impl Default for Route {
     fn default() -> Self {
-        Self { next: None, asked: Vec::new(), pause: PAUSE_MIN, in_doubt: false }
+        Self { next: None, asked: Vec::new(), pause: BACKOFF_MIN, in_doubt: false }
     }
 }
 
@@ -88,19 +89,19 @@ impl Route {
         node.unwrap_or_else(|| nodes.urls[rng.random_range(0..nodes.urls.len())].clone())
     }
 
-    /// Whether a try without an answer may have been carried out.
+    /// Whether an earlier request has an unknown outcome, and so may have taken effect.
     pub fn in_doubt(&self) -> bool {
         self.in_doubt
     }
 
-    /// Continues at the leader that another call has found, without an answer from the member that was asked.
+    /// Switches to the leader that another call found. The outcome of the pending request becomes unknown.
     pub fn follow_leader(&mut self) {
         self.in_doubt = true;
         self.asked.clear();
     }
 
-    /// Handles the reply of `node`; `None`: it did not reply. Returns the final answer, or how long to pause
-    /// before the next member is asked.
+    /// Handles the reply from `node`, where `None` means no reply. Returns the final response, or the delay
+    /// before asking the next member.
     pub fn replied<T>(
         &mut self,
         nodes: &Nodes,
@@ -108,10 +109,10 @@ impl Route {
         reply: Option<Result<T, Problem>>,
         rng: &mut impl Rng,
     ) -> ControlFlow<Result<T, Problem>, Duration> {
-        let mut named = None;
+        let mut leader_hint = None;
         match reply {
             Some(Err(problem)) if problem.reason == Reason::NotLeader => {
-                named = problem.leader.map(|leader| leader.client_url.into());
+                leader_hint = problem.leader.map(|leader| leader.client_url.into());
             }
             Some(Err(problem)) if problem.reason == Reason::NoLeader => {}
             Some(Err(problem))
@@ -125,13 +126,13 @@ impl Route {
         let position = nodes.urls.iter().position(|known| *known == node).map_or(0, |at| at + 1);
         self.asked.push(node);
         let others = nodes.urls.iter().cycle().skip(position).take(nodes.urls.len()).cloned();
-        self.next = named.into_iter().chain(others).find(|node| !self.asked.contains(node));
+        self.next = leader_hint.into_iter().chain(others).find(|node| !self.asked.contains(node));
         if self.next.is_some() {
             return ControlFlow::Continue(Duration::ZERO);
         }
         self.asked.clear();
         let pause = self.pause.mul_f64(rng.random_range(0.5..=1.0));
-        self.pause = (2 * self.pause).min(PAUSE_MAX);
+        self.pause = (2 * self.pause).min(BACKOFF_MAX);
         ControlFlow::Continue(pause)
     }
 }
@@ -168,7 +169,7 @@ mod tests {
                 .collect();
             assert_eq!(asked.len(), 3);
         }
-        assert!((PAUSE_MAX / 2..=PAUSE_MAX).contains(&longest), "{longest:?}");
+        assert!((BACKOFF_MAX / 2..=BACKOFF_MAX).contains(&longest), "{longest:?}");
     }
 
     #[test]
@@ -183,7 +184,8 @@ mod tests {
         let moved = Some(Err(Problem::not_leader(leader)));
         assert!(pause(route.replied(&nodes, follower.clone(), moved, &mut rng)).is_zero());
         let last = route.node(&nodes, &mut rng);
-        assert!(last != failed && last != follower);
+        assert_ne!(last, failed);
+        assert_ne!(last, follower);
     }
 
     #[test]

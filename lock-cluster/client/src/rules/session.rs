@@ -1,4 +1,4 @@
-//! A session as its client sees it: how long it can be relied on, and which attempts are in progress.
+//! The client's view of a session: its lease deadline and the attempts in progress.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,14 +8,14 @@ use lock_core::{AcquireId, SessionId, TtlMs};
 
 use super::ids::Ids;
 
-/// The cluster measures the time to live on its leader's clock, and the client on its own. Clocks differ by
-/// up to 0.5 ‰ while they are being corrected. So a client relies on its session for a little less than the
-/// time to live: 2.5 ms of 5 seconds. The fencing token covers larger differences.
+/// The allowance for clock drift, as a divisor of the TTL. The leader and the client measure the TTL on their
+/// own clocks, whose rates can differ by 500 ppm while one is being slewed. So the client shortens its lease
+/// slightly: by 2.5 ms for a 5-second TTL. Fencing tokens cover larger drift.
 const CLOCK_MARGIN: u32 = 2_000;
 /// The shortest time between two keep-alives.
 const KEEP_ALIVE_PAUSE: Duration = Duration::from_millis(50);
 
-fn relied_on(ttl: Duration) -> Duration {
+fn safe_ttl(ttl: Duration) -> Duration {
     ttl - ttl / CLOCK_MARGIN
 }
 
@@ -33,14 +33,14 @@ pub struct Session {
     broken: BTreeSet<AcquireId>,
 }
 
-/// What the answer to an acquire means.
+/// The outcome of an acquire, and what the client should do next.
 #[derive(Debug)]
 pub enum Acquired {
     /// The attempt holds its locks.
     Granted(Granted),
     /// Another session holds one of the locks. The attempt is over.
     Held,
-    /// The attempt ended without the client's doing, for example with its session. Make a new attempt.
+    /// The cluster ended the attempt, for example because its session expired. Make a new attempt.
     Ended,
     /// The session accepts no more attempts. Make a new attempt in a new session, once.
     SessionUnusable(Problem),
@@ -49,13 +49,13 @@ pub enum Acquired {
 }
 
 impl Session {
-    /// A session that the cluster has opened. The request that was answered was sent at `sent_at`.
+    /// Creates the state of a newly opened session. `sent_at` is when the successful open request was sent.
     pub fn new(id: SessionId, ttl: TtlMs, sent_at: Duration) -> Self {
         let ttl = Duration::from_millis(ttl.get());
         Self {
             id,
             ttl,
-            lost_at: sent_at + relied_on(ttl),
+            lost_at: sent_at + safe_ttl(ttl),
             sent_at,
             is_retired: false,
             ids: Ids::default(),
@@ -84,7 +84,7 @@ impl Session {
         now >= self.lost_at
     }
 
-    /// Gives the session up.
+    /// Marks the session as lost.
     pub fn lose(&mut self) {
         self.lost_at = Duration::ZERO;
     }
@@ -99,10 +99,10 @@ impl Session {
         self.is_retired && self.ids.all_are_finished()
     }
 
-    /// When to send the next keep-alive: after a third of the time to live, or soon if it has something to
-    /// acknowledge.
+    /// When the next keep-alive is due: after a third of the TTL, or sooner if many ids need acknowledging or
+    /// the session is finished.
     pub fn keep_alive_at(&self) -> Duration {
-        let soon = self.is_finished() || self.ids.are_piling_up();
+        let soon = self.is_finished() || self.ids.should_acknowledge_early();
         self.sent_at + if soon { KEEP_ALIVE_PAUSE } else { self.ttl / 3 }
     }
 
@@ -113,7 +113,7 @@ impl Session {
         Call::KeepAlive(self.id, KeepAlive { acknowledged: self.acknowledging.map(AcquireId::new) })
     }
 
-    /// Handles the answer to a keep-alive. The try that was answered was sent at `sent_at`.
+    /// Handles the response to the keep-alive that was sent at `sent_at`.
     pub fn kept_alive(&mut self, sent_at: Duration, now: Duration, answer: Answer) {
         match answer {
             // Too late: callers may have seen the loss already.
@@ -121,7 +121,7 @@ impl Session {
             Ok(done) => {
                 // Counts from before the request was sent. The cluster counts from its arrival, which is
                 // later.
-                self.lost_at = self.lost_at.max(sent_at + relied_on(self.ttl));
+                self.lost_at = self.lost_at.max(sent_at + safe_ttl(self.ttl));
                 if let Some(id) = self.acknowledging.take() {
                     self.ids.acknowledge(id);
                 }
@@ -139,7 +139,7 @@ impl Session {
         if self.is_retired || self.is_lost(now) { None } else { self.ids.begin().map(AcquireId::new) }
     }
 
-    /// Whether the attempt is over, and the cluster keeps nothing for it except the answer.
+    /// Whether the attempt is over, and the cluster keeps nothing for it except its result.
     pub fn has_finished(&self, id: AcquireId) -> bool {
         self.ids.is_finished(id.get())
     }
@@ -149,9 +149,8 @@ impl Session {
         self.broken.contains(&id)
     }
 
-    /// Handles the answer to an acquire. `in_doubt`: an earlier try of the same call has no answer, so it may
-    /// have been carried out. An attempt that has not [finished](Self::has_finished) afterwards must be
-    /// released.
+    /// Handles the response to an acquire. `in_doubt` means that an earlier request for the same call may
+    /// have taken effect. An attempt that has not [finished](Self::has_finished) afterwards must be released.
     pub fn acquired(&mut self, id: AcquireId, answer: Answer, in_doubt: bool) -> Acquired {
         let problem = match answer {
             Ok(Done::Granted(granted)) => return Acquired::Granted(granted),
@@ -172,7 +171,7 @@ impl Session {
                 if !in_doubt {
                     self.ids.finish(id.get(), false);
                 }
-                // The id was used before, or the cluster remembers too many of this session.
+                // The id was already used, or the session has too many unacknowledged ids.
                 if matches!(reason.status(), 404 | 409) || reason == Reason::TooManyUnacknowledged {
                     self.is_retired = true;
                     return Acquired::SessionUnusable(problem);
@@ -182,14 +181,14 @@ impl Session {
         }
     }
 
-    /// Handles the answer to a release. Returns `None` if the release must be sent again after a pause.
+    /// Handles the response to a release. Returns `None` if the release must be retried after a delay.
     ///
     /// The cluster also accepts the release of an id that it has never seen. An acquire with this id that
     /// arrives later is then not granted.
     pub fn released(&mut self, id: AcquireId, answer: Answer) -> Option<Result<(), Problem>> {
         match answer {
             Err(problem) if problem.reason != Reason::NotHeld => {
-                // The cluster had no room to record the id.
+                // A limit kept the cluster from recording the id.
                 if problem.reason.status() == 429 {
                     self.is_retired = true;
                     return None;
@@ -232,7 +231,7 @@ mod tests {
         let sent_at = START + 3_000 * MS;
         session.keep_alive(sent_at);
         session.kept_alive(sent_at, sent_at + 1_000 * MS, alive());
-        let lost_at = sent_at + relied_on(TTL);
+        let lost_at = sent_at + safe_ttl(TTL);
         assert!(!session.is_lost(lost_at - MS));
         assert!(session.is_lost(lost_at));
     }
@@ -248,8 +247,8 @@ mod tests {
     #[test]
     fn a_clock_that_is_slow_by_the_margin_still_reports_the_loss_first() {
         for ttl in [TTL, Duration::from_secs(300)] {
-            let relied_on = relied_on(ttl).as_secs_f64();
-            assert!(relied_on * (1.0 + 499e-6) <= ttl.as_secs_f64(), "{ttl:?}");
+            let safe_ttl = safe_ttl(ttl).as_secs_f64();
+            assert!(safe_ttl * (1.0 + 499e-6) <= ttl.as_secs_f64(), "{ttl:?}");
         }
     }
 
@@ -272,8 +271,9 @@ mod tests {
         let [first, second] = [(); 2].map(|()| session.begin(START).unwrap());
         assert!(matches!(session.acquired(first, full(), false), Acquired::Refused(_)));
         assert!(matches!(session.acquired(second, full(), true), Acquired::Refused(_)));
-        assert!(session.has_finished(first) && !session.has_finished(second));
-        // Without room in the cluster, the release is repeated.
+        assert!(session.has_finished(first));
+        assert!(!session.has_finished(second));
+        // A release that hits a cluster limit is retried.
         assert_eq!(session.released(second, full()), None);
         assert_eq!(session.released(second, Err(Reason::NotHeld.into())), Some(Ok(())));
         assert!(session.has_finished(second));

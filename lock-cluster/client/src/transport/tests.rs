@@ -1,4 +1,5 @@
-//! A client with far, slow and frozen nodes. The nodes are tasks, and the clock of the timers is paused.
+//! Tests the transport against distant, slow and frozen members. The members are fakes, and tokio's clock is
+//! paused.
 
 use std::future::pending;
 
@@ -16,20 +17,20 @@ const LONG: Duration = Duration::from_secs(300);
 const CALL: Call = Call::Close(SessionId::new(uuid::Uuid::nil()));
 const NODES: [&str; 2] = ["http://127.0.0.1:1", "http://127.0.0.1:2"];
 
-/// The calls that a node has received, each with the time of the session's clock.
+/// The calls that a member received, each with its arrival time by `clock::now`.
 type Received = Arc<Mutex<Vec<(Call, Duration)>>>;
 
-/// Returns a transport to one leader, which needs these times for a new pipe and for each answer.
+/// Returns a transport to a fake leader with the given connection and response delays.
 fn far_leader(connect: Duration, answer: Duration) -> (Transport, Received) {
     let transport = Transport::new(&ClientConfig::new([NODES[0]])).unwrap();
     let ((near, far), received) = (duplex(1 << 10), Received::default());
     tokio::spawn(lead(far, answer, received.clone()));
-    let silence = Silence { check_every: SECOND, noticed: Arc::default() };
+    let liveness = LivenessCheck { check_every: SECOND, unresponsive: Arc::default() };
     let opening = async move {
         sleep(connect).await;
-        Ok(Ok(Pipe::new(near, silence, async || None)))
+        Ok(Ok(Pipe::new(near, liveness, async || None)))
     };
-    transport.links.lock().unwrap().insert(NODES[0].into(), Arc::new(Link::open(opening, None)));
+    transport.pipes.lock().unwrap().insert(NODES[0].into(), Arc::new(LazyPipe::open(opening, None)));
     (transport, received)
 }
 
@@ -59,7 +60,7 @@ fn client(transport: Transport) -> LockClient {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_late_answer_counts_from_the_sending_of_its_try() {
+async fn a_late_response_reports_when_its_request_was_sent() {
     let (transport, received) = far_leader(Duration::ZERO, 4 * SECOND);
     let answered = transport.call(Instant::now() + 9 * SECOND, || (CALL, SECOND)).await.unwrap();
     let received = received.lock().unwrap();
@@ -69,7 +70,7 @@ async fn a_late_answer_counts_from_the_sending_of_its_try() {
 
 /// The cluster counts from the arrival of a keep-alive, so the client must not count from any later moment.
 #[tokio::test(start_paused = true)]
-async fn a_session_lives_from_the_sending_of_its_keep_alive_and_not_from_the_answer() {
+async fn the_ttl_counts_from_sending_the_keep_alive_not_from_its_response() {
     let (transport, received) = far_leader(Duration::ZERO, SECOND / 10);
     // The first keep-alive is due after a third of the time to live.
     let opened_at = clock::now().saturating_sub(20 * SECOND);
@@ -83,18 +84,18 @@ async fn a_session_lives_from_the_sending_of_its_keep_alive_and_not_from_the_ans
         Arc::new(transport),
         CancellationToken::new(),
     ));
-    while kept.look(rules::Session::lost_at) == first_end {
+    while kept.read(rules::Session::lost_at) == first_end {
         sleep(SECOND).await;
     }
 
     assert!(!kept.is_lost());
     let arrived_at = received.lock().unwrap()[0].1;
-    let relied_on = first_end - opened_at;
-    assert!(kept.look(rules::Session::lost_at) <= arrived_at + relied_on);
+    let safe_ttl = first_end - opened_at;
+    assert!(kept.read(rules::Session::lost_at) <= arrived_at + safe_ttl);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_frozen_leader_gets_the_time_of_a_try_only_once() {
+async fn a_frozen_leader_costs_the_hedging_delay_only_once() {
     let transport = Transport::new(&ClientConfig::new(NODES)).unwrap();
     transport.nodes.send_if_modified(|nodes| nodes.learn(&NODES[0].into(), &Ok(())));
     let elected_at = Instant::now() + 5 * SECOND / 2;
@@ -120,15 +121,15 @@ async fn a_slow_connection_delays_calls_only_briefly_and_is_used_when_it_is_open
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_rejection_of_a_far_node_reaches_the_next_try() {
+async fn a_late_rejection_is_reported_to_the_next_request() {
     let rejecting = async || {
         sleep(2 * SECOND).await;
         Ok(Err(Reason::Unauthorized.into()))
     };
-    let first = Link::open(rejecting(), None);
+    let first = LazyPipe::open(rejecting(), None);
     sleep(3 * SECOND).await;
     assert!(first.has_failed());
-    let second = Link::open(rejecting(), Some(&first));
+    let second = LazyPipe::open(rejecting(), Some(&first));
     assert_eq!(second.pipe().await.unwrap().unwrap_err().reason, Reason::Unauthorized);
 }
 
@@ -141,12 +142,12 @@ async fn a_session_that_opens_too_late_for_its_callers_serves_the_next_one() {
     }
     client.check(LONG).await.unwrap();
     assert!(matches!(received.lock().unwrap()[..], [(Call::Open(..), _), (Call::Release(..), _)]));
-    // A late answer that arrives during a pause of its call is read after that pause.
+    // Compare whole seconds: a response that arrives during a backoff is read only afterwards.
     assert_eq!(client.answer_time().as_secs(), 5);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_acquire_without_a_wait_has_time_for_the_answers_of_a_far_cluster() {
+async fn an_acquire_with_zero_wait_succeeds_on_a_distant_cluster() {
     let (transport, _) = far_leader(3 * SECOND / 2, 3 * SECOND / 2);
     drop(client(transport).acquire(&["gate".to_owned()], Duration::ZERO).await.unwrap());
 }

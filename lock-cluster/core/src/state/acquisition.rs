@@ -1,8 +1,7 @@
-//! An acquisition: one request for locks, and what became of it.
+//! An acquisition: one request for locks, and its outcome.
 //!
-//! It is *active* while it waits or holds its locks. After that, only its answer remains. The client may have
-//! lost the reply and send the same request again, and then it must get the same answer and not a second
-//! lock.
+//! It is *active* while it waits for or holds its locks. Afterwards its result is kept, so that a retry after
+//! a lost reply gets that result instead of a second grant.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,10 +17,10 @@ use super::queue::Arrival;
 pub(super) enum Acquisition {
     /// It is in the queues of all its names.
     Active(Active),
-    /// It is over. The names are needed to recognise a repeated request.
+    /// It has ended. The names are kept to recognize a retry.
     Finished { names: LockNames, reason: EndReason },
-    /// The release arrived before the acquire. If the acquire arrives later, it must not get a lock, because
-    /// the client does not need it any more.
+    /// A tombstone: the release overtook the acquire. If the acquire still arrives, it must get no lock,
+    /// because the client no longer wants it.
     Closed,
 }
 
@@ -33,8 +32,7 @@ pub(super) struct Active {
     pub(super) phase: Phase,
 }
 
-/// A client can send the same request several times. These are the deliveries that are not abandoned: see
-/// [`Delivery`].
+/// A request's deliveries that have not been abandoned. Retries add to them; see [`Delivery`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Deliveries {
     Known(Vec<Delivery>),
@@ -83,7 +81,7 @@ pub(super) enum Phase {
 }
 
 impl Acquisition {
-    /// Returns the answer to this request, also when the client repeats it.
+    /// Returns the reply to this request or a retry of it.
     pub(super) fn answer(&self) -> AcquireAnswer {
         match self {
             Self::Active(Active { phase: Phase::Waiting { .. }, .. }) => AcquireAnswer::Queued,
@@ -95,8 +93,8 @@ impl Acquisition {
         }
     }
 
-    /// Returns whether the state can forget it after the client has acknowledged it. If an administrator has
-    /// taken the locks away, the client must be informed first.
+    /// Whether this can be discarded once acknowledged. A broken acquisition cannot, because the client must
+    /// first learn that it lost the locks.
     pub(super) fn is_forgettable(&self) -> bool {
         !matches!(self, Self::Active(_)) && !self.is_broken()
     }
@@ -114,7 +112,7 @@ impl Acquisition {
         }
     }
 
-    /// Returns whether a request for these names can be a repetition of this one.
+    /// Whether a request for `names` can be a retry of this one.
     pub(super) fn is_for(&self, names: &LockNames) -> bool {
         match self {
             Self::Active(Active { names: own, .. }) | Self::Finished { names: own, .. } => {

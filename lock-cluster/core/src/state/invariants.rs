@@ -1,4 +1,4 @@
-//! Checks what must be true after every command.
+//! Checks the invariants that must hold after every command.
 //!
 //! The most important rule: an acquisition holds its locks if and only if it is first in all its queues. So a
 //! lock never has two holders, and no request waits for a free lock.
@@ -18,14 +18,14 @@ impl LockState {
     /// Checks the whole state. Debug builds do this while they apply commands.
     ///
     /// # Panics
-    /// If a rule is broken. The message says which one.
+    /// If an invariant is violated. The message says which one.
     pub fn check_invariants(&self) {
         if let Some(violation) = self.violation() {
             panic!("lock state invariant violated: {violation}");
         }
     }
 
-    /// Returns the first broken rule.
+    /// Returns the first violated invariant.
     pub(super) fn violation(&self) -> Option<String> {
         self.check_queues()
             .and_then(|()| self.check_counters())

@@ -51,7 +51,7 @@ pub struct LockState {
 /// The result of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
-    /// The answer for the client.
+    /// The reply for the client.
     pub reply: Reply,
     /// What happened, in this order.
     pub events: Vec<Event>,
@@ -101,11 +101,11 @@ impl LockState {
         }
     }
 
-    /// Applies one command at the time that the leader has given it. Time never goes back: if `at` is in the
-    /// past, the command happens now.
+    /// Applies one command with the leader's timestamp `at`. Cluster time is monotonic: an earlier timestamp
+    /// is treated as the current time.
     ///
     /// # Panics
-    /// If the state breaks its own rules. The member must stop then, because its next grant could be wrong.
+    /// If an invariant is violated. The member must stop then, because its next grant could be wrong.
     pub fn apply(&mut self, at: ClusterTime, command: Command) -> Applied {
         self.now = self.now.max(at);
         let mut changes = Changes::default();

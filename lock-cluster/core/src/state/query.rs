@@ -26,8 +26,8 @@ impl LockState {
         self.locks_in_brief(prefix, limit, usize::MAX, usize::MAX)
     }
 
-    /// Like [`Self::locks`], with at most `waiters_each` waiters per lock and `waiters_max` together. Without
-    /// these limits, the answer could be very long even for a few locks.
+    /// Like [`Self::locks`], with at most `waiters_each` waiters per lock and `waiters_max` in total. Without
+    /// these limits, the result could be very long even for a few locks.
     pub fn locks_in_brief(
         &self,
         prefix: &str,

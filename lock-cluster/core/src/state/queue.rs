@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{AcquireId, SessionId};
 use crate::name::LockName;
 
-/// The number of an acquisition, in the order of their arrival.
+/// An acquisition's sequence number, which determines its position in every queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Arrival(u64);
 
@@ -86,8 +86,8 @@ impl Queues {
         self.by_name.get(name).is_some_and(|queue| queue.first.0 == arrival)
     }
 
-    /// Adds an acquisition to the queue of `name`, ordered by its arrival. After a restore, they are not
-    /// added in this order.
+    /// Inserts an acquisition into the queue of `name`, sorted by arrival. A restore inserts them out of
+    /// order.
     pub(super) fn enter(&mut self, name: &LockName, arrival: Arrival, key: AcquisitionKey) {
         match self.by_name.entry(name.clone()) {
             Entry::Vacant(free) => {

@@ -1,7 +1,7 @@
 //! The commands about acquisitions: acquire, abandon, release and break.
 //!
-//! Each command first checks whether the acquisition is known. Then it may be a repeated request, which gets
-//! the same answer as the first one.
+//! A known acquire id may belong to a retry, so acquire, abandon and release look it up first. That makes
+//! them idempotent.
 
 use crate::event::EndReason;
 use crate::id::{Delivery, FencingToken};
@@ -71,8 +71,8 @@ impl LockState {
             return Ok(Reply::Acquire(AcquireAnswer::Ended(EndReason::Abandoned)));
         }
         match session.acquisitions.get(&key.acquire_id) {
-            // It is over, or the client has sent it over another connection as well and may have got the lock
-            // there.
+            // It has already ended, or another delivery remains, through which the client may have received
+            // the lock.
             Some(known) => Ok(Reply::Acquire(known.answer())),
             None if session.has_acknowledged(key.acquire_id) => Err(Refusal::Acknowledged),
             None => Err(self.close_unknown_id(key)),
@@ -122,7 +122,7 @@ impl LockState {
         Ok(Reply::Broken { session_id, acquire_id, names })
     }
 
-    /// Makes sure that an acquire with this id, which may arrive later, gets no lock.
+    /// Leaves a tombstone, so that a delayed acquire with this id gets no lock.
     fn close_unknown_id(&mut self, key: AcquisitionKey) -> Refusal {
         match self.check_new_id(key) {
             Ok(()) => {

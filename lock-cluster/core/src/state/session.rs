@@ -24,7 +24,7 @@ pub(super) struct Session {
     pub(super) label: Label,
     /// The session expires when the cluster time is later than this.
     pub(super) expires_at: ClusterTime,
-    /// The client needs no answers any more for this id and all lower ones.
+    /// The client no longer needs the results for this id and all lower ones.
     pub(super) acknowledged: Option<AcquireId>,
     pub(super) acquisitions: BTreeMap<AcquireId, Acquisition>,
 }
@@ -69,7 +69,7 @@ impl LockState {
         if acknowledged > last_answered {
             return Err(Refusal::NeverAnswered);
         }
-        // Keep-alives can arrive in another order, so the highest id counts.
+        // Keep-alives can arrive out of order, so keep the highest id.
         session.acknowledged = session.acknowledged.max(acknowledged);
         if let Some(last) = session.acknowledged {
             let before = session.acquisitions.len();
@@ -101,7 +101,7 @@ impl LockState {
         }
     }
 
-    /// Sets the deadline of a session to its time to live from now.
+    /// Resets the session's deadline to one TTL from now.
     fn extend(&mut self, session_id: SessionId) {
         let session = self.sessions.get_mut(&session_id).expect("the session is open");
         self.index.session_ends.remove(&(session.expires_at, session_id));
@@ -109,8 +109,8 @@ impl LockState {
         self.index.session_ends.insert((session.expires_at, session_id));
     }
 
-    /// Replaces an acquisition by the reason of its end, or forgets it if the client has already acknowledged
-    /// it.
+    /// Marks an acquisition as finished. Discards it instead if it is already acknowledged and was not
+    /// broken.
     pub(super) fn finish(&mut self, key: AcquisitionKey, reason: EndReason) {
         let session = self.sessions.get_mut(&key.session_id).expect("the session is open");
         let acquisition = session.acquisitions.remove(&key.acquire_id).expect("the acquisition is known");

@@ -35,7 +35,7 @@ struct V1 {
     sessions: BTreeMap<SessionId, Session>,
 }
 
-/// The snapshot breaks a rule of the state, so it is damaged.
+/// The snapshot is corrupt: it violates an invariant.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the snapshot is damaged: {0}")]
 pub struct RestoreError(String);

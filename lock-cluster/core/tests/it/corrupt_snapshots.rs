@@ -1,7 +1,7 @@
-//! Restores snapshots that each break one rule of the state. A member must refuse them all.
+//! Restores snapshots that each violate one invariant. All must be rejected.
 //!
-//! No command can lead to such a state. So the types here repeat the stored form of a snapshot, with
-//! plain values that a test can change.
+//! No command can produce such a state, so the types here mirror the snapshot format with plain, mutable
+//! values.
 
 use std::collections::BTreeMap;
 
@@ -14,11 +14,11 @@ const TTL: u64 = 500;
 const ANA: SessionId = SessionId::new(uuid::Uuid::from_u128(1));
 const BEN: SessionId = SessionId::new(uuid::Uuid::from_u128(2));
 
-/// A change to a sound snapshot.
+/// Corrupts a valid snapshot.
 type Damage = fn(&mut Stored);
 
 #[test]
-fn a_snapshot_that_breaks_one_rule_is_refused_with_that_rule() {
+fn a_corrupt_snapshot_is_rejected_with_the_violated_invariant() {
     at_every_limit().restore().expect("each value is just allowed").check_invariants();
 
     let damages: [(&str, Damage); 14] = [

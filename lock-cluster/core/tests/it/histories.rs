@@ -143,7 +143,7 @@ pub(crate) fn limits() -> impl Strategy<Value = Limits> {
     })
 }
 
-/// Opens sessions first. Otherwise most commands would be refused.
+/// Generates the steps that open sessions. Without them, most commands would be rejected.
 pub(crate) fn openings() -> impl Strategy<Value = Vec<Timed>> {
     prop::collection::vec(prop::sample::select(vec![500u64, 5_000, 60_000, 60_000]), 2..=SESSIONS as usize)
         .prop_map(|ttls| {

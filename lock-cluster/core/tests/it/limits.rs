@@ -1,5 +1,5 @@
-//! Tests each limit: the last command that is accepted, the first one that is refused, and one after some
-//! space is free again.
+//! Tests each limit at its boundary: the last accepted command, the first rejected one, and another after
+//! capacity is freed.
 
 use lock_core::*;
 

@@ -1,7 +1,7 @@
 //! Applies 10,000 random histories to the real state and to a simple model, and compares both after each
 //! command.
 //!
-//! A failing history is shortened before it is printed. Each run tries the same histories: `LOCK_CORE_SEED`
+//! A failing history is shrunk before it is printed. Each run tries the same histories: `LOCK_CORE_SEED`
 //! chooses others, and `LOCK_CORE_CASES` sets their number.
 
 use std::cell::RefCell;
@@ -15,7 +15,7 @@ use proptest_state_machine::{ReferenceStateMachine, StateMachineTest};
 use crate::histories::{ACQUIRE_IDS, NAMES, SESSIONS, Step, Timed};
 use crate::reference::{Expected, ModelRun, Reference};
 
-/// How often each kind of answer and event occurred.
+/// How often each kind of reply and event occurred.
 type Tally = BTreeMap<String, u64>;
 
 thread_local! {
@@ -51,7 +51,7 @@ fn compare_with_the_model(cases: u32) {
     if let Err(failure) = outcome {
         panic!("seed {seed}: {failure}");
     }
-    // Without these results, the histories would have tested too little.
+    // Check coverage: the histories must produce every kind of result often enough.
     let tally = TALLY.with_borrow_mut(mem::take);
     println!("{tally:#?}");
     if cases >= 10_000 {
@@ -108,7 +108,7 @@ const EXPECTED: &[&str] = &[
 struct Run {
     state: LockState,
     /// Applies the same commands, but is never restored.
-    steady: LockState,
+    never_restored: LockState,
     highest_token: u64,
     holders: BTreeMap<LockName, (SessionId, AcquireId)>,
 }
@@ -120,11 +120,11 @@ impl StateMachineTest for Run {
     fn init_test(expected: &ModelRun) -> Self {
         let mut run = Self {
             state: LockState::with_limits(expected.limits),
-            steady: LockState::with_limits(expected.limits),
+            never_restored: LockState::with_limits(expected.limits),
             highest_token: 0,
             holders: BTreeMap::new(),
         };
-        // The model has opened its sessions already. Now the real state does.
+        // Replay on the real state the session openings that the model has already applied.
         let fresh = ModelRun::before(expected);
         expected.openings.iter().fold(fresh, |expected, opening| {
             let expected = expected.step(opening);
@@ -164,7 +164,7 @@ impl Run {
         }
         assert_eq!(&applied.reply, reply, "the reply to {command:?}");
         assert_eq!(&applied.events, events, "the events of {command:?}");
-        assert_eq!(self.steady.apply(at, command.clone()), applied);
+        assert_eq!(self.never_restored.apply(at, command.clone()), applied);
         self.check_history(&applied);
         TALLY.with_borrow_mut(|tally| count(&applied, tally));
     }
@@ -217,8 +217,8 @@ impl Run {
 
     fn restore(&mut self) {
         let bytes = postcard::to_stdvec(&self.state.snapshot()).unwrap();
-        let steady = postcard::to_stdvec(&self.steady.snapshot()).unwrap();
-        assert_eq!(bytes, steady, "two replicas of one log differ");
+        let never_restored = postcard::to_stdvec(&self.never_restored.snapshot()).unwrap();
+        assert_eq!(bytes, never_restored, "two replicas of one log differ");
         self.state = LockState::restore(postcard::from_bytes(&bytes).unwrap()).unwrap();
         self.state.check_invariants();
         let again = postcard::to_stdvec(&self.state.snapshot()).unwrap();

@@ -1,4 +1,4 @@
-//! Tests the questions that a member asks about waiting requests.
+//! Tests the state's queries about waiting requests.
 
 use lock_core::*;
 
@@ -46,5 +46,7 @@ fn a_brief_view_limits_the_waiters_also_if_the_lock_has_no_holder() {
     acquire(&mut state, 1, 4, &["c", "d"], 1_000);
     acquire(&mut state, 1, 5, &["d"], 1_000);
     let view = state.lock_in_brief("d", 1).unwrap();
-    assert_eq!((view.holder, view.waiters.len(), view.waiters_total), (None, 1, 2));
+    assert_eq!(view.holder, None);
+    assert_eq!(view.waiters.len(), 1);
+    assert_eq!(view.waiters_total, 2);
 }

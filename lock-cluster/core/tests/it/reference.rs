@@ -1,4 +1,4 @@
-//! Applies random steps to the simple model, and keeps the results that the real state must have, too.
+//! Runs random steps on the reference model, and records the results expected from the real state.
 //!
 //! The model also knows the current holder of a lock, which is needed for steps like "release this lock".
 

@@ -1,6 +1,6 @@
-//! Replaces a lost cluster by a new one with its backup. The new tokens must be higher than all old ones.
+//! Restores a lost cluster's backup into a new cluster, whose tokens must be higher than all the old ones.
 //!
-//! The lost cluster may have granted locks after the backup, so the new tokens start with a distance.
+//! The lost cluster may have granted locks after the backup, so the token floor includes a margin.
 
 use lock_core::*;
 use proptest::prelude::*;
@@ -41,15 +41,16 @@ proptest! {
         // It must be safe even if the new cluster was used before the restore.
         let (mut new, mut clock) = (LockState::new(), 10_000);
         let own = apply_all(&mut new, &mut clock, &own);
-        let distance = after.len() as u64 * 2;
-        let floor = FencingToken::new(LockState::restore(backup).unwrap().last_token().get() + distance);
+        let margin = after.len() as u64 * 2;
+        let floor = FencingToken::new(LockState::restore(backup).unwrap().last_token().get() + margin);
         new.apply(ClusterTime::from_ms(clock), Command::RaiseTokenFloor { floor });
         let mut later = apply_all(&mut new, &mut clock, &later);
         // Restoring the same backup again must not lower the tokens.
         new.apply(ClusterTime::from_ms(clock), Command::RaiseTokenFloor { floor });
         later.extend(apply_all(&mut new, &mut clock, &after));
 
-        prop_assert!(own.is_sorted_by(|a, b| a < b) && later.is_sorted_by(|a, b| a < b));
+        prop_assert!(own.is_sorted_by(|a, b| a < b));
+        prop_assert!(later.is_sorted_by(|a, b| a < b));
         let highest = seen.iter().chain(&own).max().copied().unwrap_or(0);
         if let Some(lowest) = later.iter().min() {
             prop_assert!(*lowest > highest, "{lowest} was granted after {highest}");

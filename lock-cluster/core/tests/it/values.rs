@@ -42,16 +42,16 @@ fn labels_and_times_have_bounds() {
 
 #[test]
 fn a_value_beyond_its_limits_cannot_be_decoded() {
-    fn through<A: Serialize, B: DeserializeOwned>(value: A) -> Result<B, postcard::Error> {
+    fn recode<A: Serialize, B: DeserializeOwned>(value: A) -> Result<B, postcard::Error> {
         postcard::from_bytes(&postcard::to_stdvec(&value).unwrap())
     }
-    assert!(through::<_, LockName>("x".repeat(257)).is_err());
-    assert!(through::<_, LockName>("").is_err());
-    assert!(through::<_, LockNames>(Vec::<String>::new()).is_err());
-    assert!(through::<_, Label>("x".repeat(129)).is_err());
-    assert!(through::<_, TtlMs>(499u64).is_err());
-    assert!(through::<_, WaitMs>(60_001u64).is_err());
-    assert_eq!(through::<_, TtlMs>(500u64), Ok(TtlMs::new(500).unwrap()));
+    assert!(recode::<_, LockName>("x".repeat(257)).is_err());
+    assert!(recode::<_, LockName>("").is_err());
+    assert!(recode::<_, LockNames>(Vec::<String>::new()).is_err());
+    assert!(recode::<_, Label>("x".repeat(129)).is_err());
+    assert!(recode::<_, TtlMs>(499u64).is_err());
+    assert!(recode::<_, WaitMs>(60_001u64).is_err());
+    assert_eq!(recode::<_, TtlMs>(500u64), Ok(TtlMs::new(500).unwrap()));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Backup and restore, and changes of members.
+//! Administrative commands: backup, restore and membership changes.
 
 use lock_node::Member;
 use testkit::{DEADLINE, eventually};
@@ -48,10 +48,12 @@ async fn members_are_added_promoted_and_removed() {
         (!text(&output.stderr).contains("may be outdated")).then(|| text(&output.stdout))
     })
     .await;
-    assert!(both.contains("voter") && both.contains("leader"), "{both}");
+    assert!(both.contains("voter"), "{both}");
+    assert!(both.contains("leader"), "{both}");
     assert_eq!(shell.json(&["members", "remove", "2"]).await.as_array().map(Vec::len), Some(1));
     let again = shell.run(&["members", "remove", "2"]).await;
-    assert!(again.status.success() && text(&again.stderr).contains("2 is not a member"), "{again:?}");
+    assert!(again.status.success(), "{again:?}");
+    assert!(text(&again.stderr).contains("2 is not a member"), "{again:?}");
     assert!(text(&again.stderr).contains(advice), "{again:?}");
     assert_eq!(shell.run(&["members", "promote", "2"]).await.status.code(), Some(1));
     assert_eq!(shell.run(&["members", "remove", "1"]).await.status.code(), Some(1));

@@ -1,4 +1,4 @@
-//! `backup` destroys nothing.
+//! `lockctl backup` never overwrites data that it cannot replace.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -19,17 +19,20 @@ async fn a_cluster_that_has_lost_its_data_keeps_the_good_backup_until_it_is_rest
     let read = || fs::read_to_string(&file).expect("the backup");
     assert!(shell.run(&["lock", "a", "--", "true"]).await.status.success());
     for _ in 0..2 {
-        assert_eq!((back_up(&shell, &file).await.0, &*read()), (Some(0), r#"{"last_token":1}"#));
+        assert_eq!(back_up(&shell, &file).await.0, Some(0));
+        assert_eq!(read(), r#"{"last_token":1}"#);
     }
     shell.cluster.stop_all().await;
     shell.cluster.lose_disk(0);
     shell.cluster.start_all().await;
 
     let (code, error) = back_up(&shell, &file).await;
-    assert_eq!((code, &*read()), (Some(1), r#"{"last_token":1}"#));
+    assert_eq!(code, Some(1));
+    assert_eq!(read(), r#"{"last_token":1}"#);
     assert!(error.contains("lockctl restore"), "{error}");
     shell.json(&["restore", file.to_str().expect("UTF-8"), "--token-floor", "50"]).await;
-    assert_eq!((back_up(&shell, &file).await.0, &*read()), (Some(0), r#"{"last_token":50}"#));
+    assert_eq!(back_up(&shell, &file).await.0, Some(0));
+    assert_eq!(read(), r#"{"last_token":50}"#);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -59,9 +62,11 @@ async fn what_is_not_a_backup_is_not_replaced() {
         [("notes", "is not a backup"), ("socket", "not a regular file"), ("circle", "symbolic links")]
     {
         let (code, error) = back_up(&shell, &path(name)).await;
-        assert!(code == Some(1) && error.contains(why), "{error}");
+        assert_eq!(code, Some(1), "{error}");
+        assert!(error.contains(why), "{error}");
     }
     assert_eq!(fs::read_to_string(path("notes")).expect("the file"), "important");
-    assert!(!path("socket").is_file() && path("circle").is_symlink());
+    assert!(!path("socket").is_file());
+    assert!(path("circle").is_symlink());
     assert_eq!(dir.path().read_dir().expect("a folder").count(), 3);
 }

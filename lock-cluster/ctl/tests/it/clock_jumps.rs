@@ -27,7 +27,7 @@ async fn keeps_its_lock(shell: &Shell, offset_s: i64) {
     command.envs(clock.environment()).stdout(Stdio::null()).stderr(Stdio::null());
     let mut client = command.spawn().expect("it runs");
 
-    // The clock jumps only when the command runs, and so holds the lock.
+    // Start with offset 0, so that the clock jumps only once the command holds the lock.
     for offset_s in [0, offset_s] {
         clock.set(offset_s);
         eventually(DEADLINE, &format!("the clock of the client to be off by {offset_s} s"), async || {
@@ -36,7 +36,7 @@ async fn keeps_its_lock(shell: &Shell, offset_s: i64) {
         })
         .await;
     }
-    // Longer than the time to live: the session would have ended if the jump counted.
+    // Wait longer than the TTL: if the jump affected the session, it would have expired by then.
     sleep(Duration::from_secs(6)).await;
     assert!(client.try_wait().expect("it can be waited for").is_none(), "offset {offset_s} s: it gave up");
     let lock = text(&shell.run(&["show", &name]).await.stdout);

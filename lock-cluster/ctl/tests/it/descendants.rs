@@ -17,10 +17,11 @@ use tokio::time::timeout;
 
 use crate::{BEFORE_EXPIRY, Shell, TTL_LONG, is_alive};
 
-/// For a session that has to live while its job starts, and whose time to live the test waits for.
-/// It survives a stall of two seconds, even just before a keep-alive.
+/// A TTL short enough to wait out, but long enough to survive the job's startup and a two-second stall just
+/// before a keep-alive.
 const TTL: &str = "5s";
-/// Starts a child that ignores SIGTERM, has its own session, and has lost its parent. Then waits for a line.
+/// A script that starts a daemon (orphaned, in its own session, ignoring SIGTERM), then waits for a line of
+/// input.
 const WITH_DAEMON: &str =
     "echo $PPID >keeper; (setsid sh -c 'trap \"\" TERM; echo $$ >daemon; exec sleep 60' &); read line";
 
@@ -37,8 +38,9 @@ impl Job {
         let terminal = openpt(flags).expect("a terminal");
         grantpt(&terminal).and_then(|()| unlockpt(&terminal)).expect("it is usable");
         let (dir, exec) = (tempfile::tempdir().expect("a folder"), format!("exec \"$@\" {redirection}"));
-        let starter = ["env", "--default-signal", "setsid", "--ctty", "sh", "-c", &exec, "sh"];
-        let mut command = shell.command_by(&starter, &["lock", name, "--ttl", ttl, "--", "sh", "-c", script]);
+        let wrapper = ["env", "--default-signal", "setsid", "--ctty", "sh", "-c", &exec, "sh"];
+        let mut command =
+            shell.wrapped_command(&wrapper, &["lock", name, "--ttl", ttl, "--", "sh", "-c", script]);
         command.current_dir(&dir).stdin(ioctl_tiocgptpeer(&terminal, flags).expect("its other end"));
         Self { lockctl: command.spawn().expect("it runs"), keyboard: Some(terminal.into()), dir }
     }
@@ -82,7 +84,7 @@ async fn client(shell: &Shell) -> LockClient {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn however_a_job_ends_none_of_its_processes_meets_the_next_holder() {
+async fn however_a_job_ends_its_processes_exit_before_the_next_grant() {
     type Ending = fn(&mut Job, Pid);
     let endings: [(&str, Ending); 7] = [
         ("the command exits", |job, _| job.press("\n")),
@@ -96,7 +98,7 @@ async fn however_a_job_ends_none_of_its_processes_meets_the_next_holder() {
     let shell = Shell::start().await;
     let next = client(&shell).await;
     join_all(endings.map(async |(name, end)| {
-        // Only the keeper can close the session.
+        // A killed keeper cannot close the session, so that case must wait for it to expire.
         let ttl = if name == "kill -9 of the keeper" { TTL } else { TTL_LONG };
         let mut job = Job::start(&shell, name, ttl, "", WITH_DAEMON);
         let (daemon, keeper) = (job.read("daemon").await, job.keeper().await);
@@ -124,7 +126,7 @@ async fn a_stopped_job_keeps_its_lock() {
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whatever_its_input_is_a_command_can_ask_at_the_terminal_and_gets_each_signal_once() {
+async fn with_any_stdin_a_command_can_read_the_terminal_and_gets_each_signal_once() {
     let shell = Shell::start().await;
     let script = "n=0; trap 'n=$((n+1)); echo >signal-$n' INT; trap 'exit $n' TERM; \
         read word </dev/tty; echo $word >word; while :; do sleep 30 & wait; done";

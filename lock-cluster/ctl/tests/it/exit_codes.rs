@@ -1,4 +1,4 @@
-//! What cannot be done, and the exit code that says which way.
+//! Each kind of failure has its own exit code.
 
 use std::process::Stdio;
 
@@ -8,7 +8,7 @@ use testkit::free_ports;
 use crate::{Shell, lockctl, text};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_output_that_nobody_takes_is_no_crash() {
+async fn a_broken_pipe_or_full_disk_causes_no_panic() {
     let shell = Shell::start().await;
     let run = async |args: &[&str], stdout: Stdio| {
         let mut command = shell.command(args);
@@ -18,7 +18,8 @@ async fn an_output_that_nobody_takes_is_no_crash() {
     let (reader, writer) = std::io::pipe().expect("a pipe");
     drop(reader);
     let output = run(&["list"], writer.into()).await;
-    assert_eq!((output.status.code(), text(&output.stderr).as_str()), (Some(128 + 13), ""));
+    assert_eq!(output.status.code(), Some(128 + 13));
+    assert_eq!(text(&output.stderr).as_str(), "");
 
     let Ok(full) = std::fs::File::options().write(true).open("/dev/full") else {
         return; // only Linux has one
@@ -29,7 +30,7 @@ async fn an_output_that_nobody_takes_is_no_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_value_out_of_range_is_wrong_usage_and_said_once() {
+async fn a_value_out_of_range_is_a_usage_error_and_reported_once() {
     let shell = Shell::start().await;
     for wrong in [
         &["lock", "gate", "--ttl", "100ms", "--", "true"][..],
@@ -47,7 +48,7 @@ async fn a_value_out_of_range_is_wrong_usage_and_said_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_that_does_not_answer_is_told_from_a_refusal() {
+async fn an_unreachable_cluster_exits_with_69() {
     let nowhere = format!("http://127.0.0.1:{}", free_ports(1)[0]);
     let output =
         lockctl(&nowhere, &["lock", "gate", "--wait", "0", "--", "true"]).output().await.expect("it runs");
@@ -57,7 +58,7 @@ async fn a_cluster_that_does_not_answer_is_told_from_a_refusal() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_wants_a_token_refuses_and_is_not_called_silent() {
+async fn a_missing_or_wrong_token_is_reported_as_unauthorized() {
     let shell = Shell::start_with(|config| config.client_token = Secret::new("what clients say")).await;
     let run = async |token: Option<&str>, args: &[&str]| {
         let mut command = shell.command(args);

@@ -1,4 +1,4 @@
-//! Input as people type it, on machines as companies set them up.
+//! Lenient parsing of URLs, durations and token files, and machines with a proxy or no CA certificates.
 
 use lock_node::Secret;
 

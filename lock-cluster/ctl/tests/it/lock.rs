@@ -8,7 +8,7 @@ use testkit::{DEADLINE, eventually};
 use crate::{Shell, TTL_BROKEN, TTL_LONG, text};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_command_knows_what_it_holds_and_its_exit_code_is_passed_through() {
+async fn the_command_gets_the_lock_name_and_token_and_its_exit_code_is_passed_through() {
     let shell = Shell::start().await;
     let script = "echo \"$LOCK_NAME $LOCK_FENCING_TOKEN\"; exit 7";
     let output = shell.run(&["lock", "a/b", "c d", "--", "sh", "-c", script]).await;
@@ -32,13 +32,13 @@ async fn the_command_knows_what_it_holds_and_its_exit_code_is_passed_through() {
 async fn a_held_lock_is_shown_and_a_second_command_waits_or_gives_up() {
     let shell = Shell::start().await;
     let (mut holder, input) = shell.hold("gate", TTL_LONG, "echo held; read line").await;
-    let in_vain = shell.run(&["lock", "gate", "--wait", "0", "--", "true"]).await;
-    assert_eq!(in_vain.status.code(), Some(75), "{in_vain:?}");
-    assert!(text(&in_vain.stderr).contains("held"), "{in_vain:?}");
-    let in_vain = shell.run(&["lock", "gate", "--wait", "200ms", "--", "true"]).await;
-    assert_eq!(in_vain.status.code(), Some(75));
+    let not_acquired = shell.run(&["lock", "gate", "--wait", "0", "--", "true"]).await;
+    assert_eq!(not_acquired.status.code(), Some(75), "{not_acquired:?}");
+    assert!(text(&not_acquired.stderr).contains("held"), "{not_acquired:?}");
+    let not_acquired = shell.run(&["lock", "gate", "--wait", "200ms", "--", "true"]).await;
+    assert_eq!(not_acquired.status.code(), Some(75));
 
-    let patient = shell
+    let waiter = shell
         .command(&["lock", "gate", "--", "echo", "mine"])
         .stdout(Stdio::piped())
         .spawn()
@@ -50,15 +50,17 @@ async fn a_held_lock_is_shown_and_a_second_command_waits_or_gives_up() {
     .await;
     assert!(shown.starts_with("gate has been held by "), "{shown}");
     let list = text(&shell.run(&["list"]).await.stdout);
-    assert!(list.starts_with("NAME  ") && list.contains("gate"), "{list}");
+    assert!(list.starts_with("NAME  "), "{list}");
+    assert!(list.contains("gate"), "{list}");
     let lock = shell.json(&["show", "gate"]).await;
     assert_eq!(lock["waiters"].as_array().map(Vec::len), Some(1));
 
-    // The holder's `read` ends with its input.
+    // Closing stdin ends the holder's `read`.
     drop(input);
     assert!(holder.wait().await.expect("it ends").code().is_some());
-    let output = patient.wait_with_output().await.expect("it ends");
-    assert_eq!((output.status.code(), text(&output.stdout)), (Some(0), "mine\n".to_owned()));
+    let output = waiter.wait_with_output().await.expect("it ends");
+    assert_eq!(output.status.code(), Some(0));
+    assert_eq!(text(&output.stdout), "mine\n");
     assert_eq!(shell.run(&["show", "gate"]).await.status.code(), Some(1), "it is free");
 }
 
@@ -80,9 +82,10 @@ async fn names_that_are_dots_can_be_shown_and_broken() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_script_without_a_first_line_for_its_interpreter_runs_in_the_shell() {
+async fn a_script_without_a_shebang_runs_in_the_shell() {
     let (shell, dir) = (Shell::start().await, tempfile::tempdir().expect("a folder"));
-    // By another process: while this one has a file open for writing, the children of other tests inherit it.
+    // Write the script from another process. Other tests' children could inherit our open file, and executing
+    // it would then fail with ETXTBSY.
     let write = r#"echo 'echo "$LOCK_NAME $# $1"; exit 7' >job; chmod +x job"#;
     assert!(
         testkit::command("sh").args(["-c", write]).current_dir(&dir).status().await.expect("sh").success()
@@ -90,11 +93,8 @@ async fn a_script_without_a_first_line_for_its_interpreter_runs_in_the_shell() {
     for name in ["./job", "job"] {
         let mut command = shell.command(&["lock", "x", "--", name, "a $b", ""]);
         let output = command.current_dir(&dir).env("PATH", dir.path()).output().await.expect("it runs");
-        assert_eq!(
-            (output.status.code(), text(&output.stdout)),
-            (Some(7), "x 2 a $b\n".to_owned()),
-            "{name}"
-        );
+        assert_eq!(output.status.code(), Some(7), "{name}");
+        assert_eq!(text(&output.stdout), "x 2 a $b\n", "{name}");
     }
 }
 
@@ -106,6 +106,7 @@ async fn a_filter_that_ends_after_the_command_writes_the_whole_log() {
         "seq 20 | { while kill -0 $$ 2>/dev/null; do sleep 0.01; done; sleep 0.05; cat >log; } & exit 3";
     let mut command = shell.command(&["lock", "x", "--ttl", TTL_LONG, "--", "sh", "-c", job]);
     let output = command.current_dir(&dir).output().await.expect("it runs");
-    assert_eq!((output.status.code(), text(&output.stderr)), (Some(3), String::new()));
+    assert_eq!(output.status.code(), Some(3));
+    assert_eq!(text(&output.stderr), "");
     assert_eq!(std::fs::read_to_string(dir.path().join("log")).expect("a log").lines().count(), 20);
 }

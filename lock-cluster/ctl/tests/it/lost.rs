@@ -1,4 +1,4 @@
-//! A lock that is lost ends its command, with all that the command has started.
+//! Losing the lock terminates the command and all its descendants.
 
 use lock_client::{ClientConfig, LockClient};
 use testkit::{DEADLINE, eventually};
@@ -6,7 +6,7 @@ use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use crate::{BEFORE_EXPIRY, Shell, TTL_BROKEN, TTL_SHORT, held, is_alive, lockctl};
+use crate::{BEFORE_EXPIRY, Shell, TTL_BROKEN, TTL_SHORT, is_alive, lockctl, spawn_holder};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
@@ -14,7 +14,7 @@ async fn a_command_whose_lock_is_broken_is_killed_with_its_children() {
     let shell = Shell::start().await;
     let dir = tempfile::tempdir().expect("a temporary directory");
     let pid_file = dir.path().join("child");
-    // Neither the shell nor its child listens to SIGTERM.
+    // Both the shell and its child ignore SIGTERM.
     let script =
         format!("trap '' TERM; exec 3<&0; cat <&3 & echo $! > {}; echo held; wait", pid_file.display());
     let (mut holder, _input) = shell.hold("gate", TTL_BROKEN, &script).await;
@@ -43,7 +43,7 @@ async fn a_command_whose_cluster_is_gone_is_killed() {
     assert_eq!(status.code(), Some(70));
 }
 
-/// Forwards connections to a node until it is dropped.
+/// Starts a TCP proxy to a member. It runs until the returned tasks are dropped.
 async fn forward(url: &str) -> (String, JoinSet<()>) {
     let node = url.strip_prefix("http://").expect("a plain URL").to_owned();
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
@@ -69,7 +69,7 @@ async fn a_command_that_ignores_sigterm_is_gone_before_the_next_one_holds_the_lo
     let (url, link) = forward(shell.url()).await;
     let script = "trap '' TERM; echo held; while :; do sleep 0.01; done";
     let command = lockctl(&url, &["lock", "gate", "--ttl", TTL_SHORT, "--", "sh", "-c", script]);
-    let (mut holder, _input) = held(command).await;
+    let (mut holder, _input) = spawn_holder(command).await;
     let child_of =
         |pid: &str| std::fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).expect("a child");
     let keeper = child_of(&holder.id().expect("it runs").to_string());
@@ -94,7 +94,7 @@ async fn a_command_that_reads_from_a_terminal_is_killed_with_its_children_as_wel
     use std::process::Stdio;
 
     use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
-    // What runs at its far end must not have this one: it is hung up when the test ends.
+    // CLOEXEC: children must not inherit the pty's master side, so that it hangs up when the test ends.
     let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
     let terminal = match openpt(flags) {
         Ok(terminal) => terminal,

@@ -1,7 +1,7 @@
-//! `lockctl` as a shell runs it, against a real node.
+//! Runs the `lockctl` binary against a real member.
 //!
-//! What it runs here ends with its standard input, whose other end the test holds: so it ends with the test,
-//! however that ends. (`exec 3<&0`: a shell gives what it starts in the background another input.)
+//! Test commands exit when their stdin closes. The test holds its other end, so they exit however the test
+//! ends. Scripts pass stdin to background jobs with `exec 3<&0`, because a shell gives those `/dev/null`.
 
 mod admin;
 mod backup;
@@ -24,20 +24,22 @@ use testkit::{DEADLINE, LockCluster};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
 
-/// The deadline for what would also happen when a wait, a `sleep 60` or [`TTL_LONG`] is over.
+/// A timeout shorter than the default lock wait, `sleep 60` and [`TTL_LONG`], so that a test cannot pass just
+/// because one of those ran out.
 const BEFORE_EXPIRY: Duration = Duration::from_secs(30);
 /// The time to live of a session that must not expire during a test.
 const TTL_LONG: &str = "120s";
-/// For a lock that the test breaks. Its holder learns of that with a keep-alive, after a third of this time.
+/// The TTL for a lock that the test breaks. Its holder finds out from a keep-alive, within a third of this
+/// time.
 const TTL_BROKEN: &str = "6s";
-/// For a session whose end the test waits for. Until then, it survives a stall of two seconds.
+/// The TTL for a session that the test lets expire. Long enough to survive a two-second stall.
 const TTL_SHORT: &str = "4s";
 const LOCKCTL: &str = env!("CARGO_BIN_EXE_lockctl");
 const ADMIN_TOKEN: &str = "let me in";
 
-/// One node, and the means to run `lockctl` against it.
+/// A one-member cluster, with helpers to run `lockctl` against it.
 struct Shell {
-    /// The node, and a guest that is not started.
+    /// Also has a spare member (a guest), which is not started.
     cluster: LockCluster,
 }
 
@@ -49,7 +51,7 @@ impl Shell {
     async fn start_with(change: impl Fn(&mut NodeConfig)) -> Self {
         let cluster = LockCluster::start_with_guests(1, 1, |config| {
             config.admin_token = Secret::new(ADMIN_TOKEN);
-            // The guest learns the other member when it is added.
+            // The guest learns about the first member when it is added.
             config.members.retain(|member| member.id == config.id);
             change(config);
         })
@@ -66,11 +68,11 @@ impl Shell {
         lockctl(self.url(), args)
     }
 
-    /// The same, started by another program that has its say before.
-    fn command_by(&self, starter: &[&str], args: &[&str]) -> Command {
-        let mut command = testkit::command(starter[0]);
-        command.args(&starter[1..]).arg(LOCKCTL).args(args);
-        at(command, self.url())
+    /// Like `command`, but launches `lockctl` through a wrapper program such as `env`.
+    fn wrapped_command(&self, wrapper: &[&str], args: &[&str]) -> Command {
+        let mut command = testkit::command(wrapper[0]);
+        command.args(&wrapper[1..]).arg(LOCKCTL).args(args);
+        with_cluster(command, self.url())
     }
 
     async fn run(&self, args: &[&str]) -> Output {
@@ -84,16 +86,16 @@ impl Shell {
         serde_json::from_slice(&output.stdout).expect("JSON")
     }
 
-    /// Runs a script under a lock, and waits until it says that it holds. With its input.
+    /// Runs a script under a lock, and waits until it prints `held`. Returns the process and its stdin.
     async fn hold(&self, name: &str, ttl: &str, script: &str) -> (Child, ChildStdin) {
         let args = ["lock", name, "--ttl", ttl, "--", "sh", "-c", script];
-        held(self.command(&args)).await
+        spawn_holder(self.command(&args)).await
     }
 }
 
-/// Starts a command that says `held` when it holds its lock. Its input is taken from it: to wait for it would
-/// close that.
-async fn held(mut command: Command) -> (Child, ChildStdin) {
+/// Spawns a command and waits until it prints `held`. Returns its stdin separately, because `Child::wait`
+/// would close it.
+async fn spawn_holder(mut command: Command) -> (Child, ChildStdin) {
     let mut holder = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it runs");
     let stdout = holder.stdout.take().expect("a pipe");
     let mut lines = BufReader::new(stdout).lines();
@@ -107,20 +109,20 @@ async fn held(mut command: Command) -> (Child, ChildStdin) {
 fn lockctl(url: &str, args: &[&str]) -> Command {
     let mut command = testkit::command(LOCKCTL);
     command.args(args);
-    at(command, url)
+    with_cluster(command, url)
 }
 
-/// Tells `lockctl` where its cluster is.
-fn at(mut command: Command, url: &str) -> Command {
+/// Sets the cluster's URL and admin token, and kills the process on drop.
+fn with_cluster(mut command: Command, url: &str) -> Command {
     command.env("LOCK_URLS", url).env("LOCK_ADMIN_TOKEN", ADMIN_TOKEN).stdin(Stdio::null());
     command.kill_on_drop(true);
     command
 }
 
-/// Whether a process is running. A process that has ended may still exist until its parent has noticed.
+/// Whether a process is running. Zombies do not count.
 fn is_alive(pid: &str) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{}/stat", pid.trim())).unwrap_or_default();
-    // The state follows the name, which is in brackets and may contain brackets itself (proc(5)).
+    // The state follows the name, which is in parentheses and may contain parentheses itself (proc(5)).
     let state = stat.rsplit(") ").next().and_then(|rest| rest.chars().next());
     state.is_some_and(|state| !"ZX".contains(state))
 }

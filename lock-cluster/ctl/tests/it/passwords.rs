@@ -1,4 +1,4 @@
-//! A password in the URL of a node is not shown.
+//! Passwords in member URLs are redacted from the output.
 
 fn assert_hides_the_password(command: &[&str]) {
     let url = format!("http://me:secret@127.0.0.1:{}", testkit::free_ports(1)[0]);
@@ -8,18 +8,19 @@ fn assert_hides_the_password(command: &[&str]) {
         .output()
         .expect("it runs");
     let output = crate::text(&[run.stdout, run.stderr].concat());
-    assert!(output.contains("me:***@") && !output.contains("secret"), "{output}");
+    assert!(output.contains("me:***@"), "{output}");
+    assert!(!output.contains("secret"), "{output}");
 }
 
 #[test]
-fn no_status_has_the_password_of_a_url() {
+fn status_redacts_url_passwords() {
     assert_hides_the_password(&["status"]);
     assert_hides_the_password(&["--json", "status"]);
 }
 
-/// `list` tries to reach a node for eight seconds.
+/// Slow, because `list` retries for eight seconds.
 #[thorough::only]
 #[test]
-fn no_error_has_the_password_of_a_url() {
+fn errors_redact_url_passwords() {
     assert_hides_the_password(&["list"]);
 }

@@ -1,26 +1,26 @@
-//! Signals to `lockctl`, and those that it ignores.
+//! Signal forwarding, and signals that stay ignored.
 
 use testkit::{DEADLINE, eventually};
 
-use crate::{BEFORE_EXPIRY, Shell, TTL_LONG, held};
+use crate::{BEFORE_EXPIRY, Shell, TTL_LONG, spawn_holder};
 
-/// However the tests were started: under `nohup` or in the background, some signals are ignored.
-/// Only GNU's `env` can reset them, and macOS comes with Perl.
-const HEARING: &[&str] = if cfg!(target_os = "linux") {
+/// A wrapper that resets signal dispositions, since tests run under `nohup` or in the background inherit
+/// ignored signals. Only GNU `env` can do that, so macOS uses Perl.
+const DEFAULT_SIGNALS: &[&str] = if cfg!(target_os = "linux") {
     &["env", "--default-signal=HUP,INT,TERM,QUIT,USR1,USR2"]
 } else {
     &["perl", "-e", "$SIG{$_} = 'DEFAULT' for qw(HUP INT TERM QUIT USR1 USR2); exec @ARGV"]
 };
-const NOT_HEARING: &[&str] = &["sh", "-c", "trap '' HUP INT QUIT; exec \"$@\"", "sh"];
+const IGNORING_SIGNALS: &[&str] = &["sh", "-c", "trap '' HUP INT QUIT; exec \"$@\"", "sh"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_signal_to_lockctl_reaches_the_command_and_the_lock_is_given_back() {
-    // All at once, because `lockctl` gives the remaining `cat` three seconds to end.
+async fn a_signal_to_lockctl_reaches_the_command_and_the_lock_is_released() {
+    // Run the cases concurrently, because `lockctl` gives each leftover `cat` three seconds to exit.
     let signals = ["TERM", "INT", "HUP", "QUIT", "USR1", "USR2"].map(async |signal| {
         let shell = Shell::start().await;
         let script = format!("trap 'exit 3' {signal}; exec 3<&0; echo held; cat <&3 & wait");
         let args = ["lock", "gate", "--ttl", TTL_LONG, "--", "sh", "-c", &script];
-        let (mut holder, _input) = held(shell.command_by(HEARING, &args)).await;
+        let (mut holder, _input) = spawn_holder(shell.wrapped_command(DEFAULT_SIGNALS, &args)).await;
         testkit::signal(holder.id().expect("it runs"), signal);
         let status = tokio::time::timeout(DEADLINE, holder.wait()).await;
         let status = status.expect("it ends in time").expect("it ends");
@@ -34,13 +34,13 @@ async fn a_signal_to_lockctl_reaches_the_command_and_the_lock_is_given_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_signal_to_one_that_waits_ends_it_and_its_place_in_line() {
+async fn a_signalled_waiter_exits_and_leaves_the_queue() {
     let shell = Shell::start().await;
     let (mut holder, input) = shell.hold("gate", TTL_LONG, "echo held; read line").await;
     let waiters = async || shell.json(&["show", "gate"]).await["waiters_total"].as_u64();
     for (signal, code) in [("HUP", 129), ("INT", 130), ("TERM", 143)] {
         let args = ["lock", "gate", "--ttl", TTL_LONG, "--", "true"];
-        let mut waiter = shell.command_by(HEARING, &args).spawn().expect("it runs");
+        let mut waiter = shell.wrapped_command(DEFAULT_SIGNALS, &args).spawn().expect("it runs");
         eventually(DEADLINE, "a waiter", async || (waiters().await == Some(1)).then_some(())).await;
         testkit::signal(waiter.id().expect("it runs"), signal);
         let status = tokio::time::timeout(DEADLINE, waiter.wait()).await;
@@ -57,7 +57,7 @@ async fn a_signal_that_was_ignored_before_is_ignored_by_lockctl_and_by_the_comma
     for signal in ["HUP", "INT", "QUIT"] {
         let script = format!("kill -{signal} $PPID $$; echo held; read line; exit 5");
         let args = ["lock", "gate", "--", "sh", "-c", &script];
-        let (mut holder, input) = held(shell.command_by(NOT_HEARING, &args)).await;
+        let (mut holder, input) = spawn_holder(shell.wrapped_command(IGNORING_SIGNALS, &args)).await;
         drop(input);
         let status = tokio::time::timeout(DEADLINE, holder.wait()).await;
         let status = status.expect("it ends in time").expect("it ends");

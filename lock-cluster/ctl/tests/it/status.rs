@@ -15,13 +15,15 @@ async fn status(urls: &[String]) -> (Option<i32>, String, String) {
 async fn status_and_members_are_printed_as_tables_and_as_json() {
     let shell = Shell::start().await;
     let status = text(&shell.run(&["status"]).await.stdout);
-    assert!(status.contains("ROLE") && status.contains("leader"), "{status}");
+    assert!(status.contains("ROLE"), "{status}");
+    assert!(status.contains("leader"), "{status}");
     let told = shell.json(&["status"]).await[0]["status"].clone();
     assert_eq!(told["role"], "leader");
     let cluster_id = told["cluster_id"].as_str().expect("it is of a cluster");
     assert!(status.contains(&cluster_id[..8]), "{status}");
     let members = text(&shell.run(&["members"]).await.stdout);
-    assert!(members.contains("PEERS") && members.contains("leader"), "{members}");
+    assert!(members.contains("PEERS"), "{members}");
+    assert!(members.contains("leader"), "{members}");
     assert_eq!(shell.json(&["members", "list"]).await[0]["id"], 1);
 }
 
@@ -32,7 +34,9 @@ async fn status_succeeds_only_while_a_majority_runs() {
     let leader = cluster.leader().await;
     cluster.stop((leader + 1) % 3).await;
     let (code, table, _) = status(&cluster.urls()).await;
-    assert!(code == Some(0) && table.contains("leader") && table.contains("no answer"), "{table}");
+    assert_eq!(code, Some(0), "{table}");
+    assert!(table.contains("leader"), "{table}");
+    assert!(table.contains("no answer"), "{table}");
 
     cluster.stop((leader + 2) % 3).await;
     let (code, table, error) = status(&cluster.urls()).await;
@@ -41,7 +45,8 @@ async fn status_succeeds_only_while_a_majority_runs() {
     assert!(error.contains("cannot grant locks (1 of 3 members responded)"), "{error}");
     assert!(error.contains("none has a leader with a quorum"), "{error}");
     let members = lockctl(&cluster.url(leader), &["members"]).output().await.expect("it runs");
-    assert!(text(&members.stderr).contains("may be outdated") && !text(&members.stdout).contains("leader"));
+    assert!(text(&members.stderr).contains("may be outdated"));
+    assert!(!text(&members.stdout).contains("leader"));
 }
 
 #[thorough::only]
@@ -58,5 +63,6 @@ async fn status_fails_if_the_leader_answers_and_cannot_write() {
 async fn status_fails_for_members_of_two_clusters() {
     let (one, other) = tokio::join!(LockCluster::start(1), LockCluster::start(1));
     let (code, _, error) = status(&[one.url(0), other.url(0)]).await;
-    assert!(code == Some(1) && error.contains("different clusters"), "{error}");
+    assert_eq!(code, Some(1), "{error}");
+    assert!(error.contains("different clusters"), "{error}");
 }

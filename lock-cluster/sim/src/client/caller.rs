@@ -1,7 +1,7 @@
-//! A client's requests to the cluster. The real rules decide which node is asked, and when.
+//! A simulated client's transport. The real client's routing rules decide which node is asked, and when.
 //!
-//! As in the real client, a try stays open when the next node is asked, and its late answer counts. A try
-//! whose connection has become silent is repeated over a new one.
+//! As in the real client, requests are hedged: one stays in flight while the next node is asked, and its late
+//! response is accepted. A request on a silent connection is resent over a new one.
 
 use std::ops::ControlFlow;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -20,13 +20,13 @@ use crate::network::{Kind, Network};
 use crate::runtime::{SimRt, local_time};
 use crate::site::Endpoint;
 
-/// How long a call waits for an overdue try before it asks the other nodes once more.
+/// How long a call waits for an overdue reply before it asks the other nodes once more.
 const OVERDUE_WAIT: Duration = Duration::from_millis(250);
 /// How often the client checks a connection that is silent.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
-/// A request without a reply yet.
-struct Try<'a, T> {
+/// A request that is awaiting its reply.
+struct InFlight<'a, T> {
     node: NodeUrl,
     sent_at: Duration,
     reply: BoxFuture<'a, Result<T, Problem>>,
@@ -39,12 +39,12 @@ pub(crate) struct Caller {
     inner: Mutex<(Nodes, SmallRng)>,
 }
 
-/// A final answer.
-pub(crate) struct Answered<T> {
+/// The final response to a call.
+pub(crate) struct CallOutcome<T> {
     pub(crate) answer: Result<T, Problem>,
-    /// When the request that was answered was sent, on the client's clock.
+    /// When the request that got this response was sent, by the client's clock.
     pub(crate) sent_at: Duration,
-    /// Whether an earlier request without an answer may have been carried out.
+    /// Whether an earlier request with an unknown outcome may have taken effect.
     pub(crate) in_doubt: bool,
 }
 
@@ -55,14 +55,14 @@ impl Caller {
         Self { network, me, inner: Mutex::new((Nodes::new(urls), SmallRng::seed_from_u64(seed))) }
     }
 
-    /// Makes a call, repeated until there is an answer or `give_up` returns true. After `time`, the next node
-    /// is asked.
+    /// Retries a call until it gets a final response or `give_up` returns true. After `hedge_after`, the next
+    /// node is also asked.
     pub(crate) async fn call(
         &self,
         call: &Call,
-        time: Duration,
+        hedge_after: Duration,
         give_up: impl FnMut() -> bool,
-    ) -> Option<Answered<lock_api::Done>> {
+    ) -> Option<CallOutcome<lock_api::Done>> {
         let kind = match call {
             Call::Open(..) => "open",
             Call::KeepAlive(..) => "keep-alive",
@@ -76,38 +76,38 @@ impl Caller {
             let call = call.clone();
             Box::pin(async move { service.answer(call).await })
         };
-        self.ask(kind, time, give_up, serve).await
+        self.ask(kind, hedge_after, give_up, serve).await
     }
 
-    /// The same for any other request.
+    /// Like [`Self::call`], for any request that `serve` runs on a member.
     pub(crate) async fn ask<T: Send + 'static>(
         &self,
         kind: Kind,
-        time: Duration,
+        hedge_after: Duration,
         mut give_up: impl FnMut() -> bool,
         serve: impl Fn(&Member) -> BoxFuture<'static, Result<T, Problem>> + Clone + Send + 'static,
-    ) -> Option<Answered<T>> {
+    ) -> Option<CallOutcome<T>> {
         let mut route = Route::default();
-        let mut tries: Vec<Try<'_, T>> = Vec::new();
-        // A try whose message was lost ends with its connection, which the client closes at some time.
-        let open_max = 2 * time + self.network.request_delay();
+        let mut requests: Vec<InFlight<'_, T>> = Vec::new();
+        // A lost request never completes. Drop it eventually, as a real client closes its connection.
+        let open_max = 2 * hedge_after + self.network.request_delay();
         while !give_up() {
             let node = {
                 let mut inner = self.inner();
                 let (nodes, rng) = &mut *inner;
                 route.node(nodes, rng)
             };
-            tries.retain(|open| local_time() - open.sent_at < open_max);
-            let is_open = tries.iter().any(|open| open.node == node);
+            requests.retain(|open| local_time() - open.sent_at < open_max);
+            let is_open = requests.iter().any(|open| open.node == node);
             if !is_open {
                 let reply = self.send(crate::world::node_id(&node), kind, serve.clone());
-                tries.push(Try { node: node.clone(), sent_at: local_time(), reply: Box::pin(reply) });
+                requests.push(InFlight { node: node.clone(), sent_at: local_time(), reply: Box::pin(reply) });
             }
-            let replies = select_all(Vec::from_iter(tries.iter_mut().map(|open| &mut open.reply)));
-            let replied = SimRt::timeout(if is_open { OVERDUE_WAIT } else { time }, replies).await;
+            let replies = select_all(Vec::from_iter(requests.iter_mut().map(|open| &mut open.reply)));
+            let replied = SimRt::timeout(if is_open { OVERDUE_WAIT } else { hedge_after }, replies).await;
             let (node, sent_at, reply) = match replied.map(|(reply, at, _)| (reply, at)) {
                 Ok((reply, at)) => {
-                    let Try { node, sent_at, .. } = tries.remove(at);
+                    let InFlight { node, sent_at, .. } = requests.remove(at);
                     (node, sent_at, Some(reply))
                 }
                 Err(_) => (node, Duration::ZERO, None),
@@ -118,7 +118,7 @@ impl Caller {
                 match route.replied(nodes, node.clone(), reply, rng) {
                     ControlFlow::Break(answer) => {
                         nodes.learn(&node, &answer);
-                        return Some(Answered { answer, sent_at, in_doubt: route.in_doubt() });
+                        return Some(CallOutcome { answer, sent_at, in_doubt: route.in_doubt() });
                     }
                     ControlFlow::Continue(pause) => pause,
                 }
@@ -128,24 +128,24 @@ impl Caller {
         None
     }
 
-    /// Makes one try.
+    /// Sends a request to one node, and resends it if the connection goes silent.
     async fn send<T: Send + 'static>(
         &self,
         node: Endpoint,
         kind: Kind,
         serve: impl Fn(&Member) -> BoxFuture<'static, Result<T, Problem>> + Clone + Send + 'static,
     ) -> Result<T, Problem> {
-        let way = (self.me, node);
+        let path = (self.me, node);
         let mut is_repeated = false;
         loop {
-            let flow = self.network.flow(way);
+            let flow = self.network.flow(path);
             let silence = async {
                 while !self.network.is_forgotten(flow) {
                     SimRt::sleep(CHECK_EVERY).await;
                 }
                 SimRt::sleep(CHECK_EVERY).await;
             };
-            match SimRt::select2(self.network.call(way, kind, serve.clone()), silence).await {
+            match SimRt::select2(self.network.call(path, kind, serve.clone()), silence).await {
                 Select2::First(Err(_)) if is_repeated => return Err(Reason::OutcomeUnknown.into()),
                 Select2::First(reply) => return reply,
                 Select2::Second(()) => is_repeated = true,
@@ -157,7 +157,7 @@ impl Caller {
         self.me
     }
 
-    /// A random number of this client.
+    /// Draws from this client's seeded random number generator.
     pub(crate) fn random(&self, range: std::ops::Range<u64>) -> u64 {
         self.inner().1.random_range(range)
     }

@@ -1,8 +1,8 @@
 //! Simulated clients. They follow the real client's rules, but behave like careless programs.
 //!
-//! A client opens a session and keeps it alive. Two workers acquire, hold and release locks, ask again for
-//! answers that they have, and stop waiting at any moment. Everything that a client sees is recorded in the
-//! history.
+//! A client opens a session and keeps it alive. Two workers acquire, hold and release locks, resend acquires
+//! that already got a response, and stop waiting at any moment. Everything that a client sees is recorded in
+//! the history.
 
 mod caller;
 mod session;
@@ -26,7 +26,7 @@ use crate::runtime::{Scope, SimRt, true_ns};
 use crate::site::Endpoint;
 use crate::trace::Trace;
 
-/// Attempts that one session makes at the same time.
+/// Concurrent attempts per session.
 const WORKERS: usize = 2;
 const TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=4_000;
 /// The longest time to live of any client.
@@ -45,7 +45,7 @@ impl Recorder {
     }
 
     pub(crate) fn record(&self, client: Endpoint, observation: Observation) {
-        self.trace.tell(format!("{} {observation:?}", name(client)));
+        self.trace.record_text(format!("{} {observation:?}", name(client)));
         self.history.lock().unwrap_or_else(PoisonError::into_inner).push((true_ns(), observation));
     }
 
@@ -111,7 +111,7 @@ impl Client {
         }
     }
 
-    /// Stops the process without ending it, or continues it.
+    /// Pauses or resumes the process.
     pub(crate) fn set_paused(&self, is_paused: bool) {
         if is_paused { self.scope.pause() } else { self.scope.resume() }
     }
@@ -138,7 +138,7 @@ impl Inner {
             }
             session.lose();
             let _ = keep_alive.await;
-            // Otherwise the session has to expire.
+            // Usually close the session, but sometimes leave it to expire.
             if self.chance(85) || self.is_stopping() {
                 self.caller.call(&Call::Close(session.id), Duration::from_secs(1), || false).await;
             }

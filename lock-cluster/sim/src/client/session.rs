@@ -19,7 +19,7 @@ pub(crate) struct Session {
     pub(crate) id: SessionId,
     caller: Arc<Caller>,
     recorder: Recorder,
-    /// Whether the cluster may forget old answers. Clients that never allow it can ask for all of them again.
+    /// Whether keep-alives acknowledge finished ids. A client that never does can fetch any old result again.
     acknowledges: bool,
     inner: Mutex<Inner>,
     changed: Notify,
@@ -27,7 +27,7 @@ pub(crate) struct Session {
 
 struct Inner {
     rules: rules::Session,
-    /// The true time at which the client's clock shows the end of the session.
+    /// The session's local deadline, converted to true time.
     true_lost_at: u64,
     is_over: bool,
 }
@@ -50,8 +50,8 @@ impl Session {
         let inner = Mutex::new(inner);
         let changed = Notify::new();
         let session = Arc::new(Self { id, caller, recorder, acknowledges, inner, changed });
-        // A task of the world: a paused client also stops relying on its session, because it reads its clock
-        // before it does anything else.
+        // Spawn outside the client's scope, so the loss is also recorded during a pause. A resumed client
+        // checks its clock before doing anything else.
         drop(Scope::spawn(None, session.clone().watch_clock()));
         Some(session)
     }
@@ -60,7 +60,7 @@ impl Session {
         &self.caller
     }
 
-    /// Uses the rules.
+    /// Runs a closure on the real client's session state.
     pub(crate) fn rules<T>(&self, use_rules: impl FnOnce(&mut rules::Session) -> T) -> T {
         use_rules(&mut self.inner().rules)
     }
@@ -83,7 +83,7 @@ impl Session {
         }
     }
 
-    /// Records that the cluster has answered that the session has expired.
+    /// Records that the cluster reported the session as expired.
     pub(crate) fn expired(&self) {
         if !self.is_relied_on() {
             self.lose();
@@ -125,8 +125,8 @@ impl Session {
             if !self.acknowledges {
                 call = Call::KeepAlive(self.id, KeepAlive { acknowledged: None });
             }
-            let time = self.rules(|rules| rules.ttl()) / 4;
-            let Some(answered) = self.caller.call(&call, time, || !self.is_relied_on()).await else {
+            let hedge_after = self.rules(|rules| rules.ttl()) / 4;
+            let Some(answered) = self.caller.call(&call, hedge_after, || !self.is_relied_on()).await else {
                 return;
             };
             match &answered.answer {

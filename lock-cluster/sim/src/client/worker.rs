@@ -1,4 +1,4 @@
-//! The attempts of a simulated client.
+//! A simulated client's workload: random acquires, holds, releases and duplicate requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,8 +14,7 @@ use super::session::Session;
 use crate::history::{Attempt, Observation, Verdict};
 use crate::runtime::{SimRt, local_time};
 
-/// How long after its wait one node may take to answer an acquire, and how long the client waits for any
-/// answer.
+/// Both are added to an acquire's wait: the first gives its hedging delay, the second its overall timeout.
 const ANSWER_GRACE: Duration = Duration::from_secs(1);
 const WAIT_GRACE: Duration = Duration::from_secs(4);
 const CALL_MAX: Duration = Duration::from_millis(800);
@@ -23,7 +22,7 @@ const CALL_MAX: Duration = Duration::from_millis(800);
 /// Makes attempts until the session is lost or the client stops.
 pub(super) async fn work(client: Arc<Client>, session: Arc<Session>) {
     let mut past: Vec<(AcquireId, Call)> = Vec::new();
-    // Limited, so that sessions are also closed while others wait for them.
+    // Limit the attempts, so that sessions also close while other clients are waiting.
     let attempts = client.rng().random_range(3..40);
     for _ in 0..attempts {
         let Some(id) = session.rules(|rules| rules.begin(local_time())) else { break };
@@ -76,7 +75,7 @@ impl Worker<'_> {
         let mut left =
             if self.client.chance(10) { self.client.millis(500..3_000) } else { self.client.millis(1..250) };
         if self.client.chance(25) {
-            // A repeated acquire must have the same answer and change nothing.
+            // A duplicate acquire must get the same response and change nothing.
             let _ = SimRt::timeout(left, self.ask(acquire, CALL_MAX)).await;
         }
         let slice = Duration::from_millis(50);
@@ -108,9 +107,9 @@ impl Worker<'_> {
         }
     }
 
-    /// Sends the acquire until there is an answer, and records the answer.
-    async fn ask(&self, acquire: &Call, time: Duration) -> Option<Verdict> {
-        let answered = self.client.caller.call(acquire, time, || !self.session.is_relied_on()).await?;
+    /// Retries the acquire until it gets a response, and records that in the history.
+    async fn ask(&self, acquire: &Call, hedge_after: Duration) -> Option<Verdict> {
+        let answered = self.client.caller.call(acquire, hedge_after, || !self.session.is_relied_on()).await?;
         let Some(verdict) = verdict(&answered.answer) else {
             self.session.expired();
             return None;
@@ -135,7 +134,7 @@ impl Worker<'_> {
         self.client.recorder.record(self.client.caller.me(), observation);
     }
 
-    /// Mostly one lock, and mostly the same one.
+    /// Picks random lock names: usually just one, biased towards the first to create contention.
     fn some_names(&self) -> LockNames {
         let all = &self.client.names;
         let mut rng = self.client.rng();
@@ -153,7 +152,7 @@ impl Worker<'_> {
     }
 }
 
-/// What an answer says about an attempt; `None` if the session has expired.
+/// Classifies the response to an acquire. Returns `None` if the session expired.
 pub(crate) fn verdict(answer: &Answer) -> Option<Verdict> {
     Some(match answer {
         Ok(Done::Granted(granted)) => Verdict::Granted(granted.fencing_token.get()),

@@ -1,8 +1,8 @@
 //! Checks that all replicas are equal: every node must get the same state and the same events from a log
 //! entry.
 //!
-//! The first node that applies an entry defines its result. All others are compared with it, also the same
-//! node after a restart, and the state in a snapshot. An entry that was applied and then lost shows up as two
+//! The first node that applies an entry defines its result. Every later result is compared with it, including
+//! replays after a restart and installed snapshots. An entry that was applied and then lost shows up as two
 //! different results.
 
 use std::collections::BTreeMap;
@@ -59,19 +59,19 @@ impl Agreement {
     }
 }
 
-/// Reports what one node applies.
-pub(super) struct Witness {
+/// Reports one node's applied entries and installed snapshots to the [`Agreement`] check.
+pub(super) struct ReplicaObserver {
     agreement: Agreement,
     node: u64,
 }
 
-impl Witness {
+impl ReplicaObserver {
     pub(super) fn new(agreement: Agreement, node: u64) -> Self {
         Self { agreement, node }
     }
 }
 
-impl Observer for Witness {
+impl Observer for ReplicaObserver {
     fn applied(&self, index: u64, events: &[Event], state: &LockState) {
         state.check_invariants();
         let hash = hash_state(state);
@@ -79,7 +79,7 @@ impl Observer for Witness {
         inner.applied += 1;
         let node = self.node;
         let Some(known) = inner.entries.get(&index) else {
-            inner.trace.note(&[node, index, hash], || {
+            inner.trace.record(&[node, index, hash], || {
                 let events: Vec<String> = events.iter().map(|event| format!("{event:?}")).collect();
                 format!("{} applied {index} first: {}", name(node), events.join("; "))
             });
@@ -104,11 +104,10 @@ impl Observer for Witness {
         let node = self.node;
         let mut inner = self.agreement.inner();
         inner.restored += 1;
-        inner.trace.note(&[node, index.unwrap_or_default(), hash, 0x5a], || {
+        inner.trace.record(&[node, index.unwrap_or_default(), hash, 0x5a], || {
             format!("{} installed the snapshot of {index:?}", name(node))
         });
-        // The entry itself may be a change of members, which is not reported. The state is then that of the
-        // one before.
+        // Membership entries are not reported, so compare with the closest entry at or before `index`.
         let known = index.and_then(|index| inner.entries.range(..=index).next_back());
         if let Some((known_index, known)) = known
             && known.state_hash != hash

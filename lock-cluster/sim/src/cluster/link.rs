@@ -1,9 +1,9 @@
 //! openraft's connections to other nodes, on the simulated network.
 //!
-//! Log entries are sent either over a stream, as between real nodes, or (in a third of the runs) as single
-//! requests. Those can be late, repeated or out of order. That never happens within a TCP connection, but
-//! safety must not depend on it. In both cases, a request without an answer ends its connection, so the next
-//! one needs another.
+//! Log entries are sent either over a stream, as between real nodes, or (in about a third of the runs) as
+//! single requests. Those can be late, duplicated or reordered. That never happens within a TCP connection,
+//! but safety must not depend on it. In both cases, a request without a response ends its connection, so the
+//! next one needs another.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,7 +32,7 @@ use crate::site::Endpoint;
 
 type C = Cfg<SimRt>;
 
-/// Short, so that a late request is often overtaken by its repetition.
+/// Short, so that a retry often overtakes the delayed original.
 const SINGLE_REQUEST_DEADLINE: Duration = Duration::from_millis(75);
 const TRANSFER_DEADLINE: Duration = Duration::from_secs(2);
 /// The deadlines of [`Plant::LoopbackDeadlines`].
@@ -57,7 +57,7 @@ impl RaftNetworkFactory<C> for Links {
 /// A connection to one node.
 pub(super) struct Link {
     spares: Spares,
-    /// The last connection for entries, if all its requests were answered.
+    /// The last append connection, kept for reuse if all its requests got responses.
     idle: Option<Connection>,
     has_loopback_deadlines: bool,
 }
@@ -107,7 +107,7 @@ impl Link {
         T: Send + 'static,
         E: std::error::Error + Send + 'static,
     {
-        match SimRt::timeout(time, self.spares.network.call(self.spares.way, kind, serve)).await {
+        match SimRt::timeout(time, self.spares.network.call(self.spares.path, kind, serve)).await {
             Ok(Ok(answer)) => Ok(answer),
             // A node that stops closes its connections.
             Ok(Err(stopped)) => Err(RPCError::Network(NetworkError::new(&AnyError::error(stopped)))),
@@ -132,12 +132,12 @@ impl RaftNetworkV2<C> for Link {
         }
         Box::pin(async move {
             let connection = self.append_connection().await?;
-            // Only the stream of a heartbeat knows its length.
-            let is_hurried = self.has_loopback_deadlines && input.size_hint() == (1, Some(1));
-            let Spares { network, way, .. } = &self.spares;
-            let stream = AppendStream::new(network.clone(), *way, input, connection, &mut self.idle);
+            // Recognize heartbeats by their size hint: only their stream has a known length.
+            let has_planted_deadline = self.has_loopback_deadlines && input.size_hint() == (1, Some(1));
+            let Spares { network, path, .. } = &self.spares;
+            let stream = AppendStream::new(network.clone(), *path, input, connection, &mut self.idle);
             let answers = futures::stream::unfold(stream, move |mut stream| async move {
-                let answer = match is_hurried {
+                let answer = match has_planted_deadline {
                     true => SimRt::timeout(PLANTED_HEARTBEAT_DEADLINE, stream.next()).await.ok()??,
                     false => stream.next().await?,
                 };
@@ -153,8 +153,8 @@ impl RaftNetworkV2<C> for Link {
         _: RPCOption,
     ) -> Result<AppendResult<C>, RPCError<C>> {
         let connection = self.append_connection().await?;
-        let Spares { network, way, .. } = &self.spares;
-        if network.is_forgotten(connection.flow) || !network.fits(*way, || bytes_of(&rpc)) {
+        let Spares { network, path, .. } = &self.spares;
+        if network.is_forgotten(connection.flow) || !network.fits(*path, || bytes_of(&rpc)) {
             SimRt::sleep(SINGLE_REQUEST_DEADLINE).await;
             return Err(unreachable("no answer"));
         }
@@ -210,7 +210,7 @@ impl RaftNetworkV2<C> for Link {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
-        let fits = self.spares.network.fits(self.spares.way, || snapshot.snapshot.len());
+        let fits = self.spares.network.fits(self.spares.path, || snapshot.snapshot.len());
         let serve = move |member: &Member| -> BoxFuture<'static, _> {
             let raft = member.raft();
             let snapshot = snapshot.clone();

@@ -11,7 +11,7 @@ use lock_node::replica::{ClusterClock, Replica};
 use lock_node::{LockService, NodeFaults};
 use openraft::{AsyncRuntime, Raft};
 
-use super::agreement::{Agreement, Witness};
+use super::agreement::{Agreement, ReplicaObserver};
 use super::link::Links;
 use super::spares::Spares;
 use crate::disk::Disk;
@@ -20,7 +20,7 @@ use crate::plan::Plant;
 use crate::runtime::{Scope, SimRt, local_time};
 use crate::site::Endpoint;
 
-/// A running node. After a restart it is another one.
+/// A running node. Each restart creates a new `Member`.
 pub(crate) struct Member {
     id: Endpoint,
     scope: Arc<Scope>,
@@ -42,12 +42,12 @@ impl Member {
         &self.service
     }
 
-    /// Does what a node does before it stops.
+    /// Transfers leadership, as on graceful shutdown.
     pub(crate) async fn hand_over(&self) {
         self.consensus.hand_over(&self.service.status()).await;
     }
 
-    /// The node then begins an election only if the leader asks for one.
+    /// Keeps the node from starting an election, except for a leadership transfer.
     pub(crate) fn stop_campaigning(&self) {
         self.consensus.set_campaigning(false);
     }
@@ -57,7 +57,7 @@ impl Member {
     }
 }
 
-/// What remains of a node after a crash.
+/// The parts of a node that survive a crash: its configuration, disk and network.
 #[derive(Clone)]
 pub(crate) struct Machine {
     pub(crate) id: Endpoint,
@@ -83,8 +83,8 @@ impl Machine {
     /// Does the same as `Node::start`, with simulated devices.
     async fn boot(self, scope: Arc<Scope>) -> Arc<Member> {
         let log = LogStore::<SimRt>::new(self.disk.open_log());
-        let witness = Witness::new(self.agreement, self.id);
-        let replica = Arc::new(Replica::observed(Box::new(witness)));
+        let observer = ReplicaObserver::new(self.agreement, self.id);
+        let replica = Arc::new(Replica::observed(Box::new(observer)));
         let clock = Arc::new(ClusterClock::default());
         let machine = StateMachine::new(replica.clone(), clock.clone(), self.disk.snapshots());
         let others = self.members.iter().map(|member| member.id).filter(|id| *id != self.id);
@@ -95,9 +95,10 @@ impl Machine {
             .await
             .expect("a member starts with everything that a crash can leave on its disk");
         for spares in spares.into_values() {
-            drop(SimRt::spawn(spares.stand_by(consensus.clone())));
+            drop(SimRt::spawn(spares.maintain(consensus.clone())));
         }
-        // The nodes do not ask each other first, because a simulated disk is never lost completely.
+        // Unlike a real node, bootstrap without asking the peers first: a simulated disk is never lost
+        // completely.
         if consensus.may_found().await.expect("it has just started") {
             let founded = consensus.found(ClusterId::from_u128(1), &BTreeMap::new()).await;
             founded.expect("no other task founds the cluster");

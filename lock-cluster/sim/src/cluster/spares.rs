@@ -1,4 +1,5 @@
-//! The price of a new connection, and the spare connections with which real nodes avoid it.
+//! Models the handshake cost of new connections, and the pool of spare connections that real nodes keep to
+//! avoid it.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -18,8 +19,8 @@ use crate::site::Endpoint;
 
 /// The round trips of a new connection.
 const HANDSHAKE: [Kind; 3] = ["tcp", "encryption", "greeting"];
-/// After so long, TCP repeats a lost packet of the handshake.
-const REPEAT_AFTER: Duration = Duration::from_secs(1);
+/// TCP's retransmission timeout during the handshake.
+const RETRANSMIT_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
@@ -43,17 +44,17 @@ impl Connection {
 #[derive(Clone)]
 pub(super) struct Spares {
     pub(super) network: Network,
-    pub(super) way: (Endpoint, Endpoint),
+    pub(super) path: (Endpoint, Endpoint),
     open: Arc<Mutex<Vec<(Purpose, Connection)>>>,
     added: Arc<Notify>,
 }
 
 impl Spares {
-    pub(super) fn new(network: Network, way: (Endpoint, Endpoint)) -> Self {
-        Self { network, way, open: Arc::default(), added: Arc::default() }
+    pub(super) fn new(network: Network, path: (Endpoint, Endpoint)) -> Self {
+        Self { network, path, open: Arc::default(), added: Arc::default() }
     }
 
-    /// Returns a spare, or opens one. That continues if the caller stops waiting.
+    /// Takes a spare connection, or opens one. Opening continues even if the caller is cancelled.
     pub(super) async fn take(&self, purpose: Purpose) -> Option<Connection> {
         let mut opening = None;
         loop {
@@ -82,12 +83,12 @@ impl Spares {
             }
         };
         SimRt::timeout(CONNECT_DEADLINE, handshake).await.ok()?;
-        let member = Arc::downgrade(&self.network.member(self.way.1)?);
-        Some(Connection { member, flow: self.network.flow(self.way) })
+        let member = Arc::downgrade(&self.network.member(self.path.1)?);
+        Some(Connection { member, flow: self.network.flow(self.path) })
     }
 
-    /// Returns a connection that carries a call. As in a real node, a silent spare costs some time,
-    /// and then all spares are replaced.
+    /// Returns a working connection for an RPC. As in a real node, a silently dead spare costs a timeout,
+    /// after which all spares are discarded.
     pub(super) async fn take_for_call(&self) -> Option<Connection> {
         let spare = self.take(Purpose::Call).await?;
         if self.network.is_forgotten(spare.flow) { self.replace_silent().await } else { Some(spare) }
@@ -100,15 +101,15 @@ impl Spares {
         Some(connection)
     }
 
-    /// Measures the round trip and replaces the spares, for as long as the node runs.
-    pub(super) async fn stand_by(self, consensus: Consensus<SimRt>) {
+    /// Measures the round trip and refills the pool, for as long as the node runs.
+    pub(super) async fn maintain(self, consensus: Consensus<SimRt>) {
         loop {
             if self.alive().iter().any(|(_, spare)| self.network.is_forgotten(spare.flow)) {
                 self.replace_silent().await;
             }
             let began = SimRt::now();
             let answers = SimRt::timeout(CONNECT_DEADLINE, self.round_trip("status")).await.is_ok();
-            consensus.set_round_trip(self.way.1, answers.then(|| SimRt::since(began)));
+            consensus.set_round_trip(self.path.1, answers.then(|| SimRt::since(began)));
             if answers {
                 let missing = [Purpose::Call, Purpose::Append].map(|purpose| {
                     let open = self.alive().iter().filter(|(its, _)| *its == purpose).count();
@@ -127,8 +128,8 @@ impl Spares {
     }
 
     async fn round_trip(&self, kind: Kind) {
-        let call = || self.network.call(self.way, kind, |_| Box::pin(async {}));
-        while SimRt::timeout(REPEAT_AFTER, call()).await.is_err() {}
+        let call = || self.network.call(self.path, kind, |_| Box::pin(async {}));
+        while SimRt::timeout(RETRANSMIT_AFTER, call()).await.is_err() {}
     }
 
     fn alive(&self) -> MutexGuard<'_, Vec<(Purpose, Connection)>> {

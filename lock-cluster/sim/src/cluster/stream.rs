@@ -1,7 +1,7 @@
 //! A stream of log entries to another node, as real nodes use it.
 //!
-//! Requests follow each other without waiting for answers, and arrive in order. A lost message ends the
-//! connection, and the sender notices that only because no answers come.
+//! Requests are pipelined and arrive in order. A lost message breaks the connection, which the sender detects
+//! only by a timeout.
 
 use std::time::Duration;
 
@@ -30,21 +30,21 @@ type Due<T> = (u64, T);
 pub(super) struct AppendStream<'s, S> {
     /// `None` when the stream has ended.
     connection: Option<Connection>,
-    /// Receives the connection when all answers are in, for the next stream.
+    /// Where the connection is returned for reuse once all responses have arrived.
     idle: &'s mut Option<Connection>,
     /// `None` when openraft has nothing more to send.
     input: Option<S>,
     network: Network,
-    way: (Endpoint, Endpoint),
+    path: (Endpoint, Endpoint),
     /// `None` when a request was lost.
     up: Option<OrderedSender<AppendEntriesRequest<C>>>,
     down: mpsc::UnboundedReceiver<Due<AppendResult<C>>>,
-    /// The next answer, until it arrives.
+    /// The next response, held back until its arrival time.
     arriving: Option<Due<AppendResult<C>>>,
     outstanding: usize,
-    /// Requests from `input` that may become unnecessary.
+    /// Holds back commit-only requests, which a later request may supersede.
     held: CommitHold<SimRt, <SimRt as AsyncRuntime>::Instant>,
-    /// When the last answer came, or the last request after a time without any.
+    /// The start of the stall timeout: the last response, or the first request after an idle period.
     progress_at: <SimRt as AsyncRuntime>::Instant,
 }
 
@@ -61,7 +61,7 @@ where
 {
     pub(super) fn new(
         network: Network,
-        way: (Endpoint, Endpoint),
+        path: (Endpoint, Endpoint),
         input: S,
         connection: Connection,
         idle: &'s mut Option<Connection>,
@@ -70,16 +70,16 @@ where
         let (downlink, down) = mpsc::unbounded_channel();
         let flow = connection.flow;
         if let Some(member) = connection.member() {
-            let answers = OrderedSender::new(downlink, network.clone(), (way.1, way.0), flow, Step::Answer);
+            let answers = OrderedSender::new(downlink, network.clone(), (path.1, path.0), flow, Step::Answer);
             drop(Scope::spawn(Some(member.scope().clone()), serve(member.raft(), uplink, answers)));
         }
         Self {
             connection: Some(connection),
             idle,
             input: Some(input),
-            up: Some(OrderedSender::new(up, network.clone(), way, flow, Step::Call)),
+            up: Some(OrderedSender::new(up, network.clone(), path, flow, Step::Call)),
             network,
-            way,
+            path,
             down,
             arriving: None,
             outstanding: 0,
@@ -88,7 +88,7 @@ where
         }
     }
 
-    /// Returns the next answer; `None` after the last one or an error.
+    /// Returns the next response; `None` after the last one or an error.
     pub(super) async fn next(&mut self) -> Option<Reply> {
         let connection = self.connection.take()?;
         loop {
@@ -133,7 +133,7 @@ where
                 self.progress_at = SimRt::now();
             }
             self.outstanding += 1;
-            let fits = self.network.fits(self.way, || bytes_of(&request));
+            let fits = self.network.fits(self.path, || bytes_of(&request));
             let is_sent = match &mut self.up {
                 Some(up) if fits => up.send(request),
                 _ => false,
@@ -144,9 +144,9 @@ where
         }
     }
 
-    /// Handles answers before requests, as real connections do.
+    /// Waits for the next event. Responses take priority over requests, as on real connections.
     async fn progress(&mut self) -> Progress {
-        let Self { input, network, way, down, arriving, outstanding, held, progress_at, .. } = self;
+        let Self { input, network, path, down, arriving, outstanding, held, progress_at, .. } = self;
         let answer = arrival(down, arriving);
         let more = *outstanding < WINDOW;
         let request = async {
@@ -170,10 +170,10 @@ where
         };
         match SimRt::select4(answer, request, held_long, stalled).await {
             Select4::First(Some(answer)) => Progress::Answer(answer),
-            // The other node has stopped. Its system may close the connection, or be gone as well.
+            // The peer stopped. Its OS may close the connection, or the whole machine may be gone.
             Select4::First(None) => {
                 let is_closed =
-                    network.flip() && network.send((way.1, way.0), "append", Step::HangUp).is_some();
+                    network.flip() && network.send((path.1, path.0), "append", Step::HangUp).is_some();
                 if !is_closed {
                     SimRt::sleep(STALL_DEADLINE).await;
                 }
@@ -186,7 +186,7 @@ where
     }
 }
 
-/// The receiving end: passes requests to openraft, and returns its answers in the same order.
+/// The receiving end: passes requests to openraft, and returns its responses in the same order.
 async fn serve(
     raft: openraft::Raft<C, lock_node::raft::StateMachine<SimRt>>,
     uplink: mpsc::UnboundedReceiver<Due<AppendEntriesRequest<C>>>,
@@ -205,7 +205,7 @@ async fn serve(
     }
 }
 
-/// Waits for the next message. If the future is dropped, the message is not lost.
+/// Waits for the next message's arrival time, and returns it. Cancel-safe.
 async fn arrival<T>(from: &mut mpsc::UnboundedReceiver<Due<T>>, arriving: &mut Option<Due<T>>) -> Option<T> {
     if arriving.is_none() {
         *arriving = Some(from.recv().await?);
@@ -222,7 +222,7 @@ async fn arrival<T>(from: &mut mpsc::UnboundedReceiver<Due<T>>, arriving: &mut O
 struct OrderedSender<T> {
     to: mpsc::UnboundedSender<Due<T>>,
     network: Network,
-    way: (Endpoint, Endpoint),
+    path: (Endpoint, Endpoint),
     flow: Flow,
     step: Step,
     /// When the last message arrives. Later ones do not arrive before it.
@@ -233,11 +233,11 @@ impl<T> OrderedSender<T> {
     fn new(
         to: mpsc::UnboundedSender<Due<T>>,
         network: Network,
-        way: (Endpoint, Endpoint),
+        path: (Endpoint, Endpoint),
         flow: Flow,
         step: Step,
     ) -> Self {
-        Self { to, network, way, flow, step, last_due: 0 }
+        Self { to, network, path, flow, step, last_due: 0 }
     }
 
     /// Returns false if the message was lost; then the connection has ended.
@@ -245,7 +245,7 @@ impl<T> OrderedSender<T> {
         if self.network.is_forgotten(self.flow) {
             return false;
         }
-        let Some(delay) = self.network.send(self.way, "append", self.step) else {
+        let Some(delay) = self.network.send(self.path, "append", self.step) else {
             return false;
         };
         let delay = u64::try_from(delay.as_nanos()).expect("delays are short");

@@ -1,13 +1,12 @@
-//! Checks the rules of the lock service, in one pass through a history.
+//! Checks the lock service's safety properties in one pass over a history.
 //!
-//! | rule | violated when |
-//! |---|---|
+//! | rule | violated when | |---|---|
 //! | a lock has one holder | a client is granted a lock while another one relies on it |
-//! | fencing tokens increase | a client gets a token that is not higher than one that was answered before it asked |
+//! | fencing tokens increase | a client gets a token that is not higher than one that was received before it asked |
 //! | one grant has one token | two attempts get the same token, or one attempt gets two |
-//! | a repeated question has the same answer | an attempt gets another answer than before |
+//! | retries are idempotent | a retry gets a response that contradicts an earlier one |
 //! | a session lives for its time to live | a session expires while its client relies on it |
-//! | reads are current | a lock is seen free, or with another holder, while a client holds it all the time |
+//! | reads are current | a lock is seen free, or with another holder, while a client holds it throughout the read |
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,7 +40,7 @@ struct Check {
     broken: BTreeSet<u64>,
     /// Tokens whose release was confirmed, and the step of the confirmation.
     released: BTreeMap<u64, usize>,
-    looks: BTreeMap<u64, Look>,
+    looks: BTreeMap<u64, PendingRead>,
 }
 
 struct State {
@@ -53,9 +52,9 @@ struct State {
     released: bool,
 }
 
-struct Look {
+struct PendingRead {
     name: LockName,
-    /// The token of the client that relied on the lock when the look began.
+    /// The token of the client that relied on the lock when the read began.
     held: Option<u64>,
     begun: usize,
 }
@@ -107,7 +106,7 @@ impl Check {
             }
             Observation::Looks(look, name) => {
                 let held = self.held.get(name).copied();
-                self.looks.insert(*look, Look { name: name.clone(), held, begun: self.steps });
+                self.looks.insert(*look, PendingRead { name: name.clone(), held, begun: self.steps });
             }
             Observation::Saw(look, seen) => self.saw(*look, *seen)?,
         }
@@ -153,7 +152,7 @@ impl Check {
     }
 
     fn saw(&mut self, look: u64, seen: Option<u64>) -> Result<(), String> {
-        let Look { name, held, begun } = self.looks.remove(&look).expect("the client began to look");
+        let PendingRead { name, held, begun } = self.looks.remove(&look).expect("the client began to look");
         if let Some(token) = seen.filter(|token| self.released.get(token).is_some_and(|step| *step < begun)) {
             return Err(format!("{name} was seen held under {token}, which had been released before"));
         }

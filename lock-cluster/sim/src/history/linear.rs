@@ -1,15 +1,14 @@
-//! Checks that one lock can have given all answers that were seen (linearizability).
+//! Checks that each lock's history is linearizable.
 //!
-//! A history is linearizable if each operation can be assigned one moment between its call and its return,
-//! such that a lock that carries them out one after another at these moments gives the same answers. The
-//! specification of that lock is in `lock.rs`. The search is the algorithm of Wing and Gong with Lowe's
-//! improvement, from the crate `todc-utils`.
+//! A history is linearizable if each operation can be assigned an instant between its call and its return,
+//! such that a sequential lock executing them in that order gives the same responses. `lock.rs` specifies
+//! that lock. The search is Wing and Gong's algorithm with Lowe's improvement, from the `todc-utils` crate.
 //!
 //! * Each lock is checked alone, which is sufficient (Herlihy and Wing 1990). An acquire of several names is
 //!   one operation on each.
-//! * The time of the search is exponential in the number of operations that are open at the same moment. So
-//!   the history is cut into windows of [`KNOWN_MAX`] operations. A later window begins with an unknown
-//!   holder: it may miss a violation, but never reports a false one.
+//! * The search time is exponential in the number of concurrent operations. So the history is cut into
+//!   windows of [`KNOWN_MAX`] operations. A later window begins with an unknown holder: it may miss a
+//!   violation, but never reports a false one.
 //! * A window with more than [`OPEN_MAX`] operations of unknown outcome is skipped, and counted.
 
 use std::collections::BTreeSet;
@@ -29,15 +28,15 @@ pub(super) const OPEN_MAX: usize = 16;
 
 /// The result of a check.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Found {
-    /// Windows that no order of the operations explains.
+pub(crate) struct Findings {
+    /// One message per window that is not linearizable.
     pub(crate) violations: Vec<String>,
     pub(crate) searched: u64,
     pub(crate) skipped: u64,
 }
 
 /// Checks every lock of a history.
-pub(crate) fn check(history: &[(u64, Observation)]) -> Found {
+pub(crate) fn check(history: &[(u64, Observation)]) -> Findings {
     let mut names = BTreeSet::new();
     for (_, observation) in history {
         match observation {
@@ -46,14 +45,14 @@ pub(crate) fn check(history: &[(u64, Observation)]) -> Found {
             _ => {}
         }
     }
-    let mut found = Found::default();
+    let mut found = Findings::default();
     for name in names {
         check_lock(name, &operations(history, name), &mut found);
     }
     found
 }
 
-fn check_lock(name: &LockName, operations: &[Operation], found: &mut Found) {
+fn check_lock(name: &LockName, operations: &[Operation], found: &mut Findings) {
     let mut returns: Vec<usize> = operations.iter().filter_map(|operation| operation.returned).collect();
     returns.sort_unstable();
     let mut after = None;
@@ -64,15 +63,15 @@ fn check_lock(name: &LockName, operations: &[Operation], found: &mut Found) {
             found.skipped += 1;
         } else if !window.is_empty() {
             found.searched += 1;
-            if !is_explained(&window) {
+            if !is_linearizable(&window) {
                 found.violations.push(format!("the history of {name} is not linearizable: {window:?}"));
             }
         }
     }
 }
 
-/// Returns the operations that return after the position `after` and not later than `end`, and what is known
-/// at `end` of those that return later.
+/// Returns the operations that return after position `after`, up to `end`. Writes still in flight at `end`
+/// are included with an unknown outcome.
 fn window(operations: &[Operation], after: Option<usize>, end: usize) -> Vec<Operation> {
     let is_before = |step: usize| after.is_some_and(|after| step <= after);
     // The highest token that was known before the window. All holders with lower tokens had ended when it was
@@ -108,7 +107,7 @@ fn window(operations: &[Operation], after: Option<usize>, end: usize) -> Vec<Ope
     window
 }
 
-fn is_explained(window: &[Operation]) -> bool {
+fn is_linearizable(window: &[Operation]) -> bool {
     // Each operation has its own process. Open operations return after all others.
     let mut steps = Vec::new();
     for (process, operation) in window.iter().enumerate() {

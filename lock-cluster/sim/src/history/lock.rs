@@ -1,7 +1,7 @@
-//! The specification of one lock with fencing tokens, used by one client at a time.
+//! The sequential specification of one lock with fencing tokens.
 //!
-//! The search in [`linear`](super::linear) carries out operations one after another on this lock, and asks
-//! after each whether the lock can have given the answer that was seen.
+//! The search in [`linear`](super::linear) applies operations to this model one by one, and checks that each
+//! observed response is possible.
 
 use std::collections::BTreeSet;
 
@@ -9,19 +9,19 @@ use todc_utils::specifications::Specification;
 
 use super::Attempt;
 
-/// An operation on the lock together with its answer.
+/// An operation on the lock, with its observed response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     /// The attempt got the lock, under this token.
     Acquired(Attempt, u64),
-    /// The attempt may have got the lock; the token is known if the answer came later.
+    /// The attempt may have got the lock; the token is known if the response came later.
     MayHaveAcquired(Attempt, Option<u64>),
     /// The attempt did not get the lock, because another one held it.
     FoundHeld,
     /// The holder released the lock, and that was confirmed.
     Released(Attempt, u64),
-    /// The release of an attempt whose answer is unknown was confirmed: it does not hold the lock now or
-    /// later.
+    /// The cluster confirmed the release of an attempt with an unknown outcome, which now can never hold the
+    /// lock.
     Closed(Attempt),
     /// The attempt may have lost the lock, for example with its session.
     MayHaveEnded(Attempt, Option<u64>),
@@ -49,7 +49,7 @@ pub(super) struct State {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Holder {
-    /// An attempt holds the lock, or none does.
+    /// The lock may be free or held by anyone.
     Unknown,
     Nobody,
     /// The holder, known by its attempt, its token or both.
@@ -90,7 +90,7 @@ impl Specification for Lock {
         State { holder: Holder::Unknown, token: 0, closed: BTreeSet::new() }
     }
 
-    /// Returns whether the lock can have answered like this, and its next state.
+    /// Returns whether `outcome` is possible in `state`, and the next state.
     fn apply(outcome: &Outcome, state: &State) -> (bool, State) {
         let holder = state.holder;
         let mut next = state.clone();

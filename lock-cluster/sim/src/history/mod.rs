@@ -1,14 +1,13 @@
-//! What the clients of a run saw, and whether a correct lock service can have shown it to them.
+//! Records what a run's clients observed, and checks that a correct lock service could have produced it.
 //!
-//! The clients write the [`History`] themselves: when they made a request, what they were answered, and from
-//! when on they no longer relied on a lock. The nodes add nothing to it, so the checks do not have to trust
-//! them. An answer that a client did not receive stays open: no check concludes anything from a missing
-//! answer.
+//! The clients write the [`History`] themselves: their requests, the responses, and when they stopped relying
+//! on a lock. The nodes add nothing, so the checks need not trust them. A missing response means an unknown
+//! outcome, from which no check concludes anything.
 //!
-//! | check | what it knows |
+//! | check | method |
 //! |---|---|
-//! | [`check()`] | the rules of the service, one by one, in order of time |
-//! | [`linear`] | no rules: it searches an order of the operations that one lock could have carried out |
+//! | [`check()`] | tests each safety property in one chronological pass |
+//! | [`linear`] | searches for a valid sequential order of each lock's operations |
 //!
 //! The state machine alone decides the order of waiting requests, so the tests of `lock-core` check that
 //! order.
@@ -39,7 +38,7 @@ impl fmt::Display for Attempt {
     }
 }
 
-/// The final answer to an acquire.
+/// The final response to an acquire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     /// The attempt holds its locks under this fencing token.
@@ -48,9 +47,9 @@ pub(crate) enum Verdict {
     Held,
     /// The locks were not granted within the wait.
     TimedOut,
-    /// The attempt was released, given up or broken before.
+    /// The attempt was already released, abandoned or broken.
     Over,
-    /// The client has acknowledged the attempt, and the cluster has forgotten the answer.
+    /// The client acknowledged the attempt, so the cluster discarded its result.
     Acknowledged,
 }
 
@@ -59,24 +58,24 @@ pub(crate) enum Verdict {
 pub(crate) enum Observation {
     /// A client sends the first request of an attempt.
     Acquires(Attempt, LockNames),
-    /// A client receives an answer to an attempt. It may ask for the same attempt any number of times.
+    /// A client receives a response to an attempt. Retries can produce any number of these.
     Answered(Attempt, Verdict),
     /// A client begins to release an attempt, and no longer relies on its locks.
     Releases(Attempt),
     /// The cluster has confirmed the release.
     Released(Attempt),
-    /// The cluster has answered a release: this attempt never held its locks.
+    /// The cluster responded to a release that the attempt never held its locks.
     NotHeld(Attempt),
-    /// A client no longer relies on its session: its time has passed, the client closes it, or the client was
+    /// A client stops relying on its session: the deadline passed, it is closing the session, or it was
     /// killed.
     Lost(SessionId),
-    /// The cluster has answered that the session has expired.
+    /// The cluster reported the session as expired.
     Expired(SessionId),
     /// An administrator breaks the lock that is held under this token.
     Breaks(u64),
-    /// An administrator reads the state of a lock. The number identifies the question.
+    /// An administrator starts to read a lock. The number identifies the read.
     Looks(u64, LockName),
-    /// The answer: the holder's token, or `None` if the lock is free.
+    /// The result of that read: the holder's token, or `None` if the lock is free.
     Saw(u64, Option<u64>),
 }
 

@@ -32,18 +32,18 @@ impl Operation {
         }
     }
 
-    /// Whether it may not have happened.
+    /// Whether the outcome is unknown: the operation may not have happened.
     pub(super) fn is_open(&self) -> bool {
         use Outcome::{MayHaveAcquired, MayHaveBroken, MayHaveEnded};
         matches!(self.outcome, MayHaveAcquired(..) | MayHaveEnded(..) | MayHaveBroken(_))
     }
 
-    /// Whether it changes nothing.
     pub(super) fn is_read(&self) -> bool {
         matches!(self.outcome, Outcome::SeenHeld(..) | Outcome::SeenFree | Outcome::FoundHeld)
     }
 
-    /// The same operation, as far as it is known before its return. `None` if nothing is.
+    /// Returns this operation as if it were still in flight, with an unknown outcome. Returns `None` for a
+    /// read.
     pub(super) fn before_return(&self) -> Option<Self> {
         let outcome = match self.outcome {
             Outcome::Acquired(attempt, token) => Outcome::MayHaveAcquired(attempt, Some(token)),
@@ -72,14 +72,15 @@ pub(super) fn operations(history: &[(u64, Observation)], name: &LockName) -> Vec
     let mut lost = BTreeMap::new();
     let mut broken = BTreeSet::new();
     let mut looks = BTreeMap::new();
-    // An attempt for several locks may wait for this one while it is free.
-    let mut held_means_held = true;
+    // A multi-lock request can queue for this lock while it is free, so `Held` then does not prove that it
+    // had a holder.
+    let mut held_proves_holder = true;
     let mut reads = Vec::new();
     let mut operations = Vec::new();
     for (step, (_, observation)) in history.iter().enumerate() {
         match observation {
             Observation::Acquires(attempt, names) if names.iter().any(|other| other == name) => {
-                held_means_held &= names.iter().count() == 1;
+                held_proves_holder &= names.iter().count() == 1;
                 attempts.insert(*attempt, Steps { acquires: step, ..Steps::default() });
             }
             Observation::Answered(attempt, verdict) => {
@@ -121,7 +122,7 @@ pub(super) fn operations(history: &[(u64, Observation)], name: &LockName) -> Vec
             holders.insert(token, *attempt);
         }
         let lost = lost.get(&attempt.session).copied();
-        operations.extend(steps.operations(*attempt, lost, &broken, held_means_held));
+        operations.extend(steps.operations(*attempt, lost, &broken, held_proves_holder));
     }
     for (called, returned, seen) in reads {
         let held = |token| Outcome::SeenHeld(holders.get(&token).copied(), token);
@@ -138,7 +139,7 @@ impl Steps {
         attempt: Attempt,
         lost: Option<usize>,
         broken: &BTreeSet<u64>,
-        held_means_held: bool,
+        held_proves_holder: bool,
     ) -> Vec<Operation> {
         let called = self.acquires;
         match self.answered {
@@ -150,7 +151,8 @@ impl Steps {
                     (Some(called), Some(returned)) if is_certain => {
                         Some(Operation::known(called, returned, Outcome::Released(attempt, token)))
                     }
-                    // The lock may have been lost from the first moment at which something could end it.
+                    // The lock may have been lost at any time after the release began or the session was
+                    // lost.
                     (releases, returned) => releases.into_iter().chain(lost).min().map(|called| Operation {
                         called,
                         returned,
@@ -159,10 +161,10 @@ impl Steps {
                 });
                 operations
             }
-            Some((answered, Verdict::Held)) if held_means_held => {
+            Some((answered, Verdict::Held)) if held_proves_holder => {
                 vec![Operation::known(called, answered, Outcome::FoundHeld)]
             }
-            // It never held the lock, and nothing is known about the time at which another attempt did.
+            // The attempt never held the lock, and tells us nothing about when another did.
             Some((_, Verdict::Held | Verdict::TimedOut)) => Vec::new(),
             _ if self.not_held => Vec::new(),
             // It may have held the lock without knowing, until its release was confirmed.

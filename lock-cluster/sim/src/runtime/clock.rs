@@ -45,7 +45,7 @@ pub(crate) fn local_time() -> Duration {
     Duration::from_nanos(LocalInstant::read().0)
 }
 
-/// Returns the true time at which the clock of the current scope shows `local`, or now if it has.
+/// Returns the true time at which the current scope's clock reaches `local`, or now if it already has.
 pub(crate) fn true_moment(local: Duration) -> u64 {
     true_ns() + nanos(true_span(local.saturating_sub(local_time())))
 }

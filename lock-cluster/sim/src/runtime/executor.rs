@@ -29,7 +29,7 @@ struct State {
 }
 
 thread_local! {
-    /// That of the last simulation on this thread.
+    /// The state of this thread's most recent simulation.
     static STATE: RefCell<Option<State>> = const { RefCell::new(None) };
 }
 

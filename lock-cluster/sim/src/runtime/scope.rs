@@ -20,7 +20,7 @@ use super::executor;
 #[derive(Debug)]
 pub(crate) struct Scope {
     name: String,
-    /// The error of its clock, in millionths.
+    /// The clock's drift, in parts per million.
     drift_ppm: i64,
     inner: Mutex<Inner>,
 }
@@ -119,8 +119,8 @@ fn note_panic(scope: Option<&Scope>, panic: &(dyn Any + Send)) {
     let what = panic.downcast_ref::<String>().map(String::as_str);
     let what = what.or_else(|| panic.downcast_ref::<&str>().copied());
     let whose = scope.map_or("the simulation", |scope| &scope.name);
-    let note = format!("{whose} panicked: {}", what.unwrap_or("without a message"));
-    PANICS.with_borrow_mut(|panics| panics.push(note));
+    let record = format!("{whose} panicked: {}", what.unwrap_or("without a message"));
+    PANICS.with_borrow_mut(|panics| panics.push(record));
 }
 
 /// Makes a scope the current one until it is dropped.

@@ -1,5 +1,5 @@
-//! tokio's watch channel, but it wakes its receivers in a fixed order. tokio's own order is random,
-//! so a seed would not repeat.
+//! A watch channel that wakes its receivers in a fixed order. tokio's wakes them in random order, which would
+//! break determinism.
 
 use std::sync::Arc;
 

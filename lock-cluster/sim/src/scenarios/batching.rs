@@ -1,4 +1,4 @@
-//! Counts the log entries that frequent commands need, because an entry is what costs the nodes most.
+//! Batching scenarios. They count log entries, which dominate a node's cost.
 
 use std::time::Duration;
 
@@ -41,8 +41,8 @@ async fn acquire(service: LockService<SimRt>, (session_id, acquire_id): (Session
     assert!(matches!(acquired, Ok(AcquireAnswer::Granted { .. })), "{acquired:?}");
 }
 
-/// Sixty keep-alives arrive, one per millisecond. Returns the number of log entries, and the median time of
-/// another command that arrives after a keep-alive.
+/// Sends sixty keep-alives, one per millisecond. Returns the number of log entries, and the median latency of
+/// a different command sent just after a keep-alive.
 pub fn keep_alives(seed: u64) -> (u64, Duration) {
     SimRt::with_seed(seed).block_on(async {
         let (world, leader) = start_nodes(seed, 3).await;

@@ -1,4 +1,5 @@
-//! Three nodes that are far apart or have slow disks: idle, busy, and after the loss of the leader.
+//! Latency scenarios: three nodes that are far apart or have slow disks, measured when idle, under load and
+//! during failover.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use crate::site::Site;
 pub enum Loss {
     /// It is killed.
     Crash,
-    /// It hands over, and then stops.
+    /// It transfers leadership, then stops.
     Stop,
     /// It still sends, but receives nothing.
     Deaf,
@@ -26,21 +27,21 @@ pub enum Loss {
     Connections,
 }
 
-/// The result of the scenario. A time is `None` if nothing was committed.
+/// The latencies measured by [`distance()`]. A latency is `None` if too few commands were committed.
 #[derive(Debug)]
 pub struct Distance {
-    /// The time of a command after five seconds without any.
+    /// A command's latency after five idle seconds.
     pub idle: Option<Duration>,
-    /// The median time of a command while 200 begin each second.
+    /// The median latency at 200 commands per second.
     pub busy: Option<Duration>,
-    /// Whether the first leader was replaced before it was lost.
+    /// Whether an election started before the fault was injected.
     pub had_election: bool,
     /// From the loss of the leader to the next commit.
     pub failover: Option<Duration>,
 }
 
-/// Runs the scenario. Each node has a round trip and the time of a flush, in milliseconds. Between
-/// two nodes, the longer round trip applies.
+/// Runs the scenario with each node's round-trip time and flush latency, in milliseconds. Between two nodes,
+/// the longer round trip applies.
 pub fn distance(seed: u64, round_trips_ms: [u64; 3], flushes_ms: [u64; 3], loss: Loss) -> Distance {
     let far = |id: u64| Duration::from_millis(round_trips_ms[id as usize - 1]);
     let site = Site {
@@ -100,7 +101,7 @@ pub fn distance(seed: u64, round_trips_ms: [u64; 3], flushes_ms: [u64; 3], loss:
                 for other in world.ids() {
                     world.network.set_round_trip(other, id, round_trip);
                 }
-                // Until then, the leader can still accept commands.
+                // Wait, because the old leader can still accept commands for this long.
                 SimRt::sleep(Duration::from_secs(1)).await;
             }
         }
@@ -109,8 +110,8 @@ pub fn distance(seed: u64, round_trips_ms: [u64; 3], flushes_ms: [u64; 3], loss:
     })
 }
 
-/// Kills both followers of a new leader before they answer it. Returns for how long it still names
-/// itself as the leader, which makes it ready; `None` if that does not end.
+/// Kills both followers before they respond to a new leader. Returns how long it keeps reporting itself as
+/// the leader, and thus as ready; `None` if it still does after 15 seconds.
 pub fn unanswered_leader(seed: u64) -> Option<Duration> {
     let round_trips = [(1, 2), (1, 3), (2, 3)].map(|pair| (pair, 10 * STEP)).into();
     SimRt::with_seed(seed).block_on(async {

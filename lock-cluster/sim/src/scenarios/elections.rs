@@ -1,4 +1,4 @@
-//! An election every half time to live, for ten times to live.
+//! Tests session expiry under frequent elections: one every half TTL, for ten TTLs.
 //!
 //! Each leader is killed, disconnected or paused. Cluster time stops while there is no leader, so a dead
 //! session could live too long. Keep-alives are late, so a live session could expire.
@@ -19,11 +19,11 @@ use crate::world::World;
 const TTL: Duration = Duration::from_secs(6);
 const ELECTIONS: u32 = 20;
 const LIVE_SESSIONS: u64 = 5;
-/// A dead session is gone after this time with a leader.
+/// A dead client's session must expire within this time, counted while there is a leader.
 const EXPIRY_MAX: Duration = Duration::from_secs(7);
-/// The time that the cluster forgets in an election: it continues from the last log entry with a time, and
-/// there is one every half second at least.
-const FORGOTTEN_MAX: Duration = Duration::from_millis(700);
+/// The most cluster time that an election can lose. The new leader resumes from the last timestamped entry,
+/// and one is written at least every half second.
+const TIME_LOST_MAX: Duration = Duration::from_millis(700);
 
 /// The result of the scenario.
 #[derive(Debug, Default)]
@@ -32,9 +32,9 @@ pub struct Elections {
     pub elections: u32,
     /// Sessions that were lost although their clients kept them alive.
     pub live_lost: usize,
-    /// When the dead session had expired.
+    /// How long the dead client's session took to expire; `None` if it never did.
     pub dead_gone_after: Option<Duration>,
-    /// When it had to be.
+    /// The allowed maximum for `dead_gone_after`.
     pub dead_gone_within: Duration,
     /// Panics of tasks.
     pub panics: Vec<String>,
@@ -86,7 +86,7 @@ async fn simulate(seed: u64, nodes: u64) -> Elections {
             }
         }
         if result.dead_gone_after.is_none() {
-            result.dead_gone_within += FORGOTTEN_MAX;
+            result.dead_gone_within += TIME_LOST_MAX;
         }
         world.repair().await;
     }
@@ -101,7 +101,7 @@ async fn remove_leader(world: &mut World, rng: &mut SmallRng) {
         1 => world.pause(id),
         _ => {
             let others: Vec<Endpoint> = world.ids().filter(|other| *other != id).collect();
-            world.network.separate(&[id], &others);
+            world.network.partition(&[id], &others);
         }
     }
 }

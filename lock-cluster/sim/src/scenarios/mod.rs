@@ -1,4 +1,4 @@
-//! Runs without random faults, in which one thing happens again and again while one promise is checked.
+//! Scripted simulations without random faults, each of which checks one guarantee.
 
 mod batching;
 mod distance;

@@ -1,4 +1,4 @@
-//! The leader is asked to stop, in the moment in which one of its followers fails.
+//! Graceful leader shutdown at the moment when a follower fails.
 //!
 //! The leader cannot know of that failure yet, so it may choose this follower as its successor.
 
@@ -9,7 +9,7 @@ use openraft::AsyncRuntime;
 use super::start_nodes;
 use crate::runtime::{Scope, SimRt};
 
-/// What happens to a follower. The number is its place among the followers, from 0.
+/// The follower fault to inject. The number is the follower's zero-based index.
 #[derive(Debug, Clone, Copy)]
 pub enum Mishap {
     /// All followers run.
@@ -25,17 +25,18 @@ pub enum Mishap {
 /// The result of the scenario.
 #[derive(Debug)]
 pub struct Stop {
-    /// For how long the leader has delayed its stop.
+    /// How long the leadership transfer delayed the shutdown.
     pub took: Duration,
     /// Whether another node leads after that time.
     pub has_successor: bool,
 }
 
-/// Runs the scenario. No follower begins an election by itself, so only the hand-over can make it the leader.
+/// Runs the scenario. Followers start no elections by themselves, so only the leadership transfer can produce
+/// a new leader.
 pub fn stop_leader(seed: u64, nodes: u64, mishap: Mishap) -> Stop {
     SimRt::with_seed(seed).block_on(async {
         let (mut world, _) = start_nodes(seed, nodes).await;
-        // All followers copy the log.
+        // Let all followers catch up.
         SimRt::sleep(Duration::from_secs(2)).await;
         let leader = world.leader().expect("there were no faults");
         let id = leader.id();

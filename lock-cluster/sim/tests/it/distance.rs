@@ -6,14 +6,17 @@ use lock_sim::scenarios::{Distance, Loss, distance};
 
 const FAST: [u64; 3] = [0; 3];
 
-/// Runs some seeds. The cluster must keep its first leader, and replace a lost one in this time.
+/// Asserts for a few seeds that the cluster keeps its first leader until the fault, then fails over within
+/// `failover_ms`.
 #[track_caller]
 fn assert_works(round_trips: [u64; 3], flushes: [u64; 3], loss: Loss, failover_ms: u64) -> Vec<Distance> {
     let run = |seed| {
         let result = distance(seed, round_trips, flushes, loss);
         let case =
             format!("seed {seed}, round trips {round_trips:?}, flushes {flushes:?}, {loss:?}: {result:?}");
-        assert!(result.idle.is_some() && result.busy.is_some() && !result.had_election, "{case}");
+        assert!(result.idle.is_some(), "{case}");
+        assert!(result.busy.is_some(), "{case}");
+        assert!(!result.had_election, "{case}");
         assert!(result.failover.is_some_and(|took| took < Duration::from_millis(failover_ms)), "{case}");
         result
     };
@@ -63,7 +66,8 @@ fn a_leader_that_sends_but_receives_nothing_is_replaced() {
     assert_works([2; 3], FAST, Loss::Deaf, 6_000);
 }
 
-/// Its heartbeats still come often enough for the followers, but each answer is too old to rely on.
+/// The followers still get enough heartbeats, but their responses reach the leader too late to confirm its
+/// quorum.
 #[thorough::only]
 #[test]
 fn a_leader_whose_answers_are_all_too_late_is_replaced() {

@@ -1,5 +1,5 @@
-//! Seeds that once found an error. The events of a seed change with the program, so the code that was fixed
-//! also has tests for these errors.
+//! Regression seeds that once found a bug. A seed's events change with the program, so each fix also has its
+//! own test.
 
 use lock_sim::{Plan, run};
 
@@ -15,18 +15,18 @@ fn assert_no_violations(seed: u64, nodes: u64) {
     );
 }
 
-/// Two changes of members at the same time, one of which removed the leader, caused a panic in the consensus
-/// library. Now they are made one after the other.
+/// Two concurrent membership changes, one of which removed the leader, made openraft panic. Changes are now
+/// serialized.
 #[thorough::only]
 #[test]
-fn changes_of_members_are_made_one_after_the_other() {
+fn membership_changes_are_serialized() {
     for seed in [82, 113, 128] {
         assert_no_violations(seed, 5);
     }
 }
 
-/// The leader crashed during a change of members, and the next leader was a learner, which rejected the
-/// change back. A learner that leads now makes changes like any other leader.
+/// The leader crashed during a membership change. Its successor was a learner, and rejected the request to
+/// undo the change. A learner that is the leader now accepts changes like any other.
 #[thorough::only]
 #[test]
 fn a_learner_that_leads_can_be_made_a_voter() {

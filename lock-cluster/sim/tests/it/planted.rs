@@ -1,8 +1,9 @@
-//! Each planted bug is found within few seeds. This proves that the checks work.
+//! Tests the checkers: each planted bug must be found within a bounded number of seeds.
 
 use lock_sim::{Plan, Plant, run};
 
-/// Returns a seed that shows this bug soon. It only saves time: if it finds nothing, the others are tried.
+/// Returns a seed known to reveal this bug quickly. It only saves time: if it finds nothing, the others are
+/// tried.
 fn first_seed(plant: Plant) -> Option<u64> {
     match plant {
         // Few seeds lose an acknowledged write.
@@ -40,7 +41,7 @@ fn a_grant_without_a_durable_majority_is_found_by_the_clients() {
 
 #[thorough::only]
 #[test]
-fn a_grant_without_a_durable_majority_cannot_be_explained_by_one_lock() {
+fn a_grant_without_a_durable_majority_is_not_linearizable() {
     assert_found(Plant::AcknowledgeBeforeFlush, "linear", 200);
 }
 

@@ -1,4 +1,4 @@
-//! A seed always gives the same run.
+//! Determinism: a seed always produces the same run.
 
 use lock_sim::{Plan, run};
 
@@ -16,7 +16,7 @@ fn a_seed_repeats_bit_for_bit() {
 
 #[thorough::only]
 #[test]
-fn keeping_the_text_changes_nothing() {
+fn a_readable_trace_does_not_change_the_run() {
     let plan = Plan::new(3);
     let silent = run(&plan);
     let told = run(&Plan { readable: true, ..plan });
@@ -27,6 +27,6 @@ fn keeping_the_text_changes_nothing() {
 
 #[thorough::only]
 #[test]
-fn another_seed_is_another_run() {
+fn different_seeds_produce_different_runs() {
     assert_ne!(run(&Plan::new(1)).hash, run(&Plan::new(2)).hash);
 }

@@ -1,4 +1,4 @@
-//! Promises that are checked while one thing happens again and again.
+//! Scripted scenarios: frequent elections, batching, leadership transfer and partial network failures.
 
 use std::time::Duration;
 
@@ -46,7 +46,7 @@ fn a_leader_that_stops_hands_over_also_if_any_follower_has_just_failed() {
             for seed in 1..=if thorough::enabled!() { 20 } else { 2 } {
                 let stop = stop_leader(seed, nodes as u64, mishap);
                 assert!(stop.has_successor, "seed {seed}, {nodes} nodes, {mishap:?}: {stop:?}");
-                // Without a hand-over, the followers would wait at least so long.
+                // Without a leadership transfer, the followers would wait at least this long.
                 assert!(stop.took < Duration::from_millis(900), "seed {seed}, {mishap:?}: {stop:?}");
                 println!("seed {seed}, {nodes} nodes, {mishap:?}: {} ms", stop.took.as_millis());
             }
@@ -57,7 +57,8 @@ fn a_leader_that_stops_hands_over_also_if_any_follower_has_just_failed() {
 #[test]
 fn a_leader_whose_followers_do_not_answer_stops_after_a_second() {
     let stop = stop_leader(1, 3, Mishap::PauseAll);
-    assert!(!stop.has_successor && stop.took < Duration::from_millis(1010), "{stop:?}");
+    assert!(!stop.has_successor, "{stop:?}");
+    assert!(stop.took < Duration::from_millis(1010), "{stop:?}");
 }
 
 #[test]
@@ -66,7 +67,7 @@ fn a_new_leader_that_is_never_answered_is_soon_not_ready() {
     assert!(ready_for.is_some_and(|time| time <= Duration::from_millis(2_200)), "{ready_for:?}");
 }
 
-/// A session with the default time to live survives two thirds of it without a commit.
+/// For comparison: a session with the default TTL survives 3.3 seconds (two thirds of it) without a commit.
 #[thorough::only]
 #[test]
 fn the_cluster_commits_again_after_large_messages_or_open_connections_are_lost() {

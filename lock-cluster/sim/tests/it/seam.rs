@@ -1,5 +1,5 @@
-//! The simulated code uses only the simulated runtime. `tokio::time` and `tokio::spawn` would panic in a
-//! simulation. A real clock, or a map with a random order, would give seeds that do not repeat.
+//! Scans the simulated source code for forbidden APIs. `tokio::time` and `tokio::spawn` would panic in a
+//! simulation. A real clock or a hash map's random order would break determinism.
 
 use std::fs;
 use std::path::{Path, PathBuf};

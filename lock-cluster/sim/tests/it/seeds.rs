@@ -64,7 +64,7 @@ fn five_nodes_with_seeds_between_271_and_300() {
     assert_no_violations(271..=300, 5);
 }
 
-/// A lone node has only its own disk.
+/// With a single node, durability depends on one disk alone.
 #[test]
 fn a_lone_node_with_seeds_between_301_and_320() {
     assert_no_violations(301..=320, 1);

@@ -1,7 +1,7 @@
-//! [`Login`]: exchanges a user and a password for a token, which all members of etcd accept.
+//! Authenticates with etcd: exchanges a username and password for a token that all members accept.
 //!
-//! etcd checks the password with a slow hash, so a login can take longer than a call waits for one member.
-//! It therefore runs in its own task. Each call takes the first token that arrives from any member.
+//! etcd checks the password with a slow hash, so a login can outlast a call's per-member timeout. It
+//! therefore runs in its own task. Each call takes the first token that arrives from any member.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,12 +12,12 @@ use tokio::sync::{Mutex, watch};
 
 use super::response::{Failure, read};
 
-const LOGIN_MAX: Duration = Duration::from_secs(10);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Token {
     Issued(Secret),
-    /// There is no user, or etcd does not check users.
+    /// No credentials are configured, or etcd has authentication disabled.
     NotNeeded,
 }
 
@@ -26,16 +26,20 @@ pub(super) struct Login {
     /// The user and the password, as JSON.
     body: Secret,
     token: watch::Sender<Option<Token>>,
-    /// One for each member, locked while it checks the password.
-    turns: Vec<Arc<Mutex<()>>>,
+    /// One mutex per member, which allows one login there at a time.
+    login_locks: Vec<Arc<Mutex<()>>>,
 }
 
 impl Login {
     pub(super) fn new(body: Secret, members: usize) -> Self {
-        Self { body, token: watch::Sender::new(None), turns: (0..members).map(|_| Arc::default()).collect() }
+        Self {
+            body,
+            token: watch::Sender::new(None),
+            login_locks: (0..members).map(|_| Arc::default()).collect(),
+        }
     }
 
-    /// Returns the token. If there is none, logs in at this member with this request.
+    /// Returns the cached token. If there is none, logs in at `member` with `request`.
     pub(super) async fn token(
         &self,
         member: usize,
@@ -48,7 +52,7 @@ impl Login {
         }
     }
 
-    /// Makes the next call log in again, unless another one has done so already.
+    /// Discards a rejected token so that the next call logs in again. A newer token is kept.
     pub(super) fn forget(&self, rejected: &Token) {
         self.token.send_if_modified(|token| token.take_if(|token| token == rejected).is_some());
     }
@@ -62,16 +66,16 @@ impl Login {
         member: usize,
         request: impl FnOnce() -> RequestBuilder,
     ) -> Result<Token, Failure> {
-        let turn = self.turns[member % self.turns.len()].clone().lock_owned().await;
-        let request = request().body(self.body.expose().to_owned()).timeout(LOGIN_MAX);
+        let login_lock = self.login_locks[member % self.login_locks.len()].clone().lock_owned().await;
+        let request = request().body(self.body.expose().to_owned()).timeout(LOGIN_TIMEOUT);
         let shared = self.token.clone();
         let task = tokio::spawn(async move {
             let token = ask_for_token(request).await?;
             shared.send_replace(Some(token.clone()));
-            drop(turn);
+            drop(login_lock);
             Ok(token)
         });
-        task.await.map_err(|error| Failure::Member(error.to_string()))?
+        task.await.map_err(|error| Failure::Transient(error.to_string()))?
     }
 }
 
@@ -80,7 +84,7 @@ async fn ask_for_token(request: RequestBuilder) -> Result<Token, Failure> {
         Ok(answer) => {
             Ok(answer["token"].as_str().and_then(Secret::new).map_or(Token::NotNeeded, Token::Issued))
         }
-        Err(Failure::Refused(why)) if why.contains("authentication is not enabled") => Ok(Token::NotNeeded),
+        Err(Failure::Permanent(why)) if why.contains("authentication is not enabled") => Ok(Token::NotNeeded),
         Err(failure) => Err(failure),
     }
 }

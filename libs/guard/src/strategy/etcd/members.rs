@@ -1,8 +1,8 @@
 //! [`Members`]: calls to an etcd cluster through its JSON gateway, which needs no gRPC.
 //!
-//! All calls go to one member. If it fails or does not answer, the call is repeated at the next member, and
-//! later calls stay there. A user and a password in a URL are exchanged for a token, and again when etcd
-//! rejects the token.
+//! All calls go to one member. After a failure or timeout, the call is retried at the next member, which then
+//! also gets later calls. Credentials in a URL are exchanged for a token, which is renewed when etcd rejects
+//! it.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -16,20 +16,20 @@ use tokio::time::{sleep, timeout};
 
 use super::login::{Login, Token};
 use super::response::{Failure, read};
-use crate::strategy::session::{Answer, CALL_MAX};
+use crate::strategy::session::{CALL_TIMEOUT, ServerResult};
 
-/// How long one of several members may take. Three tries fit into [`CALL_MAX`].
-const TRY_MAX: Duration = Duration::from_millis(650);
-/// The pause before the next try, so that a cluster that is down gets no flood of calls.
-const PAUSE: Duration = Duration::from_millis(25);
+/// The timeout per attempt if there are several members. Three attempts fit into [`CALL_TIMEOUT`].
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(650);
+/// Keeps retries from flooding a cluster that is down.
+const RETRY_DELAY: Duration = Duration::from_millis(25);
 
 #[derive(Debug)]
 pub(super) struct Members {
     http: Mutex<reqwest::Client>,
-    /// Without user and password.
+    /// Member URLs, with credentials removed.
     urls: Vec<Url>,
-    /// Counts the changes of the member, and so selects the current one.
-    changes: AtomicUsize,
+    /// The number of failovers so far, which selects the current member.
+    failovers: AtomicUsize,
     failures: AtomicUsize,
     login: Option<Login>,
 }
@@ -53,7 +53,7 @@ impl Members {
         Ok(Self {
             http: Mutex::new(service_kit::http_client()),
             urls,
-            changes: AtomicUsize::new(0),
+            failovers: AtomicUsize::new(0),
             failures: AtomicUsize::new(0),
             login: login.map(|body| Login::new(body, texts.len())),
         })
@@ -64,57 +64,61 @@ impl Members {
         *self.http.lock() = service_kit::http_client();
     }
 
-    /// How many tries had no answer.
+    /// Returns how many attempts timed out or failed with a transient error.
     pub(super) fn failures(&self) -> usize {
         self.failures.load(Relaxed)
     }
 
-    /// Returns the number of the member that gets the calls. It only grows: `url` wraps it around.
+    /// Returns the current member's index. It only grows; `url` takes it modulo the member count.
     fn current_member(&self) -> usize {
-        self.changes.load(Relaxed)
+        self.failovers.load(Relaxed)
     }
 
-    /// Calls one member after the other until there is an answer, at most for [`CALL_MAX`].
-    pub(super) async fn call(&self, path: &str, body: &Value) -> Answer<Value> {
+    /// Tries the members in turn until one responds, for at most [`CALL_TIMEOUT`].
+    pub(super) async fn call(&self, path: &str, body: &Value) -> ServerResult<Value> {
         let called = Instant::now();
-        let try_max = if self.urls.len() > 1 { TRY_MAX } else { CALL_MAX };
+        let attempt_timeout = if self.urls.len() > 1 { ATTEMPT_TIMEOUT } else { CALL_TIMEOUT };
         loop {
             let member = self.current_member();
             let answer = self.try_at(member, path, body);
-            let why = match timeout(try_max.min(CALL_MAX.saturating_sub(called.elapsed())), answer).await {
-                Ok(Ok(answer)) => return Ok(answer),
-                Ok(Err(Failure::Refused(why) | Failure::Token(why))) => return Err(why),
-                Ok(Err(Failure::Member(why))) => why,
-                Err(_) => format!("the request to {} timed out", self.url(member, path)),
-            };
+            let why =
+                match timeout(attempt_timeout.min(CALL_TIMEOUT.saturating_sub(called.elapsed())), answer)
+                    .await
+                {
+                    Ok(Ok(answer)) => return Ok(answer),
+                    Ok(Err(Failure::Permanent(why) | Failure::Token(why))) => return Err(why),
+                    Ok(Err(Failure::Transient(why))) => why,
+                    Err(_) => format!("the request to {} timed out", self.url(member, path)),
+                };
             self.failures.fetch_add(1, Relaxed);
-            // Of all calls that fail at this member, only the first one moves on.
-            _ = self.changes.compare_exchange(member, member + 1, Relaxed, Relaxed);
-            if called.elapsed() + 2 * PAUSE >= CALL_MAX {
+            // If concurrent calls fail at this member, only the first advances to the next.
+            _ = self.failovers.compare_exchange(member, member + 1, Relaxed, Relaxed);
+            if called.elapsed() + 2 * RETRY_DELAY >= CALL_TIMEOUT {
                 return Err(why);
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
     /// Opens a stream of messages at the current member.
-    pub(super) async fn stream(&self, path: &str, body: &Value) -> Answer<Messages> {
+    pub(super) async fn stream(&self, path: &str, body: &Value) -> ServerResult<Messages> {
         let member = self.current_member();
         let opened = async { self.send(member, &self.token(member).await?, path, body).await };
         match opened.await {
             Ok(response) => Ok(Messages { response, received: 0 }),
-            Err(Failure::Member(why) | Failure::Token(why) | Failure::Refused(why)) => Err(why),
+            Err(Failure::Transient(why) | Failure::Token(why) | Failure::Permanent(why)) => Err(why),
         }
     }
 
-    /// Fails with [`Failure::Token`] only if there is no user who could log in.
+    /// Makes one attempt. If credentials are configured, a rejected token is discarded and the failure is
+    /// retryable.
     async fn try_at(&self, member: usize, path: &str, body: &Value) -> Result<Value, Failure> {
         let token = self.token(member).await?;
         let response = self.send(member, &token, path, body).await?;
         match (read(response).await, &self.login) {
             (Err(Failure::Token(why)), Some(login)) => {
                 login.forget(&token);
-                Err(Failure::Member(why))
+                Err(Failure::Transient(why))
             }
             (answer, _) => answer,
         }
@@ -148,15 +152,15 @@ impl Members {
     }
 }
 
-/// The messages of a stream, one in each line.
+/// A stream of newline-delimited messages.
 pub(super) struct Messages {
     response: Response,
     received: usize,
 }
 
 impl Messages {
-    /// Waits until the message with this number has arrived.
-    pub(super) async fn skip_to(&mut self, number: usize) -> Answer<()> {
+    /// Waits until `number` messages have arrived in total.
+    pub(super) async fn skip_to(&mut self, number: usize) -> ServerResult<()> {
         while self.received < number {
             let chunk = self.response.chunk().await.map_err(|error| causes(&error))?;
             self.received +=

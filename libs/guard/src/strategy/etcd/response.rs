@@ -1,4 +1,4 @@
-//! Reads an answer of etcd, and says whether another try may help.
+//! Parses etcd's responses, and classifies errors by whether a retry can help.
 
 use reqwest::{Response, StatusCode};
 use serde_json::Value;
@@ -7,19 +7,19 @@ use service_kit::peer::causes;
 /// The errors after which etcd's own client logs in again. They have no status in common.
 const NEED_A_LOGIN: [&str; 3] = ["invalid auth token", "revision of auth store is old", "user name is empty"];
 
-/// Why a try has failed.
+/// Why an attempt failed.
 pub(super) enum Failure {
-    /// Another try may succeed.
-    Member(String),
-    /// A try with a new token may succeed.
+    /// A transient error: a retry may succeed.
+    Transient(String),
+    /// A retry may succeed after a new login.
     Token(String),
-    /// Each member would refuse it.
-    Refused(String),
+    /// A permanent error: every member would reject the request.
+    Permanent(String),
 }
 
 impl From<reqwest::Error> for Failure {
     fn from(error: reqwest::Error) -> Self {
-        Self::Member(causes(&error))
+        Self::Transient(causes(&error))
     }
 }
 
@@ -27,7 +27,7 @@ pub(super) async fn read(response: Response) -> Result<Value, Failure> {
     let status = response.status();
     let url = response.url().clone();
     let text = response.text().await?;
-    // A stream, such as that of a keep-alive, reports its error in the body.
+    // Streaming endpoints, such as keep-alive, report errors in the body.
     if let Ok(answer) = serde_json::from_str::<Value>(&text)
         && status.is_success()
         && answer["error"].is_null()
@@ -39,5 +39,5 @@ pub(super) async fn read(response: Response) -> Result<Value, Failure> {
         return Err(Failure::Token(why));
     }
     let is_final = status.is_client_error() && status != StatusCode::REQUEST_TIMEOUT;
-    Err(if is_final { Failure::Refused(why) } else { Failure::Member(why) })
+    Err(if is_final { Failure::Permanent(why) } else { Failure::Transient(why) })
 }

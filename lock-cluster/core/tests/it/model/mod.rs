@@ -1,4 +1,4 @@
-//! The rules of the lock service again, written as simply as possible and without regard to speed.
+//! A reference model of the lock service, written for simplicity rather than speed.
 //!
 //! There is one list of acquisitions in the order of their arrival, and one list of sessions. Every rule
 //! searches them from the start. An acquisition waits if an earlier active one has a name in common with it.
@@ -95,7 +95,7 @@ impl Model {
             Err(refusal) => Reply::Refused(refusal),
         };
         self.grant(&mut events);
-        // The answer to `Acquire` is the state after all changes.
+        // The reply to `Acquire` reflects the state after granting.
         let reply = match (command, reply) {
             (Command::Acquire { session_id, acquire_id, .. }, Reply::Acquire(_)) => {
                 Reply::Acquire(self.acquisition(*session_id, *acquire_id).unwrap())
@@ -261,7 +261,7 @@ impl Model {
                 }
                 let mut late: Vec<_> =
                     self.acquisitions.iter().filter(|a| a.is_late(self.now)).cloned().collect();
-                // keeps the order of arrival if the times are equal
+                // The sort is stable, so equal deadlines keep their arrival order.
                 late.sort_by_key(|a| a.asked_at + a.wait);
                 for it in &late {
                     self.stop(it, EndReason::TimedOut, events);

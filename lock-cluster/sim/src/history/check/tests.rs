@@ -10,7 +10,7 @@ fn session(number: u128) -> SessionId {
     SessionId::new(Uuid::from_u128(number))
 }
 
-/// The first attempt of a session.
+/// The first attempt of Ana's session.
 fn ana() -> Attempt {
     attempt(0xa, 1)
 }
@@ -105,7 +105,7 @@ fn a_client_that_has_lost_its_session_holds_nothing() {
         granted(ana(), 1),
         Observation::Lost(session(0xa)),
         granted(ben(), 2),
-        // A late answer, on which the client does not rely.
+        // A late response, which the client no longer relies on.
         granted(ana(), 1),
     ];
     assert_eq!(found(history), "");
@@ -180,7 +180,7 @@ fn only_a_break_explains_a_broken_lock() {
 }
 
 #[test]
-fn a_stale_look_is_found() {
+fn a_stale_read_is_found() {
     let history = vec![
         asked(ana()),
         granted(ana(), 1),

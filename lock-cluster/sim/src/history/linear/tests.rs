@@ -1,12 +1,12 @@
-//! Small histories that one lock can explain, and some that it cannot.
+//! Small linearizable and non-linearizable histories.
 
 use lock_core::{AcquireId, LockName, LockNames, SessionId};
 use uuid::Uuid;
 
-use super::{Found, KNOWN_MAX, OPEN_MAX, check};
+use super::{Findings, KNOWN_MAX, OPEN_MAX, check};
 use crate::history::{Attempt, History, Observation, Verdict};
 
-/// The attempt with this number; each belongs to another client.
+/// Returns the attempt of client `number`.
 fn attempt(number: u64) -> Attempt {
     Attempt { session: SessionId::new(Uuid::from_u128(number.into())), id: AcquireId::new(1) }
 }
@@ -19,7 +19,7 @@ fn gets(number: u64, token: u64) -> Observation {
     Observation::Answered(attempt(number), Verdict::Granted(token))
 }
 
-fn lets_go(number: u64) -> Observation {
+fn releases(number: u64) -> Observation {
     Observation::Releases(attempt(number))
 }
 
@@ -31,7 +31,7 @@ fn dies(number: u64) -> Observation {
     Observation::Lost(attempt(number).session)
 }
 
-fn looks(number: u64) -> Observation {
+fn reads(number: u64) -> Observation {
     Observation::Looks(number, LockName::parse("gate").unwrap())
 }
 
@@ -39,12 +39,12 @@ fn sees(number: u64, token: Option<u64>) -> Observation {
     Observation::Saw(number, token)
 }
 
-fn found(observations: impl IntoIterator<Item = Observation>) -> Found {
+fn found(observations: impl IntoIterator<Item = Observation>) -> Findings {
     check(&(0..).zip(observations).collect::<History>())
 }
 
 #[track_caller]
-fn is_explained(observations: impl IntoIterator<Item = Observation>) {
+fn assert_linearizable(observations: impl IntoIterator<Item = Observation>) {
     let found = found(observations);
     assert_eq!(found.violations, Vec::<String>::new());
     assert_eq!(found.skipped, 0);
@@ -52,108 +52,108 @@ fn is_explained(observations: impl IntoIterator<Item = Observation>) {
 }
 
 #[track_caller]
-fn is_not_explained(observations: impl IntoIterator<Item = Observation>) {
+fn assert_not_linearizable(observations: impl IntoIterator<Item = Observation>) {
     let found = found(observations);
     assert!(!found.violations.is_empty(), "{found:?}");
 }
 
 /// A complete attempt, from the first request to the confirmed release.
 fn turn(number: u64, token: u64) -> [Observation; 4] {
-    [asks(number), gets(number, token), lets_go(number), released(number)]
+    [asks(number), gets(number, token), releases(number), released(number)]
 }
 
 #[test]
-fn one_after_the_other_is_explained() {
-    is_explained(turn(1, 1).into_iter().chain(turn(2, 2)));
+fn sequential_holders_are_linearizable() {
+    assert_linearizable(turn(1, 1).into_iter().chain(turn(2, 2)));
 }
 
 #[test]
-fn a_grant_is_explained_before_the_release_that_made_room_was_confirmed() {
-    is_explained([asks(1), gets(1, 1), asks(2), lets_go(1), gets(2, 2), released(1)]);
+fn a_grant_may_arrive_before_the_previous_release_is_confirmed() {
+    assert_linearizable([asks(1), gets(1, 1), asks(2), releases(1), gets(2, 2), released(1)]);
 }
 
 #[test]
-fn two_holders_are_not_explained() {
-    is_not_explained([asks(1), gets(1, 1), asks(2), gets(2, 2)]);
+fn two_holders_are_not_linearizable() {
+    assert_not_linearizable([asks(1), gets(1, 1), asks(2), gets(2, 2)]);
 }
 
 #[test]
-fn a_grant_before_the_release_is_not_explained() {
-    is_not_explained([asks(1), gets(1, 1), asks(2), gets(2, 2), lets_go(1), released(1)]);
+fn a_grant_before_the_release_is_not_linearizable() {
+    assert_not_linearizable([asks(1), gets(1, 1), asks(2), gets(2, 2), releases(1), released(1)]);
 }
 
 #[test]
-fn a_token_that_does_not_increase_is_not_explained() {
-    is_not_explained(turn(1, 5).into_iter().chain(turn(2, 4)));
-    is_not_explained(turn(1, 5).into_iter().chain(turn(2, 5)));
+fn a_token_that_does_not_increase_is_not_linearizable() {
+    assert_not_linearizable(turn(1, 5).into_iter().chain(turn(2, 4)));
+    assert_not_linearizable(turn(1, 5).into_iter().chain(turn(2, 5)));
 }
 
 #[test]
-fn a_holder_that_died_makes_room_at_any_time_or_never() {
-    is_explained([asks(1), gets(1, 1), dies(1), asks(2), gets(2, 2)]);
-    is_explained([asks(1), gets(1, 1), dies(1), looks(1), sees(1, Some(1))]);
-    is_explained([asks(1), gets(1, 1), dies(1), looks(1), sees(1, None)]);
+fn a_dead_holder_may_lose_the_lock_at_any_time_or_never() {
+    assert_linearizable([asks(1), gets(1, 1), dies(1), asks(2), gets(2, 2)]);
+    assert_linearizable([asks(1), gets(1, 1), dies(1), reads(1), sees(1, Some(1))]);
+    assert_linearizable([asks(1), gets(1, 1), dies(1), reads(1), sees(1, None)]);
 }
 
 #[test]
 fn a_dead_holder_does_not_return() {
-    let start = [asks(1), gets(1, 1), dies(1), looks(1), sees(1, None)];
-    is_not_explained(start.into_iter().chain([looks(2), sees(2, Some(1))]));
+    let start = [asks(1), gets(1, 1), dies(1), reads(1), sees(1, None)];
+    assert_not_linearizable(start.into_iter().chain([reads(2), sees(2, Some(1))]));
 }
 
 #[test]
-fn a_look_sees_the_holder() {
-    let held = || [asks(1), gets(1, 1), looks(1)];
-    is_explained(held().into_iter().chain([sees(1, Some(1))]));
-    is_not_explained(held().into_iter().chain([sees(1, None)]));
-    is_not_explained(held().into_iter().chain([sees(1, Some(2))]));
+fn a_read_sees_the_holder() {
+    let held = || [asks(1), gets(1, 1), reads(1)];
+    assert_linearizable(held().into_iter().chain([sees(1, Some(1))]));
+    assert_not_linearizable(held().into_iter().chain([sees(1, None)]));
+    assert_not_linearizable(held().into_iter().chain([sees(1, Some(2))]));
 }
 
 #[test]
-fn a_look_after_the_release_does_not_see_the_old_holder() {
-    let look = [looks(1), sees(1, Some(1))];
-    is_not_explained(turn(1, 1).into_iter().chain(look));
+fn a_read_after_the_release_does_not_see_the_old_holder() {
+    let look = [reads(1), sees(1, Some(1))];
+    assert_not_linearizable(turn(1, 1).into_iter().chain(look));
     // An attempt with an unknown outcome does not explain it either.
-    let look = [asks(2), looks(1), sees(1, Some(1))];
-    is_not_explained(turn(1, 1).into_iter().chain(look));
-    // A look that began before the release may see the holder.
+    let look = [asks(2), reads(1), sees(1, Some(1))];
+    assert_not_linearizable(turn(1, 1).into_iter().chain(look));
+    // A read that began before the release may see the holder.
     let [asked, got, goes, gone] = turn(1, 1);
-    is_explained([asked, got, looks(1), goes, gone, sees(1, Some(1))]);
+    assert_linearizable([asked, got, reads(1), goes, gone, sees(1, Some(1))]);
 }
 
 #[test]
-fn an_answer_that_never_came_may_have_been_yes() {
-    is_explained([asks(1), looks(1), sees(1, Some(1)), looks(2), sees(2, None)]);
-    // Under one token, though.
-    is_not_explained([asks(1), looks(1), sees(1, Some(1)), looks(2), sees(2, Some(2))]);
+fn an_acquire_without_a_response_may_have_been_granted() {
+    assert_linearizable([asks(1), reads(1), sees(1, Some(1)), reads(2), sees(2, None)]);
+    // But one attempt cannot account for two tokens.
+    assert_not_linearizable([asks(1), reads(1), sees(1, Some(1)), reads(2), sees(2, Some(2))]);
 }
 
 #[test]
 fn after_its_release_was_confirmed_an_attempt_cannot_hold() {
-    let unknown = [asks(1), lets_go(1), released(1)];
-    is_not_explained(unknown.into_iter().chain([looks(1), sees(1, Some(1))]));
-    let never = [asks(1), lets_go(1), Observation::NotHeld(attempt(1))];
-    is_not_explained(never.into_iter().chain([looks(1), sees(1, Some(1))]));
+    let unknown = [asks(1), releases(1), released(1)];
+    assert_not_linearizable(unknown.into_iter().chain([reads(1), sees(1, Some(1))]));
+    let never = [asks(1), releases(1), Observation::NotHeld(attempt(1))];
+    assert_not_linearizable(never.into_iter().chain([reads(1), sees(1, Some(1))]));
 }
 
 #[test]
 fn a_free_lock_is_not_refused() {
     let refused = |number| [asks(number), Observation::Answered(attempt(number), Verdict::Held)];
-    is_not_explained(turn(1, 1).into_iter().chain(refused(2)));
-    is_explained([asks(1), gets(1, 1)].into_iter().chain(refused(2)));
+    assert_not_linearizable(turn(1, 1).into_iter().chain(refused(2)));
+    assert_linearizable([asks(1), gets(1, 1)].into_iter().chain(refused(2)));
     // An attempt for several locks may wait for this one while it is free.
     let both = Observation::Acquires(attempt(3), LockNames::parse(&["gate", "yard"]).unwrap());
     let timed_out = Observation::Answered(attempt(3), Verdict::TimedOut);
-    is_explained([both].into_iter().chain(refused(2)).chain([timed_out]).chain(turn(1, 1)));
+    assert_linearizable([both].into_iter().chain(refused(2)).chain([timed_out]).chain(turn(1, 1)));
 }
 
 #[test]
 fn a_broken_lock_is_free() {
     let broken = [asks(1), gets(1, 1), Observation::Breaks(1)];
-    is_explained(broken.into_iter().chain(turn(2, 2)).chain([lets_go(1), released(1)]));
+    assert_linearizable(broken.into_iter().chain(turn(2, 2)).chain([releases(1), released(1)]));
 }
 
-/// More than one window, the last of which is broken or is not.
+/// Returns several windows of valid history, followed by `last`.
 fn many_turns(last: impl IntoIterator<Item = Observation>) -> Vec<Observation> {
     let turns = KNOWN_MAX as u64 * 2;
     let all = (1..=turns).flat_map(|number| turn(number, number));
@@ -161,80 +161,81 @@ fn many_turns(last: impl IntoIterator<Item = Observation>) -> Vec<Observation> {
 }
 
 #[test]
-fn a_long_history_is_looked_at_to_its_end() {
+fn a_long_history_is_checked_to_its_end() {
     let (next, other) = (KNOWN_MAX as u64 * 2 + 1, KNOWN_MAX as u64 * 2 + 2);
-    is_explained(many_turns(turn(next, next)));
-    is_not_explained(many_turns([asks(next), gets(next, next), asks(other), gets(other, other)]));
+    assert_linearizable(many_turns(turn(next, next)));
+    assert_not_linearizable(many_turns([asks(next), gets(next, next), asks(other), gets(other, other)]));
 }
 
 #[test]
 fn a_holder_from_an_earlier_window_is_an_unknown_holder() {
-    // It dies two windows before the last look.
-    let waits = (2..).take(KNOWN_MAX * 2).flat_map(|number| [looks(number), sees(number, Some(1))]);
+    // The holder dies two windows before the last read.
+    let waits = (2..).take(KNOWN_MAX * 2).flat_map(|number| [reads(number), sees(number, Some(1))]);
     let start = [asks(1), gets(1, 1), dies(1)];
-    is_explained(start.into_iter().chain(waits).chain([asks(2), gets(2, 2)]));
+    assert_linearizable(start.into_iter().chain(waits).chain([asks(2), gets(2, 2)]));
 }
 
-/// A window less this many known operations, so that what follows sits on the border to the next one.
-fn all_but(last: usize) -> impl Iterator<Item = Observation> {
+/// Fills a window with reads except for its `last` operations, so that what follows straddles the window
+/// boundary.
+fn fill_window_except(last: usize) -> impl Iterator<Item = Observation> {
     let looked = (0..KNOWN_MAX - last).map(|number| 1_000 + number as u64);
-    looked.flat_map(|number| [looks(number), sees(number, None)])
+    looked.flat_map(|number| [reads(number), sees(number, None)])
 }
 
 #[test]
 fn a_holder_from_the_window_before_still_holds() {
-    // Its grant is the last thing in one window; in the next, another one gets the lock before it lets go.
-    let holds = all_but(1).chain([asks(1), gets(1, 1)]);
-    is_explained(holds.chain([lets_go(1), released(1)]).chain(turn(2, 2)));
-    let holds = all_but(1).chain([asks(1), gets(1, 1)]);
-    is_not_explained(holds.chain([asks(2), gets(2, 2), lets_go(1), released(1)]));
+    // The grant ends one window. In the next, a second client may get the lock only after the release.
+    let holds = fill_window_except(1).chain([asks(1), gets(1, 1)]);
+    assert_linearizable(holds.chain([releases(1), released(1)]).chain(turn(2, 2)));
+    let holds = fill_window_except(1).chain([asks(1), gets(1, 1)]);
+    assert_not_linearizable(holds.chain([asks(2), gets(2, 2), releases(1), released(1)]));
 }
 
 #[test]
-fn a_look_that_began_in_the_window_before_may_have_seen_what_was_there() {
-    let before = [asks(1), gets(1, 1), looks(1), lets_go(1), released(1)];
+fn a_read_that_spans_two_windows_may_return_the_earlier_state() {
+    let before = [asks(1), gets(1, 1), reads(1), releases(1), released(1)];
     let after = [asks(2), gets(2, 2), sees(1, Some(1))];
-    is_explained(all_but(2).chain(before).chain(after));
+    assert_linearizable(fill_window_except(2).chain(before).chain(after));
 }
 
 #[test]
-fn an_answer_that_comes_a_window_too_late_is_still_explained() {
-    // It held in between, died, and the answer to its question was read when others had held after it.
+fn a_response_that_arrives_a_window_late_is_linearizable() {
+    // Client 1 held the lock and died. Its response arrives only after client 2 has also held the lock.
     let before = [asks(1), dies(1), asks(2), gets(2, 2)];
-    let after = [looks(1), sees(1, Some(2)), lets_go(2), released(2), gets(1, 1)];
-    is_explained(all_but(1).chain(before).chain(after));
+    let after = [reads(1), sees(1, Some(2)), releases(2), released(2), gets(1, 1)];
+    assert_linearizable(fill_window_except(1).chain(before).chain(after));
 }
 
 #[test]
 fn tokens_that_no_client_received_also_increase() {
     // In a window with an unknown holder.
-    let seen = |first, second| [asks(1), looks(1), sees(1, Some(first)), looks(2), sees(2, Some(second))];
-    is_explained(all_but(0).chain(seen(5, 6)).chain([asks(2), asks(3)]));
-    is_not_explained(all_but(0).chain(seen(6, 5)).chain([asks(2), asks(3)]));
+    let seen = |first, second| [asks(1), reads(1), sees(1, Some(first)), reads(2), sees(2, Some(second))];
+    assert_linearizable(fill_window_except(0).chain(seen(5, 6)).chain([asks(2), asks(3)]));
+    assert_not_linearizable(fill_window_except(0).chain(seen(6, 5)).chain([asks(2), asks(3)]));
 }
 
 #[test]
-fn tokens_that_decrease_between_two_windows_are_not_explained() {
-    // Each window by itself is in order.
+fn tokens_that_decrease_between_two_windows_are_not_linearizable() {
+    // Tokens increase within each window.
     let turns = |tokens: u64| (1..=KNOWN_MAX as u64).flat_map(move |n| turn(tokens + n, tokens + n));
-    is_explained(turns(100).chain(turns(200)));
-    is_not_explained(turns(200).chain(turns(100)));
+    assert_linearizable(turns(100).chain(turns(200)));
+    assert_not_linearizable(turns(200).chain(turns(100)));
 }
 
 #[test]
 fn a_holder_that_was_replaced_in_an_earlier_window_cannot_release() {
     let [asked, got, goes, gone] = turn(1, 1);
-    let holds = [asked, got].into_iter().chain(all_but(2)).chain([asks(2), gets(2, 2)]);
+    let holds = [asked, got].into_iter().chain(fill_window_except(2)).chain([asks(2), gets(2, 2)]);
     let found = found(holds.chain([goes, gone]));
     let blamed = found.violations.iter().any(|told| told.contains("KnownToken(2)"));
     assert!(blamed, "the second window is as wrong as the first: {found:?}");
 }
 
 #[test]
-fn a_window_with_only_earlier_looks_is_explained() {
+fn a_window_with_only_earlier_reads_is_linearizable() {
     let looking = 0..2 * KNOWN_MAX as u64;
-    let begin = looking.clone().map(looks);
-    is_explained(begin.chain(looking.map(|number| sees(number, None))));
+    let begin = looking.clone().map(reads);
+    assert_linearizable(begin.chain(looking.map(|number| sees(number, None))));
 }
 
 #[test]
