@@ -15,7 +15,7 @@ use service_kit::shutdown::StopArgs;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::public_access::Invitation;
+use crate::public_access::PublicAccess;
 use crate::service::Service;
 use crate::variables::Variables;
 use crate::welcome;
@@ -57,11 +57,11 @@ pub(crate) struct Args {
     )]
     pub(crate) worker_threads: Option<u16>,
 
-    /// The flags that have their value from the command line or from a variable.
+    /// The flags that were set explicitly, on the command line or by an environment variable.
     #[arg(skip)]
-    pub(crate) named: Vec<String>,
+    pub(crate) explicit_flags: Vec<String>,
 
-    /// The variables from which flags have their values.
+    /// The environment variables that supplied a flag's value.
     #[arg(skip)]
     pub(crate) variables: Variables,
 }
@@ -77,21 +77,22 @@ impl Args {
         }
         #[expect(clippy::disallowed_methods, reason = "not a test")]
         let matches = command.try_get_matches_from_mut(arguments)?;
-        let named = command.get_arguments().filter(|arg| {
+        let explicit_flags = command.get_arguments().filter(|arg| {
             matches
                 .value_source(arg.get_id().as_str())
                 .is_some_and(|source| source != ValueSource::DefaultValue)
         });
-        let named = named.filter_map(|arg| Some(format!("--{}", arg.get_long()?))).collect();
+        let explicit_flags =
+            explicit_flags.filter_map(|arg| Some(format!("--{}", arg.get_long()?))).collect();
         let variables = Variables::used_by(&command, &matches);
-        Ok(Self { named, variables, ..Self::from_arg_matches(&matches)? })
+        Ok(Self { explicit_flags, variables, ..Self::from_arg_matches(&matches)? })
     }
 
-    /// Says which variables are in use, and where the data goes. Returns `None` if no variable is in use.
-    pub(crate) fn about_variables(&self) -> Option<String> {
+    /// Describes the environment variables in use and the data location. Returns `None` if none is in use.
+    pub(crate) fn describe_variables(&self) -> Option<String> {
         let names = self.variables.list()?;
         let place = match &self.command {
-            None => Some(welcome::place_of_data(&self.shop, &self.variables)),
+            None => Some(welcome::data_location(&self.shop, &self.variables)),
             Some(Command::Service(service)) => service
                 .database()
                 .map(|(url, _)| without_password(url) + &self.variables.source("DATABASE_URL")),
@@ -102,8 +103,7 @@ impl Args {
     }
 }
 
-/// Returns the arguments of this process. A link to the program that has the name of a service starts that
-/// service.
+/// Returns this process's arguments. As with BusyBox, a link named after a service runs that service.
 pub(crate) fn arguments() -> Vec<OsString> {
     let mut args: Vec<_> = std::env::args_os().collect();
     let service = match args.first().and_then(|program| Path::new(program).file_name()?.to_str()) {
@@ -138,24 +138,24 @@ pub(crate) enum Command {
     },
 }
 
-/// Runs all services until `shutdown` is cancelled. The ports of the `named` flags are binding.
+/// Runs all services until `shutdown` is cancelled. Ports set by `explicit_flags` are never reassigned.
 ///
 /// # Errors
-/// A part cannot start, or failed.
+/// A component failed, at startup or later.
 pub(crate) async fn run_all(
     config: ShopConfig,
-    named: &[String],
+    explicit_flags: &[String],
     variables: &Variables,
     shutdown: CancellationToken,
 ) -> anyhow::Result<()> {
-    let resources = Resources::take(config, |flag| !named.iter().any(|named| named == flag));
+    let resources = Resources::take(config, |flag| !explicit_flags.iter().any(|explicit| explicit == flag));
     let Some(mut resources) = shutdown.run_until_cancelled(resources).await.transpose()? else {
         return Ok(());
     };
-    let invitation = Invitation::to_shop(&mut resources.config)?;
-    let message = welcome::of_shop(&resources, invitation.as_ref(), variables);
+    let access = PublicAccess::for_shop(&mut resources.config)?;
+    let message = welcome::shop_message(&resources, access.as_ref(), variables);
     let public_url = resources.config.url_for_phones();
-    // A part that fails cancels only this token, so that the error of a failed start is not taken for Ctrl-C.
+    // A failing component cancels only this child token, so a startup error is not mistaken for Ctrl-C.
     let stop = shutdown.child_token();
     let shop = tokio::select! {
         biased;
@@ -164,7 +164,8 @@ pub(crate) async fn run_all(
     };
     let purchase = welcome::first_purchase(&shop.front_door(), &shop.front_door()).await;
     announce!("{message}\n\n{purchase}\n");
-    let _following = invitation.map(|it| AbortOnDropHandle::new(tokio::spawn(it.follow_network(public_url))));
+    let _network_watcher =
+        access.map(|it| AbortOnDropHandle::new(tokio::spawn(it.watch_network(public_url))));
     stop.cancelled().await;
     announce!("stopping");
     shop.stop().await
@@ -192,7 +193,8 @@ mod tests {
         let Some(Service::Billing(args)) = service(&["billing", "--instance", "b"]) else {
             panic!("billing")
         };
-        assert_eq!((args.config.service.instance.as_str(), args.config.gateway_urls.len()), ("b", 1));
+        assert_eq!(args.config.service.instance, "b");
+        assert_eq!(args.config.gateway_urls.len(), 1);
         let Some(Service::Checkout(args)) = service(&["checkout"]) else { panic!("checkout") };
         assert_eq!(args.config.service.database_url, "sqlite://data/checkout.db");
         assert!(service(&[]).is_none());

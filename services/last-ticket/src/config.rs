@@ -1,4 +1,5 @@
-//! The settings of the whole shop, which are also the flags of `last-ticket`, and the settings of its parts.
+//! The all-in-one shop's settings (the flags of `last-ticket`), and the per-component settings derived from
+//! them.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -81,7 +82,7 @@ impl Ports {
     /// The number of ports.
     pub const COUNT: usize = 14;
 
-    /// Assigns these ports.
+    /// Assigns `ports` to the components, in field order.
     ///
     /// # Panics
     /// There are fewer than [`Ports::COUNT`].
@@ -261,7 +262,7 @@ impl ShopConfig {
         Ok(Self { data_dir: data_dir.to_owned(), ports, ..defaults() })
     }
 
-    /// Returns where phones reach this shop.
+    /// Returns the URL at which phones reach this shop.
     pub fn url_for_phones(&self) -> PublicUrl {
         match &self.public_url {
             Some(url) => PublicUrl::Fixed(url.clone()),
@@ -270,8 +271,8 @@ impl ShopConfig {
         }
     }
 
-    /// If the settings have no presenter's token, uses one that is kept in the data folder, and returns its
-    /// file. So the presenter's page still has the right token after a restart.
+    /// If no presenter's token is configured, loads or creates one in the data folder, and returns its path.
+    /// Persisting the token keeps the presenter signed in across restarts.
     ///
     /// # Errors
     /// The file cannot be read or created.
@@ -284,19 +285,19 @@ impl ShopConfig {
         Ok(Some(file))
     }
 
-    /// A member of the lock cluster: 1, 2 or 3.
+    /// Returns the settings of lock cluster member `id` (1, 2 or 3).
     pub(crate) fn lock_node(&self, id: u64, peer_secret: &Secret) -> NodeConfig {
         let addresses = self.ports.lock_peers.iter().zip(&self.ports.lock_clients);
         let members = (1..).zip(addresses).map(|(id, (peer, client))| Member {
             id,
-            peer_addr: on(*peer).to_string(),
-            client_addr: on(*client).to_string(),
+            peer_addr: loopback(*peer).to_string(),
+            client_addr: loopback(*client).to_string(),
         });
         let at = id as usize - 1;
         NodeConfig {
             id,
-            client_addr: on(self.ports.lock_clients[at]),
-            peer_addr: on(self.ports.lock_peers[at]),
+            client_addr: loopback(self.ports.lock_clients[at]),
+            peer_addr: loopback(self.ports.lock_peers[at]),
             hosts: self.hosts.clone(),
             members: members.collect(),
             peer_secret: Some(peer_secret.clone()),
@@ -361,7 +362,7 @@ impl ShopConfig {
             checkout_urls: urls(&self.ports.checkout),
             inventory_urls: urls(&self.ports.inventory),
             billing_urls: urls(&self.ports.billing),
-            gateway_url: format!("http://{}", on(self.ports.gateway)),
+            gateway_url: format!("http://{}", loopback(self.ports.gateway)),
             cluster: self.cluster(),
             ..defaults()
         }
@@ -370,7 +371,7 @@ impl ShopConfig {
     /// Returns the database URL, unless it is empty.
     pub fn server_url(&self) -> Option<&str> {
         let url = self.database_url.as_deref().filter(|url| !url.trim().is_empty())?.trim_start();
-        // A space after a name stays: earlier versions have made it a part of their databases' names.
+        // Keep whitespace after a database name: earlier versions created databases whose names include it.
         let may_have_name = url.starts_with("sqlite:") || url.replacen("://", "", 1).contains(['/', '?']);
         Some(if may_have_name { url } else { url.trim_end() })
     }
@@ -382,7 +383,7 @@ impl ShopConfig {
         };
         let instance = format!("{name}-{}", instance + 1);
         ServiceArgs {
-            listen: on(port),
+            listen: loopback(port),
             hosts: self.hosts.clone(),
             enable_faults: !self.no_faults,
             ..ServiceArgs::new(instance, database_url)
@@ -394,10 +395,10 @@ impl ShopConfig {
     }
 }
 
-fn on(port: u16) -> SocketAddr {
+fn loopback(port: u16) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], port))
 }
 
 fn urls(ports: &[u16]) -> Vec<String> {
-    ports.iter().map(|port| format!("http://{}", on(*port))).collect()
+    ports.iter().map(|port| format!("http://{}", loopback(*port))).collect()
 }

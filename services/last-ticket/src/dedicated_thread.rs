@@ -1,4 +1,4 @@
-//! A thread with its own runtime, for a part that must not wait behind the tasks of other parts.
+//! A thread with its own tokio runtime, for a component that must not queue behind other components' tasks.
 
 use std::{io, thread};
 
@@ -7,19 +7,20 @@ use tokio::sync::oneshot;
 
 /// A running thread. Dropping it ends the thread and its tasks.
 #[derive(Debug)]
-pub(crate) struct OwnThread {
+pub(crate) struct DedicatedThread {
     pub(crate) runtime: Handle,
     _alive: oneshot::Sender<()>,
 }
 
-impl OwnThread {
+impl DedicatedThread {
     pub(crate) fn start(name: &str) -> io::Result<Self> {
         Self::start_with(name, &mut Builder::new_current_thread())
     }
 
-    /// Starts a thread that gives every second turn to an answer from another thread. By default, tokio gives
-    /// them one turn in 31, so a flood of new connections would hold back the tickets that are sold.
-    pub(crate) fn preferring_answers(name: &str) -> io::Result<Self> {
+    /// Starts a thread that polls tasks woken by other threads, such as by an upstream response, on every
+    /// second tick. With tokio's default of one tick in 31, a flood of new connections would delay the
+    /// responses to successful buyers.
+    pub(crate) fn prioritizing_responses(name: &str) -> io::Result<Self> {
         Self::start_with(name, Builder::new_current_thread().global_queue_interval(2))
     }
 

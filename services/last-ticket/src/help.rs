@@ -128,8 +128,8 @@ pub(crate) const HELP: Help = Help {
     ],
 };
 
-/// Returns the commands as the help describes them. The workshop inherits flags that are for operators, and
-/// its help only names those.
+/// Returns the command tree used to render help. `workshop --help` only mentions the global flags in its
+/// footer, because they are meant for operators.
 pub(crate) fn command() -> Command {
     let mut program = Args::command().after_help(EXAMPLES);
     program.build(); // gives each subcommand its inherited flags

@@ -1,4 +1,4 @@
-//! `last-ticket lab N` and `last-ticket workshop`: runs the crate `labs`, and starts the shops of its labs.
+//! The `lab` and `workshop` commands: delegates to the `labs` crate, and starts the shops that labs need.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -11,8 +11,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{Shop, ShopConfig};
 
-/// Runs a lab, or lists all. Returns the exit status: 0 the effect was seen, 1 it was not, 3 the lab could
-/// not run.
+/// Runs a lab, or lists them all. The exit status is 0 if the lab showed its effect, 1 if it did not, and 3
+/// if it could not run.
 pub async fn run(args: LabArgs) -> ExitCode {
     labs::run(args, start_shop).await
 }

@@ -1,30 +1,30 @@
 //! The whole shop in one process: three services with two instances each, a lock cluster of three members, a
-//! card gateway, and the front door.
+//! payment gateway, and the front door.
 //!
-//! Every part listens on its own port of 127.0.0.1, and calls the others with HTTP requests, as it would in
-//! its own process. `last-ticket inventory`, `last-ticket billing`, … start the same code one by one: use
-//! them, or compose, to kill a single part.
+//! Each component listens on its own port of 127.0.0.1 and calls the others through their HTTP APIs, as it
+//! would in its own process. To kill one individually, use Compose, or run the same code with
+//! `last-ticket inventory`, `last-ticket billing` and so on.
 //!
 //! | module | what it does |
 //! |---|---|
-//! | [`config`] | ports, folders and databases, and the settings of each part |
+//! | [`config`] | ports, folders and databases, and each component's settings |
 //! | [`lab`] | starts a shop for a lab of the workshop |
-//! | `resources` | takes the data folder and the ports, and replaces default ports that are taken |
-//! | `lock_folders` | refuses lock folders that do not belong together |
-//! | `lost_database` | warns if one SQLite file is missing or empty beside filled ones |
-//! | `embedded` | a member of the lock cluster inside a single service |
-//! | `dedicated_thread` | a thread for a part that must not wait for the others |
-//! | `public_url` | reads the value of `--public-url` |
-//! | `secret` | the secret of the lock cluster and the presenter's token, created once per data folder |
+//! | `resources` | reserves the data folder and the ports, and reassigns default ports that are in use |
+//! | `lock_folders` | rejects inconsistent data folders of the lock cluster |
+//! | `lost_database` | warns if one SQLite file is missing or empty while others have sales |
+//! | `embedded` | runs a lock cluster member inside a service |
+//! | `dedicated_thread` | gives a latency-sensitive component its own thread |
+//! | `public_url` | parses `--public-url` |
+//! | `secret` | creates the peer secret and the presenter's token, once per data folder |
 //! | `ready` | waits until a purchase would succeed |
 
 mod compat;
 pub mod config;
+mod dedicated_thread;
 mod embedded;
 pub mod lab;
 mod lock_folders;
 mod lost_database;
-mod dedicated_thread;
 mod public_url;
 pub mod ready;
 mod resources;
@@ -46,12 +46,12 @@ pub use config::{Ports, ShopConfig};
 pub use embedded::EmbeddedMember;
 pub use resources::Resources;
 
-use crate::dedicated_thread::OwnThread;
+use crate::dedicated_thread::DedicatedThread;
 
-/// How long a start may take until a purchase would succeed. Most of it is the election of the lock cluster.
-const READY_WITHIN: Duration = Duration::from_secs(30);
-/// After this time, the start says what it waits for.
-const USUALLY_READY_WITHIN: Duration = Duration::from_secs(3);
+/// Timeout of each readiness wait at startup. The lock cluster's first election takes most of the time.
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
+/// If the front door is not ready by then, a warning names the service that it is waiting for.
+const SLOW_START_WARNING_AFTER: Duration = Duration::from_secs(3);
 
 /// A running shop.
 #[derive(Debug)]
@@ -59,17 +59,17 @@ pub struct Shop {
     shutdown: CancellationToken,
     nodes: Vec<HostedNode>,
     services: Vec<(&'static str, Running)>,
-    threads: Vec<OwnThread>,
+    threads: Vec<DedicatedThread>,
     resources: Resources,
 }
 
 impl Shop {
-    /// Starts all parts and waits until a purchase would succeed. Cancel `shutdown` or call [`Shop::stop`] to
+    /// Starts the shop and waits until a purchase would succeed. Cancel `shutdown` or call [`Shop::stop`] to
     /// stop.
     ///
     /// # Errors
-    /// Names the part that could not start: a port is taken, a folder is not writable, a database cannot be
-    /// reached. The parts that were running are stopped.
+    /// Names the component that could not start, for example because of a port in use, an unwritable folder
+    /// or an unreachable database. Those already running are stopped.
     pub fn start(
         config: ShopConfig,
         shutdown: CancellationToken,
@@ -77,10 +77,10 @@ impl Shop {
         Box::pin(async move { Self::start_in(Resources::take(config, |_| false).await?, shutdown).await })
     }
 
-    /// Does the same as [`Shop::start`], with a data folder and ports that it owns already.
+    /// Like [`Shop::start`], with a data folder and ports that are already reserved.
     ///
     /// # Errors
-    /// Names the part that could not start. The parts that were running are stopped.
+    /// Names the component that could not start. Those already running are stopped.
     pub fn start_in(
         resources: Resources,
         shutdown: CancellationToken,
@@ -93,9 +93,9 @@ impl Shop {
             lost_database::warn(&config).await;
             let mut shop =
                 Self { shutdown, nodes: Vec::new(), services: Vec::new(), threads: Vec::new(), resources };
-            let Err(error) = shop.start_parts(&config, &nodes).await else { return Ok(shop) };
-            let (services, stopped_nodes) = shop.stop_parts().await;
-            // A node that has stopped by itself is the cause of whatever else has failed.
+            let Err(error) = shop.start_components(&config, &nodes).await else { return Ok(shop) };
+            let (services, stopped_nodes) = shop.stop_components().await;
+            // If a member has failed, report that as the root cause.
             if let Err(cause) = stopped_nodes {
                 return Err(lock_folders::explain(cause, &nodes));
             }
@@ -111,18 +111,18 @@ impl Shop {
         format!("http://127.0.0.1:{}", self.resources.config.ports.front_door)
     }
 
-    /// Stops all parts within 5 s. Requests in progress may finish. The lock cluster stops last, because the
+    /// Stops the shop within 5 s. In-flight requests may finish. The lock cluster stops last, because the
     /// services close their sessions there.
     ///
     /// # Errors
-    /// Names a part that failed.
+    /// Names a component that failed.
     pub async fn stop(self) -> anyhow::Result<()> {
-        let (services, nodes) = self.stop_parts().await;
+        let (services, nodes) = self.stop_components().await;
         nodes.and(services)
     }
 
-    /// Returns how the services have ended, and how the members have.
-    async fn stop_parts(self) -> (anyhow::Result<()>, anyhow::Result<()>) {
+    /// Stops everything. Returns the services' result, then the lock cluster members'.
+    async fn stop_components(self) -> (anyhow::Result<()>, anyhow::Result<()>) {
         self.shutdown.cancel();
         let services = self.services.into_iter();
         let stopped = join_all(services.map(async |(name, service)| {
@@ -133,8 +133,8 @@ impl Shop {
         (stopped.into_iter().collect(), nodes.into_iter().collect())
     }
 
-    async fn start_parts(&mut self, config: &ShopConfig, nodes: &[NodeConfig]) -> anyhow::Result<()> {
-        // At the same moment: a node that starts alone would warn that it cannot reach the others.
+    async fn start_components(&mut self, config: &ShopConfig, nodes: &[NodeConfig]) -> anyhow::Result<()> {
+        // Start the members concurrently, or the first would warn that its peers are unreachable.
         let starting = nodes.iter().map(|node| {
             let mut setup = NodeSetup::new(node.clone());
             setup.timing = config.max_round_trip;
@@ -150,16 +150,16 @@ impl Shop {
             }
         }
         started.map_err(|cause| lock_folders::explain(cause, nodes))?;
-        // While a request is in a critical section of inventory, other buyers wait. With its own thread it
-        // does not wait for the rest of the shop, which sells more under `raft`. The front door's thread
-        // answers more buyers when an event is sold out.
-        let inventory = self.keep_thread(OwnThread::start("inventory")?);
-        let front_door = self.keep_thread(OwnThread::preferring_answers("front-door")?);
+        // Other buyers wait while a request is in inventory's critical section. A dedicated thread keeps that
+        // request from queuing behind other tasks, which raises throughput with `raft`. The front door's
+        // thread raises throughput once an event is sold out.
+        let inventory = self.keep_thread(DedicatedThread::start("inventory")?);
+        let front_door = self.keep_thread(DedicatedThread::prioritizing_responses("front-door")?);
         let main = Handle::current();
         let stop = || self.shutdown.clone();
-        // The lock of the data folder protects only the databases in that folder.
+        // The folder lock does not cover databases elsewhere, so a run id keeps a second shop out of those.
         let run = config.server_url().map(|_| ShopRun::random());
-        // One after the other: the first instance of a service creates its database.
+        // Start sequentially, because a service's first instance creates its database.
         let starts: [(&str, &Handle, Starting); 8] = [
             ("the gateway", &main, card_gateway::start(config.gateway(), stop())),
             ("inventory-1", &inventory, inventory::start_in(run, config.inventory(0), stop())),
@@ -175,31 +175,30 @@ impl Shop {
             self.services.push((name, started?));
         }
         let ready = async {
-            // Two nodes are enough to sell. The third may be about to stop, because the others refuse its
-            // disk.
+            // Wait for every member. Two are enough to sell, but the third may be about to exit because its
+            // peers reject its data.
             for node in nodes {
-                ready::wait(&format!("http://{}", node.client_addr), READY_WITHIN).await?;
+                ready::wait(&format!("http://{}", node.client_addr), READY_TIMEOUT).await?;
             }
-            if ready::wait(&self.front_door(), USUALLY_READY_WITHIN).await.is_ok() {
+            if ready::wait(&self.front_door(), SLOW_START_WARNING_AFTER).await.is_ok() {
                 return Ok(());
             }
-            if let Err(why) = self.ask_services().await {
+            if let Err(why) = self.check_services_ready().await {
                 tracing::warn!(
                     "the shop cannot sell yet; waiting up to {} s: {why:#}",
-                    READY_WITHIN.as_secs()
+                    READY_TIMEOUT.as_secs()
                 );
             }
-            match ready::wait(&self.front_door(), READY_WITHIN).await {
+            match ready::wait(&self.front_door(), READY_TIMEOUT).await {
                 Ok(()) => Ok(()),
-                Err(why) => self.ask_services().await.and(Err(why)),
+                Err(why) => self.check_services_ready().await.and(Err(why)),
             }
         };
         self.shutdown.run_until_cancelled(ready).await.context("the shop was stopped before it was ready")?
     }
 
-    /// Fails with the reason of the first service that is not ready. The front door only knows which one that
-    /// is.
-    async fn ask_services(&self) -> anyhow::Result<()> {
+    /// Fails with the reason why the first unready service is not ready. The front door knows only its name.
+    async fn check_services_ready(&self) -> anyhow::Result<()> {
         for (name, service) in &self.services {
             let why = ready::wait(&format!("http://{}", service.addr), Duration::from_secs(1)).await;
             why.with_context(|| format!("{name} is not ready"))?;
@@ -207,16 +206,16 @@ impl Shop {
         Ok(())
     }
 
-    /// Keeps a thread as long as the shop, and returns its runtime.
-    fn keep_thread(&mut self, thread: OwnThread) -> Handle {
+    /// Keeps a thread alive for the shop's lifetime, and returns its runtime.
+    fn keep_thread(&mut self, thread: DedicatedThread) -> Handle {
         let runtime = thread.runtime.clone();
         self.threads.push(thread);
         runtime
     }
 }
 
-/// Checks all stores before the first is upgraded. Otherwise one store that is refused would leave data that
-/// no version opens.
+/// Validates all databases and lock folders before any is upgraded. Otherwise one rejected store would leave
+/// a partial upgrade that no version can open.
 async fn check_stores(config: &ShopConfig, nodes: &[NodeConfig]) -> anyhow::Result<()> {
     lock_folders::check(nodes)?;
     if config.server_url().is_some_and(|url| url.starts_with("sqlite:") && url.ends_with(char::is_whitespace))

@@ -1,8 +1,8 @@
-//! Notices that the folders of the three lock nodes do not belong together, and says how to repair that.
+//! Detects inconsistent data folders among the three lock cluster members, and explains the repair.
 //!
-//! A node without its disk must not rejoin (decision 0016), and a new cluster needs three empty folders
-//! (decision 0021). The shop does not delete the remaining folders itself: that ends the locks of other
-//! clients and lowers their fencing tokens, and the missing folder may only have been moved.
+//! A member that lost its disk must not rejoin (decision 0016), and a new cluster needs three empty folders
+//! (decision 0021). The shop does not delete the remaining folders itself: that would drop other clients'
+//! locks and lower their fencing tokens, and the missing folder may only have been moved.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -10,7 +10,7 @@ use std::path::Path;
 use anyhow::anyhow;
 use lock_node::{NodeConfig, Stored};
 
-/// Checks that the nodes can continue their cluster, or found one. Changes nothing.
+/// Checks that the members can resume their cluster, or bootstrap a new one. Read-only.
 pub(crate) fn check(nodes: &[NodeConfig]) -> anyhow::Result<()> {
     let stored = nodes.iter().map(Stored::read).collect::<anyhow::Result<Vec<_>>>();
     let stored = stored.map_err(|cause| explain(cause, nodes))?;
@@ -21,8 +21,8 @@ pub(crate) fn check(nodes: &[NodeConfig]) -> anyhow::Result<()> {
             Stored::Nothing if first_member.is_some() => "is missing or empty",
             Stored::Incomplete => "has lost some of its files",
             Stored::Member(_) if Some(stored) != first_member => "is from another shop",
-            // A first start that was killed leaves nodes without a cluster. Only the log knows whether their
-            // disks are its own.
+            // An interrupted bootstrap leaves members without a cluster id. Only the Raft log can tell
+            // whether their disks belong to this cluster.
             _ => continue,
         };
         problems.push(format!("{} {problem}", node.data_dir.display()));
@@ -33,7 +33,7 @@ pub(crate) fn check(nodes: &[NodeConfig]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Adds the repair to the error of a member, unless it says that the folders themselves are sound.
+/// Adds repair instructions to a member's error, unless the error shows that the folders are intact.
 pub(crate) fn explain(cause: anyhow::Error, nodes: &[NodeConfig]) -> anyhow::Error {
     match cause.downcast_ref().map(io::Error::kind) {
         // A newer version has written them, another process uses them, or the disk is full.
@@ -44,7 +44,7 @@ pub(crate) fn explain(cause: anyhow::Error, nodes: &[NodeConfig]) -> anyhow::Err
 
 /// Says how to get a working cluster, with a command to copy.
 fn advice(nodes: &[NodeConfig]) -> String {
-    let folders: Vec<_> = nodes.iter().map(|node| for_shell(&node.data_dir)).collect();
+    let folders: Vec<_> = nodes.iter().map(|node| shell_quote(&node.data_dir)).collect();
     format!(
         "If a lock folder was deleted, emptied or replaced, put it back. Or delete all three, and start \
          again:\n\n    rm -rf -- {}\n\n\
@@ -56,7 +56,7 @@ fn advice(nodes: &[NodeConfig]) -> String {
 }
 
 /// Quotes the absolute path, so that the command deletes the same folder wherever it is run.
-fn for_shell(folder: &Path) -> String {
+fn shell_quote(folder: &Path) -> String {
     let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
     let quote = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
     let mut word = String::new();

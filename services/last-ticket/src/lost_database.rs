@@ -7,11 +7,11 @@ use service_db::SqliteContents;
 
 use crate::ShopConfig;
 
-/// Logs a warning for each such file. Must run before the services create their schemas.
+/// Logs a warning for each missing or empty file. Must run before the services create their schemas.
 pub(crate) async fn warn(config: &ShopConfig) {
     let mut without_schema = Vec::new();
     let mut has_sales = false;
-    for (service, table_of_sales) in [
+    for (service, sales_table) in [
         (config.gateway().service, "entry"),
         (config.inventory(0).service, "hold"),
         (config.billing(0).service, "payment"),
@@ -21,7 +21,7 @@ pub(crate) async fn warn(config: &ShopConfig) {
         if !url.starts_with("sqlite:") {
             return;
         }
-        match SqliteContents::of(url, table_of_sales).await {
+        match SqliteContents::of(url, sales_table).await {
             Ok(SqliteContents::NoSchema(file)) => without_schema.push(file),
             Ok(SqliteContents::Rows) => has_sales = true,
             // The service itself reports a file that it cannot read.

@@ -16,8 +16,8 @@ use kit_output::{Output, errln};
 use last_ticket::lab;
 use service_kit::{limits, telemetry, traces};
 
-/// The threads of a purchase free each other's memory. With glibc's allocator, that takes a fifth of the time
-/// of a burst.
+/// A purchase often frees memory that another thread allocated. With glibc's allocator, that takes a fifth of
+/// a burst's time.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -34,7 +34,7 @@ fn main() -> ExitCode {
         Some(Command::Exercise(_)) => exercises::COULD_NOT_RUN,
         _ => 1,
     };
-    let variables = args.about_variables();
+    let variables = args.describe_variables();
     let status = run_in_runtime(args).inspect_err(|error| {
         errln!("Error: {error:?}");
         if let Some(variables) = variables {
@@ -48,8 +48,7 @@ fn main() -> ExitCode {
 }
 
 fn run_in_runtime(args: cli::Args) -> anyhow::Result<ExitCode> {
-    // In the whole shop, inventory and the front door have their own threads. So the other parts need one
-    // thread less.
+    // The all-in-one shop gives inventory and the front door dedicated threads, so it needs one worker fewer.
     let is_whole_shop = !matches!(args.command, Some(Command::Service(_)));
     let by_cores = thread::available_parallelism()?.get().saturating_sub(is_whole_shop.into()).max(1);
     let threads = args.worker_threads.map_or(by_cores, usize::from);
@@ -68,7 +67,7 @@ async fn run(args: cli::Args) -> anyhow::Result<ExitCode> {
     match args.command {
         Some(Command::Service(_)) => {
             telemetry::init(&args.telemetry);
-            if let Some(variables) = args.about_variables() {
+            if let Some(variables) = args.describe_variables() {
                 tracing::info!("{variables}");
             }
         }
@@ -90,7 +89,9 @@ async fn run(args: cli::Args) -> anyhow::Result<ExitCode> {
         Some(Command::Completions { shell }) => {
             kit_output::completions(shell, cli::Args::command(), "last-ticket");
         }
-        None => cli::run_all(args.shop, &args.named, &args.variables, args.stop.on_signal()?).await?,
+        None => {
+            cli::run_all(args.shop, &args.explicit_flags, &args.variables, args.stop.on_signal()?).await?
+        }
     }
     Ok(ExitCode::SUCCESS)
 }

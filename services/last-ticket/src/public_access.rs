@@ -1,7 +1,6 @@
-//! [`Invitation`]: what a shop needs when other people can reach it: an address for them, and a token for its
-//! presenter.
+//! Prepares a shop that other people can reach: a URL for the audience, and a token for the presenter.
 //!
-//! A token that outlives the process is never printed. The presenter gets a link that works once instead.
+//! A token that outlives the process is never printed. The presenter gets a one-time sign-in link instead.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -16,19 +15,19 @@ use service_kit::Secret;
 const CHECK_NETWORK_EVERY: Duration = Duration::from_secs(2);
 
 /// The addresses of a front door that other machines or containers can reach.
-pub(crate) struct Invitation {
+pub(crate) struct PublicAccess {
     /// The address for phones.
     pub(crate) url: String,
-    /// The rest of the presenter's line, after the `#` of the link.
+    /// The sign-in link's URL fragment, and any note printed after it.
     presenter: String,
-    /// The file in which the shop keeps a token that it has made.
+    /// Where the token is stored, if the shop generated a persistent one.
     token_file: Option<PathBuf>,
 }
 
-impl Invitation {
-    /// Invites to the whole shop, if its settings let phones in. Adds the token and the code of the link to
-    /// `config`.
-    pub(crate) fn to_shop(config: &mut ShopConfig) -> anyhow::Result<Option<Self>> {
+impl PublicAccess {
+    /// Sets up public access to the all-in-one shop, or returns `None` without `--phones` or `--public-url`.
+    /// Adds the presenter's token and the sign-in code to `config`.
+    pub(crate) fn for_shop(config: &mut ShopConfig) -> anyhow::Result<Option<Self>> {
         let Some(url) = config.public_url.clone().or_else(|| config.url_for_phones().current()) else {
             ensure!(
                 !config.phones,
@@ -47,8 +46,8 @@ impl Invitation {
         }))
     }
 
-    /// Invites to a front door in its own process. Adds the address and the secret of the link to `config`.
-    pub(crate) fn to_front_door(url: String, config: &mut boxoffice::Config) -> Self {
+    /// Sets up public access to a standalone front door. Adds the URL and the link's secret to `config`.
+    pub(crate) fn for_front_door(url: String, config: &mut boxoffice::Config) -> Self {
         config.public_url = PublicUrl::Fixed(url.clone());
         Self::new(url, &mut config.presenter.presenter_token, &mut config.link_code)
     }
@@ -56,24 +55,25 @@ impl Invitation {
     fn new(url: String, token: &mut Option<Secret>, code: &mut Option<Secret>) -> Self {
         let presenter = match token {
             Some(_) => format!("code={}  (works once)", code.insert(random_secret()).expose()),
-            // This token ends with the process, and the presenter has no other way to learn it.
+            // Print the token itself: it expires with the process, and the presenter has no other way to get
+            // it.
             None => format!("token={}", token.insert(random_secret()).expose()),
         };
         Self { url, presenter, token_file: None }
     }
 
-    /// Returns the lines of the start message. `door` is the address at which the presenter reaches the front
-    /// door.
-    pub(crate) fn lines(&self, door: &str) -> Vec<(&'static str, String)> {
-        let mut lines = vec![("for the presenter", format!("{door}/#{}", self.presenter))];
+    /// Returns the presenter's lines for the startup message. `base_url` is where the presenter reaches the
+    /// front door.
+    pub(crate) fn lines(&self, base_url: &str) -> Vec<(&'static str, String)> {
+        let mut lines = vec![("for the presenter", format!("{base_url}/#{}", self.presenter))];
         if let Some(file) = &self.token_file {
             lines.push(("presenter's token", format!("in the file {}", file.display())));
         }
         lines
     }
 
-    /// Prints the address for phones each time that it changes. Never returns.
-    pub(crate) async fn follow_network(mut self, public_url: PublicUrl) {
+    /// Prints the URL for phones whenever it changes. Never returns.
+    pub(crate) async fn watch_network(mut self, public_url: PublicUrl) {
         loop {
             tokio::time::sleep(CHECK_NETWORK_EVERY).await;
             if let Some(url) = public_url.current().filter(|url| *url != self.url) {

@@ -1,4 +1,4 @@
-//! Reads the value of `--public-url`, and refuses an address at which the page cannot work.
+//! Parses `--public-url`, and rejects URLs at which the web page cannot work.
 
 use std::ffi::OsStr;
 
@@ -8,7 +8,8 @@ use clap::{Arg, Command};
 use reqwest::Url;
 use service_kit::input::shop_url;
 
-/// Unlike clap's own parsers, it does not repeat a wrong value, which may contain a password.
+/// The flag's value parser. Unlike clap's own, it never echoes an invalid value, which may contain a
+/// password.
 #[derive(Clone)]
 pub(crate) struct Parser;
 

@@ -1,8 +1,8 @@
-//! [`Resources`]: the data folder and the ports of one shop, taken before any of its parts starts.
+//! Reserves a shop's data folder and ports before any component starts.
 //!
-//! Several shops may start on one machine at the same moment. Each listens on all its ports first, so it
-//! never has the address of another shop's part in its settings. The ports of one flag stay together. If they
-//! may move, the shop tries the defaults, then the ports to which they have moved before, then free ones.
+//! Several shops may start on one machine at once. Each binds all its ports first, so its settings never
+//! point at another shop. A flag's ports are reassigned as a group, if at all: the shop tries the defaults,
+//! then the ports that it last used instead, then any free ones.
 
 use std::fs::{self, File, TryLockError};
 use std::net::Ipv4Addr;
@@ -14,32 +14,30 @@ use service_kit::{ReservedPort, free_ports};
 
 use crate::ShopConfig;
 
-/// The file whose lock says that a shop uses this folder. The system releases the lock when the process ends.
+/// Locked while a shop uses the folder. The OS releases the lock when the process exits.
 const LOCK_FILE: &str = "shop.lock";
-/// The ports that have moved, as flags. It is only a preference, so it may be lost or damaged.
+/// Records reassigned ports, one flag per line. It is only a hint, so loss or corruption is harmless.
 const PORTS_FILE: &str = "ports";
-/// How often free ports are chosen. Another program may take one before the shop listens on it.
-const TRIES: usize = 10;
+/// Attempts to pick free ports. Another program may take one before the shop binds it.
+const ATTEMPTS_MAX: usize = 10;
 
 /// The data folder and the ports that a shop owns, with its settings. Dropping it releases them.
 #[derive(Debug)]
 pub struct Resources {
-    /// The settings, with the ports that the shop has got.
+    /// The settings, updated with the ports actually reserved.
     pub config: ShopConfig,
     moved: Vec<String>,
-    // The ports are released first: the next shop in this folder needs them.
+    // Dropped before the folder lock, because the next shop in this folder needs the ports.
     _ports: Vec<ReservedPort>,
     _folder: FolderLock,
 }
 
 impl Resources {
-    /// Checks the strategy, locks the data folder, and listens on all ports. `may_move` says of a flag, such
-    /// as `--gateway-port`, whether other ports may replace those in `config`. The front door's port never
-    /// moves.
+    /// Checks the strategy, locks the data folder, and binds all ports. `may_move` gets a flag, such as
+    /// `--gateway-port`, and returns whether its ports may be reassigned. The front door's port never is.
     ///
     /// # Errors
-    /// The shop cannot serve its strategy, another shop uses the folder, or a port that may not move is
-    /// taken.
+    /// The shop cannot serve its strategy, another shop uses the folder, or a fixed port is in use.
     pub async fn take(mut config: ShopConfig, may_move: impl Fn(&str) -> bool) -> anyhow::Result<Self> {
         crate::ready::check_strategy(&config).await?;
         let folder = FolderLock::take(&config.data_dir)?;
@@ -49,7 +47,7 @@ impl Resources {
         let front_door_ip = config.boxoffice().listen.ip();
         let mut flags = config.ports.by_flag();
         let may_move = |flag: &str| flag != "--port" && may_move(flag);
-        // Named ports first, because one of them may be the default of another flag.
+        // Reserve fixed ports first, because one of them may be another flag's default.
         flags.sort_by_key(|(flag, _)| may_move(flag));
         let mut reserved = Vec::new();
         let mut moved = Vec::new();
@@ -57,14 +55,14 @@ impl Resources {
             if !may_move(flag) {
                 let ip = if flag == "--port" { front_door_ip } else { Ipv4Addr::LOCALHOST.into() };
                 for port in ports {
-                    let named = reserve_named(flag, (ip, *port).into(), &reserved)?;
-                    *port = named.port();
-                    reserved.push(named);
+                    let fixed = reserve_fixed(flag, (ip, *port).into(), &reserved)?;
+                    *port = fixed.port();
+                    reserved.push(fixed);
                 }
             } else if let Some(defaults) = reserve_all(ports) {
                 reserved.extend(defaults);
             } else {
-                let others = reserve_others(ports_in(&earlier, flag), ports.len())
+                let others = reserve_replacements(ports_in(&earlier, flag), ports.len())
                     .with_context(|| format!("cannot find free ports: set them with {flag}"))?;
                 for (port, other) in ports.iter_mut().zip(&others) {
                     *port = other.port();
@@ -83,7 +81,7 @@ impl Resources {
         Ok(Self { config, moved, _ports: reserved, _folder: folder })
     }
 
-    /// Returns each flag whose ports have moved, with its value: `--billing-ports 10001,10002`.
+    /// Returns each flag whose ports were reassigned, with its value: `--billing-ports 10001,10002`.
     pub fn moved(&self) -> &[String] {
         &self.moved
     }
@@ -115,12 +113,12 @@ impl FolderLock {
 
 impl Drop for FolderLock {
     fn drop(&mut self) {
-        // Closing is not enough while a child process that is starting has a copy of the descriptor.
+        // Closing is not enough: a child process between fork and exec has a copy of the descriptor.
         let _ = self.0.unlock();
     }
 }
 
-fn reserve_named(
+fn reserve_fixed(
     flag: &str,
     addr: std::net::SocketAddr,
     own: &[ReservedPort],
@@ -143,12 +141,12 @@ fn reserve_all(ports: &[u16]) -> Option<Vec<ReservedPort>> {
     ports.iter().map(|&port| ReservedPort::new((Ipv4Addr::LOCALHOST, port).into()).ok()).collect()
 }
 
-fn reserve_others(earlier: Option<Vec<u16>>, count: usize) -> Option<Vec<ReservedPort>> {
-    let free = (0..TRIES).map_while(|_| free_ports(count).ok());
+fn reserve_replacements(earlier: Option<Vec<u16>>, count: usize) -> Option<Vec<ReservedPort>> {
+    let free = (0..ATTEMPTS_MAX).map_while(|_| free_ports(count).ok());
     earlier.filter(|ports| ports.len() == count).into_iter().chain(free).find_map(|ports| reserve_all(&ports))
 }
 
-/// Returns the ports of a flag in the text of [`PORTS_FILE`].
+/// Parses a flag's ports from the contents of [`PORTS_FILE`].
 fn ports_in(text: &str, flag: &str) -> Option<Vec<u16>> {
     let ports = text.lines().find_map(|line| line.strip_prefix(flag)?.strip_prefix(' '))?;
     ports.split(',').map(|port| port.parse().ok()).collect()

@@ -1,5 +1,4 @@
-//! The secrets that the shop makes for itself. The first start that needs one creates it beside the data,
-//! readable by its owner only.
+//! Generates the shop's secrets on first use, and stores them in the data folder with owner-only permissions.
 
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -8,8 +7,8 @@ use std::path::Path;
 use anyhow::Context as _;
 use lock_node::Secret;
 
-/// Returns the secret by which the lock nodes recognize each other. They run in this process, but every user
-/// of the machine can connect to their ports.
+/// Returns the secret that authenticates lock cluster members to each other. They all run in this process,
+/// but any local user can connect to their ports.
 pub(crate) fn peer_secret(data_dir: &Path) -> anyhow::Result<Secret> {
     read_or_create(&data_dir.join("peer-secret"))
 }
@@ -17,7 +16,7 @@ pub(crate) fn peer_secret(data_dir: &Path) -> anyhow::Result<Secret> {
 /// Reads the secret in this file, or creates it.
 pub(crate) fn read_or_create(path: &Path) -> anyhow::Result<Secret> {
     let context = || format!("cannot read or create the secret in {}", path.display());
-    // A first start that was killed may have left the file empty. No data depends on the secret.
+    // A crash during the first startup can leave the file empty. Replacing it is safe: no data depends on it.
     if path.metadata().is_ok_and(|file| file.len() == 0) {
         std::fs::remove_file(path).with_context(context)?;
     }

@@ -15,7 +15,7 @@ use service_kit::{LockArgs, ServiceArgs, input};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::public_access::{Invitation, random_secret};
+use crate::public_access::{PublicAccess, random_secret};
 use crate::welcome;
 
 /// One instance of one service.
@@ -116,7 +116,7 @@ struct HostArgs {
         env = "EMBED_LOCK_NODE_IN",
         value_name = "INSTANCE",
         value_parser = NonEmptyStringValueParser::new(),
-        // With the default name, each replica could take itself for the host.
+        // With the default instance name, every replica could consider itself the host.
         requires_all = ["embed_lock_node", "instance"]
     )]
     embed_lock_node_in: Option<String>,
@@ -158,7 +158,7 @@ impl Service {
 
     async fn serve(self, shutdown: CancellationToken) -> anyhow::Result<()> {
         let stop = shutdown.clone();
-        let mut invitation = None;
+        let mut access = None;
         let (member, start) = match self {
             Self::Inventory(args) => {
                 let Hosting { mut config, member, .. } = *args;
@@ -184,20 +184,20 @@ impl Service {
             Self::Gateway(args) => (None, card_gateway::start(args.config, stop)),
             Self::Boxoffice(args) => {
                 let FrontDoor { mut config, public_url, local_url } = *args;
-                invitation = public_url.map(|url| (Invitation::to_front_door(url, &mut config), local_url));
+                access = public_url.map(|url| (PublicAccess::for_front_door(url, &mut config), local_url));
                 let token = &mut config.presenter.presenter_token;
-                // Others in the network can reach this address. Without a token they could create events.
+                // This address is reachable from the network, so without a token anyone could create events.
                 if token.is_none() && !config.listen.ip().is_loopback() {
                     announce!("presenter's token {}", token.insert(random_secret()).expose());
                 }
                 (None, boxoffice::start(config, stop))
             }
         };
-        let served = match (start.await, invitation) {
-            (Ok(running), Some((invitation, local_url))) => {
+        let served = match (start.await, access) {
+            (Ok(running), Some((access, local_url))) => {
                 let _printing = AbortOnDropHandle::new(tokio::spawn(welcome::print_when_ready(
                     running.addr,
-                    invitation,
+                    access,
                     local_url,
                 )));
                 running.join().await
@@ -237,11 +237,11 @@ impl HostArgs {
     }
 }
 
-/// Refuses a strategy that this instance of inventory cannot serve, before it or its lock node creates data.
+/// Rejects a strategy that this inventory instance cannot serve, before it or its member creates data.
 fn check_strategy(config: &inventory::Config, node: &EmbeddedNodeArgs) -> anyhow::Result<()> {
     let mut guard = config.guard.clone();
     if node.embed_lock_node.is_some() {
-        // The instance gets the URLs of the members later. The check only needs to know that there are some.
+        // The real member URLs are filled in later. The check only needs a non-empty list.
         guard.cluster = service_kit::args::defaults();
     }
     guard.check(&config.service.database_url)

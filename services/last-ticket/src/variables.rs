@@ -1,22 +1,21 @@
-//! [`Variables`]: the environment variables from which this run has taken settings.
+//! Tracks which environment variables supplied settings.
 //!
-//! Names such as `DATABASE_URL` and `PORT` are common, so a shell may have them for another project. The
-//! start message and the errors name each variable that was used. Their values may be secret, and are not
-//! shown.
+//! Names such as `DATABASE_URL` and `PORT` are common, so they may have been set for another project. The
+//! startup message and errors therefore name each variable in use, but not its value, which may be secret.
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
 
-/// `loadtest` passes its own flags on as variables, and lists their names in this one. The user has not set
-/// them.
+/// Lists the variables that `loadtest` derived from its own flags. They are not reported, because the user
+/// did not set them.
 const FROM_FLAGS: &str = "LAST_TICKET_FROM_FLAGS";
 
-/// The names of the variables.
+/// The names of the environment variables in use.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Variables(Vec<String>);
 
 impl Variables {
-    /// Finds the variables that have given a value to a flag of the chosen command.
+    /// Finds the variables that set a flag of the selected command.
     pub(crate) fn used_by(command: &Command, matches: &ArgMatches) -> Self {
         if let Some((name, matches)) = matches.subcommand()
             && let Some(command) = command.find_subcommand(name)
@@ -32,12 +31,12 @@ impl Variables {
         Self(names.filter(|name| !from_flags.split(',').any(|listed| listed == name)).collect())
     }
 
-    /// Returns the names as a list for people, unless there are none.
+    /// Returns the comma-separated names, or `None` if there are none.
     pub(crate) fn list(&self) -> Option<String> {
         (!self.0.is_empty()).then(|| self.0.join(", "))
     }
 
-    /// Returns words that name the variable as the source of a setting, if it is the source.
+    /// Returns the suffix ` (from the variable NAME)` if that variable is in use, or an empty string.
     pub(crate) fn source(&self, name: &str) -> String {
         if self.0.iter().any(|used| used == name) {
             format!(" (from the variable {name})")

@@ -1,4 +1,4 @@
-//! A shop whose databases do not accept writes says that nothing was done, and is not ready until they do.
+//! While its databases reject writes, the shop is not ready, and tells buyers that nothing was done.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -11,54 +11,53 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::support::client::{BEFORE_HOLDS_EXPIRE, assert_kept, send_retrying};
-use crate::support::{AllInOne, Door, Reply, free_ports, program};
+use crate::support::client::{BEFORE_HOLDS_EXPIRE, assert_audit_passes, send_retrying};
+use crate::support::{AllInOne, ApiClient, Reply, free_ports, program};
 
-async fn buy(door: &Door, event: &EventId, buyer: &str, strategy: &str) -> Reply {
+async fn buy(api: &ApiClient, event: &EventId, buyer: &str, strategy: &str) -> Reply {
     let order = json!({ "buyer": buyer, "items": [{ "event_id": event, "quantity": 1 }], "card": "card_ok" });
-    send_retrying(door.purchase(buyer, &order).header("lock-strategy", strategy)).await
+    send_retrying(api.purchase(buyer, &order).header("lock-strategy", strategy)).await
 }
 
-/// Waits until `/readyz` of the front door and of each instance has this status.
-async fn all_answer(door: &Door, status: u16) {
-    let ports = door.ports();
+/// Waits until `/readyz` returns `status` on the front door and every instance.
+async fn wait_for_readyz(api: &ApiClient, status: u16) {
+    let ports = api.ports();
     for port in
         [&ports.checkout[..], &ports.inventory, &ports.billing, &[ports.gateway, ports.front_door]].concat()
     {
         eventually(DEADLINE, &format!("{status} from /readyz on port {port}"), async || {
-            (send_retrying(door.request_on(port, Method::GET, "/readyz")).await.status == status)
-                .then_some(())
+            (send_retrying(api.request_on(port, Method::GET, "/readyz")).await.status == status).then_some(())
         })
         .await;
     }
 }
 
-/// Sells one ticket before `stop`, none until `resume`, and then one to each buyer that was refused.
-async fn pauses(
-    door: &Door,
+/// Sells one ticket before `stop`, none until `resume`, and then one to each rejected buyer.
+async fn assert_sales_pause(
+    api: &ApiClient,
     name: &str,
     strategies: &[&str],
     stop: impl AsyncFnOnce(),
     resume: impl AsyncFnOnce(),
 ) {
-    let event = door.event(name, 10).await;
-    buy(door, &event, name, "raft").await.is(201);
-    door.at_rest_within(&event, BEFORE_HOLDS_EXPIRE).await;
+    let event = api.event(name, 10).await;
+    buy(api, &event, name, "raft").await.is(201);
+    api.settled_audit_within(&event, BEFORE_HOLDS_EXPIRE).await;
     stop().await;
-    all_answer(door, 503).await;
+    wait_for_readyz(api, 503).await;
     for strategy in strategies {
         let refused =
-            buy(door, &event, &format!("{name}-{strategy}"), strategy).await.problem(503, "database-busy");
+            buy(api, &event, &format!("{name}-{strategy}"), strategy).await.problem(503, "database-busy");
         assert!(refused.body["detail"].as_str().unwrap().ends_with("nothing was done"), "{}", refused.body);
     }
-    assert_eq!(door.get(&format!("/v1/events/{event}")).await.is(200).body["available"], 9);
+    assert_eq!(api.get(&format!("/v1/events/{event}")).await.is(200).body["available"], 9);
     resume().await;
-    all_answer(door, 200).await;
+    wait_for_readyz(api, 200).await;
     for strategy in strategies {
-        buy(door, &event, &format!("{name}-{strategy}"), strategy).await.is(201);
+        buy(api, &event, &format!("{name}-{strategy}"), strategy).await.is(201);
     }
-    let audit = door.at_rest_within(&event, BEFORE_HOLDS_EXPIRE).await;
-    assert_kept(&audit);
+    let audit = api.settled_audit_within(&event, BEFORE_HOLDS_EXPIRE).await;
+    assert_audit_passes(&audit);
     assert_eq!(audit.sold, 1 + strategies.len() as i64);
 }
 
@@ -69,14 +68,14 @@ async fn on_a_standby_and_on_a_read_only_server_nothing_is_done_and_no_part_is_r
     let shop = AllInOne::in_database(db).await;
     let (db, strategies) = (shop.db(), ["raft", "atomic", "row", "advisory"]);
     let promote = async || db.administer(&["select pg_promote()"]).await;
-    pauses(&shop.door, "standby", &strategies, async || db.become_standby().await, promote).await;
+    assert_sales_pause(&shop.api, "standby", &strategies, async || db.become_standby().await, promote).await;
 
     let read_only = async |value: &str| {
         let set = format!("alter system set default_transaction_read_only = {value}");
         db.administer(&[&set, "select pg_reload_conf()"]).await;
     };
-    pauses(
-        &shop.door,
+    assert_sales_pause(
+        &shop.api,
         "read-only",
         &strategies,
         async || read_only("on").await,
@@ -86,8 +85,7 @@ async fn on_a_standby_and_on_a_read_only_server_nothing_is_done_and_no_part_is_r
     shop.stop().await;
 }
 
-/// Runs a script that may mount a file system, with `$0` as its folder. The mount is visible only to that
-/// process.
+/// Returns a command that mounts a 16 MiB tmpfs at `folder` (`$0`) in a private namespace, and runs `script`.
 fn with_a_small_disk(folder: &Path, script: &str) -> Command {
     let mut command = testkit::command("unshare");
     let script = format!("mount -t tmpfs -o size=16m none \"$0\" && {script}");
@@ -98,23 +96,24 @@ fn with_a_small_disk(folder: &Path, script: &str) -> Command {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_a_full_disk_nothing_is_done_and_no_part_is_ready() {
-    // A lock node stops on a full disk, so theirs is another one.
+    // Members exit on a full disk, so their folders are linked to another file system.
     const START: &str =
         r#"for n in 1 2 3; do mkdir "$0-$n"; ln -s "$0-$n" "$0/lock-node-$n"; done; exec "$@""#;
-    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let dir = tempfile::tempdir().unwrap();
+    let ports = free_ports();
     let data = dir.path().join("data");
     std::fs::create_dir(&data).unwrap();
     if !with_a_small_disk(&data, "true").output().await.is_ok_and(|mounted| mounted.status.success()) {
         return testkit::skip_on_this_system("a namespace in which it can mount a file system");
     }
-    let (mut command, roomy) = (with_a_small_disk(&data, START), program::command(&data, &ports));
-    command.arg(roomy.as_std().get_program()).args(roomy.as_std().get_args()).env("RUST_LOG", "error");
+    let (mut command, plain) = (with_a_small_disk(&data, START), program::command(&data, &ports));
+    command.arg(plain.as_std().get_program()).args(plain.as_std().get_args()).env("RUST_LOG", "error");
     let mut shop = Program::spawn("last-ticket", command).unwrap();
     shop.ready(DEADLINE).await;
 
     let filler = format!("/proc/{}/root{}/filler", shop.pid().unwrap(), data.display());
     let fill = async || {
-        // A check of readiness may have used some room at the first try.
+        // Repeat, because a readiness probe may have been using some space during the first attempt.
         for _ in 0..3 {
             let mut file = std::fs::File::options().create(true).append(true).open(&filler).unwrap();
             let error = std::io::copy(&mut std::io::repeat(1), &mut file).unwrap_err();
@@ -122,29 +121,30 @@ async fn on_a_full_disk_nothing_is_done_and_no_part_is_ready() {
         }
     };
     let empty = async || std::fs::remove_file(&filler).unwrap();
-    pauses(&Door::at(&ports), "full", &["raft", "atomic"], fill, empty).await;
+    assert_sales_pause(&ApiClient::at(&ports), "full", &["raft", "atomic"], fill, empty).await;
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_start_on_a_disk_with_too_little_room_says_so() {
-    // The shop runs once, so that its files exist. Then the disk is filled, except for so many KiB.
+async fn startup_reports_insufficient_disk_space() {
+    // Run the shop once to create its files, then fill the disk except for `$ROOM` KiB.
     const START: &str = r#"for n in 1 2 3; do mkdir "$0-$n"; ln -s "$0-$n" "$0/lock-node-$n"; done
         mkfifo "$0-output"; "$@" >"$0-output" 2>/dev/null & exec 3<"$0-output"; read ready <&3; kill $!; wait
         head -c ${ROOM}K /dev/zero >"$0/room"; cat /dev/zero >"$0/filler" 2>/dev/null; rm "$0/room"; exec "$@""#;
     let cases = [("0", "the disk is full"), ("240", "the shop cannot sell yet")];
-    // The second case waits for seconds, until the start gives its warning.
+    // The second case takes seconds, because it waits for the startup warning.
     let cases =
         cases.into_iter().take(if thorough::enabled!() { 2 } else { 1 }).map(async |(room, words)| {
-            let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+            let dir = tempfile::tempdir().unwrap();
+            let ports = free_ports();
             let data = dir.path().join("data");
             std::fs::create_dir(&data).unwrap();
             if !with_a_small_disk(&data, "true").output().await.is_ok_and(|mounted| mounted.status.success())
             {
                 return testkit::skip_on_this_system("a namespace in which it can mount a file system");
             }
-            let (mut command, roomy) = (with_a_small_disk(&data, START), program::command(&data, &ports));
-            command.arg(roomy.as_std().get_program()).args(roomy.as_std().get_args()).env("ROOM", room);
+            let (mut command, plain) = (with_a_small_disk(&data, START), program::command(&data, &ports));
+            command.arg(plain.as_std().get_program()).args(plain.as_std().get_args()).env("ROOM", room);
             let mut shop = command.stderr(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
             let (mut log, mut seen) = (BufReader::new(shop.stderr.take().unwrap()), String::new());
             while !seen.contains(words) {
@@ -159,31 +159,35 @@ async fn a_start_on_a_disk_with_too_little_room_says_so() {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shop_whose_files_cannot_grow_is_not_ready() {
-    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
-    let (door, _shop) = (Door::at(&ports), program::start_without_room(dir.path(), &ports).await);
-    let event = door.event("limit", 1000).await;
+    let dir = tempfile::tempdir().unwrap();
+    let ports = free_ports();
+    let api = ApiClient::at(&ports);
+    let _shop = program::start_with_file_size_limit(dir.path(), &ports).await;
+    let event = api.event("limit", 1000).await;
     for buyer in 0..1000 {
-        let reply = buy(&door, &event, &format!("buyer-{buyer}"), "atomic").await;
+        let reply = buy(&api, &event, &format!("buyer-{buyer}"), "atomic").await;
         if reply.status != 201 {
             assert_ne!(reply.slug(), "outcome-unknown");
             break;
         }
     }
-    eventually(DEADLINE, "not ready", async || (door.get("/readyz").await.status == 503).then_some(())).await;
+    eventually(DEADLINE, "not ready", async || (api.get("/readyz").await.status == 503).then_some(())).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_its_database_files_the_shop_sells_nothing_and_says_why() {
-    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
-    let (door, _shop) = (Door::at(&ports), program::start(dir.path(), &ports).await);
-    let event = door.event("deleted", 10).await;
-    buy(&door, &event, "before", "raft").await.is(201);
+    let dir = tempfile::tempdir().unwrap();
+    let ports = free_ports();
+    let api = ApiClient::at(&ports);
+    let _shop = program::start(dir.path(), &ports).await;
+    let event = api.event("deleted", 10).await;
+    buy(&api, &event, "before", "raft").await.is(201);
     let files = dir.path().read_dir().unwrap().map(|file| file.unwrap().path());
     files.filter(|path| path.is_file()).for_each(|file| std::fs::remove_file(file).unwrap());
 
-    all_answer(&door, 503).await;
-    buy(&door, &event, "after", "raft").await.problem(503, "outcome-unknown");
-    let checks = send_retrying(door.request_on(ports.checkout[0], Method::GET, "/readyz")).await.body;
+    wait_for_readyz(&api, 503).await;
+    buy(&api, &event, "after", "raft").await.problem(503, "outcome-unknown");
+    let checks = send_retrying(api.request_on(ports.checkout[0], Method::GET, "/readyz")).await.body;
     assert!(checks["checks"]["database"]["detail"].as_str().unwrap().contains("was deleted"), "{checks}");
 }
 
@@ -191,7 +195,8 @@ async fn without_its_database_files_the_shop_sells_nothing_and_says_why() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shop_whose_folder_is_emptied_or_removed_exits_and_says_why() {
     for keeps_folder in [true, false] {
-        let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+        let dir = tempfile::tempdir().unwrap();
+        let ports = free_ports();
         let (data, log) = (dir.path().join("data"), dir.path().join("log"));
         let mut command = testkit::command("sh");
         let shop = program::command(&data, &ports);

@@ -6,19 +6,19 @@ use std::path::Path;
 
 use testkit::{DEADLINE, Program};
 
-use crate::support::program::{self};
-use crate::support::{Door, free_ports};
+use crate::support::program;
+use crate::support::{ApiClient, free_ports};
 
 const DATABASES: [&str; 4] = ["billing.db", "checkout.db", "gateway.db", "inventory.db"];
 
 /// Starts a shop in `dir`, uses it, and stops it.
-async fn run_in(dir: &Path, data_dir: &OsStr, variables: &[(&str, &str)], work: impl AsyncFnOnce(Door)) {
+async fn run_in(dir: &Path, data_dir: &OsStr, variables: &[(&str, &str)], work: impl AsyncFnOnce(ApiClient)) {
     let ports = free_ports();
     let mut command = program::command(Path::new(data_dir), &ports);
     command.current_dir(dir).envs(variables.iter().copied());
     let mut shop = Program::spawn("last-ticket", command).unwrap();
     shop.ready(DEADLINE).await;
-    work(Door::at(&ports)).await;
+    work(ApiClient::at(&ports)).await;
     assert!(shop.terminate(DEADLINE).await.success());
 }
 
@@ -36,10 +36,10 @@ async fn a_data_folder_can_have_any_name() {
             continue;
         }
         let dir = tempfile::tempdir().unwrap();
-        run_in(dir.path(), name, &[], async |door| drop(door.event("gala", 1).await)).await;
+        run_in(dir.path(), name, &[], async |api| drop(api.event("gala", 1).await)).await;
         assert_eq!(names_in(dir.path()), [name]);
         assert!(DATABASES.iter().all(|file| dir.path().join(name).join(file).exists()), "{name:?}");
-        run_in(dir.path(), name, &[], async |door| drop(door.get("/v1/events/gala").await.is(200))).await;
+        run_in(dir.path(), name, &[], async |api| drop(api.get("/v1/events/gala").await.is(200))).await;
     }
 }
 
@@ -66,7 +66,7 @@ async fn an_empty_variable_counts_as_not_set() {
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_variables_of_psql_complete_a_url_and_empty_ones_do_not() {
+async fn non_empty_psql_variables_complete_a_database_url() {
     let Some(db) = testkit::postgres().await else { return };
     let server: sqlx_postgres::PgConnectOptions = db.url().parse().unwrap();
     let (dir, port) = (tempfile::tempdir().unwrap(), server.get_port().to_string());
@@ -80,7 +80,7 @@ async fn the_variables_of_psql_complete_a_url_and_empty_ones_do_not() {
         ("PGSSLMODE", ""),
         ("PGOPTIONS", ""),
     ];
-    run_in(dir.path(), OsStr::new("shop"), &variables, async |door| drop(door.event("gala", 1).await)).await;
+    run_in(dir.path(), OsStr::new("shop"), &variables, async |api| drop(api.event("gala", 1).await)).await;
     let inventory = sqlx_postgres::PgPool::connect(&db.url_for("inventory")).await.unwrap();
     sqlx::query("select 1 from event where event_id = 'gala'").fetch_one(&inventory).await.unwrap();
 }

@@ -1,6 +1,7 @@
-//! A front door that finds a service by DNS, while its instance starts, stops and is replaced. The service is
-//! the card gateway, because it needs no other part. `libs/kit/src/calling/instances/tests.rs` has the cases
-//! with many instances.
+//! The front door discovers a service through DNS while its instance starts, stops and is replaced.
+//!
+//! The test uses the payment gateway, which has no dependencies. `service-kit`'s unit tests cover discovery
+//! of several instances.
 
 use std::path::Path;
 
@@ -10,55 +11,55 @@ use serde_json::{Value, json};
 use testkit::{DEADLINE, Program, end_of, eventually};
 use tokio::process::Command;
 
-use crate::support::client::{on, send_retrying};
-use crate::support::{Door, free_ports};
+use crate::support::client::{local_url, send_retrying};
+use crate::support::{ApiClient, free_ports};
 
 #[tokio::test]
-async fn an_instance_is_found_announces_its_stop_and_is_replaced() {
+async fn an_instance_is_discovered_drained_and_replaced() {
     let (ports, dir) = (free_ports(), tempfile::tempdir().unwrap());
-    let door = Door::at(&ports);
-    let _front_door = start(front_door(&ports, &on(ports.lock_clients[0]))).await;
+    let api = ApiClient::at(&ports);
+    let _front_door = start(front_door(&ports, &local_url(ports.lock_clients[0]))).await;
     eventually(DEADLINE, "the refusal names its cause", async || {
-        let refused = door.get("/openapi/gateway.json").await.problem(503, "gateway-unavailable");
+        let refused = api.get("/openapi/gateway.json").await.problem(503, "gateway-unavailable");
         refused.body["detail"].as_str().unwrap().contains("is not responding").then_some(())
     })
     .await;
 
     let mut first = start(gateway("gateway-abc", &ports, dir.path())).await;
-    wait_for_gateways(&door, json!([["gateway-abc", "up"]])).await;
-    let ask = async |path| send_retrying(door.request_on(ports.gateway, Method::GET, path)).await;
+    wait_for_gateways(&api, json!([["gateway-abc", "up"]])).await;
+    let ask = async |path| send_retrying(api.request_on(ports.gateway, Method::GET, path)).await;
     assert_eq!(ask("/readyz").await.is(200).header("connection"), None);
 
     testkit::signal(first.pid().unwrap(), "TERM");
-    wait_for_gateways(&door, json!([["gateway-abc", "unready"]])).await;
+    wait_for_gateways(&api, json!([["gateway-abc", "unready"]])).await;
     let is_stopping = async || (ask("/instance").await.body["stopping"] == true).then_some(());
     eventually(DEADLINE, "the instance announces its stop", is_stopping).await;
     assert_eq!(ask("/readyz").await.is(503).header("connection"), Some("close"));
-    door.get("/openapi/gateway.json").await.is(200);
+    api.get("/openapi/gateway.json").await.is(200);
     assert_eq!(first.terminate(DEADLINE).await.code(), Some(130), "a second signal ends the delay");
 
     let _second = start(gateway("gateway-xyz", &ports, dir.path())).await;
-    wait_for_gateways(&door, json!([["gateway-xyz", "up"]])).await;
-    door.get("/openapi/gateway.json").await.is(200);
+    wait_for_gateways(&api, json!([["gateway-xyz", "up"]])).await;
+    api.get("/openapi/gateway.json").await.is(200);
 
     // No member of the lock cluster runs. The shop cannot sell, but the page can show why.
-    door.get("/readyz").await.is(503);
+    api.get("/readyz").await.is(503);
     for path in ["/healthz", "/explore"] {
-        assert_eq!(door.request(Method::GET, path).send().await.unwrap().status(), 200, "{path}");
+        assert_eq!(api.request(Method::GET, path).send().await.unwrap().status(), 200, "{path}");
     }
 }
 
 #[tokio::test]
-async fn the_members_of_the_lock_cluster_must_be_listed() {
+async fn lock_cluster_urls_cannot_use_dns_discovery() {
     let ports = free_ports();
-    let mut command = front_door(&ports, &format!("dns+{}", on(ports.lock_clients[0])));
+    let mut command = front_door(&ports, &format!("dns+{}", local_url(ports.lock_clients[0])));
     let output = end_of(command.stderr(std::process::Stdio::piped()).spawn().unwrap(), None).await;
     assert!(String::from_utf8_lossy(&output.stderr).contains("not found by DNS"), "{output:?}");
 }
 
-async fn wait_for_gateways(door: &Door, expected: Value) {
+async fn wait_for_gateways(api: &ApiClient, expected: Value) {
     eventually(DEADLINE, &expected.to_string(), async || {
-        let topology = door.get("/v1/topology").await.body;
+        let topology = api.get("/v1/topology").await.body;
         let instances = topology["services"][3]["instances"].as_array().unwrap();
         let shown: Value = instances.iter().map(|it| json!([it["instance"], it["health"]])).collect();
         (shown == expected).then_some(())
@@ -69,8 +70,13 @@ async fn wait_for_gateways(door: &Door, expected: Value) {
 fn front_door(ports: &Ports, lock_url: &str) -> Command {
     let mut command = service("boxoffice", ports.front_door);
     command.args(["--gateway-url", &format!("dns+http://localhost:{}", ports.gateway)]);
-    command.args(["--checkout-urls", &on(ports.checkout[0]), "--inventory-urls", &on(ports.inventory[0])]);
-    command.args(["--billing-urls", &on(ports.billing[0]), "--lock-urls", lock_url]);
+    command.args([
+        "--checkout-urls",
+        &local_url(ports.checkout[0]),
+        "--inventory-urls",
+        &local_url(ports.inventory[0]),
+    ]);
+    command.args(["--billing-urls", &local_url(ports.billing[0]), "--lock-urls", lock_url]);
     command
 }
 

@@ -7,7 +7,7 @@ use ticketing_types::Strategy;
 const COLUMNS: usize = 80;
 /// A screen has 24 rows, and the next prompt needs one.
 const ROWS_MAX: usize = 23;
-const FLAGS_OF_HEADING_MAX: usize = 12;
+const FLAGS_PER_HEADING_MAX: usize = 12;
 
 fn command(line: &str) -> Command {
     let mut words = line.split(' ');
@@ -22,7 +22,7 @@ fn output_of(line: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Returns the flags that have their own entry in a help.
+/// Returns the flags that have their own entry in a help text.
 fn flags(help: &str) -> impl Iterator<Item = &str> {
     let entries = help.lines().filter(|line| line.starts_with("  -") || line.starts_with("      --"));
     entries.filter_map(|line| line.split(' ').find(|word| word.starts_with("--")))
@@ -42,9 +42,13 @@ fn the_short_help_fits_on_one_screen_and_the_long_one_has_headings() {
         assert!(needs_no_flag || flags(&short).count() > 0, "add `{name}` to the summaries of its help");
         assert!(flags(&short).all(|flag| flags(&long).any(|listed| listed == flag)), "{short}\n{long}");
 
-        assert!(long.lines().count() <= 200 && !flags(&long).any(|flag| flag == "--sticky-follow"), "{long}");
+        assert!(long.lines().count() <= 200, "{long}");
+        assert!(!flags(&long).any(|flag| flag == "--sticky-follow"), "{long}");
         for section in long.split("\n\n") {
-            assert!(flags(section).count() <= FLAGS_OF_HEADING_MAX, "{name} needs more headings:\n{section}");
+            assert!(
+                flags(section).count() <= FLAGS_PER_HEADING_MAX,
+                "{name} needs more headings:\n{section}"
+            );
         }
         let listed = long.lines().skip_while(|line| *line != "Commands:").take_while(|line| !line.is_empty());
         let below = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
@@ -83,7 +87,7 @@ fn the_error_for_a_wrong_value_names_its_variable() {
 }
 
 #[test]
-fn the_help_of_the_workshop_is_for_learners_and_the_flags_for_operators_still_work() {
+fn workshop_help_hides_the_operator_flags_which_still_work() {
     let help = output_of("last-ticket workshop --help");
     for word in ["OpenTelemetry", "SIGTERM"] {
         assert!(!help.contains(word), "{help}");

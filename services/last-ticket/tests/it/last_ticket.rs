@@ -4,7 +4,7 @@ use futures::StreamExt as _;
 use ticketing_types::Strategy;
 
 use crate::support::crowd::{assert_allowed, assert_retries_are_excused, outcomes};
-use crate::support::{AllInOne, Crowd, Manner, order};
+use crate::support::{AllInOne, Crowd, RetryPolicy, order};
 
 const BUYERS: u32 = 50;
 const REPETITIONS: u32 = if thorough::enabled!() { 200 } else { 4 };
@@ -18,14 +18,14 @@ async fn the_last_ticket_is_sold_once_in_each_repetition() {
     shop.stop().await;
 }
 
-/// Sells many last tickets, each to the same buyers.
+/// Repeatedly sells a one-seat event to the same group of buyers.
 pub(crate) async fn sells_the_last_ticket_once(shop: &AllInOne, buyers: u32, repetitions: u32) {
     let repetitions = futures::stream::iter(0..repetitions);
-    repetitions.for_each_concurrent(AT_ONCE, |repetition| one(shop, buyers, repetition)).await;
+    repetitions.for_each_concurrent(AT_ONCE, |repetition| run_repetition(shop, buyers, repetition)).await;
 }
 
-async fn one(shop: &AllInOne, buyers: u32, repetition: u32) {
-    let event = shop.door.event(&format!("last-{repetition}"), 1).await;
+async fn run_repetition(shop: &AllInOne, buyers: u32, repetition: u32) {
+    let event = shop.api.event(&format!("last-{repetition}"), 1).await;
     let orders = (0..buyers).map(|index| order(Strategy::Raft, "last", index, &[(&event, 1)]));
     // The buyers are the same in each repetition, so the keys must differ.
     let orders = orders.map(|order| buyers::Order {
@@ -33,14 +33,14 @@ async fn one(shop: &AllInOne, buyers: u32, repetition: u32) {
         ..order
     });
     let watch = testkit::StallWatch::start();
-    let records = Crowd::release(&shop.door.shop, orders.collect(), Manner::RetryUntilKnown).records().await;
+    let records = Crowd::start(&shop.api.shop, orders.collect(), RetryPolicy::UntilFinal).records().await;
     assert_allowed(&records);
     assert_retries_are_excused(&records, &[], &watch);
     let sold = records.iter().filter(|record| record.answer.is_completed()).count();
     assert_eq!(sold, 1, "repetition {repetition}: {:?}", outcomes(&records));
 
-    let charges = shop.door.charges_by_key(&event).await;
+    let charges = shop.api.charges_by_key(&event).await;
     assert_eq!(charges.values().sum::<i64>(), 1, "repetition {repetition}: {charges:?}");
-    let stock = shop.door.shop.event(&event).await.unwrap();
+    let stock = shop.api.shop.event(&event).await.unwrap();
     assert_eq!((stock.available, stock.held, stock.sold), (0, 0, 1), "repetition {repetition}");
 }

@@ -1,4 +1,4 @@
-//! The logs of the lock nodes and their majority, as the page gets them.
+//! The members' Raft logs and quorum status, as the front door serves them to the page.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -10,16 +10,16 @@ use crate::support::client::send_retrying;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
     let shop = AllInOne::on_sqlite().await;
-    let door = &shop.door;
-    let items = json!([{ "event_id": door.event("gala", 1).await, "quantity": 1 }]);
+    let api = &shop.api;
+    let items = json!([{ "event_id": api.event("gala", 1).await, "quantity": 1 }]);
     let order = json!({ "buyer": "ana", "items": items, "card": "card_ok" });
-    let purchase = send_retrying(door.purchase("key", &order)).await.is(201).body;
-    let row = send_retrying(door.request_on(door.ports().inventory[0], Method::GET, "/v1/events/gala/row"))
+    let purchase = send_retrying(api.purchase("key", &order)).await.is(201).body;
+    let row = send_retrying(api.request_on(api.ports().inventory[0], Method::GET, "/v1/events/gala/row"))
         .await
         .body;
 
     let logs = eventually(DEADLINE, "the payment's lock on three nodes", async || {
-        let logs = door.get("/v1/cluster/log").await.is(200).body["nodes"].as_array()?.clone();
+        let logs = api.get("/v1/cluster/log").await.is(200).body["nodes"].as_array()?.clone();
         (logs.iter().filter(|log| log.to_string().contains("payment/…")).count() == 3).then_some(logs)
     })
     .await;
@@ -30,13 +30,13 @@ async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
         };
         assert!(log["entries"].as_array().unwrap().iter().any(has_token), "{log}");
     }
-    // The front door leaves out a node that is slow.
+    // Poll, because the front door omits a member that responds slowly.
     eventually(DEADLINE, "three nodes to answer beyond the end of their logs", async || {
-        let beyond = door.get(&format!("/v1/cluster/log?from={}", i64::MAX)).await.is(200).body;
+        let beyond = api.get(&format!("/v1/cluster/log?from={}", i64::MAX)).await.is(200).body;
         (beyond["nodes"].as_array()?.len() == 3).then_some(())
     })
     .await;
-    door.get("/v1/cluster/log?from=-1").await.problem(400, "invalid-request");
+    api.get("/v1/cluster/log?from=-1").await.problem(400, "invalid-request");
     shop.stop().await;
 }
 
@@ -44,16 +44,16 @@ async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_its_followers_has_no_majority() {
     let shop = AllInOne::on_sqlite().await;
-    let door = &shop.door;
-    let leader = door.lock_leader().await;
+    let api = &shop.api;
+    let leader = api.lock_leader().await;
     for (follower, connected) in (1..=3).filter(|id| *id != leader).zip([2, 1]) {
-        door.shop.cut_off(follower, None).await.unwrap();
+        api.shop.cut_off(follower, None).await.unwrap();
         eventually(DEADLINE, "one node less", async || {
-            let cluster = door.get("/v1/topology?fresh=true").await.body["cluster"].take();
+            let cluster = api.get("/v1/topology?fresh=true").await.body["cluster"].take();
             (cluster["connected"] == connected && cluster["voters"] == 3).then_some(())
         })
         .await;
     }
-    assert_eq!(door.get("/v1/topology").await.body["cluster"]["connected_ids"], json!([leader]));
+    assert_eq!(api.get("/v1/topology").await.body["cluster"]["connected_ids"], json!([leader]));
     shop.stop().await;
 }

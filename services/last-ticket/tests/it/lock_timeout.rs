@@ -2,9 +2,9 @@
 
 use tokio::task::JoinSet;
 
-use crate::support::client::{LASTING_SESSIONS, LOCK_WAIT, cart, on, send, send_retrying};
-use crate::support::console::Started;
-use crate::support::{Door, free_ports, program};
+use crate::support::client::{LOCK_WAIT, LONG_SESSION_TTL, cart, local_url, send, send_retrying};
+use crate::support::console::ShopConsole;
+use crate::support::{ApiClient, free_ports, program};
 
 /// 64 are admitted at once. The others are admitted after 30 seconds, and wait 30 more for the lock.
 const BUYERS: u32 = 100;
@@ -16,15 +16,15 @@ async fn a_lock_wait_timeout_stays_retryable_after_a_long_wait_in_the_queue() {
     let ports = free_ports();
     let mut command = program::command(dir.path(), &ports);
     // On a busy machine, recovery must not take the purchases over.
-    let shop = Started::as_it_is(command.env("RECOVERY_STALE_MS", "60000")).await;
-    let door = &Door::at(&ports);
-    door.event("gala", BUYERS).await;
-    let mut config = lock_client::ClientConfig::new(ports.lock_clients.map(on));
-    config.ttl = LASTING_SESSIONS;
+    let shop = ShopConsole::start(command.env("RECOVERY_STALE_MS", "60000")).await;
+    let api = &ApiClient::at(&ports);
+    api.event("gala", BUYERS).await;
+    let mut config = lock_client::ClientConfig::new(ports.lock_clients.map(local_url));
+    config.ttl = LONG_SESSION_TTL;
     let holder = lock_client::LockClient::connect(config).await.unwrap();
     let grant = holder.acquire(&["event/gala".to_owned()], LOCK_WAIT).await.unwrap();
 
-    let buying = |fan: u32| door.purchase("k", &cart(&format!("fan-{fan}"), "card_ok", &["gala"]));
+    let buying = |fan: u32| api.purchase("k", &cart(&format!("fan-{fan}"), "card_ok", &["gala"]));
     let fans: JoinSet<_> = (0..BUYERS).map(|fan| send(buying(fan))).collect();
     for reply in fans.join_all().await {
         assert_eq!(reply.status, 503, "{}", reply.text);

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use crate::support::AllInOne;
-use crate::support::client::{BEFORE_HOLDS_EXPIRE, Door, assert_kept, send_retrying};
+use crate::support::client::{ApiClient, BEFORE_HOLDS_EXPIRE, assert_audit_passes, send_retrying};
 
 const TOKEN: &str = "what-the-clients-say";
 
@@ -23,26 +23,26 @@ fn port(part: &Running) -> u16 {
     part.addr.port()
 }
 
-/// A request for one seat, to the inventory at `port`.
-fn hold(door: &Door, port: u16, event: &str, strategy: &str) -> RequestBuilder {
+/// Builds a request to hold one seat at the inventory instance on `port`.
+fn hold(api: &ApiClient, port: u16, event: &str, strategy: &str) -> RequestBuilder {
     let path = format!("/v1/holds/{}", Uuid::new_v4());
-    door.request_on(port, Method::PUT, &path)
+    api.request_on(port, Method::PUT, &path)
         .header("lock-strategy", strategy)
         .json(&json!({ "buyer": "ann", "items": [{ "event_id": event, "quantity": 1 }] }))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_shop_sells_over_a_cluster_that_wants_a_token_and_lends_it_to_nobody() {
-    let shop = AllInOne::guarded_by(token()).await;
-    let door = &shop.door;
-    let event = door.event("gala", 3).await;
+async fn the_shop_uses_the_lock_client_token_and_does_not_expose_it() {
+    let shop = AllInOne::with_lock_token(token()).await;
+    let api = &shop.api;
+    let event = api.event("gala", 3).await;
     let order =
         json!({ "buyer": "ann", "card": "card_ok", "items": [{ "event_id": "gala", "quantity": 2 }] });
-    let bought = send_retrying(door.purchase("k-1", &order).header("lock-strategy", "raft")).await;
+    let bought = send_retrying(api.purchase("k-1", &order).header("lock-strategy", "raft")).await;
     bought.is(201);
-    assert_kept(&door.at_rest_within(&event, BEFORE_HOLDS_EXPIRE).await);
+    assert_audit_passes(&api.settled_audit_within(&event, BEFORE_HOLDS_EXPIRE).await);
 
-    // A node answers only requests with the token.
+    // A member rejects requests without the token.
     let session = format!("/v1/sessions/{}", Uuid::new_v4());
     for (method, path, body) in
         [(Method::PUT, session.as_str(), Some(json!({ "ttl_ms": 5000 }))), (Method::GET, "/v1/locks", None)]
@@ -52,7 +52,7 @@ async fn the_shop_sells_over_a_cluster_that_wants_a_token_and_lends_it_to_nobody
                 let request = body.iter().fold(request, RequestBuilder::json);
                 token.into_iter().fold(request, RequestBuilder::bearer_auth)
             };
-            door.retry_at_lock_leader(method.clone(), path, complete).await
+            api.retry_at_lock_leader(method.clone(), path, complete).await
         };
         ask(None).await.problem(401, "unauthorized");
         ask(Some("a-guess")).await.problem(401, "unauthorized");
@@ -61,7 +61,7 @@ async fn the_shop_sells_over_a_cluster_that_wants_a_token_and_lends_it_to_nobody
     }
 
     let topology = testkit::eventually(DEADLINE, "a topology with the leader", async || {
-        let topology = door.get("/v1/topology").await.is(200).body;
+        let topology = api.get("/v1/topology").await.is(200).body;
         topology["cluster"]["leader"].is_u64().then_some(topology)
     })
     .await;
@@ -70,39 +70,39 @@ async fn the_shop_sells_over_a_cluster_that_wants_a_token_and_lends_it_to_nobody
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_instance_without_the_token_says_503_and_sells_by_what_needs_no_cluster() {
-    let shop = AllInOne::guarded_by(token()).await;
-    let door = &shop.door;
-    door.event("gala", 3).await;
+async fn an_instance_without_the_token_returns_503_for_raft_but_sells_with_atomic() {
+    let shop = AllInOne::with_lock_token(token()).await;
+    let api = &shop.api;
+    api.event("gala", 3).await;
     let lock_urls: Vec<_> =
-        door.ports().lock_clients.iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
+        api.ports().lock_clients.iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
     for lock_token in [None, Secret::new("a-guess")] {
         let shutdown = CancellationToken::new();
         let database = format!("sqlite://{}", shop.data_dir().join("inventory.db").display());
         let cluster = LockArgs { lock_urls: lock_urls.clone(), lock_token };
-        let stranger = inventory::Config {
+        let unauthorized = inventory::Config {
             service: ServiceArgs::new("inventory-3", database),
             guard: GuardArgs { cluster: cluster.clone(), ..defaults() },
             ..defaults()
         };
-        let stranger = inventory::start(stranger, shutdown.clone()).await.unwrap();
-        let refused = send_retrying(hold(door, port(&stranger), "gala", "raft")).await;
+        let unauthorized = inventory::start(unauthorized, shutdown.clone()).await.unwrap();
+        let refused = send_retrying(hold(api, port(&unauthorized), "gala", "raft")).await;
         let refused = refused.problem(503, "lock-unavailable");
         assert_eq!(refused.header("retry-after"), Some("60"), "it does not pass by itself");
         assert!(refused.body["detail"].as_str().unwrap().contains("client token"), "{}", refused.body);
-        send_retrying(hold(door, port(&stranger), "gala", "atomic")).await.is(201);
+        send_retrying(hold(api, port(&unauthorized), "gala", "atomic")).await.is(201);
 
-        let stranger_door = boxoffice::Config { listen: ([127, 0, 0, 1], 0).into(), cluster, ..defaults() };
-        let stranger_door = boxoffice::start(stranger_door, shutdown.clone()).await.unwrap();
-        let told = testkit::eventually(DEADLINE, "a front door that is refused to say so", async || {
-            let ready = send_retrying(door.request_on(port(&stranger_door), Method::GET, "/readyz")).await;
+        let front_door = boxoffice::Config { listen: ([127, 0, 0, 1], 0).into(), cluster, ..defaults() };
+        let front_door = boxoffice::start(front_door, shutdown.clone()).await.unwrap();
+        let status = testkit::eventually(DEADLINE, "a front door that is refused to say so", async || {
+            let ready = send_retrying(api.request_on(port(&front_door), Method::GET, "/readyz")).await;
             let why = ready.body["checks"]["suite"]["detail"].as_str().unwrap_or_default();
             why.contains("LOCK_CLIENT_TOKEN").then_some(ready.status)
         })
         .await;
-        assert_eq!(told, 503);
+        assert_eq!(status, 503);
         shutdown.cancel();
-        for part in [stranger, stranger_door] {
+        for part in [unauthorized, front_door] {
             part.join().await.unwrap();
         }
     }

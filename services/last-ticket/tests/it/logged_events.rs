@@ -7,25 +7,25 @@ use tempfile::TempDir;
 use testkit::{DEADLINE, eventually};
 
 use crate::support::client::{cart, send_retrying};
-use crate::support::console::Started;
-use crate::support::{Door, free_ports, program};
+use crate::support::console::ShopConsole;
+use crate::support::{ApiClient, free_ports, program};
 
 struct Log {
-    shop: Started,
+    shop: ShopConsole,
     lines: Vec<Value>,
     dir: TempDir,
 }
 
 impl Log {
-    async fn start(rust_log: &str) -> (Self, Door) {
+    async fn start(rust_log: &str) -> (Self, ApiClient) {
         let dir = tempfile::tempdir().unwrap();
         let ports = free_ports();
-        let shop = Started::as_it_is(program::command(dir.path(), &ports).env("RUST_LOG", rust_log)).await;
-        (Self { shop, lines: Vec::new(), dir }, Door::at(&ports))
+        let shop = ShopConsole::start(program::command(dir.path(), &ports).env("RUST_LOG", rust_log)).await;
+        (Self { shop, lines: Vec::new(), dir }, ApiClient::at(&ports))
     }
 
     async fn read_line(&mut self) {
-        let line = self.shop.warnings_until("\n").await;
+        let line = self.shop.read_log_until("\n").await;
         eprint!("{line}");
         self.lines.push(serde_json::from_str(&line).unwrap());
     }
@@ -50,15 +50,15 @@ impl Log {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_service_logs_its_step_of_a_purchase_without_the_key_the_card_or_the_id() {
-    // At the level `info`, the spans of requests have the purchase's id.
-    let (mut log, door) = Log::start("info,last_ticket::purchases=debug").await;
-    door.event("gala", 1).await;
-    let buy = |buyer, card| send_retrying(door.purchase("secret-key", &cart(buyer, card, &["gala"])));
+    // At `info` level, request spans contain the purchase id, which must not leak into these lines.
+    let (mut log, api) = Log::start("info,last_ticket::purchases=debug").await;
+    api.event("gala", 1).await;
+    let buy = |buyer, card| send_retrying(api.purchase("secret-key", &cart(buyer, card, &["gala"])));
     buy("eve", "card_declined").await.is(402);
     let id = buy("ana", "card_lost_reply").await.is(201).body["id"].clone();
     buy("ana", "card_lost_reply").await.is(201);
     buy("ben", "card_ok").await.is(409);
-    door.cancel(&id).await;
+    api.cancel(&id).await;
 
     let held = log.expect("inventory-", json!({ "message": "seats held", "buyer": "ana" })).await;
     assert_eq!(held["event"], "gala");
@@ -90,10 +90,10 @@ async fn each_service_logs_its_step_of_a_purchase_without_the_key_the_card_or_th
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_hold_of_a_crowd_is_logged_or_counted() {
     const BUYERS: u64 = 100;
-    let (mut log, door) = Log::start("").await;
-    door.event("gala", BUYERS as u32).await;
+    let (mut log, api) = Log::start("").await;
+    api.event("gala", BUYERS as u32).await;
     join_all((0..BUYERS).map(async |buyer| {
-        let purchase = door.purchase("k", &cart(&format!("buyer-{buyer}"), "card_ok", &["gala"]));
+        let purchase = api.purchase("k", &cart(&format!("buyer-{buyer}"), "card_ok", &["gala"]));
         send_retrying(purchase.header("lock-strategy", "atomic")).await.is(201);
     }))
     .await;
@@ -111,8 +111,8 @@ async fn each_hold_of_a_crowd_is_logged_or_counted() {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_paused_holder_is_named_when_its_session_expires_and_its_write_is_rejected() {
-    let (mut log, door) = Log::start("").await;
-    let shop = buyers::Shop::new(&format!("http://127.0.0.1:{}", door.ports().front_door)).unwrap();
+    let (mut log, api) = Log::start("").await;
+    let shop = buyers::Shop::new(&format!("http://127.0.0.1:{}", api.ports().front_door)).unwrap();
     let plan = buyers::Plan::new(buyers::RunId::fresh(), ticketing_types::Strategy::Raft);
     let plans = [buyers::Plan { capacity: 1, storm: None, ..plan }];
     buyers::paused::run(&shop, &plans, &buyers::Progress::default()).await.unwrap();
@@ -139,32 +139,32 @@ async fn a_health_change_names_the_caller_and_its_upstream() {
 }
 
 async fn assert_failover_and_quorum_loss_are_logged(rust_log: &str, recovery_level: &str) {
-    let (mut log, door) = Log::start(rust_log).await;
+    let (mut log, api) = Log::start(rust_log).await;
     let warning = |message: &str| json!({ "message": message, "level": "WARN" });
     let recovery = |message: &str| json!({ "message": message, "level": recovery_level });
-    let old = door.lock_leader().await;
+    let old = api.lock_leader().await;
     let second = old % 3 + 1;
     let observer = &format!("lock-node-{}", second % 3 + 1);
 
-    door.arm(&format!("raft.peer/{old}"), "error=503").await;
+    api.arm(&format!("raft.peer/{old}"), "error=503").await;
     let elected = log.expect("lock-node-", recovery("elected leader")).await;
     assert_eq!(elected["service.instance"], format!("lock-node-{}", elected["leader"]));
     assert!(elected["term"].as_u64() > Some(1), "{elected}");
     log.expect("lock-node-", recovery("following a new leader")).await;
     log.expect(observer, warning(&format!("member {old} is unreachable"))).await;
 
-    door.arm(&format!("raft.peer/{second}"), "error=503").await;
+    api.arm(&format!("raft.peer/{second}"), "error=503").await;
     log.expect(observer, warning("this member cannot reach a quorum")).await;
     log.expect("lock-node-", warning("lost the leader: no heartbeats")).await;
     log.expect("billing-2", warning("lock session lost, with any locks it held")).await;
     eventually(DEADLINE, "/readyz names the cause", async || {
-        let ready = testkit::send(door.request(Method::GET, "/readyz")).await;
+        let ready = testkit::send(api.request(Method::GET, "/readyz")).await;
         ready.body["detail"].as_str()?.starts_with("not ready: the lock cluster has no quorum").then_some(())
     })
     .await;
 
     for member in [old, second] {
-        send_retrying(door.request(Method::DELETE, &format!("/v1/faults/raft.peer/{member}"))).await;
+        send_retrying(api.request(Method::DELETE, &format!("/v1/faults/raft.peer/{member}"))).await;
     }
     log.expect(observer, recovery(&format!("member {old} is reachable again"))).await;
     log.expect(observer, recovery("a quorum is reachable again")).await;

@@ -1,14 +1,13 @@
-//! Buyers with different strategies in one crowd, on one event: the strategies that promise to sell each seat
-//! once keep that promise together. `MIXED_ROUNDS=20` repeats it that often.
+//! Correct strategies can be mixed on one event without overselling. Set `MIXED_ROUNDS` for more rounds.
 
 use std::collections::BTreeMap;
 
 use testkit::{LockServer, TestDb};
 use ticketing_types::Strategy;
 
+use crate::support::client::assert_audit_passes;
 use crate::support::crowd::{CONTENDED, assert_allowed, assert_retries_are_excused, outcomes};
-use crate::support::client::assert_kept;
-use crate::support::{AllInOne, Crowd, Manner, order};
+use crate::support::{AllInOne, Crowd, RetryPolicy, order};
 
 /// More seats than the buyers of two strategies want, so the third one must sell some, too.
 const SEATS: u32 = BUYERS * 7 / 10;
@@ -16,13 +15,13 @@ const BUYERS: u32 = if thorough::enabled!() { 150 } else { 30 };
 const ROUNDS: u32 = if thorough::enabled!() { 3 } else { 1 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn buyers_with_different_strategies_are_sold_every_seat_once() {
+async fn mixed_strategies_sell_every_seat_once() {
     sells_every_seat_once(AllInOne::on_sqlite().await).await;
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn on_postgres_too_buyers_with_different_strategies_are_sold_every_seat_once() {
+async fn mixed_strategies_sell_every_seat_once_on_postgres() {
     if let Some(shop) = AllInOne::on_postgres().await {
         sells_every_seat_once(shop).await;
     }
@@ -35,18 +34,16 @@ fn strategy(buyer: u32) -> Strategy {
 async fn sells_every_seat_once(shop: AllInOne) {
     let rounds = std::env::var("MIXED_ROUNDS").map_or(ROUNDS, |rounds| rounds.parse().unwrap());
     for round in 1..=rounds {
-        let event = shop.door.event(&format!("mixed-{round}"), SEATS).await;
+        let event = shop.api.event(&format!("mixed-{round}"), SEATS).await;
         let orders = (0..BUYERS).map(|index| {
             let order = order(strategy(index), "mixed", index, &[(&event, 1)]);
-            // Without a pause the others, which wait for no lock, are finished before the first lock is
-            // granted.
+            // Delay the lock-free strategies, or they would finish before the first lock is granted.
             let pause = format!("inventory.critical-section=delay={}ms", 5 * index);
             let fault = (order.strategy != Strategy::Raft).then(|| pause.parse().unwrap());
             buyers::Order { idempotency_key: format!("{event}-{index}"), fault, ..order }
         });
         let watch = testkit::StallWatch::start();
-        let records =
-            Crowd::release(&shop.door.shop, orders.collect(), Manner::RetryUntilKnown).records().await;
+        let records = Crowd::start(&shop.api.shop, orders.collect(), RetryPolicy::UntilFinal).records().await;
         assert_retries_are_excused(&records, &[CONTENDED], &watch);
         assert_allowed(&records);
         let mut sold_under = BTreeMap::new();
@@ -54,20 +51,20 @@ async fn sells_every_seat_once(shop: AllInOne) {
             *sold_under.entry(strategy(record.index)).or_insert(0) += 1;
         }
         assert_eq!(sold_under.len(), 3, "round {round}: {:?}, sold under {sold_under:?}", outcomes(&records));
-        let audit = shop.door.at_rest(&event).await;
-        assert_kept(&audit);
+        let audit = shop.api.settled_audit(&event).await;
+        assert_audit_passes(&audit);
         assert_eq!((audit.sold, audit.charged), (i64::from(SEATS), i64::from(SEATS)), "round {round}");
     }
     shop.stop().await;
 }
 
-/// The servers that the correct strategies need beside the lock cluster.
-pub(crate) struct Rivals {
+/// The servers that the correct strategies need besides the lock cluster.
+pub(crate) struct LockServers {
     etcd: LockServer,
     consul: LockServer,
 }
 
-impl Rivals {
+impl LockServers {
     pub(crate) async fn start() -> Option<Self> {
         let (etcd, consul) = tokio::join!(LockServer::start("etcd"), LockServer::start("consul"));
         Some(Self { etcd: etcd?, consul: consul? })
@@ -80,7 +77,7 @@ impl Rivals {
             config.rivals.consul_url = Some(self.consul.url());
         })
         .await;
-        let offered = shop.door.get("/v1/strategies").await.body["strategies"].take();
+        let offered = shop.api.get("/v1/strategies").await.body["strategies"].take();
         let mut strategies: Vec<Strategy> = serde_json::from_value(offered).unwrap();
         strategies.retain(|strategy| strategy.never_oversells());
         assert!(strategies.len() >= 6, "{strategies:?}");
@@ -90,8 +87,8 @@ impl Rivals {
 
 testkit::for_each_engine! {
     #[thorough::only]
-    async fn no_pair_of_correct_strategies_refuses_a_buyer_or_counts_a_stale_token(db: TestDb) {
-        let Some(rivals) = Rivals::start().await else { return };
+    async fn no_pair_of_correct_strategies_rejects_a_buyer_or_counts_a_stale_token(db: TestDb) {
+        let Some(rivals) = LockServers::start().await else { return };
         let (shop, strategies) = rivals.shop(db).await;
         for (at, &one) in strategies.iter().enumerate() {
             for &other in &strategies[at + 1..] {
@@ -103,21 +100,22 @@ testkit::for_each_engine! {
 }
 
 async fn pair_sells_every_seat_at_once(shop: &AllInOne, pair: [Strategy; 2]) {
-    let event = shop.door.event(&format!("{}-and-{}", pair[0], pair[1]), 12).await;
+    let event = shop.api.event(&format!("{}-and-{}", pair[0], pair[1]), 12).await;
     let orders = (0..16).map(|index| buyers::Order {
         idempotency_key: format!("{event}-{index}"),
-        // So that the sections of the two strategies overlap.
+        // Make the two strategies' critical sections overlap.
         fault: Some("inventory.critical-section=delay=5ms".parse().unwrap()),
         ..order(pair[index as usize % 2], "pair", index, &[(&event, 1)])
     });
-    let records = Crowd::release(&shop.door.shop, orders.collect(), Manner::Once).records().await;
+    let records = Crowd::start(&shop.api.shop, orders.collect(), RetryPolicy::Never).records().await;
     assert_eq!(
         outcomes(&records).into_values().collect::<Vec<_>>(),
         [12, 4],
         "{event}: {:?}",
         outcomes(&records)
     );
-    let audit = shop.door.at_rest(&event).await;
-    assert_kept(&audit);
-    assert_eq!((audit.sold, audit.stale_tokens_rejected), (12, 0), "{event}");
+    let audit = shop.api.settled_audit(&event).await;
+    assert_audit_passes(&audit);
+    assert_eq!(audit.sold, 12, "{event}");
+    assert_eq!(audit.stale_tokens_rejected, 0, "{event}");
 }

@@ -1,5 +1,4 @@
-//! One buyer does not harm the others, and leaves nothing behind. `mixed_strategies.rs` has buyers with different
-//! strategies.
+//! One buyer's requests neither block other buyers nor leave state behind. See also `mixed_strategies.rs`.
 
 use std::time::Duration;
 
@@ -11,51 +10,53 @@ use ticketing_types::{Buyer, PaymentId, idempotency};
 use crate::audit::tables::Connection;
 use crate::scene;
 use crate::support::AllInOne;
-use crate::support::client::{Door, LASTING_SESSIONS, LOCK_WAIT, assert_kept, cart, on, send, send_retrying};
+use crate::support::client::{
+    ApiClient, LOCK_WAIT, LONG_SESSION_TTL, assert_audit_passes, cart, local_url, send, send_retrying,
+};
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_stranger_buys_the_event_of_a_scene() {
+async fn other_buyers_cannot_buy_a_scenes_event() {
     let shop = AllInOne::on_sqlite().await;
-    let door = &shop.door;
-    door.event("gala", 10).await;
-    let started = scene::start_retrying(door, "sell-twice", "raft", "stable").await.is(200).body;
-    scene::click(door, "aa").await;
+    let api = &shop.api;
+    api.event("gala", 10).await;
+    let started = scene::start_retrying(api, "sell-twice", "raft", "stable").await.is(200).body;
+    scene::click(api, "aa").await;
     let event = started["scene"]["event_id"].as_str().unwrap();
     for events in [&["gala", event][..], &[event, "gala"], &[event]] {
-        let stranger = door.purchase("cart", &cart("stranger", "card_ok", events)).timeout(DEADLINE);
+        let stranger = api.purchase("cart", &cart("stranger", "card_ok", events)).timeout(DEADLINE);
         send_retrying(stranger).await.problem(503, "event-on-stage");
     }
-    send_retrying(door.purchase("k", &cart("ann", "card_ok", &["gala"]))).await.is(201);
+    send_retrying(api.purchase("k", &cart("ann", "card_ok", &["gala"]))).await.is(201);
     shop.stop().await;
 }
 
 testkit::for_each_engine! {
     #[thorough::only]
-    async fn a_cart_behind_a_breakpoint_leaves_the_queue_of_its_other_event(db: TestDb) {
+    async fn a_cart_blocked_by_a_breakpoint_does_not_block_its_other_event(db: TestDb) {
         let has_row_locks = db.url().starts_with("postgres");
         let shop = AllInOne::in_database(db).await;
-        shop.door.event("gala", 20).await;
-        shop.door.event("opera", 20).await;
+        shop.api.event("gala", 20).await;
+        shop.api.event("opera", 20).await;
         for strategy in
             ["raft", "row", "advisory"].into_iter().filter(|&name| has_row_locks || name == "raft")
         {
-            let scenario = async || gala_sells_while_opera_is_at_a_breakpoint(&shop.door, strategy).await;
+            let scenario = async || gala_sells_while_opera_is_at_a_breakpoint(&shop.api, strategy).await;
             repeat_until("a lock that lasts at its breakpoint", scenario).await;
         }
         shop.stop().await;
     }
 }
 
-/// Returns `None` if no cart had to wait. A stall of the machine can end the lock of the opera.
-async fn gala_sells_while_opera_is_at_a_breakpoint(door: &Door, strategy: &str) -> Option<()> {
+/// Returns `None` if no cart had to wait, which happens if a machine stall expires the lock on `opera`.
+async fn gala_sells_while_opera_is_at_a_breakpoint(api: &ApiClient, strategy: &str) -> Option<()> {
     let key = uuid::Uuid::new_v4().to_string();
     let buy = |buyer: &str, events: &[&str]| {
-        door.purchase(&key, &cart(buyer, "card_ok", events)).header("lock-strategy", strategy)
+        api.purchase(&key, &cart(buyer, "card_ok", events)).header("lock-strategy", strategy)
     };
     let name = format!("inventory.{key}");
     let order = async |orders: Value| {
-        send_retrying(door.request(Method::PUT, &format!("/v1/breakpoints/{name}")).json(&orders)).await.body
+        send_retrying(api.request(Method::PUT, &format!("/v1/breakpoints/{name}")).json(&orders)).await.body
     };
     let (wait, both) = (json!({ "wait_at": ["lock"] }), ["gala", "opera"]);
     send_retrying(buy("earlier", &both)).await.is(201);
@@ -80,19 +81,19 @@ async fn gala_sells_while_opera_is_at_a_breakpoint(door: &Door, strategy: &str) 
     Some(())
 }
 
-/// The front door's `votes.rs` tests the rule itself. Only a full vote shows that the rule gets the
-/// connection of each voter.
+/// The front door's unit tests cover the eviction rule. Only a vote at its capacity shows that the rule is
+/// given each voter's connection.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_votes_of_one_client_neither_close_the_vote_nor_replace_those_of_others() {
+async fn flooding_a_vote_neither_closes_it_nor_evicts_other_clients_votes() {
     let shop = AllInOne::on_sqlite().await;
-    scene::start_retrying(&shop.door, "sell-twice", "raft", "stable").await.is(200);
-    let vote = async |door: &Door, voter: String, guess: bool| {
-        let counted = door.post("/v1/scene/votes", &json!({ "voter": voter, "guess": guess })).await.is(200);
+    scene::start_retrying(&shop.api, "sell-twice", "raft", "stable").await.is(200);
+    let vote = async |api: &ApiClient, voter: String, guess: bool| {
+        let counted = api.post("/v1/scene/votes", &json!({ "voter": voter, "guess": guess })).await.is(200);
         counted.body["scene"]["votes"].clone()
     };
-    // Each door has its own connection.
-    let [early, flood, late] = [(); 3].map(|()| Door::at(shop.door.ports()));
+    // Each client has its own connection.
+    let [early, flood, late] = [(); 3].map(|()| ApiClient::at(shop.api.ports()));
     vote(&early, "early".to_owned(), true).await;
     for number in 0..2010 {
         vote(&flood, format!("flood-{number}"), false).await;
@@ -104,45 +105,46 @@ async fn the_votes_of_one_client_neither_close_the_vote_nor_replace_those_of_oth
     shop.stop().await;
 }
 
-/// Returns `None` while the lock cluster has no leader.
-async fn waiters(door: &Door) -> Option<usize> {
-    let list = door.get("/v1/locks").await.body;
+/// Counts the waiters on all locks. Returns `None` while the lock cluster has no leader.
+async fn waiters(api: &ApiClient) -> Option<usize> {
+    let list = api.get("/v1/locks").await.body;
     Some(list["locks"].as_array()?.iter().filter_map(|lock| lock["waiters"].as_array()).map(Vec::len).sum())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn in_each_service_a_waiter_that_disconnects_leaves_the_queue_and_does_nothing() {
     let shop = AllInOne::on_sqlite().await;
-    let (door, ports) = (&shop.door, shop.door.ports());
-    let gala = door.event("gala", 10).await;
+    let api = &shop.api;
+    let ports = shop.api.ports();
+    let gala = api.event("gala", 10).await;
     let order = cart("ann", "card_ok", &["gala"]);
     let payment =
         json!({ "buyer": "ann", "amount": { "amount_minor": 100, "currency": "EUR" }, "card": "card_ok" });
-    let mut config = lock_client::ClientConfig::new(ports.lock_clients.map(on));
-    config.ttl = LASTING_SESSIONS;
+    let mut config = lock_client::ClientConfig::new(ports.lock_clients.map(local_url));
+    config.ttl = LONG_SESSION_TTL;
     let client = lock_client::LockClient::connect(config).await.unwrap();
     let key = idempotency::lock_name(&Buyer::parse("ann").unwrap(), "k");
     for (lock, request) in [
-        ("payment/left", door.request_on(ports.billing[0], Method::PUT, "/v1/payments/left").json(&payment)),
-        ("event/gala", door.request_on(ports.inventory[0], Method::PUT, "/v1/holds/left").json(&order)),
-        (key.as_str(), door.purchase("k", &order)),
+        ("payment/left", api.request_on(ports.billing[0], Method::PUT, "/v1/payments/left").json(&payment)),
+        ("event/gala", api.request_on(ports.inventory[0], Method::PUT, "/v1/holds/left").json(&order)),
+        (key.as_str(), api.purchase("k", &order)),
     ] {
         let grant = client.acquire(&[lock.to_owned()], LOCK_WAIT).await.unwrap();
         let request = tokio::spawn(send_retrying(request));
         eventually(DEADLINE, &format!("a waiter for {lock}"), async || {
-            (waiters(door).await? == 1).then_some(())
+            (waiters(api).await? == 1).then_some(())
         })
         .await;
         request.abort();
-        // After 30 seconds, the waiter would leave by itself.
+        // Stay below the 30-second lock wait timeout, which would remove the waiter anyway.
         eventually(Duration::from_secs(20), &format!("no waiter for {lock}"), async || {
-            (waiters(door).await? == 0).then_some(())
+            (waiters(api).await? == 0).then_some(())
         })
         .await;
         grant.release().await.unwrap();
     }
-    door.assert_untouched(&gala).await;
-    assert_eq!(door.ledger(vec![PaymentId::parse("left").unwrap()]).await, []);
+    api.assert_untouched(&gala).await;
+    assert_eq!(api.ledger(vec![PaymentId::parse("left").unwrap()]).await, []);
     client.close().await;
     shop.stop().await;
 }
@@ -158,9 +160,9 @@ testkit::for_each_engine! {
     async fn a_request_that_has_done_nothing_leaves_no_row_in_a_fence(db: TestDb) {
         let urls = ["checkout", "billing"].map(|service| db.url_for(service));
         let shop = AllInOne::in_database(db).await;
-        let door = &shop.door;
-        let gala = door.event("gala", 10).await;
-        let buy = |key: &str| door.purchase(key, &cart("ann", "card_ok", &["gala"]));
+        let api = &shop.api;
+        let gala = api.event("gala", 10).await;
+        let buy = |key: &str| api.purchase(key, &cart("ann", "card_ok", &["gala"]));
         let payment = json!({
             "buyer": "ann",
             "amount": { "amount_minor": 100, "currency": "EUR" },
@@ -168,7 +170,7 @@ testkit::for_each_engine! {
         });
         for strategy in ["raft", "none", "unique"] {
             let pay =
-                door.request_on(door.ports().billing[0], Method::PUT, &format!("/v1/payments/{strategy}"));
+                api.request_on(api.ports().billing[0], Method::PUT, &format!("/v1/payments/{strategy}"));
             for refused in [
                 buy(&format!("no-server-{strategy}")).header("lock-strategy", "etcd"),
                 buy(&format!("error-{strategy}")).header("fault", "checkout.critical-section=error=503"),
@@ -182,7 +184,7 @@ testkit::for_each_engine! {
                 .await;
         }
         send_retrying(buy("no-server-raft")).await.is(201);
-        assert_kept(&door.at_rest(&gala).await);
+        assert_audit_passes(&api.settled_audit(&gala).await);
         shop.stop().await;
     }
 

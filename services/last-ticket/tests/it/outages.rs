@@ -5,42 +5,42 @@ use std::time::Duration;
 
 use ticketing_types::Strategy;
 
+use crate::support::client::assert_audit_passes;
 use crate::support::crowd::{assert_allowed, outcomes};
-use crate::support::client::assert_kept;
-use crate::support::{AllInOne, Crowd, Manner, order};
+use crate::support::{AllInOne, Crowd, RetryPolicy, order};
 use testkit::LockServer;
 
 const SEATS: u32 = 60;
 const BUYERS: u32 = 120;
 /// The server fails after this many sales.
 const SALES: u64 = 10;
-const DOWN: Duration = Duration::from_secs(1);
+const DOWNTIME: Duration = Duration::from_secs(1);
 
 /// Runs a round, and calls `fail` in the middle of it.
-async fn sells_on_after(shop: &AllInOne, strategy: Strategy, fail: impl AsyncFnOnce()) {
-    let event = shop.door.event(&format!("outage-{strategy}"), SEATS).await;
+async fn assert_sales_survive(shop: &AllInOne, strategy: Strategy, fail: impl AsyncFnOnce()) {
+    let event = shop.api.event(&format!("outage-{strategy}"), SEATS).await;
     let orders = (0..BUYERS).map(|index| {
         let order = order(strategy, "outage", index, &[(&event, 1)]);
         buyers::Order { idempotency_key: format!("{event}-{index}"), ..order }
     });
-    let mut crowd = Crowd::release(&shop.door.shop, orders.collect(), Manner::RetryUntilKnown);
-    crowd.has_sold(SALES).await;
+    let mut crowd = Crowd::start(&shop.api.shop, orders.collect(), RetryPolicy::UntilFinal);
+    crowd.wait_for_sales(SALES).await;
     fail().await;
     let records = crowd.records().await;
     eprintln!("{strategy}: {:?}", outcomes(&records));
     assert_allowed(&records);
-    let audit = shop.door.at_rest(&event).await;
-    // Redis promises nothing: without its keys, two buyers can be inside.
+    let audit = shop.api.settled_audit(&event).await;
+    // Redis gives no guarantee: after it loses its keys, two buyers can hold the lock.
     if strategy.never_oversells() {
-        assert_kept(&audit);
+        assert_audit_passes(&audit);
         assert_eq!(audit.sold, i64::from(SEATS), "{strategy}");
     }
     assert!(audit.sold >= i64::from(SEATS), "{strategy} did not continue");
 }
 
-async fn is_down(server: &mut LockServer) {
+async fn kill_and_restart(server: &mut LockServer) {
     server.kill().await;
-    tokio::time::sleep(DOWN).await;
+    tokio::time::sleep(DOWNTIME).await;
     server.start_again().await;
 }
 
@@ -55,26 +55,27 @@ async fn sales_continue_after_redis_was_flushed_and_etcd_and_consul_were_killed(
         config.rivals.consul_url = Some(consul.url());
     })
     .await;
-    sells_on_after(&shop, Strategy::Redis, async || redis.flush().await).await;
-    sells_on_after(&shop, Strategy::Etcd, async || is_down(&mut etcd).await).await;
-    sells_on_after(&shop, Strategy::Consul, async || is_down(&mut consul).await).await;
-    let event = shop.door.event("redis-down", SEATS).await;
+    assert_sales_survive(&shop, Strategy::Redis, async || redis.flush().await).await;
+    assert_sales_survive(&shop, Strategy::Etcd, async || kill_and_restart(&mut etcd).await).await;
+    assert_sales_survive(&shop, Strategy::Consul, async || kill_and_restart(&mut consul).await).await;
+    let event = shop.api.event("redis-down", SEATS).await;
     redis.kill().await;
-    let refused = shop.door.shop.buy(&order(Strategy::Redis, "late", 0, &[(&event, 1)]), DOWN * 60).await;
-    assert_eq!((refused.label().as_str(), refused.is_allowed()), ("503 strategy-unavailable", true));
+    let refused = shop.api.shop.buy(&order(Strategy::Redis, "late", 0, &[(&event, 1)]), DOWNTIME * 60).await;
+    assert_eq!(refused.label(), "503 strategy-unavailable");
+    assert!(refused.is_allowed(), "{refused:?}");
     shop.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_buyer_learns_that_no_retry_helps_with_a_server_that_is_not_configured() {
+async fn an_unconfigured_lock_server_is_reported_as_a_permanent_error() {
     let shop = AllInOne::on_sqlite().await;
-    let event = shop.door.event("gala", SEATS).await;
-    let purchase = shop.door.purchase("k", &crate::support::client::cart("ana", "card_ok", &["gala"]));
+    let event = shop.api.event("gala", SEATS).await;
+    let purchase = shop.api.purchase("k", &crate::support::client::cart("ana", "card_ok", &["gala"]));
     let refused = testkit::send_retrying(purchase.header("lock-strategy", "redis")).await;
     let refused = refused.problem(503, "strategy-unavailable");
     assert_eq!(refused.body["permanent"], true);
     assert_eq!(refused.header("retry-after"), Some("60"));
-    shop.door.assert_untouched(&event).await;
+    shop.api.assert_untouched(&event).await;
     shop.stop().await;
 }
 
@@ -91,7 +92,7 @@ async fn sales_continue_after_postgres_was_restarted() {
     let Some(db) = testkit::own_postgres().await else { return };
     let shop = AllInOne::in_database(db).await;
     for strategy in [Strategy::Row, Strategy::Advisory, Strategy::Raft, Strategy::Atomic] {
-        sells_on_after(&shop, strategy, async || shop.db().restart()).await;
+        assert_sales_survive(&shop, strategy, async || shop.db().restart()).await;
     }
     shop.stop().await;
 }

@@ -1,4 +1,5 @@
-//! Outputs that are closed, stalled or on a full disk. `loadtest` has more tests in its crate.
+//! The programs cope with a stdout or stderr that is closed, blocked or on a full disk. `loadtest` has more
+//! such tests in its crate.
 
 use std::process::Stdio;
 
@@ -8,13 +9,13 @@ use testkit::{DEADLINE, binary, closed_pipe, end_of, full_disk, full_pipe, wait_
 use tokio::io::AsyncReadExt as _;
 use tokio::process::{Child, Command};
 
-use crate::support::client::{assert_kept, send_retrying};
-use crate::support::program::{self};
-use crate::support::{Door, free_ports};
+use crate::support::client::{assert_audit_passes, send_retrying};
+use crate::support::program;
+use crate::support::{ApiClient, free_ports};
 
 const PROGRAMS: [&str; 4] = ["last-ticket", "loadtest", "lockctl", "lock-node"];
 
-/// Starts a program, which is the first of the words.
+/// Spawns a space-separated command line.
 fn start(words: &str, stdout: impl Into<Stdio>, stderr: impl Into<Stdio>) -> Child {
     let mut words = words.split(' ');
     spawn(testkit::command(binary(words.next().unwrap())).args(words), stdout, stderr)
@@ -31,19 +32,21 @@ fn cart(buyer: &str, card: &str) -> Value {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_closed_outputs_an_open_purchase_is_answered_after_ctrl_c_and_lost_lines_are_counted() {
-    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
-    let (door, mut command) = (Door::at(&ports), program::command(dir.path(), &ports));
+    let dir = tempfile::tempdir().unwrap();
+    let ports = free_ports();
+    let api = ApiClient::at(&ports);
+    let mut command = program::command(dir.path(), &ports);
     let mut shop = spawn(command.env("RUST_LOG", "info"), Stdio::piped(), closed_pipe());
-    // Like `tee`, which the same Ctrl-C ends.
+    // Read a little and close the pipe, like a `tee` killed by the same Ctrl-C.
     shop.stdout.take().unwrap().read_exact(&mut [0; 5]).await.unwrap();
 
-    let metrics = door.request(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
+    let metrics = api.request(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
     let dropped = metrics.lines().find(|line| line.starts_with("log_lines_dropped_total"));
     let dropped: Option<u64> = dropped.and_then(|line| line.rsplit(' ').next()?.parse().ok());
 
-    let event = door.event("gala", 10).await;
-    let buyer = tokio::spawn(send_retrying(door.purchase("k", &cart("ana", "card_slow"))));
-    door.wait_for_a_charge(&event).await;
+    let event = api.event("gala", 10).await;
+    let buyer = tokio::spawn(send_retrying(api.purchase("k", &cart("ana", "card_slow"))));
+    api.wait_for_a_charge(&event).await;
     assert_eq!(end_of(shop, Some("INT")).await.status.code(), Some(0));
     let answer = buyer.await.expect("an answer");
     assert!(matches!(answer.status, 201 | 202), "{answer:?}");
@@ -53,22 +56,24 @@ async fn with_closed_outputs_an_open_purchase_is_answered_after_ctrl_c_and_lost_
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_stalled_outputs_the_shop_sells_and_sigterm_stops_it() {
-    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
-    let (door, mut command) = (Door::at(&ports), program::command(dir.path(), &ports));
+    let dir = tempfile::tempdir().unwrap();
+    let ports = free_ports();
+    let api = ApiClient::at(&ports);
+    let mut command = program::command(dir.path(), &ports);
     let ((_out, stdout), (_log, stderr)) = (full_pipe().await, full_pipe().await);
     let shop = spawn(command.env("RUST_LOG", "info"), stdout, stderr);
     wait_ready(DEADLINE, &format!("http://127.0.0.1:{}", ports.front_door)).await;
-    let event = door.event("gala", 10).await;
+    let event = api.event("gala", 10).await;
     for buyer in 0..10 {
-        send_retrying(door.purchase("k", &cart(&format!("buyer-{buyer}"), "card_ok"))).await.is(201);
+        send_retrying(api.purchase("k", &cart(&format!("buyer-{buyer}"), "card_ok"))).await.is(201);
     }
-    assert_kept(&door.at_rest(&event).await);
+    assert_audit_passes(&api.settled_audit(&event).await);
     assert_eq!(end_of(shop, Some("TERM")).await.status.code(), Some(0));
 }
 
 #[thorough::only]
 #[tokio::test]
-async fn a_single_server_needs_no_output() {
+async fn a_standalone_server_runs_with_closed_or_stalled_outputs() {
     let (_reader, stalled) = full_pipe().await;
     for output in [stalled, closed_pipe().into()] {
         let (dir, ports) = (tempfile::tempdir().unwrap(), testkit::free_ports(3));
@@ -98,16 +103,17 @@ fn printing_commands() -> impl Iterator<Item = String> {
 }
 
 #[tokio::test]
-async fn a_result_into_a_closed_pipe_ends_quietly() {
+async fn printing_to_a_closed_pipe_exits_quietly() {
     for words in printing_commands() {
         let ended = end_of(start(&words, closed_pipe(), Stdio::piped()), None).await;
-        assert_eq!((ended.status.code(), &*String::from_utf8_lossy(&ended.stderr)), (Some(0), ""), "{words}");
+        assert_eq!(ended.status.code(), Some(0), "{words}: {ended:?}");
+        assert_eq!(String::from_utf8_lossy(&ended.stderr), "", "{words}");
     }
 }
 
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
-async fn a_result_on_a_full_disk_fails_its_command() {
+async fn printing_to_a_full_disk_fails_the_command() {
     for words in printing_commands() {
         let ended = end_of(start(&words, full_disk(), Stdio::piped()), None).await;
         assert!(matches!(ended.status.code(), Some(1 | 3)), "{words}: {ended:?}");
@@ -117,7 +123,7 @@ async fn a_result_on_a_full_disk_fails_its_command() {
 
 #[thorough::only]
 #[tokio::test]
-async fn an_error_keeps_its_exit_status_without_a_standard_error() {
+async fn an_error_keeps_its_exit_status_when_stderr_is_closed_or_stalled() {
     let (_reader, stalled) = full_pipe().await;
     let mut runs = Vec::new();
     for (words, status) in [

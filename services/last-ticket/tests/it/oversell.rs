@@ -1,13 +1,13 @@
-//! The same burst with every strategy. Those that promise to sell each seat once do, and the others oversell.
+//! Under the same burst, correct strategies sell each seat once, and the others oversell.
 
 use buyers::{Plan, Progress, RoundReport, RunId, StrategyVerdict, round};
 use testkit::{StallWatch, repeat_until};
 use ticketing_types::Strategy;
 use ticketing_types::audit::Verdict;
 
-use crate::support::crowd::CONTENDED;
 use crate::support::client::{cart, send_retrying};
-use crate::support::{AllInOne, Door};
+use crate::support::crowd::CONTENDED;
+use crate::support::{AllInOne, ApiClient};
 
 const CAPACITY: u32 = if thorough::enabled!() { 20 } else { 10 };
 const BUYERS: u32 = if thorough::enabled!() { 150 } else { 50 };
@@ -21,12 +21,12 @@ async fn raft_atomic_and_optimistic_sell_every_seat_once() {
     shop.stop().await;
 }
 
-/// Two buyers that are held after their read always oversell. In the burst nothing is held or delayed, so its
-/// damage depends on the machine. Whatever it is, the report must agree with the answers that the buyers got.
+/// Two buyers paused after their read always oversell. The burst has no pauses, so its anomalies depend on
+/// the machine, but the report must always agree with the buyers' responses.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_lock_buyers_that_meet_oversell_and_the_report_counts_it() {
+async fn without_a_lock_concurrent_buyers_oversell_and_the_report_counts_it() {
     let shop = AllInOne::on_sqlite().await;
-    oversells(&shop.door, Strategy::None).await;
+    oversells(&shop.api, Strategy::None).await;
 
     let report = run_retrying(&shop, Strategy::None, CAPACITY, BUYERS).await;
     assert_eq!(report.fault, None, "nothing was added to make it fail");
@@ -39,13 +39,13 @@ async fn without_a_lock_buyers_that_meet_oversell_and_the_report_counts_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lock_in_each_process_does_not_help_two_processes() {
+async fn a_mutex_per_instance_oversells_with_two_instances() {
     let shop = AllInOne::on_sqlite().await;
-    oversells(&shop.door, Strategy::Process).await;
+    oversells(&shop.api, Strategy::Process).await;
     shop.stop().await;
 }
 
-/// A round that keeps all promises.
+/// Runs a round that must sell out without violating any invariant.
 pub(crate) async fn sells_every_seat_once(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32) {
     let report = run_retrying(shop, strategy, capacity, buyers).await;
     assert_eq!(report.verdict, StrategyVerdict::Pass, "{strategy}: {}\n{report:#?}", report.reason);
@@ -53,13 +53,13 @@ pub(crate) async fn sells_every_seat_once(shop: &AllInOne, strategy: Strategy, c
     assert_eq!(report.undersold, 0, "{strategy}: {report:#?}");
 }
 
-/// Holds the buyers of the last seat until two of them have read that it is free. Then lets them write.
-pub(crate) async fn oversells(door: &Door, strategy: Strategy) {
-    let event = door.event(&format!("oversold-{strategy}"), 1).await;
-    let stop = door.breakpoint("inventory.critical-section").await;
-    // Enough for both instances of inventory to get one.
+/// Pauses the buyers of the last seat until two have read that it is free, then lets them write.
+pub(crate) async fn oversells(api: &ApiClient, strategy: Strategy) {
+    let event = api.event(&format!("oversold-{strategy}"), 1).await;
+    let stop = api.breakpoint("inventory.critical-section").await;
+    // Enough buyers to reach both inventory instances.
     let buyers = ["ana", "ben", "cem", "dan", "eva", "fay"].map(|buyer| {
-        let purchase = door.purchase(event.as_str(), &cart(buyer, "card_ok", &[event.as_str()]));
+        let purchase = api.purchase(event.as_str(), &cart(buyer, "card_ok", &[event.as_str()]));
         tokio::spawn(send_retrying(stop.holds(purchase).header("lock-strategy", strategy.name())))
     });
     stop.reached_by(2).await;
@@ -69,10 +69,10 @@ pub(crate) async fn oversells(door: &Door, strategy: Strategy) {
         tickets += i64::from(buyer.await.unwrap().status == 201);
     }
     assert!(tickets >= 2, "{strategy} sold {tickets} tickets");
-    assert_eq!(door.at_rest(&event).await.oversold, tickets - 1, "{strategy}");
+    assert_eq!(api.settled_audit(&event).await.oversold, tickets - 1, "{strategy}");
 }
 
-/// Runs a round. Its buyers do not retry, so it is repeated if a stall has left too few for all seats.
+/// Runs a round. Its buyers do not retry, so it is repeated if a stall leaves too few of them to sell out.
 async fn run_retrying(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32) -> RoundReport {
     let mut seed = 0;
     repeat_until("a round with a buyer for each seat", async || {
@@ -85,9 +85,9 @@ async fn run_retrying(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers
             ..Plan::new(RunId::named(strategy.name()), strategy)
         };
         let watch = StallWatch::start();
-        let report = round::run(&shop.door.shop, &plan, &Progress::default()).await.expect("a round");
-        assert_no_promise_is_broken(&report);
-        let refused = refused_buyers(&report);
+        let report = round::run(&shop.api.shop, &plan, &Progress::default()).await.expect("a round");
+        assert_invariants_hold(&report);
+        let refused = unexpected_503s(&report);
         if refused > 0 {
             assert!(watch.has_seen_a_stall(), "{strategy}: refusals without a stall: {:?}", report.outcomes);
         }
@@ -95,15 +95,15 @@ async fn run_retrying(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers
             return Some(report);
         }
         if strategy.never_oversells() {
-            shop.door.assert_shop_passes().await;
+            shop.api.assert_shop_passes().await;
         }
         None
     })
     .await
 }
 
-/// Checks what holds however many buyers were served.
-fn assert_no_promise_is_broken(report: &RoundReport) {
+/// Checks the invariants, which must hold however many buyers were served.
+fn assert_invariants_hold(report: &RoundReport) {
     assert_ne!(report.verdict, StrategyVerdict::Fail, "{report:#?}");
     assert_eq!(report.lost_201, 0, "{report:#?}");
     if !report.strategy.never_oversells() {
@@ -120,8 +120,8 @@ fn assert_no_promise_is_broken(report: &RoundReport) {
     assert!(report.outcomes.keys().all(|label| expected(label)), "{report:#?}");
 }
 
-/// Counts the answers 503 that the burst itself has not provoked.
-fn refused_buyers(report: &RoundReport) -> u64 {
+/// Counts the 503 responses, except those expected from write conflicts.
+fn unexpected_503s(report: &RoundReport) -> u64 {
     let may_contend = matches!(report.strategy, Strategy::Optimistic | Strategy::Serializable);
     let needs_excuse = |label: &str| label.starts_with("503 ") && !(may_contend && label == CONTENDED);
     let refusals = report.outcomes.iter().filter(|(label, _)| needs_excuse(label));

@@ -8,63 +8,63 @@ use testkit::Breakpoint;
 use ticketing_types::audit::AuditReport;
 use ticketing_types::{EventId, Strategy};
 
-use crate::support::client::{assert_kept, on, send_retrying};
-use crate::support::deployment::{Name, Programs, Wiring};
-use crate::support::{Door, Reply};
+use crate::support::client::{assert_audit_passes, local_url, send_retrying};
+use crate::support::deployment::{Deployment, Name, Topology};
+use crate::support::{ApiClient, Reply};
 
-/// The instance to pause. It hosts no lock node. The second checkout calls it.
+/// The instance to pause. It hosts no lock cluster member, and only the second checkout instance calls it.
 const PAUSED: Name = ("inventory", 2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_paused_holder_is_refused_by_its_stale_token_and_without_fencing_it_sells_the_seat_again() {
+async fn a_paused_holder_is_rejected_with_fencing_and_oversells_without_it() {
     // On a busy machine, a shorter session could end before the pause.
-    let programs = Programs::start_with(Wiring::Own, None, &[("SESSION_TTL_MS", "4000")]).await;
-    let door = programs.door.clone();
+    let deployment = Deployment::start_with(Topology::Paired, None, &[("SESSION_TTL_MS", "4000")]).await;
+    let api = deployment.api.clone();
 
     // Inventory itself reports the stale token.
-    let event = door.event("paused-hold", 1).await;
+    let event = api.event("paused-hold", 1).await;
     let hold = json!({ "buyer": "early", "items": [{ "event_id": event, "quantity": 1 }] });
-    let hold = door.request_on(door.ports().inventory[1], Method::PUT, "/v1/holds/early").json(&hold);
-    let (early, late) = across_a_pause(&programs, &event, Strategy::Raft, hold).await;
+    let hold = api.request_on(api.ports().inventory[1], Method::PUT, "/v1/holds/early").json(&hold);
+    let (early, late) = across_a_pause(&deployment, &event, Strategy::Raft, hold).await;
     early.problem(409, "stale-fencing-token");
     late.is(201);
-    assert_sold_once(&at_rest(&door, &event).await);
+    assert_sold_once(&api.settled_audit(&event).await);
 
     // Through a checkout, the buyer learns that the seat is gone.
-    let event = door.event("paused-purchase", 1).await;
-    let purchase = purchase_at(&door, &event, 1, "early");
-    let (early, late) = across_a_pause(&programs, &event, Strategy::Raft, purchase).await;
+    let event = api.event("paused-purchase", 1).await;
+    let purchase = purchase_at(&api, &event, 1, "early");
+    let (early, late) = across_a_pause(&deployment, &event, Strategy::Raft, purchase).await;
     early.problem(409, "sold-out");
     late.is(201);
-    assert_sold_once(&at_rest(&door, &event).await);
+    assert_sold_once(&api.settled_audit(&event).await);
 
-    let event = door.event("unfenced", 1).await;
-    let purchase = purchase_at(&door, &event, 1, "early");
-    let (early, late) = across_a_pause(&programs, &event, Strategy::RaftUnfenced, purchase).await;
+    let event = api.event("unfenced", 1).await;
+    let purchase = purchase_at(&api, &event, 1, "early");
+    let (early, late) = across_a_pause(&deployment, &event, Strategy::RaftUnfenced, purchase).await;
     assert_eq!((early.status, late.status), (201, 201));
-    assert_eq!(at_rest(&door, &event).await.oversold, 1);
+    assert_eq!(api.settled_audit(&event).await.oversold, 1);
 }
 
-/// Sends the request to the inventory that will be paused, pauses it inside its critical section, buys at the
-/// other one, and resumes it. Returns the answers to both buyers.
+/// Sends `early`, pauses its inventory instance inside the critical section, buys through the other instance,
+/// and resumes the first. Returns the early and the late buyer's responses.
 async fn across_a_pause(
-    programs: &Programs,
+    deployment: &Deployment,
     event: &EventId,
     strategy: Strategy,
     early: reqwest::RequestBuilder,
 ) -> (Reply, Reply) {
-    let door = &programs.door;
-    let paused = programs.get(PAUSED);
-    let stop = Breakpoint::at(&[on(door.ports().inventory[1])], "inventory.critical-section").await;
+    let api = &deployment.api;
+    let paused = deployment.get(PAUSED);
+    let stop = Breakpoint::at(&[local_url(api.ports().inventory[1])], "inventory.critical-section").await;
     let early = tokio::spawn(send_retrying(stop.holds(early).header("lock-strategy", strategy.name())));
     stop.reached_by(1).await;
     let lock = format!("/v1/locks/event/{event}");
-    let lock = door.retry_at_lock_leader(Method::GET, &lock, |request| request).await.is(200);
+    let lock = api.retry_at_lock_leader(Method::GET, &lock, |request| request).await.is(200);
     assert_eq!(lock.body["holder"]["label"], "inventory-2", "{}", lock.body);
     paused.pause().await;
 
     // Waits in the queue until the session of the paused instance has expired.
-    let late = purchase_at(door, event, 0, "late").header("lock-strategy", strategy.name());
+    let late = purchase_at(api, event, 0, "late").header("lock-strategy", strategy.name());
     let late = send_retrying(late).await;
     paused.resume().await;
     stop.release().await;
@@ -72,21 +72,17 @@ async fn across_a_pause(
 }
 
 /// A purchase at one checkout, which calls the inventory of the same number.
-fn purchase_at(door: &Door, event: &EventId, checkout: usize, buyer: &str) -> reqwest::RequestBuilder {
+fn purchase_at(api: &ApiClient, event: &EventId, checkout: usize, buyer: &str) -> reqwest::RequestBuilder {
     let body = json!({
         "buyer": buyer, "items": [{ "event_id": event, "quantity": 1 }], "card": "card_ok"
     });
-    let request = door.request_on(door.ports().checkout[checkout], Method::POST, "/v1/purchases");
+    let request = api.request_on(api.ports().checkout[checkout], Method::POST, "/v1/purchases");
     request.header("idempotency-key", format!("{buyer}-{event}")).json(&body)
-}
-
-async fn at_rest(door: &Door, event: &EventId) -> AuditReport {
-    door.at_rest(event).await
 }
 
 #[track_caller]
 fn assert_sold_once(audit: &AuditReport) {
-    assert_kept(audit);
+    assert_audit_passes(audit);
     assert_eq!((audit.capacity, audit.sold, audit.oversold, audit.charged), (1, 1, 0, 1), "{audit:?}");
     assert!(audit.stale_tokens_rejected >= 1, "{audit:?}");
 }

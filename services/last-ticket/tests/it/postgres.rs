@@ -1,5 +1,5 @@
-//! The same tests on PostgreSQL, where transactions run in parallel, and each instance has a pool of
-//! connections.
+//! Runs the oversell, retry storm and last-ticket tests on PostgreSQL, where transactions run in parallel and
+//! each instance has a connection pool. Also covers default isolation levels and terminated sessions.
 
 use buyers::StormPlan;
 use testkit::{DEADLINE, Program};
@@ -8,9 +8,9 @@ use ticketing_types::Strategy;
 use crate::last_ticket::sells_the_last_ticket_once;
 use crate::oversell::{oversells, sells_every_seat_once};
 use crate::retry_storm::{charges_each_click, charges_once};
+use crate::support::client::assert_audit_passes;
 use crate::support::crowd::outcomes;
-use crate::support::client::assert_kept;
-use crate::support::{AllInOne, Crowd, Door, Manner, free_ports, order, program};
+use crate::support::{AllInOne, ApiClient, Crowd, RetryPolicy, free_ports, order, program};
 
 const CAPACITY: u32 = 10;
 const BUYERS: u32 = if thorough::enabled!() { 80 } else { 30 };
@@ -19,7 +19,7 @@ const LAST_TICKETS: u32 = if thorough::enabled!() { 30 } else { 2 };
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn on_postgres_too_the_guarded_sell_every_seat_once_and_the_others_oversell() {
+async fn only_correct_strategies_sell_every_seat_once_on_postgres() {
     let Some(shop) = AllInOne::on_postgres().await else {
         return;
     };
@@ -27,25 +27,25 @@ async fn on_postgres_too_the_guarded_sell_every_seat_once_and_the_others_oversel
         sells_every_seat_once(&shop, strategy, CAPACITY, BUYERS).await;
     }
     for strategy in [Strategy::None, Strategy::Process, Strategy::Transaction] {
-        oversells(&shop.door, strategy).await;
+        oversells(&shop.api, strategy).await;
     }
     shop.stop().await;
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn on_postgres_too_a_card_is_charged_twice_only_without_a_lock() {
+async fn a_card_is_charged_twice_only_without_a_lock_on_postgres() {
     let Some(shop) = AllInOne::on_postgres().await else {
         return;
     };
     charges_once(&shop, STORM).await;
-    charges_each_click(&shop.door, STORM.triples).await;
+    charges_each_click(&shop.api, STORM.triples).await;
     shop.stop().await;
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn on_postgres_too_the_last_ticket_is_sold_once() {
+async fn the_last_ticket_is_sold_once_on_postgres() {
     let Some(shop) = AllInOne::on_postgres().await else {
         return;
     };
@@ -54,15 +54,15 @@ async fn on_postgres_too_the_last_ticket_is_sold_once() {
 }
 
 /// As many buyers as seats, each with one request: all get a ticket.
-async fn all_succeed(door: &Door, strategy: Strategy, name: &str, seats: u32) {
-    let event = door.event(&format!("{name}-{strategy}"), seats).await;
+async fn all_succeed(api: &ApiClient, strategy: Strategy, name: &str, seats: u32) {
+    let event = api.event(&format!("{name}-{strategy}"), seats).await;
     let orders = (0..seats).map(|index| buyers::Order {
         idempotency_key: format!("{event}-{index}"),
         ..order(strategy, "buyer", index, &[(&event, 1)])
     });
-    let records = Crowd::release(&door.shop, orders.collect(), Manner::Once).records().await;
+    let records = Crowd::start(&api.shop, orders.collect(), RetryPolicy::Never).records().await;
     assert_eq!(outcomes(&records), [("201".to_owned(), seats as usize)].into(), "{event}");
-    assert_kept(&door.at_rest(&event).await);
+    assert_audit_passes(&api.settled_audit(&event).await);
 }
 
 #[thorough::only]
@@ -72,7 +72,8 @@ async fn each_buyer_gets_a_seat_whatever_the_default_isolation_is() {
         [r"-c default_transaction_isolation=repeatable\ read", "--default-transaction-isolation=serializable"]
     {
         let Some(db) = testkit::postgres().await else { return };
-        let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+        let dir = tempfile::tempdir().unwrap();
+        let ports = free_ports();
         let mut command = program::command(dir.path(), &ports);
         command.env("DATABASE_URL", db.url()).env("PGOPTIONS", options);
         let mut shop = Program::spawn("last-ticket", command).unwrap();
@@ -80,7 +81,7 @@ async fn each_buyer_gets_a_seat_whatever_the_default_isolation_is() {
         for strategy in
             [Strategy::Row, Strategy::Advisory, Strategy::Raft, Strategy::Atomic, Strategy::Optimistic]
         {
-            all_succeed(&Door::at(&ports), strategy, "isolation", 30).await;
+            all_succeed(&ApiClient::at(&ports), strategy, "isolation", 30).await;
         }
     }
 }
@@ -90,9 +91,9 @@ async fn each_buyer_gets_a_seat_whatever_the_default_isolation_is() {
 async fn no_purchase_fails_after_the_server_has_ended_all_sessions() {
     let Some(shop) = AllInOne::on_postgres().await else { return };
     for strategy in [Strategy::Row, Strategy::Advisory, Strategy::Raft, Strategy::Atomic] {
-        all_succeed(&shop.door, strategy, "before", 4).await;
+        all_succeed(&shop.api, strategy, "before", 4).await;
         shop.db().end_sessions().await;
-        all_succeed(&shop.door, strategy, "after", 4).await;
+        all_succeed(&shop.api, strategy, "after", 4).await;
     }
     shop.stop().await;
 }

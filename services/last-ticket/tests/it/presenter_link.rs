@@ -14,9 +14,9 @@ const TOKEN: &str = "the-lasting-token";
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_printed_link_gives_the_token_to_one_request() {
+async fn the_printed_link_can_be_exchanged_for_the_token_only_once() {
     let shop = AllInOne::on_sqlite().await;
-    let (ports, listen) = (shop.door.ports(), format!("127.0.0.1:{}", testkit::free_ports(1)[0]));
+    let (ports, listen) = (shop.api.ports(), format!("127.0.0.1:{}", testkit::free_ports(1)[0]));
     let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
     command.args(["boxoffice", "--listen", &listen, "--public-url", "shop.example/explore#log"]);
     for (flag, ports) in [
@@ -30,8 +30,8 @@ async fn the_printed_link_gives_the_token_to_one_request() {
         command.args([flag, &urls.join(",")]);
     }
     command.env("PRESENTER_TOKEN", TOKEN).env("RUST_LOG", "error");
-    let mut door = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
-    let mut lines = BufReader::new(door.stdout.take().unwrap()).lines();
+    let mut front_door = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+    let mut lines = BufReader::new(front_door.stdout.take().unwrap()).lines();
     let code = loop {
         let line = timeout(DEADLINE, lines.next_line()).await.unwrap().unwrap().expect("a link");
         assert!(!line.contains(TOKEN), "{line}");

@@ -16,12 +16,12 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use crate::support::client::{Door, assert_kept, send_retrying};
+use crate::support::client::{ApiClient, assert_audit_passes, send_retrying};
 use crate::support::{AllInOne, order};
 
 const TOKEN: &str = "what-the-presenter-knows";
 
-/// The callers of a route through the public port.
+/// Who may call a route through the public port.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Caller {
     Anyone,
@@ -119,7 +119,7 @@ const ROUTES: &[(&str, &str, Caller)] = &[
 ];
 
 /// Returns the method and a path of each route that only the presenter may call.
-pub(crate) fn presenters_routes() -> impl Iterator<Item = (Method, String)> {
+pub(crate) fn presenter_routes() -> impl Iterator<Item = (Method, String)> {
     ROUTES.iter().filter(|(.., caller)| *caller == Presenter).map(|(_, route, _)| {
         let (method, path) = route.split_once(' ').unwrap();
         (method.parse().unwrap(), path.replace(['{', '}'], ""))
@@ -128,7 +128,7 @@ pub(crate) fn presenters_routes() -> impl Iterator<Item = (Method, String)> {
 
 /// A second front door, with a presenter's token.
 struct PublicPort {
-    door: Running,
+    server: Running,
     shutdown: CancellationToken,
     http: reqwest::Client,
 }
@@ -148,23 +148,23 @@ impl PublicPort {
             ..defaults()
         };
         let shutdown = CancellationToken::new();
-        let door = boxoffice::start(config, shutdown.clone()).await.unwrap();
-        let public = Self { door, shutdown, http: reqwest::Client::builder().no_proxy().build().unwrap() };
+        let server = boxoffice::start(config, shutdown.clone()).await.unwrap();
+        let public = Self { server, shutdown, http: reqwest::Client::builder().no_proxy().build().unwrap() };
         // A front door listens before it has checked the instances and found the leader of the lock cluster.
         wait_ready(DEADLINE, &public.url()).await;
         public
     }
 
     fn url(&self) -> String {
-        format!("http://{}", self.door.addr)
+        format!("http://{}", self.server.addr)
     }
 
     async fn close(self) {
         self.shutdown.cancel();
-        self.door.join().await.unwrap();
+        self.server.join().await.unwrap();
     }
 
-    /// The status of an answer, and the service that gave it.
+    /// Sends a request, and returns the status and the `Served-By` header.
     async fn ask(&self, method: &str, path: &str, token: &str) -> (u16, String) {
         let request = self.http.request(method.parse().unwrap(), format!("{}{path}", self.url()));
         let answer = request.bearer_auth(token).send().await.unwrap();
@@ -172,8 +172,7 @@ impl PublicPort {
         (answer.status().as_u16(), by.to_owned())
     }
 
-    /// Asks until an answer shows the callers of a route. An error of the front door, such as "not ready",
-    /// does not.
+    /// Probes who may call a route. Retries inconclusive front door errors, such as "not ready".
     async fn caller(&self, service: &str, method: &str, path: &str) -> Caller {
         let path: String = path
             .split('/')
@@ -193,9 +192,9 @@ impl PublicPort {
     }
 }
 
-/// The routes of every service, from its own description: service, method, path.
-async fn all_routes(door: &Door) -> Vec<(&'static str, String, String)> {
-    let ports = door.ports();
+/// Returns the service, method and path of every route in the services' OpenAPI documents.
+async fn all_routes(api: &ApiClient) -> Vec<(&'static str, String, String)> {
+    let ports = api.ports();
     let mut routes = Vec::new();
     for (service, port) in [
         ("boxoffice", ports.front_door),
@@ -205,7 +204,7 @@ async fn all_routes(door: &Door) -> Vec<(&'static str, String, String)> {
         ("gateway", ports.gateway),
         ("lock-node", ports.lock_clients[0]),
     ] {
-        let openapi = send_retrying(door.request_on(port, Method::GET, "/openapi.json")).await.is(200).body;
+        let openapi = send_retrying(api.request_on(port, Method::GET, "/openapi.json")).await.is(200).body;
         for (path, methods) in openapi["paths"].as_object().expect("paths") {
             let methods = methods.as_object().expect("methods").keys();
             routes.extend(methods.map(|method| (service, method.to_uppercase(), path.clone())));
@@ -217,10 +216,10 @@ async fn all_routes(door: &Door) -> Vec<(&'static str, String, String)> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_route_of_every_service_is_public_only_if_this_table_says_so() {
     let shop = AllInOne::on_sqlite().await;
-    let public = PublicPort::open(shop.door.ports()).await;
-    for (service, method, path) in all_routes(&shop.door).await {
+    let public = PublicPort::open(shop.api.ports()).await;
+    for (service, method, path) in all_routes(&shop.api).await {
         let route = format!("{method} {path}");
-        // The front door also describes the routes that it passes on.
+        // The front door's document also lists the routes that it proxies.
         let row = ROUTES.iter().find(|&&(s, r, caller)| {
             (s == service || (service == "boxoffice" && caller != Nobody)) && r == route
         });
@@ -237,9 +236,8 @@ async fn every_route_of_every_service_is_public_only_if_this_table_says_so() {
 async fn phones_reach_the_front_door_only() {
     let presenter = PresenterArgs { presenter_token: Secret::new(TOKEN) };
     let shop = AllInOne::with(|config| (config.phones, config.presenter) = (true, presenter)).await;
-    let ports = shop.door.ports().clone();
-    // Parts that listen on 127.0.0.1 cannot be reached under the other addresses of this machine, such as
-    // this one.
+    let ports = shop.api.ports().clone();
+    // 127.0.0.2 stands in for an external address: it does not reach listeners bound to 127.0.0.1.
     let can_connect = |port| std::net::TcpStream::connect(("127.0.0.2", port)).is_ok();
     assert!(can_connect(ports.front_door));
     let inside = [ports.checkout, ports.inventory, ports.billing].concat();
@@ -247,8 +245,8 @@ async fn phones_reach_the_front_door_only() {
     for port in inside {
         assert!(!can_connect(port), "port {port} can be reached");
     }
-    shop.door.get("/buy").await.is(200);
-    shop.door.post("/v1/rounds", &json!({})).await.problem(401, "unauthorized");
+    shop.api.get("/buy").await.is(200);
+    shop.api.post("/v1/rounds", &json!({})).await.problem(401, "unauthorized");
     shop.stop().await;
 }
 
@@ -256,10 +254,11 @@ async fn phones_reach_the_front_door_only() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_room_without_a_lock_in_the_cart_does_not_oversell_another_event() {
     let shop = AllInOne::on_sqlite().await;
-    let (door, public) = (&shop.door, PublicPort::open(shop.door.ports()).await);
-    let (room, gala) = (door.event("room-none-1", 100).await, door.event("gala", 1).await);
+    let api = &shop.api;
+    let public = PublicPort::open(shop.api.ports()).await;
+    let (room, gala) = (api.event("room-none-1", 100).await, api.event("gala", 1).await);
     // Without a lock, all buyers would read the stock before the first one writes it.
-    let slow = door.request(Method::PUT, "/v1/faults/inventory.critical-section");
+    let slow = api.request(Method::PUT, "/v1/faults/inventory.critical-section");
     send_retrying(slow.json(&json!({ "effect": "delay=100ms" }))).await.is(200);
     let buy = |buyer: usize, events: &[&EventId]| {
         let items: Value = events.iter().map(|id| json!({ "event_id": id, "quantity": 1 })).collect();
@@ -275,7 +274,7 @@ async fn a_room_without_a_lock_in_the_cart_does_not_oversell_another_event() {
     let carts = [[&room, &gala], [&gala, &room]];
     let answers = futures::future::join_all((0..30).map(|buyer| buy(buyer, &carts[buyer % 2]))).await;
     assert_eq!(answers.iter().filter(|answer| answer.status == 201).count(), 1, "{answers:#?}");
-    assert_kept(&door.at_rest(&gala).await);
+    assert_audit_passes(&api.settled_audit(&gala).await);
     assert_eq!(buy(30, &[&room]).await.is(201).body["charge_strategy"], "unique");
     public.close().await;
     shop.stop().await;
@@ -285,16 +284,17 @@ async fn a_room_without_a_lock_in_the_cart_does_not_oversell_another_event() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_session() {
     let shop = AllInOne::on_sqlite().await;
-    let (door, public) = (&shop.door, PublicPort::open(shop.door.ports()).await);
+    let api = &shop.api;
+    let public = PublicPort::open(shop.api.ports()).await;
     let (session, purchase) = (Uuid::new_v4().to_string(), "0b6b1f3e-5c1d-4a9e-8f5b-2d1c3b4a5968");
-    // The id of an event is public, also if it is a UUID.
+    // An event id is public, even if it is a UUID.
     let event = format!("event/{}", EventId::random());
     let (path, names) = (format!("/v1/sessions/{session}"), json!([event, format!("payment/{purchase}")]));
     for (method, path, body) in [
         (Method::PUT, path.clone(), json!({ "ttl_ms": 60_000, "label": "a-holder" })),
         (Method::POST, path + "/acquisitions", json!({ "acquire_id": 1, "names": names, "wait_ms": 0 })),
     ] {
-        let done = door.retry_at_lock_leader(method, &path, |request| request.json(&body)).await;
+        let done = api.retry_at_lock_leader(method, &path, |request| request.json(&body)).await;
         assert!(done.is_success(), "{done:?}");
     }
 
@@ -309,10 +309,9 @@ async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_sessio
         // The front door says 503 during an election.
         let read = async || Some(get(path).await).filter(|reply| reply.status != 503);
         let text = testkit::repeat_until("the lock cluster answers", read).await.is(200).body.to_string();
-        assert!(
-            text.contains(shown) && !text.contains(purchase) && !text.contains(&session),
-            "{path}: {text}"
-        );
+        assert!(text.contains(shown), "{path}: {text}");
+        assert!(!text.contains(purchase), "{path}: {text}");
+        assert!(!text.contains(&session), "{path}: {text}");
     }
     for query in
         ["prefix=payment/0", "prefix=payment/f", "prefix=payment%2F0", "prefix=&prefix=payment/0", "limit=0"]
@@ -325,11 +324,11 @@ async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_sessio
     shop.stop().await;
 }
 
-/// Texts that look like ids, from all responses to the stranger.
+/// Every id-like string in the responses that the stranger received.
 #[derive(Clone, Default)]
-struct Seen(Arc<Mutex<HashSet<String>>>);
+struct SeenIds(Arc<Mutex<HashSet<String>>>);
 
-impl Seen {
+impl SeenIds {
     fn read(&self, text: &str) {
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
         let ids = words
@@ -337,7 +336,7 @@ impl Seen {
         self.0.lock().unwrap().extend(ids.map(str::to_owned));
     }
 
-    /// Returns one of them, or a guess.
+    /// Picks a collected id at random, or makes one up.
     fn any(&self) -> String {
         let seen = self.0.lock().unwrap();
         let draw = Uuid::new_v4();
@@ -346,8 +345,8 @@ impl Seen {
     }
 }
 
-/// Calls every path with every method, again and again, until `until`.
-async fn play_the_stranger(url: String, paths: Vec<String>, seen: Seen, until: Instant) {
+/// Calls every path with every method in a loop, until the deadline.
+async fn call_all_routes(url: String, paths: Vec<String>, seen: SeenIds, until: Instant) {
     let http = reqwest::Client::builder().no_proxy().build().unwrap();
     while Instant::now() < until {
         for path in &paths {
@@ -373,7 +372,7 @@ async fn play_the_stranger(url: String, paths: Vec<String>, seen: Seen, until: I
                 let request = request.header("idempotency-key", seen.any()).timeout(Duration::from_secs(5));
                 let Ok(mut answer) = request.send().await else { continue };
                 seen.read(&format!("{:?}", answer.headers()));
-                // A stream has no end.
+                // Limit the read time, because an event stream never ends.
                 let read = async {
                     while let Ok(Some(part)) = answer.chunk().await {
                         seen.read(&String::from_utf8_lossy(&part))
@@ -405,21 +404,21 @@ async fn a_stranger_on_the_public_port_changes_nothing_but_their_own_purchases()
     let seconds =
         std::env::var("STRANGER_SECONDS").map_or(3, |text| text.parse().expect("a number of seconds"));
     let shop = AllInOne::on_sqlite().await;
-    let door = &shop.door;
-    let event = door.event("gala", 1_000_000).await;
-    let public = PublicPort::open(door.ports()).await;
-    let mut paths: Vec<_> = all_routes(door).await.into_iter().map(|(.., path)| path).collect();
+    let api = &shop.api;
+    let event = api.event("gala", 1_000_000).await;
+    let public = PublicPort::open(api.ports()).await;
+    let mut paths: Vec<_> = all_routes(api).await.into_iter().map(|(.., path)| path).collect();
     paths.extend(["/", "/docs/", "/healthz", "/readyz", "/metrics", "/openapi.json"].map(str::to_owned));
     paths.sort();
     paths.dedup();
 
     let until = Instant::now() + Duration::from_secs(seconds);
-    let seen = Seen::default();
+    let seen = SeenIds::default();
     let (mut strangers, mut fans) = (JoinSet::new(), JoinSet::new());
     for nth in 0..4 {
         let quarter = paths.len() / 4;
         paths.rotate_left(quarter);
-        strangers.spawn(play_the_stranger(public.url(), paths.clone(), seen.clone(), until));
+        strangers.spawn(call_all_routes(public.url(), paths.clone(), seen.clone(), until));
         fans.spawn(buy_tickets(Shop::new(&public.url()).unwrap(), event.clone(), nth, until));
     }
     strangers.join_all().await;
@@ -427,19 +426,20 @@ async fn a_stranger_on_the_public_port_changes_nothing_but_their_own_purchases()
 
     let refused: Vec<_> = records.iter().filter(|record| !record.answer.is_completed()).collect();
     assert!(refused.is_empty(), "sales did not continue: {refused:#?}");
-    let kept = door.shop.check_kept(&records).await;
-    assert!(kept.lost.is_empty() && kept.unreadable == 0, "{kept:?}");
+    let kept = api.shop.check_kept(&records).await;
+    assert!(kept.lost.is_empty(), "{kept:?}");
+    assert_eq!(kept.unreadable, 0, "{kept:?}");
     for record in &records {
         let id = record.answer.purchase_id.as_ref().expect("a sale has an id").as_str();
         assert!(!seen.0.lock().unwrap().contains(id), "the stranger has seen {id}");
     }
-    assert_kept(&door.at_rest(&event).await);
-    let events = door.get("/v1/events").await.is(200).body;
+    assert_audit_passes(&api.settled_audit(&event).await);
+    let events = api.get("/v1/events").await.is(200).body;
     assert_eq!(events["events"].as_array().map(Vec::len), Some(1), "{events}");
-    let faults = door.get("/v1/faults").await.is(200).body;
+    let faults = api.get("/v1/faults").await.is(200).body;
     let armed = |point: &Value| point["armed"] != 0;
     assert!(!faults["points"].as_array().expect("points").iter().any(armed), "{faults}");
-    assert_eq!(door.get("/v1/rounds").await.is(200).body, json!({ "rounds": [] }));
+    assert_eq!(api.get("/v1/rounds").await.is(200).body, json!({ "rounds": [] }));
     eprintln!(
         "{seconds} s: {} tickets sold to others, {} ids seen",
         records.len(),

@@ -5,78 +5,78 @@ use serde_json::{Value, json};
 use testkit::{DEADLINE, TestDb, eventually};
 use ticketing_types::Strategy;
 
-use crate::mixed_strategies::Rivals;
+use crate::mixed_strategies::LockServers;
 use crate::support::AllInOne;
-use crate::support::client::{Door, assert_kept, cart, send_retrying, try_send};
+use crate::support::client::{ApiClient, assert_audit_passes, cart, send_retrying, try_send};
 
 const SEATS: usize = 8;
 
-async fn numbers(door: &Door, event: &str) -> Value {
-    let event = door.get(&format!("/v1/events/{event}")).await.body;
+async fn numbers(api: &ApiClient, event: &str) -> Value {
+    let event = api.get(&format!("/v1/events/{event}")).await.body;
     json!([event["available"], event["sold"], event["returned"]])
 }
 
 testkit::for_each_engine! {
     on_postgres: #[thorough::only];
 
-    async fn only_an_event_with_the_setting_gets_its_seats_back(db: TestDb) {
+    async fn cancelled_seats_return_only_with_resell_cancelled(db: TestDb) {
         let shop = AllInOne::in_database(db).await;
-        let door = &shop.door;
-        let again = door.event_with("again", json!({ "capacity": 1, "resell_cancelled": true })).await;
-        let once = door.event_with("once", json!({ "capacity": 1 })).await;
-        let mut other = door.get("/v1/events/again").await.body;
-        door.post("/v1/events", &other).await.is(200);
+        let api = &shop.api;
+        let again = api.event_with("again", json!({ "capacity": 1, "resell_cancelled": true })).await;
+        let once = api.event_with("once", json!({ "capacity": 1 })).await;
+        let mut other = api.get("/v1/events/again").await.body;
+        api.post("/v1/events", &other).await.is(200);
         other["resell_cancelled"] = false.into();
-        door.post("/v1/events", &other).await.problem(409, "event-exists");
+        api.post("/v1/events", &other).await.problem(409, "event-exists");
 
         let buy = async |buyer: &str, card: &str, events: &[&str]| {
-            send_retrying(door.purchase(events[0], &cart(buyer, card, events))).await
+            send_retrying(api.purchase(events[0], &cart(buyer, card, events))).await
         };
         let sold = buy("ann", "card_ok", &["again", "once"]).await.is(201).body;
         assert_eq!(sold["tickets"][0]["invalid"], Value::Null);
-        // Both instances of checkout learn that the event is sold out, and must not remember it.
+        // Both checkout instances see that the event is sold out, and must not cache that.
         for buyer in ["early-1", "early-2", "early-3", "early-4"] {
             buy(buyer, "card_ok", &["again"]).await.problem(409, "sold-out");
         }
         for _ in 0..2 {
-            let cancelled = door.cancel(&sold["id"]).await.is(200).body;
+            let cancelled = api.cancel(&sold["id"]).await.is(200).body;
             assert_eq!(
                 [&cancelled["tickets"][0]["invalid"], &cancelled["tickets"][1]["invalid"]],
                 [true, true]
             );
             assert_eq!(
-                [numbers(door, "again").await, numbers(door, "once").await],
+                [numbers(api, "again").await, numbers(api, "once").await],
                 [json!([1, 0, 1]), json!([0, 1, 0])]
             );
         }
 
         // A ticket that cannot be paid returns its seat, too.
         buy("ben", "card_expiring", &["again"]).await.is(201);
-        assert_kept(&door.at_rest(&again).await);
-        assert_eq!(door.purchase_of("ben").await.unwrap()["tickets"][0]["invalid"], true);
+        assert_audit_passes(&api.settled_audit(&again).await);
+        assert_eq!(api.purchase_of("ben").await.unwrap()["tickets"][0]["invalid"], true);
         buy("cem", "card_ok", &["again"]).await.is(201);
         buy("cem", "card_ok", &["once"]).await.problem(409, "sold-out");
-        assert_eq!(numbers(door, "again").await, json!([0, 1, 2]));
+        assert_eq!(numbers(api, "again").await, json!([0, 1, 2]));
         for event in [again, once] {
-            assert_kept(&door.at_rest(&event).await);
+            assert_audit_passes(&api.settled_audit(&event).await);
         }
         shop.stop().await;
     }
 
-    async fn a_purchase_that_is_cancelled_before_its_answer_gets_no_valid_ticket(db: TestDb) {
+    async fn a_purchase_that_is_cancelled_before_its_response_gets_no_valid_ticket(db: TestDb) {
         let shop = AllInOne::in_database(db).await;
-        let door = &shop.door;
-        let event = door.event_with("again", json!({ "capacity": 1, "resell_cancelled": true })).await;
-        let request = || door.purchase("k", &cart("ann", "card_ok", &["again"]));
+        let api = &shop.api;
+        let event = api.event_with("again", json!({ "capacity": 1, "resell_cancelled": true })).await;
+        let request = || api.purchase("k", &cart("ann", "card_ok", &["again"]));
         let first = tokio::spawn(try_send(request().header("fault", "checkout.after-confirm=delay=300s")));
         eventually(DEADLINE, "the tickets", async || {
-            (door.fired("checkout.after-confirm").await > 0).then_some(())
+            (api.fired("checkout.after-confirm").await > 0).then_some(())
         })
         .await;
-        door.cancel(&door.purchase_of("ann").await.unwrap()["id"]).await.is(200);
+        api.cancel(&api.purchase_of("ann").await.unwrap()["id"]).await.is(200);
         assert_eq!(send_retrying(request()).await.is(201).body["tickets"][0]["invalid"], true);
-        let audit = door.at_rest(&event).await;
-        assert_kept(&audit);
+        let audit = api.settled_audit(&event).await;
+        assert_audit_passes(&audit);
         assert_eq!((audit.sold, audit.returned), (0, 1));
         first.abort();
         shop.stop().await;
@@ -86,10 +86,10 @@ testkit::for_each_engine! {
 testkit::for_each_engine! {
     #[thorough::only]
     async fn under_each_correct_strategy_cancellations_race_with_buyers(db: TestDb) {
-        let Some(rivals) = Rivals::start().await else { return };
+        let Some(rivals) = LockServers::start().await else { return };
         let (shop, strategies) = rivals.shop(db).await;
         for strategy in strategies {
-            cancellations_race_with_buyers(&shop.door, strategy).await;
+            cancellations_race_with_buyers(&shop.api, strategy).await;
         }
         shop.stop().await;
     }
@@ -97,17 +97,15 @@ testkit::for_each_engine! {
 
 /// Sells all seats. Then each purchase is cancelled three times at once, while as many buyers try until they
 /// have a seat.
-async fn cancellations_race_with_buyers(door: &Door, strategy: Strategy) {
-    let event =
-        door.event_with(strategy.name(), json!({ "capacity": SEATS, "resell_cancelled": true })).await;
+async fn cancellations_race_with_buyers(api: &ApiClient, strategy: Strategy) {
+    let event = api.event_with(strategy.name(), json!({ "capacity": SEATS, "resell_cancelled": true })).await;
     let buy = async |buyer: String| {
         let (order, mut tries) = (cart(&buyer, "card_ok", &[event.as_str()]), 0);
         eventually(DEADLINE, &format!("a seat for {buyer} under {strategy}"), async || {
             tries += 1;
-            let request = door
-                .purchase(&format!("{strategy}-{tries}"), &order)
-                .header("lock-strategy", strategy.name());
-            // So that seats return between the read and the write.
+            let request =
+                api.purchase(&format!("{strategy}-{tries}"), &order).header("lock-strategy", strategy.name());
+            // The delay lets cancellations return seats between the read and the write.
             let answer = send_retrying(request.header("fault", "inventory.critical-section=delay=5ms")).await;
             assert!(answer.status == 201 || answer.slug() == "sold-out", "{strategy}: {}", answer.body);
             (answer.status == 201).then(|| answer.body["id"].clone())
@@ -118,11 +116,11 @@ async fn cancellations_race_with_buyers(door: &Door, strategy: Strategy) {
     let cancel_all = async {
         for id in &first {
             let path = format!("/v1/holds/{}/cancel", id.as_str().unwrap());
-            let at_inventory = |port| send_retrying(door.request_on(port, reqwest::Method::POST, &path));
-            tokio::join!(door.cancel(id), join_all(door.ports().inventory.map(at_inventory)));
+            let at_inventory = |port| send_retrying(api.request_on(port, reqwest::Method::POST, &path));
+            tokio::join!(api.cancel(id), join_all(api.ports().inventory.map(at_inventory)));
         }
     };
     tokio::join!(cancel_all, join_all((0..SEATS).map(|number| buy(format!("second-{number}")))));
-    assert_kept(&door.at_rest(&event).await);
-    assert_eq!(numbers(door, event.as_str()).await, json!([0, SEATS, SEATS]), "{strategy}");
+    assert_audit_passes(&api.settled_audit(&event).await);
+    assert_eq!(numbers(api, event.as_str()).await, json!([0, SEATS, SEATS]), "{strategy}");
 }

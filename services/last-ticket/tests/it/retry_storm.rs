@@ -1,5 +1,5 @@
-//! The retry storm: buyers who click three times, and buyers whose card loses the card gateway's reply and
-//! who retry. The ledger of the gateway shows what was charged.
+//! Duplicate requests: buyers who click three times, and buyers who retry after the payment gateway's
+//! response is lost. The gateway's ledger shows what was charged.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,14 @@ use reqwest::Method;
 use testkit::repeat_until;
 use ticketing_types::Strategy;
 
+use crate::support::client::{assert_audit_passes, cart, send_retrying};
 use crate::support::crowd::{LOCK_UNAVAILABLE, outcomes};
-use crate::support::client::{assert_kept, cart, send_retrying};
-use crate::support::{AllInOne, Door};
+use crate::support::{AllInOne, ApiClient};
 
 const BUYERS: u32 = if thorough::enabled!() { 20 } else { 5 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn under_raft_a_repeat_is_the_stored_answer_and_never_a_second_charge() {
+async fn with_raft_a_duplicate_gets_the_stored_response_and_no_second_charge() {
     let shop = AllInOne::on_sqlite().await;
     charges_once(&shop, StormPlan { triples: BUYERS, lost_replies: BUYERS }).await;
     shop.stop().await;
@@ -24,7 +24,7 @@ async fn under_raft_a_repeat_is_the_stored_answer_and_never_a_second_charge() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_lock_each_click_is_charged() {
     let shop = AllInOne::on_sqlite().await;
-    charges_each_click(&shop.door, BUYERS).await;
+    charges_each_click(&shop.api, BUYERS).await;
     shop.stop().await;
 }
 
@@ -35,15 +35,15 @@ pub(crate) async fn charges_once(shop: &AllInOne, size: StormPlan) {
         storms += 1;
         let plan =
             Plan { storm: Some(size), ..Plan::new(RunId::named(&format!("raft{storms}")), Strategy::Raft) };
-        shop.door.shop.prepare(&plan).await.expect("the events are created");
-        let records = storm::release(&shop.door.shop, &plan, &Progress::default()).await;
+        shop.api.shop.prepare(&plan).await.expect("the events are created");
+        let records = storm::release(&shop.api.shop, &plan, &Progress::default()).await;
         eprintln!("{:?}", outcomes(&records));
         let event = plan.storm_event_id();
-        assert_kept(&shop.door.at_rest(&event).await);
+        assert_audit_passes(&shop.api.settled_audit(&event).await);
         assert_eq!(storm::wrong_duplicates(&records), 0);
-        let charges = shop.door.charges_by_key(&event).await;
+        let charges = shop.api.charges_by_key(&event).await;
         assert!(charges.values().all(|&captures| captures <= 1), "{charges:?}");
-        assert_eq!(shop.door.checkout_book(&event).await.purchases.len(), charges.len());
+        assert_eq!(shop.api.checkout_records(&event).await.purchases.len(), charges.len());
         for (key, answers) in answers_by_key(&records) {
             assert_one_sale_at_most(key, &answers);
         }
@@ -73,20 +73,20 @@ fn answers_by_key(records: &[Record]) -> BTreeMap<&str, Vec<&Answer>> {
 
 fn assert_one_sale_at_most(key: &str, answers: &[&Answer]) {
     let sold: Vec<_> = answers.iter().filter(|answer| answer.is_completed()).collect();
-    // A buyer who timed out may have missed the first answer.
+    // There may be only replays, if the buyer timed out before the original response.
     assert!(sold.iter().filter(|answer| !answer.replayed).count() <= 1, "{key}: {answers:#?}");
     assert!(sold.iter().all(|answer| answer.tickets == sold[0].tickets), "{key}: {answers:#?}");
 }
 
 /// With `none`, the clicks of one buyer become several purchases. No reply is lost, so the payment key cannot
 /// be the cause.
-pub(crate) async fn charges_each_click(door: &Door, buyers: u32) {
-    let (event, clicks) = (door.event("clicks", 3 * buyers).await, 3 * u64::from(buyers));
-    let stop = door.breakpoint("checkout.critical-section").await;
+pub(crate) async fn charges_each_click(api: &ApiClient, buyers: u32) {
+    let (event, clicks) = (api.event("clicks", 3 * buyers).await, 3 * u64::from(buyers));
+    let stop = api.breakpoint("checkout.critical-section").await;
     let click = |number: u64| {
-        let checkout = door.ports().checkout[number as usize % 2];
+        let checkout = api.ports().checkout[number as usize % 2];
         let order = cart(&format!("buyer-{}", number / 3), "card_ok", &["clicks"]);
-        let purchase = door.request_on(checkout, Method::POST, "/v1/purchases").json(&order);
+        let purchase = api.request_on(checkout, Method::POST, "/v1/purchases").json(&order);
         let purchase = purchase.header("idempotency-key", "k").header("charge-strategy", "none");
         tokio::spawn(send_retrying(stop.holds(purchase)))
     };
@@ -96,9 +96,9 @@ pub(crate) async fn charges_each_click(door: &Door, buyers: u32) {
     for request in requests {
         request.await.unwrap().is(201);
     }
-    let audit = door.at_rest(&event).await;
-    let charges = door.charges_by_key(&event).await;
+    let audit = api.settled_audit(&event).await;
+    let charges = api.charges_by_key(&event).await;
     assert_eq!(charges.into_values().collect::<Vec<_>>(), vec![3; buyers as usize]);
-    assert_eq!(door.checkout_book(&event).await.purchases.len() as u64, clicks);
+    assert_eq!(api.checkout_records(&event).await.purchases.len() as u64, clicks);
     assert_eq!(audit.double_charged, 2 * i64::from(buyers), "the audit reads the same ledger");
 }

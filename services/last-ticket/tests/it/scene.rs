@@ -1,5 +1,5 @@
-//! Two purchases that the presenter runs step by step. `npm test` plays the scenes of the demo in a browser;
-//! these tests have the other orders, and services in separate processes.
+//! Scenes: two purchases that the presenter steps through. `npm test` runs the demo's scenes in a browser;
+//! these tests cover other interleavings, and services in separate processes.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -8,35 +8,35 @@ use ticketing_types::EventId;
 use ticketing_types::inventory::InventoryRecords;
 
 use crate::support::AllInOne;
-use crate::support::client::{Door, LASTING_SESSIONS, Reply, assert_kept, send_retrying};
-use crate::support::deployment::{Programs, Wiring};
+use crate::support::client::{ApiClient, LONG_SESSION_TTL, Reply, assert_audit_passes, send_retrying};
+use crate::support::deployment::{Deployment, Topology};
 
 pub(crate) async fn start_retrying(
-    door: &Door,
+    api: &ApiClient,
     challenge: &str,
     protection: &str,
     payment_key: &str,
 ) -> Reply {
     let setup = json!({ "challenge": challenge, "protection": protection, "payment_key": payment_key });
-    testkit::send_with_retries(door.request(Method::PUT, "/v1/scene").json(&setup), |reply, _| {
+    testkit::send_with_retries(api.request(Method::PUT, "/v1/scene").json(&setup), |reply, _| {
         reply.status == 503
     })
     .await
 }
 
-async fn act(door: &Door, action: &str) -> Reply {
-    door.post("/v1/scene/actions", &json!({ "action": action })).await
+async fn act(api: &ApiClient, action: &str) -> Reply {
+    api.post("/v1/scene/actions", &json!({ "action": action })).await
 }
 
-async fn scene_when(door: &Door, what: &str, is: impl Fn(&Value) -> bool) -> Value {
-    eventually(DEADLINE, what, async || Some(door.get("/v1/scene").await.body["scene"].take()).filter(&is))
+async fn scene_when(api: &ApiClient, what: &str, is: impl Fn(&Value) -> bool) -> Value {
+    eventually(DEADLINE, what, async || Some(api.get("/v1/scene").await.body["scene"].take()).filter(&is))
         .await
 }
 
-/// Clicks, and waits for the effect of each click: `a` and `b` step, `x` lets the lock expire, `l` loses the
-/// reply.
-pub(crate) async fn click(door: &Door, clicks: &str) {
-    let is_still = |column: &Value| {
+/// Performs one action per character, and waits for its effect: `a` and `b` step the first and second buyer,
+/// `x` expires the lock, and `l` drops the reply.
+pub(crate) async fn click(api: &ApiClient, clicks: &str) {
+    let is_idle = |column: &Value| {
         let has_arrived = column["started"] == column["steps"].as_array().unwrap().len();
         column["answer"].is_string() || (has_arrived && column["keep_alive"] != "stopped")
     };
@@ -47,35 +47,35 @@ pub(crate) async fn click(door: &Door, clicks: &str) {
             'x' => "expire-lock",
             _ => "lose-reply",
         };
-        act(door, action).await.is(200);
-        scene_when(door, action, |scene| scene["columns"].as_array().unwrap().iter().all(is_still)).await;
+        act(api, action).await.is(200);
+        scene_when(api, action, |scene| scene["columns"].as_array().unwrap().iter().all(is_idle)).await;
     }
 }
 
-async fn finish(door: &Door, clicks: &str) -> Value {
-    click(door, clicks).await;
-    scene_when(door, "the result", |scene| scene["result"].is_object()).await
+async fn finish(api: &ApiClient, clicks: &str) -> Value {
+    click(api, clicks).await;
+    scene_when(api, "the result", |scene| scene["result"].is_object()).await
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_page_that_was_disconnected_repeats_its_scene_with_the_votes() {
+async fn a_reconnected_page_restarts_its_scene_and_keeps_the_votes() {
     let shop = AllInOne::start(None, |_| {}).await;
-    let door = &shop.door;
+    let api = &shop.api;
     let setup = json!({ "challenge": "sell-twice", "protection": "none", "payment_key": "stable" });
     let start = async || {
-        let started = send_retrying(door.request(Method::PUT, "/v1/scene?page=a").json(&setup)).await;
+        let started = send_retrying(api.request(Method::PUT, "/v1/scene?page=a").json(&setup)).await;
         started.is(200).body["scene"]["votes"]["yes"].clone()
     };
-    let connect = async || door.request(Method::GET, "/v1/stream?page=a").send().await.unwrap();
+    let connect = async || api.request(Method::GET, "/v1/stream?page=a").send().await.unwrap();
     for (is_cleared, kept) in [(false, 1), (true, 0)] {
         let stream = connect().await;
         assert_eq!(start().await, 0);
-        door.post("/v1/scene/votes", &json!({ "voter": "a phone", "guess": true })).await.is(200);
+        api.post("/v1/scene/votes", &json!({ "voter": "a phone", "guess": true })).await.is(200);
         drop(stream);
-        scene_when(door, "the scene to end", Value::is_null).await;
+        scene_when(api, "the scene to end", Value::is_null).await;
         if is_cleared {
-            door.request(Method::DELETE, "/v1/stage").send().await.unwrap().error_for_status().unwrap();
+            api.request(Method::DELETE, "/v1/stage").send().await.unwrap().error_for_status().unwrap();
         }
         let _stream = connect().await;
         assert_eq!(start().await, kept);
@@ -87,12 +87,12 @@ async fn a_page_that_was_disconnected_repeats_its_scene_with_the_votes() {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_steps_work_across_processes() {
-    let programs = Programs::start(Wiring::Embedded).await;
-    let door = &programs.door;
+    let deployment = Deployment::start(Topology::Embedded).await;
+    let api = &deployment.api;
 
     // The expired holder writes first, so its token is still the newest. Only the version stops Ben.
-    start_retrying(door, "sell-twice", "raft", "stable").await.is(200);
-    let scene = finish(door, "aaxbbabaabb").await;
+    start_retrying(api, "sell-twice", "raft", "stable").await.is(200);
+    let scene = finish(api, "aaxbbabaabb").await;
     let [ana, ben] = [0, 1].map(|at| &scene["columns"][at]);
     assert_eq!(
         [&ana["keep_alive"], &ana["steps"][2]["step"], &ana["answer"]],
@@ -105,16 +105,16 @@ async fn the_steps_work_across_processes() {
     assert_eq!(scene["row"], json!({ "table": "event", "available": 0, "version": 1, "token": token }));
 
     for (payment_key, charges) in [("fresh", 2), ("stable", 1)] {
-        start_retrying(door, "pay-twice", "raft", payment_key).await.is(200);
-        let scene = finish(door, "laaaaabbb").await;
+        start_retrying(api, "pay-twice", "raft", payment_key).await.is(200);
+        let scene = finish(api, "laaaaabbb").await;
         assert_eq!(scene["result"], json!({ "sold": 1, "oversold": 0, "double_charged": charges - 1 }));
         assert_eq!(scene["statements"][0]["charges"].as_array().unwrap().len(), charges);
     }
     for (challenge, condition) in
         [("sell-twice", "available >= $quantity"), ("pay-twice", "fence.owner is null")]
     {
-        start_retrying(door, challenge, "database", "stable").await.is(200);
-        let scene = finish(door, "aabbbbbaa").await;
+        start_retrying(api, challenge, "database", "stable").await.is(200);
+        let scene = finish(api, "aabbbbbaa").await;
         assert_eq!(scene["columns"][0]["steps"][2]["step"], "refused_change");
         assert!(scene["columns"][0]["sql"].as_str().unwrap().ends_with(condition), "{scene}");
         assert_eq!(scene["columns"][0]["next_sql"], scene["columns"][0]["sql"]);
@@ -122,21 +122,21 @@ async fn the_steps_work_across_processes() {
     }
 }
 
-/// Each order of two reads and two writes. The first step of each buyer takes no lock, so its place does not
-/// matter.
-const ORDERS: [&str; 6] = ["aabbba", "ababab", "aaabbb", "bbaaab", "bababa", "abbbaa"];
+/// Every interleaving of two reads and two writes. Each buyer's first step takes no lock, so its position
+/// does not matter.
+const INTERLEAVINGS: [&str; 6] = ["aabbba", "ababab", "aaabbb", "bbaaab", "bababa", "abbbaa"];
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transaction_sells_twice_in_each_order_with_an_outdated_read_unless_it_is_serializable() {
     let Some(db) = testkit::postgres().await else { return };
     let shop = AllInOne::start(Some(db), |_| {}).await;
-    let orders = if thorough::enabled!() { &ORDERS[..] } else { &ORDERS[..1] };
+    let orders = if thorough::enabled!() { &INTERLEAVINGS[..] } else { &INTERLEAVINGS[..1] };
     for (protection, late_write) in [("transaction", "written"), ("serializable", "refused_change")] {
-        start_retrying(&shop.door, "pay-twice", protection, "stable").await.problem(409, "action-refused");
+        start_retrying(&shop.api, "pay-twice", protection, "stable").await.problem(409, "action-refused");
         for order in orders {
-            start_retrying(&shop.door, "sell-twice", protection, "stable").await.is(200);
-            let scene = finish(&shop.door, &format!("{order}abab")).await;
+            start_retrying(&shop.api, "sell-twice", protection, "stable").await.is(200);
+            let scene = finish(&shop.api, &format!("{order}abab")).await;
 
             let last = usize::from(order.ends_with('b'));
             let [early, late] = [1 - last, last].map(|at| &scene["columns"][at]);
@@ -160,38 +160,40 @@ async fn a_transaction_sells_twice_in_each_order_with_an_outdated_read_unless_it
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
-    let shop = AllInOne::with(|config| config.session_ttl = LASTING_SESSIONS).await;
-    let door = &shop.door;
+    let shop = AllInOne::with(|config| config.session_ttl = LONG_SESSION_TTL).await;
+    let api = &shop.api;
     for needs_postgres in ["transaction", "serializable"] {
-        start_retrying(door, "sell-twice", needs_postgres, "stable").await.problem(409, "action-refused");
+        start_retrying(api, "sell-twice", needs_postgres, "stable").await.problem(409, "action-refused");
     }
-    act(door, "step-first").await.problem(409, "action-refused");
+    act(api, "step-first").await.problem(409, "action-refused");
     let setup = json!({ "challenge": "sell-twice", "protection": "none", "payment_key": "stable" });
-    let of_talk = send_retrying(door.request(Method::PUT, "/v1/scene?vote=false").json(&setup)).await.is(200);
+    let of_talk = send_retrying(api.request(Method::PUT, "/v1/scene?vote=false").json(&setup)).await.is(200);
     assert_eq!(of_talk.body["scene"]["has_vote"], false);
-    let scene = start_retrying(door, "sell-twice", "raft", "stable").await.is(200).body["scene"].take();
-    act(door, "expire-lock").await.problem(409, "action-refused");
-    click(door, "aa").await;
-    let ana = door.get("/v1/scene").await.body["scene"]["columns"][0].take();
-    assert!(ana["sql"].is_null() && ana["next_sql"].as_str().unwrap().ends_with("$version_read"), "{ana}");
-    assert!(scene["has_vote"] == true && scene["started_at"].is_string(), "{scene}");
-    act(door, "step-second").await.is(200);
-    act(door, "step-second").await.problem(409, "action-refused");
+    let scene = start_retrying(api, "sell-twice", "raft", "stable").await.is(200).body["scene"].take();
+    act(api, "expire-lock").await.problem(409, "action-refused");
+    click(api, "aa").await;
+    let ana = api.get("/v1/scene").await.body["scene"]["columns"][0].take();
+    assert!(ana["sql"].is_null(), "{ana}");
+    assert!(ana["next_sql"].as_str().unwrap().ends_with("$version_read"), "{ana}");
+    assert_eq!(scene["has_vote"], true, "{scene}");
+    assert!(scene["started_at"].is_string(), "{scene}");
+    act(api, "step-second").await.is(200);
+    act(api, "step-second").await.problem(409, "action-refused");
 
-    start_retrying(door, "sell-twice", "none", "stable").await.is(200);
-    let audit = door.at_rest(&EventId::parse(scene["event_id"].as_str().unwrap()).unwrap()).await;
-    assert_kept(&audit);
+    start_retrying(api, "sell-twice", "none", "stable").await.is(200);
+    let audit = api.settled_audit(&EventId::parse(scene["event_id"].as_str().unwrap()).unwrap()).await;
+    assert_audit_passes(&audit);
     assert_eq!(audit.sold, 1);
 
     let vote = json!({ "voter": "a phone", "guess": true });
-    door.post("/v1/scene/votes", &vote).await.is(200);
-    click(door, "ababab").await;
-    door.post("/v1/scene/votes", &vote).await.problem(409, "vote-closed");
-    let scene = door.get("/v1/scene").await.body["scene"].take();
+    api.post("/v1/scene/votes", &vote).await.is(200);
+    click(api, "ababab").await;
+    api.post("/v1/scene/votes", &vote).await.problem(409, "vote-closed");
+    let scene = api.get("/v1/scene").await.body["scene"].take();
     assert_eq!(scene["votes"], json!({ "yes": 1, "no": 0, "is_closed": true }));
     // The seats stay held while the presenter talks.
     let path = format!("/v1/audit-records/{}", scene["event_id"].as_str().unwrap());
-    let records = send_retrying(door.request_on(door.ports().inventory[0], Method::GET, &path)).await.body;
+    let records = send_retrying(api.request_on(api.ports().inventory[0], Method::GET, &path)).await.body;
     let InventoryRecords { event, holds, .. } = serde_json::from_value(records).unwrap();
     assert!((holds[0].expires_at - event.created_at).num_minutes() >= 10, "{holds:?}");
     // Both requests still wait, which must not delay the shutdown.
@@ -202,7 +204,7 @@ async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shop_without_faults_has_no_scenes() {
     let shop = AllInOne::with(|config| config.no_faults = true).await;
-    start_retrying(&shop.door, "sell-twice", "none", "stable").await.problem(403, "faults-disabled");
-    assert_eq!(shop.door.get("/v1/events").await.body, json!({ "events": [] }));
+    start_retrying(&shop.api, "sell-twice", "none", "stable").await.problem(403, "faults-disabled");
+    assert_eq!(shop.api.get("/v1/events").await.body, json!({ "events": [] }));
     shop.stop().await;
 }

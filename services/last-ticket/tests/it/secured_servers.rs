@@ -1,11 +1,11 @@
-//! The program among servers that are secured.
+//! Connections to servers that require TLS or a token, and redaction of passwords in URLs.
 
 use serde_json::json;
 use testkit::{DEADLINE, LockServer, Program};
 
 use crate::support::client::send_retrying;
 use crate::support::program::command;
-use crate::support::{Door, free_ports};
+use crate::support::{ApiClient, free_ports};
 
 /// Starts the shop with these variables, and buys a ticket.
 async fn sells_with(strategy: &str, variables: &[(&str, &str)]) {
@@ -13,24 +13,25 @@ async fn sells_with(strategy: &str, variables: &[(&str, &str)]) {
 }
 
 async fn sells_after(change: impl FnOnce(), strategy: &str, variables: &[(&str, &str)]) {
-    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let dir = tempfile::tempdir().unwrap();
+    let ports = free_ports();
     let mut command = command(dir.path(), &ports);
     command.envs(variables.iter().copied());
     let mut program = Program::spawn("last-ticket", command).unwrap();
     program.ready(DEADLINE).await;
     change();
-    let door = Door::at(&ports);
+    let api = ApiClient::at(&ports);
     let order = json!({
         "buyer": "ana",
-        "items": [{ "event_id": door.event("e", 1).await, "quantity": 1 }],
+        "items": [{ "event_id": api.event("e", 1).await, "quantity": 1 }],
         "card": "card_ok"
     });
-    send_retrying(door.purchase("k", &order).header("lock-strategy", strategy)).await.is(201);
+    send_retrying(api.purchase("k", &order).header("lock-strategy", strategy)).await.is(201);
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn consul_gets_the_token_of_its_variable_or_the_newest_one_of_its_file() {
+async fn the_consul_token_comes_from_a_variable_or_is_reloaded_from_a_file() {
     let token = LockServer::CONSUL_TOKEN;
     let rules = format!(
         r#"-hcl primary_datacenter="dc1" -hcl acl{{enabled=true,default_policy="deny",tokens={{master="{token}"}}}}"#
@@ -79,7 +80,8 @@ async fn neither_help_nor_an_error_shows_the_password_of_a_url() {
                 .current_dir(dir.path());
             let output = command.output().await.unwrap();
             let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-            assert!(!text.is_empty() && !text.contains("hunter2"), "{variable}, {args:?}: {text}");
+            assert!(!text.is_empty(), "{variable}, {args:?}: {text}");
+            assert!(!text.contains("hunter2"), "{variable}, {args:?}: {text}");
         }
     }
 }

@@ -10,7 +10,7 @@ use testkit::{DEADLINE, Program, eventually};
 use ticketing_types::Strategy;
 
 use crate::support::program::command;
-use crate::support::{Crowd, Door, Manner, free_ports, order};
+use crate::support::{ApiClient, Crowd, RetryPolicy, free_ports, order};
 
 #[derive(Debug, Clone)]
 struct Span {
@@ -63,15 +63,16 @@ fn field(of: &Value, name: &str) -> Option<String> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_cluster() {
     let spans = Spans::default();
-    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let dir = tempfile::tempdir().unwrap();
+    let ports = free_ports();
     let mut command = command(dir.path(), &ports);
     command.env("OTEL_EXPORTER_OTLP_ENDPOINT", collect(spans.clone()).await);
     let mut program = Program::spawn("last-ticket", command).unwrap();
     program.ready(DEADLINE).await;
-    let door = Door::at(&ports);
-    let event = door.event("traced", 1).await;
+    let api = ApiClient::at(&ports);
+    let event = api.event("traced", 1).await;
     let order = order(Strategy::Raft, "buyer", 0, &[(&event, 1)]);
-    let records = Crowd::release(&door.shop, vec![order], Manner::RetryAfterStall).records().await;
+    let records = Crowd::start(&api.shop, vec![order], RetryPolicy::AfterStall).records().await;
     assert!(records.last().unwrap().answer.is_completed(), "{records:?}");
 
     let (trace, paths) =
@@ -86,7 +87,7 @@ async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_c
                 let path: Vec<_> =
                     path.iter().map(|span| format!("{}: {}", span.service, span.name)).collect();
                 paths.insert(path.join(" < "));
-                // A try that was refused has its own trace, which does not reach billing.
+                // A rejected attempt has its own trace, which does not reach billing.
                 if path.iter().any(|span| span.starts_with("billing")) {
                     trace.clone_from(&leader.trace);
                 }
@@ -128,8 +129,9 @@ async fn a_5xx_is_exported_as_an_error_unless_the_sampler_is_off() {
             "items": [{ "event_id": "e", "quantity": 1 }],
             "card": "card_ok"
         });
-        let purchase =
-            Door::at(&ports).purchase("k", &order).header("fault", "checkout.critical-section=error=503");
+        let purchase = ApiClient::at(&ports)
+            .purchase("k", &order)
+            .header("fault", "checkout.critical-section=error=503");
         crate::support::client::send(purchase).await.is(503);
         assert!(program.terminate(DEADLINE).await.success());
         let spans = spans.lock().unwrap();

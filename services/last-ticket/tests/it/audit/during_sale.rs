@@ -1,5 +1,5 @@
-//! Audits while buyers buy and cancel. The services are read one after the other, so their records are of
-//! different moments.
+//! The audit raises no false alarm while buyers buy and cancel, although it reads the services one after
+//! another and so gets no consistent snapshot.
 
 use std::cell::{Cell, RefCell};
 
@@ -10,19 +10,20 @@ use testkit::TestDb;
 use ticketing_types::EventId;
 use tokio::sync::Notify;
 
-use crate::support::client::{assert_kept, send_retrying};
-use crate::support::{AllInOne, Door};
+use crate::support::client::{assert_audit_passes, send_retrying};
+use crate::support::{AllInOne, ApiClient};
 
 const AUDITS: usize = if thorough::enabled!() { 200 } else { 30 };
-/// An audit reads all purchases of its event, but only those in progress matter here. So the sale moves on to
-/// a new event.
+/// An audit reads all of its event's purchases, but only in-flight ones matter here. Switching events
+/// regularly keeps the audits fast.
 const AUDITS_PER_EVENT: usize = 10;
 
 testkit::for_each_engine! {
     #[thorough::only]
-    async fn a_correct_shop_never_fails_while_it_sells_and_cancels(db: TestDb) {
+    async fn a_correct_shop_never_fails_the_audit_during_a_sale(db: TestDb) {
         let shop = AllInOne::in_database(db).await;
-        let (door, gala) = (&shop.door, shop.door.event("gala", 10_000).await);
+        let api = &shop.api;
+        let gala = shop.api.event("gala", 10_000).await;
         let on_sale = RefCell::new(gala.clone());
         // Each audit starts a request, so that all of them overlap with the sale however fast the machine is.
         let (audit_begins, audits_left) = (Notify::new(), Cell::new(AUDITS));
@@ -32,10 +33,10 @@ testkit::for_each_engine! {
             for (number, card) in cards.iter().cycle().enumerate().take_while(|_| audits_left.get() > 0) {
                 audit_begins.notified().await;
                 let event = on_sale.borrow().clone();
-                let Some(id) = buy(door, &event, &format!("{name}-{number}"), card).await else { continue };
+                let Some(id) = buy(api, &event, &format!("{name}-{number}"), card).await else { continue };
                 if number % 2 == 0 && audits_left.get() > 0 {
                     audit_begins.notified().await;
-                    send_retrying(door.request(Method::POST, &format!("/v1/purchases/{id}/cancel"))).await;
+                    send_retrying(api.request(Method::POST, &format!("/v1/purchases/{id}/cancel"))).await;
                     has_cancelled.set(true);
                 } else {
                     has_kept.set(true);
@@ -49,11 +50,11 @@ testkit::for_each_engine! {
                 // The first event is audited as a part of the whole shop.
                 let event = on_sale.borrow().clone();
                 let path = if event == gala { "/v1/audit".to_owned() } else { format!("/v1/audit/{event}") };
-                let audit = door.get(&path).await.is(200).body;
+                let audit = api.get(&path).await.is(200).body;
                 assert!(audit["verdict"] == "pass" || audit["verdict"] == "unknown", "{audit:#}");
                 let done = AUDITS - audits_left.get();
                 if (1..AUDITS).contains(&done) && done.is_multiple_of(AUDITS_PER_EVENT) {
-                    on_sale.replace(door.event(&format!("gala-{done}"), 10_000).await);
+                    on_sale.replace(api.event(&format!("gala-{done}"), 10_000).await);
                 }
             }
         };
@@ -61,20 +62,21 @@ testkit::for_each_engine! {
             join_all([buyer("ann", &["card_ok"]), buyer("bob", &["card_declined", "card_ok", "card_flaky"])]);
         tokio::join!(buyers, audits);
 
-        let audit = door.at_rest(&gala).await;
-        assert_kept(&audit);
-        assert!(audit.purchases.completed > 0 && audit.purchases.other > 0, "{audit:?}");
+        let audit = api.settled_audit(&gala).await;
+        assert_audit_passes(&audit);
+        assert!(audit.purchases.completed > 0, "{audit:?}");
+        assert!(audit.purchases.other > 0, "{audit:?}");
 
         // A cart may name an event that does not exist. Its purchase is stored, and is not a stray record.
-        assert_eq!(buy(door, &EventId::parse("unknown").unwrap(), "cat", "card_ok").await, None);
-        door.assert_shop_passes().await;
+        assert_eq!(buy(api, &EventId::parse("unknown").unwrap(), "cat", "card_ok").await, None);
+        api.assert_shop_passes().await;
         shop.stop().await;
     }
 }
 
 /// Returns the id of the purchase if it is completed.
-async fn buy(door: &Door, event: &EventId, buyer: &str, card: &str) -> Option<String> {
+async fn buy(api: &ApiClient, event: &EventId, buyer: &str, card: &str) -> Option<String> {
     let order = json!({"buyer": buyer, "items": [{"event_id": event, "quantity": 1}], "card": card});
-    let answer = send_retrying(door.purchase("key", &order)).await;
+    let answer = send_retrying(api.purchase("key", &order)).await;
     answer.body["id"].as_str().filter(|_| answer.status == 201).map(str::to_owned)
 }

@@ -7,8 +7,8 @@ use serde_json::Value;
 use super::shop::Scope;
 use super::tables::{Column, Table, literal};
 
-/// A value that is one of these words becomes each of the others.
-const WORDS: [(&str, &[&str]); 10] = [
+/// Enum values by column, where "" matches any column. Each value is changed to every other in its set.
+const ENUM_VALUES: [(&str, &[&str]); 10] = [
     ("purchase.status", &["pending", "completed", "rejected", "cancelled"]),
     ("purchase.saga", &["capturing", "completed", "rejected", "busy", "cancelled"]),
     ("hold.status", &["placed", "confirmed", "released", "expired", "closed"]),
@@ -26,8 +26,8 @@ const WORDS: [(&str, &[&str]); 10] = [
 
 const UUID_LEN: usize = 36;
 
-/// These copies belong to none of the events that were sold. The audit of one of those must find every other
-/// edit.
+/// These copied rows belong to neither event on sale, so they need the shop-wide audit. The per-event audits
+/// must detect every other edit.
 const COPIES_WITHOUT_EVENT: [&str; 5] = [
     "event copied",
     "hold copied",
@@ -39,14 +39,14 @@ const COPIES_WITHOUT_EVENT: [&str; 5] = [
 pub(super) struct Edit {
     /// For example `hold.status released → expired`, `event.version higher` or `entry void copied`.
     pub(super) name: String,
-    /// Each with the service in whose database it runs.
+    /// The service and SQL text of each statement.
     pub(super) statements: Vec<(&'static str, String)>,
-    /// What undoes its only statement. Without it, all tables must be restored.
+    /// SQL that reverts a single-statement edit. If `None`, all tables must be restored.
     pub(super) undo: Option<String>,
-    /// The values of the row.
+    /// The row's values, used to identify its purchase.
     pub(super) row: String,
-    /// Whether it writes an id of another row. A finding may then name the purchase of that row, too.
-    pub(super) is_borrowing: bool,
+    /// Whether the edit writes another row's id. A finding may then name that row's purchase too.
+    pub(super) uses_foreign_id: bool,
     /// The audit that must find it.
     pub(super) scope: Scope,
 }
@@ -57,14 +57,14 @@ type Change = (String, Option<String>);
 pub(super) fn all(service: &'static str, tables: &[Table]) -> Vec<Edit> {
     let mut edits = Vec::new();
     for table in tables {
-        // Only a paused holder gives this table a row.
+        // `refused_token` is empty unless a lock holder was paused.
         assert!(!table.rows.is_empty() || table.name == "refused_token", "{} has no row to edit", table.name);
-        edits.extend((0..table.rows.len()).flat_map(|at| of_row(service, table, at)));
+        edits.extend((0..table.rows.len()).flat_map(|at| row_edits(service, table, at)));
     }
     edits
 }
 
-fn of_row(service: &'static str, table: &Table, at: usize) -> Vec<Edit> {
+fn row_edits(service: &'static str, table: &Table, at: usize) -> Vec<Edit> {
     let (name, row) = (&table.name, &table.rows[at]);
     let cells = || table.columns.iter().zip(row);
     let keys = table.keys_of(row);
@@ -80,17 +80,17 @@ fn of_row(service: &'static str, table: &Table, at: usize) -> Vec<Edit> {
         statements: vec![(service, sql)],
         undo: None,
         row: text.clone(),
-        is_borrowing: false,
+        uses_foreign_id: false,
     };
 
     let mut edits = vec![edit(format!("{name} deleted"), format!("delete from {name} where {this_row}"))];
 
-    // A copy needs another primary key. Each of its columns is tried.
+    // A copy needs a new primary key, so vary each key column in turn.
     let kind = cells().find(|(column, _)| column.name == "kind").and_then(|(_, kind)| kind.clone());
     for (key, value) in cells().filter(|(column, _)| column.is_key) {
         let new_key = match is_number(key) {
             true => format!("(select max({}) + 1 from {name} where {})", key.name, keys[0]),
-            false => literal(&value.as_deref().map(similar)),
+            false => literal(&value.as_deref().map(change_last_char)),
         };
         let copied = cells().map(|(column, _)| match column.name.as_str() {
             name if name == key.name => new_key.clone(),
@@ -107,15 +107,15 @@ fn of_row(service: &'static str, table: &Table, at: usize) -> Vec<Edit> {
 
     for (index, (column, value)) in cells().enumerate() {
         let place = format!("{name}.{}", column.name);
-        // The value of the next row that has another one: valid, but at the wrong place.
+        // Take the next different value in this column: it is well-formed, but belongs to another row.
         let mut others = table.rows.iter().cycle().skip(at).take(table.rows.len()).map(|row| &row[index]);
         let other = others.find(|other| other.is_some() && *other != value).cloned().flatten();
         for (how, new) in changes(&place, column, value.as_deref(), other.clone()) {
             let set =
                 |value| format!("update {name} set {} = {} where {this_row}", column.name, literal(value));
             let undo = (!column.is_key).then(|| set(value));
-            let is_borrowing = new == other && other.as_ref().is_some_and(|other| other.len() >= UUID_LEN);
-            edits.push(Edit { undo, is_borrowing, ..edit(format!("{place}{how}"), set(&new)) });
+            let uses_foreign_id = new == other && other.as_ref().is_some_and(|other| other.len() >= UUID_LEN);
+            edits.push(Edit { undo, uses_foreign_id, ..edit(format!("{place}{how}"), set(&new)) });
         }
     }
     edits
@@ -177,17 +177,19 @@ fn changes_of_json(place: &str, whole: &Value, json: &Value, path: &str) -> Vec<
 }
 
 fn other_texts(place: &str, text: &str, other: Option<String>) -> Vec<(String, String)> {
-    match WORDS.iter().find(|(only_at, words)| place.starts_with(only_at) && words.contains(&text)) {
+    match ENUM_VALUES.iter().find(|(only_at, words)| place.starts_with(only_at) && words.contains(&text)) {
         Some((_, words)) => {
             let others = words.iter().filter(|word| **word != text);
             others.map(|word| (format!("{text} → {word}"), (*word).to_owned())).collect()
         }
-        None => [similar(text)].into_iter().chain(other).map(|new| ("changed".to_owned(), new)).collect(),
+        None => {
+            [change_last_char(text)].into_iter().chain(other).map(|new| ("changed".to_owned(), new)).collect()
+        }
     }
 }
 
-/// Returns the text with another last character. An id stays valid.
-fn similar(text: &str) -> String {
+/// Changes the last character, in a way that keeps an id well-formed.
+fn change_last_char(text: &str) -> String {
     let (start, last) = text.split_at(text.len() - 1);
     format!("{start}{}", if last == "a" { "b" } else { "a" })
 }

@@ -1,21 +1,21 @@
-//! The audit's verdict is right: it fails when stored records are wrong, and never for a correct shop.
+//! Mutation tests for the audit: it fails when stored records are corrupted, and never for a correct shop.
 //!
-//! | file | what it has |
+//! | file | contents |
 //! |---|---|
 //! | [`shop`] | a shop with one purchase of each kind, whose workers do not repair an edit |
 //! | [`tables`] | reads, edits and restores any table of a service |
 //! | [`edits`] | generates the edits of a row |
 //! | [`multi_table`] | edits of several tables at once, and databases that are restored from a backup |
-//! | [`runner`] | makes edits, audits, and undoes them |
+//! | [`runner`] | applies edits, runs the audit, and reverts them |
 //! | `harmless.txt` | the edits that the audit may pass, each with its reason |
 //! | [`during_sale`] | audits while buyers buy and cancel |
 
+mod during_sale;
 mod edits;
 mod multi_table;
-mod shop;
-mod during_sale;
-pub(crate) mod tables;
 mod runner;
+mod shop;
+pub(crate) mod tables;
 
 use std::collections::BTreeSet;
 
@@ -23,8 +23,8 @@ use testkit::TestDb;
 use ticketing_types::audit::Verdict;
 
 use self::edits::Edit;
-use self::shop::{QuietShop, Scope};
 use self::runner::{Outcome, try_all};
+use self::shop::{QuietShop, Scope};
 
 testkit::for_each_engine! {
     on_postgres: #[thorough::only];
@@ -34,15 +34,15 @@ testkit::for_each_engine! {
         let rule_of = |name: &str| harmless.iter().find(|rule| name.starts_with(*rule));
         let (mut databases, mut edits) = (shop.databases().await, Vec::new());
         for (service, database) in &databases {
-            edits.extend(chosen(edits::all(service, &database.tables), &harmless, &db));
+            edits.extend(select_edits(edits::all(service, &database.tables), &harmless, &db));
         }
-        let Outcome { found, refused, passed, unclear } =
+        let Outcome { found, rejected, passed, unclear } =
             try_all(&shop, &mut databases, &edits, |name| rule_of(name).is_some()).await;
-        println!("{found} edits fail, {} are harmless, the database refuses {refused}", passed.len());
+        println!("{found} edits fail, {} are harmless, the database refuses {rejected}", passed.len());
 
         let missed: BTreeSet<_> = passed.iter().filter(|name| rule_of(name).is_none()).collect();
         let used: BTreeSet<_> = passed.iter().filter_map(|name| rule_of(name)).collect();
-        // Only all edits together show that a rule is not needed.
+        // Only the thorough run tries every edit, so only it can tell that a rule is unused.
         let unused: Vec<_> =
             harmless.iter().filter(|rule| thorough::enabled!() && !used.contains(rule)).collect();
         assert!(
@@ -109,9 +109,9 @@ testkit::for_each_engine! {
     }
 }
 
-/// Returns the edits that this run tries. Without `THOROUGH`, only those that must fail: on SQLite each kind
-/// in one row, and on PostgreSQL a few. The audit's rules are the same for both.
-fn chosen(edits: Vec<Edit>, harmless: &[String], db: &TestDb) -> Vec<Edit> {
+/// Selects the edits to try. The quick run omits harmless ones, and tries one of each kind on SQLite but only
+/// a few on PostgreSQL, because the audit's rules do not depend on the engine.
+fn select_edits(edits: Vec<Edit>, harmless: &[String], db: &TestDb) -> Vec<Edit> {
     if thorough::enabled!() {
         return edits;
     }

@@ -1,14 +1,14 @@
-//! Edits of several tables at once. After most of them, each database is correct by itself.
+//! The audit detects edits that span several tables. Most of them leave each database internally consistent.
 
 use testkit::TestDb;
 use ticketing_types::audit::Verdict;
 
 use super::edits::Edit;
+use super::runner::try_all;
 use super::shop::{Databases, QuietShop, SERVICES, Scope};
 use super::tables::{Database, literal};
-use super::runner::try_all;
 
-/// A service, and the statements that remove a part of the purchase `ID` from it without a trace.
+/// A service, and the SQL that removes every trace of one part of purchase `ID` from it.
 type Loss = (&'static str, &'static str);
 
 const INDEX: Loss = ("checkout", "delete from purchase_of_event where purchase_id = ID");
@@ -54,13 +54,13 @@ async fn generated_edits_are_found(shop: &QuietShop<'_>) {
     for (buyer, id) in &shop.purchases {
         let mut add = |statements, scope| {
             let name = format!("{buyer}: {statements:?}");
-            edits.push(Edit { name, statements, undo: None, row: id.clone(), is_borrowing: false, scope });
+            edits.push(Edit { name, statements, undo: None, row: id.clone(), uses_foreign_id: false, scope });
         };
         for losses in subsets(&[INDEX, PURCHASE, HOLD, PAYMENT, ENTRIES]) {
             let loses = |parts: [Loss; 2]| parts.iter().all(|part| losses.contains(part));
             let has_tickets = !matches!(*buyer, "declined" | "voided") && !loses([PURCHASE, HOLD]);
-            // A trigger deletes the index with the purchase. Without tickets and money, nothing is left to
-            // find.
+            // Skip two cases: a trigger already deletes the index row with the purchase, and with neither
+            // tickets nor money left, there is nothing to detect.
             if !loses([INDEX, PURCHASE]) && (has_tickets || !loses([PAYMENT, ENTRIES])) {
                 add(losing(id, &losses), if loses([PURCHASE, HOLD]) { Scope::Shop } else { Scope::Events });
             }
@@ -118,7 +118,7 @@ async fn findings_say_what_is_wrong(shop: &QuietShop<'_>) {
     }
 }
 
-/// Restores one, two or three databases from a backup that lacks what this buyer has done last.
+/// Restores one, two or three databases from a backup that predates `buyer`'s last action.
 async fn older_databases_are_found(shop: &QuietShop<'_>, backup: &mut Databases, buyer: &str) {
     let mut present = shop.databases().await;
     let choices = subsets(&SERVICES).into_iter().filter(|services| services.len() < SERVICES.len());
@@ -143,10 +143,8 @@ async fn tickets_in_a_purchase_of_an_unknown_event_are_found(shop: &mut QuietSho
 
 async fn assert_fails(shop: &QuietShop<'_>, scope: Scope, finding: &str) {
     let (verdict, findings) = shop.verdict(scope).await;
-    assert!(
-        verdict == Verdict::Fail && findings.contains(finding),
-        "{verdict:?}, without {finding:?}: {findings}"
-    );
+    assert_eq!(verdict, Verdict::Fail, "{verdict:?}, without {finding:?}: {findings}");
+    assert!(findings.contains(finding), "{verdict:?}, without {finding:?}: {findings}");
 }
 
 async fn restore(databases: &mut Databases, services: &[&str]) {
@@ -159,7 +157,7 @@ fn losing(id: &str, losses: &[Loss]) -> Vec<(&'static str, String)> {
     losses.iter().map(|(service, sql)| (*service, sql.replace("ID", &format!("'{id}'")))).collect()
 }
 
-/// Returns the statements that replace a text wherever these services have it in a row of the purchase `id`.
+/// Returns SQL that replaces one string with another in these services' rows for purchase `id`.
 fn replacing(
     databases: &Databases,
     services: &[&'static str],
@@ -188,7 +186,7 @@ fn replacing_in(database: &Database, id: &str, [old, new]: [&str; 2]) -> Vec<Str
     statements
 }
 
-/// Returns each choice of one or more items.
+/// Returns all non-empty subsets.
 fn subsets<T: Copy>(items: &[T]) -> Vec<Vec<T>> {
     let chosen =
         |bits: u32| (0..items.len()).filter(|at| bits & (1 << at) != 0).map(|at| items[at]).collect();

@@ -1,8 +1,8 @@
-//! Makes edits, audits, and undoes them.
+//! Applies edits, runs the audit, and reverts them.
 //!
-//! An audit costs much more than an edit. So edits of different purchases share one audit, and each counts as
-//! found only if a finding names its own purchase. The others are tried again without those, and in the end
-//! alone.
+//! An audit costs much more than an edit, so edits of different purchases are batched into one audit. An edit
+//! counts as found only if a finding names its purchase. The rest are retried in a smaller batch, and finally
+//! one by one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,22 +11,22 @@ use ticketing_types::audit::Verdict;
 use super::edits::Edit;
 use super::shop::{Databases, QuietShop, Scope};
 
-/// A promise names this many findings.
+/// The most findings that the audit lists per invariant.
 const FINDINGS_MAX: usize = 3;
 
-/// What has become of the edits.
+/// The results of trying a set of edits.
 #[derive(Default)]
 pub(super) struct Outcome {
     pub(super) found: usize,
-    /// A constraint protects the data as well as the audit does.
-    pub(super) refused: usize,
+    /// Edits that the database rejected. A constraint protects the data as well as the audit does.
+    pub(super) rejected: usize,
     /// The names of the edits that pass the audit.
     pub(super) passed: Vec<String>,
     /// The edits whose verdict is unknown, or whose purchase no finding names.
     pub(super) unclear: BTreeSet<String>,
 }
 
-/// Tries all edits. `may_pass` only helps to choose those that share an audit.
+/// Tries all edits. `may_pass` affects only how they are batched.
 pub(super) async fn try_all(
     shop: &QuietShop<'_>,
     databases: &mut Databases,
@@ -35,29 +35,29 @@ pub(super) async fn try_all(
 ) -> Outcome {
     let (mut groups, mut outcome) = (groups(shop, edits, may_pass), Outcome::default());
     while let Some(group) = groups.pop() {
-        let mut made = Vec::new();
+        let mut applied = Vec::new();
         for edit in group {
-            if make(databases, edit).await {
-                made.push(edit);
-            } else if made.is_empty() {
-                outcome.refused += 1;
+            if apply(databases, edit).await {
+                applied.push(edit);
+            } else if applied.is_empty() {
+                outcome.rejected += 1;
             } else {
                 // Another edit may have taken the same key.
                 groups.push(vec![edit]);
             }
         }
-        let Some(first) = made.first() else { continue };
+        let Some(first) = applied.first() else { continue };
         let (verdict, findings) = shop.verdict(first.scope).await;
-        undo(databases, &made).await;
+        undo(databases, &applied).await;
 
         let is_found = |edit: &Edit| {
             verdict == Verdict::Fail && shop.owner_of(&edit.row).is_none_or(|id| findings.contains(id))
         };
-        let left: Vec<&Edit> = made.iter().copied().filter(|edit| !is_found(edit)).collect();
-        outcome.found += made.len() - left.len();
+        let left: Vec<&Edit> = applied.iter().copied().filter(|edit| !is_found(edit)).collect();
+        outcome.found += applied.len() - left.len();
         if verdict == Verdict::Pass {
-            outcome.passed.extend(made.iter().map(|edit| edit.name.clone()));
-        } else if left.len() < made.len() {
+            outcome.passed.extend(applied.iter().map(|edit| edit.name.clone()));
+        } else if left.len() < applied.len() {
             groups.push(left);
         } else if left.len() > 1 {
             groups.extend(left.into_iter().map(|edit| vec![edit]));
@@ -78,7 +78,7 @@ fn groups<'e>(
     let (mut groups, mut counts) = (Vec::new(), BTreeMap::<_, usize>::new());
     let mut shared = BTreeMap::<_, Vec<_>>::new();
     for edit in edits {
-        let Some(owner) = shop.owner_of(&edit.row).filter(|_| !edit.is_borrowing) else {
+        let Some(owner) = shop.owner_of(&edit.row).filter(|_| !edit.uses_foreign_id) else {
             groups.push(vec![edit]);
             continue;
         };
@@ -95,8 +95,8 @@ fn groups<'e>(
     groups
 }
 
-/// Returns `false` if the database refuses the edit.
-async fn make(databases: &mut Databases, edit: &Edit) -> bool {
+/// Returns `false` if the database rejects the edit.
+async fn apply(databases: &mut Databases, edit: &Edit) -> bool {
     for (service, sql) in &edit.statements {
         if !databases.get_mut(service).unwrap().edit(sql).await {
             assert_eq!(edit.statements.len(), 1, "a part of an edit is refused: {sql}");

@@ -1,5 +1,4 @@
-//! A shop with one purchase of each kind. Its workers run once an hour, so an edit of a database stays as it
-//! is.
+//! A shop with one purchase of each kind. Its workers run only once an hour, so they do not repair edits.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,8 +16,8 @@ use ticketing_types::audit::{Invariant, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use super::tables::Database;
-use crate::support::client::{assert_kept, cart, on, send_retrying};
-use crate::support::{Door, free_ports};
+use crate::support::client::{assert_audit_passes, cart, local_url, send_retrying};
+use crate::support::{ApiClient, free_ports};
 
 const HOUR: Duration = Duration::from_secs(3600);
 pub(super) const SERVICES: [&str; 4] = ["checkout", "inventory", "billing", "gateway"];
@@ -33,7 +32,7 @@ pub(super) enum Scope {
     Shop,
 }
 
-/// What the reports of an event and of the shop have in common.
+/// The fields shared by per-event and shop-wide audit reports.
 #[derive(Deserialize)]
 struct Report {
     verdict: Verdict,
@@ -41,10 +40,10 @@ struct Report {
 }
 
 pub(super) struct QuietShop<'a> {
-    /// The id of each buyer's purchase. A buyer is named after how the purchase has ended.
+    /// Purchase ids by buyer. Each buyer is named after the purchase's outcome.
     pub(super) purchases: BTreeMap<&'static str, String>,
     db: &'a TestDb,
-    door: Door,
+    api: ApiClient,
     services: Vec<Running>,
     shutdown: CancellationToken,
     nodes: LockCluster,
@@ -53,23 +52,23 @@ pub(super) struct QuietShop<'a> {
 impl<'a> QuietShop<'a> {
     pub(super) async fn after_sale(db: &'a TestDb) -> Self {
         let mut shop = Self::start(db).await;
-        let gala = shop.door.event_with("gala", json!({"max_per_buyer": 2})).await;
+        let gala = shop.api.event_with("gala", json!({"max_per_buyer": 2})).await;
         let price = json!({"amount_minor": 700, "currency": "EUR"});
-        let ball = shop.door.event_with("ball", json!({"price": price, "resell_cancelled": true})).await;
+        let ball = shop.api.event_with("ball", json!({"price": price, "resell_cancelled": true})).await;
 
         shop.buy("completed", "card_ok", &[("gala", 2)], None).await;
         shop.buy("two-events", "card_flaky", &[("gala", 1), ("ball", 1)], None).await;
         shop.buy("declined", "card_declined", &[("gala", 1)], None).await;
         shop.buy("refunded", "card_ok", &[("gala", 1), ("ball", 2)], None).await;
         shop.cancel("refunded", "cancelled").await;
-        // With a fault, the request itself captures the money, and needs no worker when that is refused.
+        // A fault header makes the request capture inline, so handling the rejected capture needs no worker.
         shop.buy("revoked", "card_expiring", &[("gala", 1)], Some("checkout.after-hold=delay=1ms")).await;
         shop.cancel_after_its_authorization("voided").await;
 
-        let audit = shop.door.at_rest(&gala).await;
-        assert_kept(&audit);
+        let audit = shop.api.settled_audit(&gala).await;
+        assert_audit_passes(&audit);
         assert_eq!((audit.purchases.completed, audit.purchases.declined, audit.purchases.other), (2, 1, 3));
-        assert_kept(&shop.door.at_rest(&ball).await);
+        assert_audit_passes(&shop.api.settled_audit(&ball).await);
         shop
     }
 
@@ -86,14 +85,14 @@ impl<'a> QuietShop<'a> {
         databases
     }
 
-    /// Returns the verdict of the first audit that does not pass, and what it has found.
+    /// Returns the verdict and findings of the first audit that does not pass, or else `Pass`.
     pub(super) async fn verdict(&self, scope: Scope) -> (Verdict, String) {
         let paths: &[&str] = match scope {
             Scope::Events => &["/v1/audit/gala", "/v1/audit/ball"],
             Scope::Shop => &["/v1/audit"],
         };
         for path in paths {
-            let audit: Report = serde_json::from_value(self.door.get(path).await.is(200).body).unwrap();
+            let audit: Report = serde_json::from_value(self.api.get(path).await.is(200).body).unwrap();
             if audit.verdict != Verdict::Pass {
                 let found = audit.invariants.values().filter(|invariant| invariant.verdict == audit.verdict);
                 return (
@@ -105,8 +104,8 @@ impl<'a> QuietShop<'a> {
         (Verdict::Pass, String::new())
     }
 
-    /// Returns how a finding names the purchase that the row belongs to, if there is one. This leaves out the
-    /// last character of its id, which an edit may have changed.
+    /// Returns the short id by which findings refer to the row's purchase, if it has one. Omits the last
+    /// character, which an edit may have changed.
     pub(super) fn owner_of(&self, row: &str) -> Option<&str> {
         self.purchases.values().find(|id| row.contains(*id)).map(|id| &id[30..35])
     }
@@ -140,26 +139,26 @@ impl<'a> QuietShop<'a> {
         let billing = billing::Config {
             service: service("billing", ports.billing[0]),
             locks: locks.clone(),
-            gateway_urls: vec![on(ports.gateway)],
+            gateway_urls: vec![local_url(ports.gateway)],
             settle_every: HOUR,
             ..defaults()
         };
         let checkout = checkout::Config {
             service: service("checkout", ports.checkout[0]),
             locks,
-            inventory_urls: vec![on(ports.inventory[0])],
-            billing_urls: vec![on(ports.billing[0])],
-            // What the audit says about a placed hold depends on whether its time is over.
+            inventory_urls: vec![local_url(ports.inventory[0])],
+            billing_urls: vec![local_url(ports.billing[0])],
+            // The audit's verdict on a placed hold depends on whether it has expired.
             hold_ttl: HoldTtlMs::try_from(u64::from(HoldTtlMs::MAX)).unwrap(),
             recovery_every: HOUR,
             ..defaults()
         };
         let front_door = boxoffice::Config {
             listen: address(ports.front_door),
-            checkout_urls: vec![on(ports.checkout[0])],
-            inventory_urls: vec![on(ports.inventory[0])],
-            billing_urls: vec![on(ports.billing[0])],
-            gateway_url: on(ports.gateway),
+            checkout_urls: vec![local_url(ports.checkout[0])],
+            inventory_urls: vec![local_url(ports.inventory[0])],
+            billing_urls: vec![local_url(ports.billing[0])],
+            gateway_url: local_url(ports.gateway),
             cluster,
             ..defaults()
         };
@@ -171,9 +170,9 @@ impl<'a> QuietShop<'a> {
             boxoffice::start(front_door, shutdown.clone()).await.unwrap(),
         ];
         for port in [ports.inventory[0], ports.billing[0], ports.checkout[0], ports.front_door] {
-            wait_ready(DEADLINE, &on(port)).await;
+            wait_ready(DEADLINE, &local_url(port)).await;
         }
-        Self { purchases: BTreeMap::new(), db, door: Door::at(&ports), services, shutdown, nodes }
+        Self { purchases: BTreeMap::new(), db, api: ApiClient::at(&ports), services, shutdown, nodes }
     }
 
     /// Buys, and waits until no driver works on the purchase.
@@ -186,7 +185,7 @@ impl<'a> QuietShop<'a> {
     ) {
         let items: Vec<_> =
             items.iter().map(|(event, seats)| json!({"event_id": event, "quantity": seats})).collect();
-        let request = self.door.purchase(buyer, &json!({"buyer": buyer, "items": items, "card": card}));
+        let request = self.api.purchase(buyer, &json!({"buyer": buyer, "items": items, "card": card}));
         let answer =
             send_retrying(fault.into_iter().fold(request, |request, fault| request.header("fault", fault)))
                 .await;
@@ -196,12 +195,13 @@ impl<'a> QuietShop<'a> {
     }
 
     async fn cancel_after_its_authorization(&mut self, buyer: &'static str) {
-        let stop = Breakpoint::at(&[on(self.door.ports().checkout[0])], "checkout.after-authorize").await;
+        let stop =
+            Breakpoint::at(&[local_url(self.api.ports().checkout[0])], "checkout.after-authorize").await;
         let request = tokio::spawn(send_retrying(
-            stop.holds(self.door.purchase(buyer, &cart(buyer, "card_ok", &["gala"]))),
+            stop.holds(self.api.purchase(buyer, &cart(buyer, "card_ok", &["gala"]))),
         ));
         stop.reached_by(1).await;
-        let purchase = self.door.purchase_of(buyer).await.unwrap();
+        let purchase = self.api.purchase_of(buyer).await.unwrap();
         self.purchases.insert(buyer, purchase["id"].as_str().unwrap().to_owned());
         self.cancel(buyer, "rejected").await;
         stop.release().await;
@@ -210,7 +210,7 @@ impl<'a> QuietShop<'a> {
 
     pub(super) async fn cancel(&self, buyer: &str, status: &str) {
         let path = format!("/v1/purchases/{}/cancel", self.purchases[buyer]);
-        send_retrying(self.door.request(Method::POST, &path)).await;
+        send_retrying(self.api.request(Method::POST, &path)).await;
         self.wait_for(buyer, &format!("status = '{status}'")).await;
     }
 

@@ -1,5 +1,5 @@
-//! Reads, edits and restores the tables of a service. It asks the database for them, so a new column is
-//! tested at once.
+//! Reads, edits and restores a service's tables. It introspects the schema, so new columns are tested
+//! automatically.
 
 use sqlx::{AssertSqlSafe, Connection as _, Row as _};
 use sqlx_postgres::PgConnection;
@@ -28,7 +28,7 @@ pub(super) struct Column {
     pub(super) sql_type: String,
 }
 
-/// The database of a service, with a copy of each table.
+/// A service's database, with a snapshot of each table to restore from.
 pub(super) struct Database {
     pub(super) tables: Vec<Table>,
     connection: Connection,
@@ -60,7 +60,7 @@ impl Database {
         Self { tables, connection }
     }
 
-    /// Runs a statement. Returns `false` if a constraint or a type refuses it.
+    /// Runs `sql`. Returns `false` if it violates a constraint or a column type.
     pub(super) async fn edit(&mut self, sql: &str) -> bool {
         match self.connection.run(sql).await {
             Ok(rows) => {
@@ -81,7 +81,7 @@ impl Database {
         }
     }
 
-    /// The order of the names fits the foreign keys and the triggers.
+    /// Restores the snapshot. Alphabetical table order satisfies the foreign keys and triggers.
     pub(super) async fn restore(&mut self) {
         let names = || self.tables.iter().map(|table| &table.name);
         let delete = names().rev().map(|name| format!("delete from {name};"));
@@ -104,7 +104,7 @@ impl Connection {
             return Self::Postgres(PgConnection::connect(url).await.unwrap());
         }
         let mut connection = Self::Sqlite(SqliteConnection::connect(url).await.unwrap());
-        // As in the program `sqlite3`, foreign keys do not stop an edit.
+        // Do not enforce foreign keys, just as the `sqlite3` shell does not.
         connection.run("pragma synchronous = off; pragma foreign_keys = off").await.unwrap();
         connection
     }

@@ -1,4 +1,4 @@
-//! Each fault point × each test card × each mishap, with every service as a separate program.
+//! Tests every combination of fault point, test card and fault, with each service in its own process.
 
 use std::time::Duration;
 
@@ -10,15 +10,15 @@ use ticketing_types::billing::Card;
 use ticketing_types::checkout::PurchaseStatus;
 use tokio::task::JoinSet;
 
-use super::{PROCESSORS, Purchase};
-use crate::support::client::{Door, send_retrying, try_send};
-use crate::support::deployment::{Programs, Wiring};
+use super::{CPU_PERMITS, Purchase};
+use crate::support::client::{ApiClient, send_retrying, try_send};
+use crate::support::deployment::{Deployment, Topology};
 
 const SERVICES: [&str; 4] = ["checkout", "inventory", "billing", "gateway"];
 
-/// Shorter waits than the defaults. A fault in a header hits each retry, so its request uses up the whole
-/// budget.
-const IMPATIENT: &[(&str, &str)] = &[
+/// Shorter timeouts than the defaults. A fault header also applies to every retry, so its request uses up the
+/// whole time budget.
+const SHORT_TIMEOUTS: &[(&str, &str)] = &[
     ("PURCHASE_BUDGET_MS", "1000"),
     ("LOCK_WAIT_MS", "2000"),
     ("RECOVERY_STALE_MS", "1000"),
@@ -26,17 +26,17 @@ const IMPATIENT: &[(&str, &str)] = &[
     ("SETTLE_AFTER_MS", "1000"),
 ];
 
-/// What happens while a purchase is at the fault point. A kill is not among them, because it hits all
-/// purchases.
+/// What happens while a purchase is at the fault point. Kills affect all purchases, so they have their own
+/// test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mishap {
+enum Fault {
     Nothing,
     LostReply,
     Error,
     Cancel,
 }
 
-impl Mishap {
+impl Fault {
     fn effect(self) -> &'static str {
         match self {
             Self::Nothing | Self::Cancel => "delay=1ms",
@@ -49,24 +49,24 @@ impl Mishap {
 testkit::for_each_engine! {
     #[thorough::only]
     async fn a_purchase_ends_after_a_lost_reply_an_error_or_a_cancel_at_each_point(db: TestDb) {
-        let _turn = PROCESSORS.acquire().await.unwrap();
-        let programs = Programs::start_with(Wiring::Any, Some(db), IMPATIENT).await;
-        let (door, points) = (&programs.door, points(&programs.door).await);
-        let mishaps = [Mishap::Nothing, Mishap::LostReply, Mishap::Error, Mishap::Cancel];
-        let cases = points.iter().flat_map(|point| mishaps.map(|mishap| (point, mishap)));
+        let _permit = CPU_PERMITS.acquire().await.unwrap();
+        let deployment = Deployment::start_with(Topology::Balanced, Some(db), SHORT_TIMEOUTS).await;
+        let (api, points) = (&deployment.api, points(&deployment.api).await);
+        let faults = [Fault::Nothing, Fault::LostReply, Fault::Error, Fault::Cancel];
+        let cases = points.iter().flat_map(|point| faults.map(|fault| (point, fault)));
         let cases = testkit::sample(cases, if thorough::enabled!() { usize::MAX } else { 12 });
-        // One mishap of a point after the other, so that its counter says whether the mishap has happened.
+        // Run a point's faults sequentially, so that its counter shows whether each one fired.
         let one_by_one = async |point: &String| {
-            for &(_, mishap) in cases.iter().filter(|case| case.0 == point) {
-                let (before, mut round) = (door.fired(point).await, 0);
-                // On a busy machine, the recovery worker may finish all purchases. It does not have their
-                // fault.
+            for &(_, fault) in cases.iter().filter(|case| case.0 == point) {
+                let (before, mut round) = (api.fired(point).await, 0);
+                // Repeat if needed: on a busy machine, the recovery worker may finish every purchase, and it
+                // does not see the fault header.
                 eventually(2 * DEADLINE, &format!("a purchase to reach {point}"), async || {
                     round += 1;
                     for card in cards().filter(|&card| thorough::enabled!() || card == "card_ok") {
-                        ends_after(door, point, card, mishap, round).await;
+                        ends_after(api, point, card, fault, round).await;
                     }
-                    (door.fired(point).await > before).then_some(())
+                    (api.fired(point).await > before).then_some(())
                 })
                 .await;
             }
@@ -76,22 +76,22 @@ testkit::for_each_engine! {
 
     #[thorough::only]
     async fn a_purchase_ends_after_a_kill_at_each_point(db: TestDb) {
-        let _turn = PROCESSORS.acquire().await.unwrap();
-        let mut programs = Programs::start_with(Wiring::Any, Some(db), IMPATIENT).await;
+        let _permit = CPU_PERMITS.acquire().await.unwrap();
+        let mut deployment = Deployment::start_with(Topology::Balanced, Some(db), SHORT_TIMEOUTS).await;
         for point in
-            testkit::sample(points(&programs.door).await, if thorough::enabled!() { usize::MAX } else { 2 })
+            testkit::sample(points(&deployment.api).await, if thorough::enabled!() { usize::MAX } else { 2 })
         {
-            all_cards_end_after_a_kill(&mut programs, &point).await;
+            all_cards_end_after_a_kill(&mut deployment, &point).await;
         }
     }
 }
 
 /// Asks the services for their fault points, so that a new one is tested without a change here.
-async fn points(door: &Door) -> Vec<String> {
+async fn points(api: &ApiClient) -> Vec<String> {
     let mut points = Vec::new();
     for service in SERVICES {
         let faults =
-            send_retrying(door.request_on(door.ports_of(service)[0], Method::GET, "/v1/faults")).await.body;
+            send_retrying(api.request_on(api.ports_of(service)[0], Method::GET, "/v1/faults")).await.body;
         let names = faults["points"].as_array().unwrap().iter().map(|view| view["point"].as_str().unwrap());
         points.extend(names.map(str::to_owned));
     }
@@ -103,28 +103,28 @@ fn cards() -> impl Iterator<Item = &'static str> {
     Card::ALL.iter().map(|card| card.name())
 }
 
-async fn ends_after(door: &Door, point: &str, card: &'static str, mishap: Mishap, round: u32) {
-    let purchase = Purchase::prepare(door, &format!("{mishap:?}{round}-{point}"), card).await;
-    let request = purchase.request(door).header("fault", format!("{point}={}", mishap.effect()));
-    let is_cancelled = match mishap {
-        Mishap::Cancel => cancel_at(door, point, &purchase, request).await,
+async fn ends_after(api: &ApiClient, point: &str, card: &'static str, fault: Fault, round: u32) {
+    let purchase = Purchase::prepare(api, &format!("{fault:?}{round}-{point}"), card).await;
+    let request = purchase.request(api).header("fault", format!("{point}={}", fault.effect()));
+    let is_cancelled = match fault {
+        Fault::Cancel => cancel_at(api, point, &purchase, request).await,
         _ => {
             try_send(request).await;
             false
         }
     };
-    assert_ends(door, &purchase, is_cancelled).await;
+    assert_ends(api, &purchase, is_cancelled).await;
 }
 
 /// Cancels the purchase while it waits at the point. Returns whether there was a purchase to cancel.
-async fn cancel_at(door: &Door, point: &str, purchase: &Purchase, request: RequestBuilder) -> bool {
+async fn cancel_at(api: &ApiClient, point: &str, purchase: &Purchase, request: RequestBuilder) -> bool {
     let cancel = async || {
-        let Some(found) = door.purchase_of(&purchase.name).await else { return false };
-        let answer = door.cancel(&found["id"]).await;
+        let Some(found) = api.purchase_of(&purchase.name).await else { return false };
+        let answer = api.cancel(&found["id"]).await;
         assert!(matches!(answer.status, 200 | 202), "{}: {}", purchase.name, answer.body);
         true
     };
-    let stop = door.breakpoint(point).await;
+    let stop = api.breakpoint(point).await;
     let request = tokio::spawn(try_send(stop.holds(request)));
     // A declined card does not reach the later points.
     let is_there = async || (stop.is_reached() || request.is_finished()).then_some(());
@@ -137,24 +137,23 @@ async fn cancel_at(door: &Door, point: &str, purchase: &Purchase, request: Reque
 }
 
 /// Holds a purchase with each card at the point, and kills all instances of its service.
-async fn all_cards_end_after_a_kill(programs: &mut Programs, point: &str) {
-    let (door, name) = (&programs.door.clone(), format!("kill-{point}"));
-    let purchases = join_all(cards().map(|card| Purchase::prepare(door, &name, card))).await;
-    door.arm(point, "delay=300s").await;
+async fn all_cards_end_after_a_kill(deployment: &mut Deployment, point: &str) {
+    let (api, name) = (&deployment.api.clone(), format!("kill-{point}"));
+    let purchases = join_all(cards().map(|card| Purchase::prepare(api, &name, card))).await;
+    api.arm(point, "delay=300s").await;
     let mut buyers = JoinSet::new();
     for purchase in &purchases {
-        let mut request = purchase.request(door);
-        // The worker that captures many payments at once does not pass this point. With a fault, the request
-        // captures.
+        let mut request = purchase.request(api);
+        // The batch capture worker bypasses this point. Any fault header makes the request capture inline.
         if point == "checkout.after-capture" {
             request = request.header("fault", "checkout.after-hold=delay=1ms");
         }
-        buyers.spawn(keep_buying(door.clone(), purchase.name.clone(), request));
+        buyers.spawn(keep_buying(api.clone(), purchase.name.clone(), request));
     }
     eventually(DEADLINE, &format!("all cards to reach {point}, or to end before it"), async || {
         let (there, ended) = (
-            door.fired(point).await,
-            join_all(purchases.iter().map(|purchase| has_ended(door, purchase))).await,
+            api.fired(point).await,
+            join_all(purchases.iter().map(|purchase| has_ended(api, purchase))).await,
         );
         let missing = ended.iter().filter(|&&has_ended| !has_ended).count() as u64;
         (there >= missing.max(1)).then_some(())
@@ -162,40 +161,40 @@ async fn all_cards_end_after_a_kill(programs: &mut Programs, point: &str) {
     .await;
 
     let service = SERVICES.into_iter().find(|service| point.starts_with(service)).unwrap();
-    let instances = 1..=door.ports_of(service).len();
+    let instances = 1..=api.ports_of(service).len();
     for instance in instances.clone() {
-        programs.kill((service, instance)).await;
+        deployment.kill((service, instance)).await;
     }
     buyers.abort_all();
     for instance in instances {
-        programs.restart((service, instance)).await;
+        deployment.restart((service, instance)).await;
     }
-    join_all(purchases.iter().map(|purchase| assert_ends(door, purchase, false))).await;
+    join_all(purchases.iter().map(|purchase| assert_ends(api, purchase, false))).await;
 }
 
 /// Sends the request again whenever its purchase does not exist. A purchase that does not get its seats in
 /// time is deleted.
-async fn keep_buying(door: Door, buyer: String, request: RequestBuilder) {
+async fn keep_buying(api: ApiClient, buyer: String, request: RequestBuilder) {
     loop {
-        if door.purchase_of(&buyer).await.is_none() {
+        if api.purchase_of(&buyer).await.is_none() {
             try_send(request.try_clone().unwrap()).await;
         }
         tokio::time::sleep(Duration::from_millis(250)).await;
     }
 }
 
-async fn has_ended(door: &Door, purchase: &Purchase) -> bool {
-    let records = door.checkout_book(&EventId::parse(&purchase.name).unwrap()).await;
+async fn has_ended(api: &ApiClient, purchase: &Purchase) -> bool {
+    let records = api.checkout_records(&EventId::parse(&purchase.name).unwrap()).await;
     records.purchases.first().is_some_and(|record| record.status != PurchaseStatus::Pending)
 }
 
-async fn assert_ends(door: &Door, purchase: &Purchase, is_cancelled: bool) {
-    let right: &[&str] = match purchase.card {
+async fn assert_ends(api: &ApiClient, purchase: &Purchase, is_cancelled: bool) {
+    let allowed: &[&str] = match purchase.card {
         "card_declined" => &["rejected"],
         _ if is_cancelled => &["rejected", "cancelled"],
         "card_expiring" => &["cancelled"],
         _ => &["completed"],
     };
-    let ended = purchase.end(door).await;
-    assert!(right.contains(&ended["status"].as_str().unwrap()), "{}: {ended}", purchase.name);
+    let ended = purchase.end(api).await;
+    assert!(allowed.contains(&ended["status"].as_str().unwrap()), "{}: {ended}", purchase.name);
 }

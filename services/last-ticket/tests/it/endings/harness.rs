@@ -1,6 +1,7 @@
-//! A shop in which a test can fail any one write to a database, or any one call between two services.
+//! A shop in which a test can fail any single database write or service-to-service call.
 //!
-//! Each service has one instance in this process. Its calls pass a relay, and its writes are intercepted.
+//! Each service has one instance in this process. Its calls go through a proxy, and its writes are
+//! intercepted.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -19,85 +20,91 @@ use testkit::{DEADLINE, TestDb, http_client};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::support::client::{Door, on, try_send};
+use crate::support::client::{ApiClient, local_url, try_send};
 use crate::support::{free_ports, log_if_asked};
 
-/// How long a request waits for its purchase before the answer is 202.
+/// How long a request waits for its purchase before responding with 202.
 pub(super) const BUDGET: Duration = Duration::from_millis(1_000);
-/// The workers that write at intervals, whether or not there is a purchase.
+/// Identifies periodic background writes by function name. They happen without a purchase, so are never
+/// failed.
 const PERIODIC: [&str; 3] = ["renew", "shorten", "expire"];
 
 /// How a write or a call fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mishap {
-    /// It has no effect, and its caller learns that.
+pub(super) enum FailureMode {
+    /// It has no effect, and the caller is told so.
     Busy,
-    /// The same, but only after the buyer has got "in progress".
+    /// Like `Busy`, but only after the buyer was told "in progress".
     BusyLate,
-    /// It has no effect, and its caller gets no answer.
+    /// It has no effect, and the caller gets no response.
     RequestLost,
-    /// It has its effect, and its caller gets no answer.
-    AnswerLost,
-    /// The same, and the next try is `Busy`.
-    AnswerLostThenBusy,
+    /// It takes effect, but the caller gets no response.
+    ResponseLost,
+    /// Like `ResponseLost`, and the retry gets `Busy`.
+    ResponseLostThenBusy,
 }
 
-/// One write or call: its place, and how often the purchase has passed that place before.
+/// Identifies a write or call by its site and the number of earlier visits to that site.
 pub(super) type Point = (String, usize);
 
-/// What has happened since the last [`Rig::begin`], and what shall fail.
+/// The fault to inject, and what happened since the last [`Harness::begin`].
 #[derive(Default)]
-pub(super) struct Script {
+pub(super) struct Recording {
     passed: BTreeMap<String, usize>,
-    fault: Option<(Point, Mishap)>,
+    fault: Option<(Point, FailureMode)>,
     pub(super) points: Vec<Point>,
-    /// What a service has told its caller, although the ledger says otherwise.
-    pub(super) lies: Vec<String>,
+    /// Billing's "nothing was done" responses that the ledger contradicts or cannot confirm.
+    pub(super) false_claims: Vec<String>,
 }
 
-impl Script {
-    fn pass(&mut self, place: String) -> Option<Mishap> {
-        let count = self.passed.entry(place.clone()).or_default();
-        let point = (place, std::mem::replace(count, *count + 1));
+impl Recording {
+    fn pass(&mut self, site: String) -> Option<FailureMode> {
+        let count = self.passed.entry(site.clone()).or_default();
+        let point = (site, std::mem::replace(count, *count + 1));
         self.points.push(point.clone());
         match self.fault.as_ref()? {
-            (wanted, mishap) if *wanted == point => Some(*mishap),
-            ((place, nth), Mishap::AnswerLostThenBusy) if (place, nth + 1) == (&point.0, point.1) => {
-                Some(Mishap::Busy)
+            (wanted, mode) if *wanted == point => Some(*mode),
+            ((site, nth), FailureMode::ResponseLostThenBusy) if (site, nth + 1) == (&point.0, point.1) => {
+                Some(FailureMode::Busy)
             }
             _ => None,
         }
     }
 }
 
-pub(super) struct Rig {
-    pub(super) door: Door,
-    script: Arc<Mutex<Script>>,
+pub(super) struct Harness {
+    pub(super) api: ApiClient,
+    recording: Arc<Mutex<Recording>>,
     services: Vec<Running>,
     shutdown: CancellationToken,
     _writes: Vec<Arc<Decide>>,
     _db: TestDb,
 }
 
-impl Rig {
+impl Harness {
     pub(super) async fn start(db: TestDb, lock_urls: Vec<String>) -> Self {
         log_if_asked();
-        let (ports, script, shutdown) =
-            (free_ports(), Arc::<Mutex<Script>>::default(), CancellationToken::new());
+        let (ports, recording, shutdown) =
+            (free_ports(), Arc::<Mutex<Recording>>::default(), CancellationToken::new());
         let mut writes = Vec::new();
         let mut service = |name: &'static str, port: u16| {
-            let script = script.clone();
-            writes.push(Arc::new(move |writer: &str| fail_write(&script, name, writer)) as Arc<Decide>);
+            let recording = recording.clone();
+            writes.push(Arc::new(move |writer: &str| fail_write(&recording, name, writer)) as Arc<Decide>);
             intercept_writes(&db.url_for(name), &writes[writes.len() - 1]);
             ServiceArgs {
                 listen: SocketAddr::from(([127, 0, 0, 1], port)),
                 ..ServiceArgs::new(name, db.url_for(name))
             }
         };
-        let relay = async |name, port| {
-            let relay =
-                Relay { name, port, gateway: ports.gateway, script: script.clone(), http: http_client() };
-            vec![relay.start(shutdown.clone()).await]
+        let proxy = async |name, port| {
+            let proxy = Proxy {
+                name,
+                port,
+                gateway: ports.gateway,
+                recording: recording.clone(),
+                http: http_client(),
+            };
+            vec![proxy.start(shutdown.clone()).await]
         };
         let cluster = LockArgs { lock_urls, lock_token: None };
         let locks = || ChargeArgs { cluster: cluster.clone(), ..defaults() };
@@ -110,8 +117,8 @@ impl Rig {
         let billing = billing::Config {
             service: service("billing", ports.billing[0]),
             locks: locks(),
-            gateway_urls: relay("gateway", ports.gateway).await,
-            // Only the card `card_slow` needs more than a moment.
+            gateway_urls: proxy("gateway", ports.gateway).await,
+            // Only `card_slow` takes longer than this.
             gateway_timeout: Some(Duration::from_millis(300)),
             settle_after: Duration::from_secs(1),
             ..defaults()
@@ -119,8 +126,8 @@ impl Rig {
         let checkout = checkout::Config {
             service: service("checkout", ports.checkout[0]),
             locks: locks(),
-            inventory_urls: relay("inventory", ports.inventory[0]).await,
-            billing_urls: relay("billing", ports.billing[0]).await,
+            inventory_urls: proxy("inventory", ports.inventory[0]).await,
+            billing_urls: proxy("billing", ports.billing[0]).await,
             lock_wait: BUDGET,
             budget: Duration::ZERO,
             recovery_stale: Duration::from_secs(1),
@@ -129,10 +136,10 @@ impl Rig {
         };
         let front_door = boxoffice::Config {
             listen: ([127, 0, 0, 1], ports.front_door).into(),
-            checkout_urls: relay("checkout", ports.checkout[0]).await,
-            inventory_urls: vec![on(ports.inventory[0])],
-            billing_urls: vec![on(ports.billing[0])],
-            gateway_url: on(ports.gateway),
+            checkout_urls: proxy("checkout", ports.checkout[0]).await,
+            inventory_urls: vec![local_url(ports.inventory[0])],
+            billing_urls: vec![local_url(ports.billing[0])],
+            gateway_url: local_url(ports.gateway),
             cluster: cluster.clone(),
             ..defaults()
         };
@@ -146,18 +153,18 @@ impl Rig {
         ] {
             services.push(start.await.unwrap());
         }
-        testkit::wait_ready(DEADLINE, &on(ports.front_door)).await;
-        Self { door: Door::at(&ports), script, services, shutdown, _writes: writes, _db: db }
+        testkit::wait_ready(DEADLINE, &local_url(ports.front_door)).await;
+        Self { api: ApiClient::at(&ports), recording, services, shutdown, _writes: writes, _db: db }
     }
 
-    /// Begins to count the writes and calls, and fails this one.
-    pub(super) fn begin(&self, fault: Option<(Point, Mishap)>) {
-        *self.script() = Script { fault, ..Script::default() };
+    /// Starts recording writes and calls, and arms `fault`.
+    pub(super) fn begin(&self, fault: Option<(Point, FailureMode)>) {
+        *self.recording() = Recording { fault, ..Recording::default() };
     }
 
-    /// Returns what has happened, and fails nothing more.
-    pub(super) fn end(&self) -> Script {
-        std::mem::take(&mut *self.script())
+    /// Disarms the fault, and returns the recording.
+    pub(super) fn end(&self) -> Recording {
+        std::mem::take(&mut *self.recording())
     }
 
     pub(super) async fn stop(self) {
@@ -165,37 +172,37 @@ impl Rig {
         futures::future::try_join_all(self.services.into_iter().map(Running::join)).await.unwrap();
     }
 
-    fn script(&self) -> MutexGuard<'_, Script> {
-        self.script.lock().unwrap()
+    fn recording(&self) -> MutexGuard<'_, Recording> {
+        self.recording.lock().unwrap()
     }
 }
 
-fn fail_write(script: &Mutex<Script>, service: &str, writer: &str) -> Option<WriteFault> {
+fn fail_write(recording: &Mutex<Recording>, service: &str, writer: &str) -> Option<WriteFault> {
     let function = writer.split("::{").next()?.rsplit("::").next()?;
     if PERIODIC.iter().any(|name| function.contains(name)) {
         return None;
     }
-    Some(match script.lock().unwrap().pass(format!("write {service} {function}"))? {
-        Mishap::AnswerLost | Mishap::AnswerLostThenBusy => WriteFault::After,
+    Some(match recording.lock().unwrap().pass(format!("write {service} {function}"))? {
+        FailureMode::ResponseLost | FailureMode::ResponseLostThenBusy => WriteFault::After,
         _ => WriteFault::Before,
     })
 }
 
-/// Stands before one service.
+/// A fault-injecting HTTP proxy in front of one service.
 #[derive(Clone)]
-struct Relay {
+struct Proxy {
     name: &'static str,
     port: u16,
     gateway: u16,
-    script: Arc<Mutex<Script>>,
+    recording: Arc<Mutex<Recording>>,
     http: reqwest::Client,
 }
 
-impl Relay {
-    /// Returns its URL.
+impl Proxy {
+    /// Starts the proxy, and returns its URL.
     async fn start(self, shutdown: CancellationToken) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = on(listener.local_addr().unwrap().port());
+        let url = local_url(listener.local_addr().unwrap().port());
         let router = Router::new().fallback(async move |request: Request| self.pass(request).await);
         tokio::spawn(shutdown.run_until_cancelled_owned(axum::serve(listener, router).into_future()));
         url
@@ -209,18 +216,18 @@ impl Relay {
         };
         let without_ids: Vec<_> =
             path.split('/').map(|part| if part.len() > 30 { "ID" } else { part }).collect();
-        let place = format!("call {} {method} {}", self.name, without_ids.join("/"));
-        let mishap = is_part_of_purchase.then(|| self.script.lock().unwrap().pass(place)).flatten();
+        let site = format!("call {} {method} {}", self.name, without_ids.join("/"));
+        let mode = is_part_of_purchase.then(|| self.recording.lock().unwrap().pass(site)).flatten();
         let lost = StatusCode::BAD_GATEWAY.into_response();
-        if mishap == Some(Mishap::BusyLate) {
+        if mode == Some(FailureMode::BusyLate) {
             tokio::time::sleep(BUDGET * 3 / 2).await;
         }
-        match mishap {
-            Some(Mishap::Busy | Mishap::BusyLate) => {
+        match mode {
+            Some(FailureMode::Busy | FailureMode::BusyLate) => {
                 Problem::busy(format!("{}-relay-busy", self.name), Duration::from_secs(1)).into_response()
             }
-            Some(Mishap::RequestLost) => lost,
-            Some(Mishap::AnswerLost | Mishap::AnswerLostThenBusy) => {
+            Some(FailureMode::RequestLost) => lost,
+            Some(FailureMode::ResponseLost | FailureMode::ResponseLostThenBusy) => {
                 self.forward(request).await.and(None).unwrap_or(lost)
             }
             None => self.forward(request).await.unwrap_or(lost),
@@ -230,10 +237,12 @@ impl Relay {
     async fn forward(&self, request: Request) -> Option<Response> {
         let (mut head, body) = request.into_parts();
         head.headers.remove(header::HOST);
-        let request =
-            self.http.request(head.method, format!("{}{}", on(self.port), head.uri)).headers(head.headers);
+        let request = self
+            .http
+            .request(head.method, format!("{}{}", local_url(self.port), head.uri))
+            .headers(head.headers);
         let reply = try_send(request.body(axum::body::to_bytes(body, usize::MAX).await.ok()?)).await?;
-        // A request that has not got its lock may have waited for an earlier try, which has then moved money.
+        // Exempt lock errors: the request may have waited behind an earlier attempt, which did move money.
         if self.name == "billing"
             && super::says_nothing_was_done(&reply)
             && !reply.slug().starts_with("lock-")
@@ -243,20 +252,25 @@ impl Relay {
         Some((StatusCode::from_u16(reply.status).ok()?, reply.headers, reply.text).into_response())
     }
 
-    async fn check_that_no_money_has_moved(&self, path: &str, told: &str) {
+    async fn check_that_no_money_has_moved(&self, path: &str, body: &str) {
         let parts: Vec<_> = path.split('/').collect();
         let (id, kind) = match parts[2..] {
             ["payments", id] => (id, "authorize"),
             ["payments", id, action] => (id, action.trim_end_matches('s')),
-            // Nothing can be known of many payments at once.
-            _ => return self.script.lock().unwrap().lies.push(format!("{path}: {told}")),
+            // A batch request must never claim that nothing was done.
+            _ => return self.recording.lock().unwrap().false_claims.push(format!("{path}: {body}")),
         };
-        let ledger = testkit::send(self.http.get(format!("{}/v1/ledger/{id}", on(self.gateway)))).await.body;
+        let ledger =
+            testkit::send(self.http.get(format!("{}/v1/ledger/{id}", local_url(self.gateway)))).await.body;
         let is_billings = |entry: &serde_json::Value| {
             entry["kind"] == kind && entry["key"].as_str().unwrap().starts_with(id)
         };
         if ledger.as_array().unwrap().iter().any(is_billings) {
-            self.script.lock().unwrap().lies.push(format!("{path}: {told}, but the ledger has {ledger}"));
+            self.recording
+                .lock()
+                .unwrap()
+                .false_claims
+                .push(format!("{path}: {body}, but the ledger has {ledger}"));
         }
     }
 }

@@ -1,17 +1,17 @@
-//! Every purchase ends, and its stored answer is complete.
+//! Every purchase reaches a terminal state, with a complete stored response.
 //!
 //! | file | what it tests |
 //! |---|---|
-//! | [`accurate_responses`] | the answers when one write or call fails, in the shop of [`harness`] |
-//! | [`manual_intervention`] | a purchase that cannot end without a person |
-//! | [`fault_matrix`] | each fault point with each test card and each mishap |
+//! | [`accurate_responses`] | responses when one write or call fails, using [`harness`] |
+//! | [`manual_intervention`] | purchases that need an operator to finish |
+//! | [`fault_matrix`] | every combination of fault point, test card and fault |
 //! | [`restarts`] | a restart with other flags, with another clock, or with the data of an earlier release |
 
 mod accurate_responses;
-mod manual_intervention;
 mod fault_matrix;
-mod restarts;
 mod harness;
+mod manual_intervention;
+mod restarts;
 
 use std::time::Duration;
 
@@ -20,69 +20,69 @@ use testkit::{DEADLINE, eventually};
 use ticketing_types::EventId;
 use tokio::sync::Semaphore;
 
-use crate::support::client::{Door, Reply, assert_kept, cart, try_send};
+use crate::support::client::{ApiClient, Reply, assert_audit_passes, cart, try_send};
 
-/// How long a purchase may take to end after its fault is over. ARCHITECTURE.md promises this time.
-const ENDS_WITHIN: Duration = Duration::from_secs(30);
+/// How long a purchase may take to finish once its fault is over, as ARCHITECTURE.md guarantees.
+const COMPLETION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Each test of [`fault_matrix`] takes one permit, and each of [`accurate_responses`] takes both. All at once, they would
-/// leave the shops of these and other tests too little processor time to keep their lock sessions.
-static PROCESSORS: Semaphore = Semaphore::const_new(2);
+/// Limits CPU-heavy tests: each [`fault_matrix`] test takes one permit, and each [`accurate_responses`] test
+/// takes both. Running them all at once would starve this and other tests' shops until their lock sessions
+/// expire.
+static CPU_PERMITS: Semaphore = Semaphore::const_new(2);
 
-/// Whether this answer promises that its request has had no effect.
+/// Whether the response guarantees that its request had no effect.
 fn says_nothing_was_done(reply: &Reply) -> bool {
     let is_unknown = reply.slug().ends_with("-unknown") || reply.body["outcome"] == "unknown";
     reply.status == 503 && reply.header("retry-after").is_some() && !is_unknown
 }
 
-/// The purchase of the only seat of an event. Its buyer, its key and its event have the same name.
+/// A purchase of an event's only seat. `name` serves as its buyer, idempotency key and event id.
 struct Purchase {
     name: String,
     card: &'static str,
 }
 
 impl Purchase {
-    async fn prepare(door: &Door, name: &str, card: &'static str) -> Self {
+    async fn prepare(api: &ApiClient, name: &str, card: &'static str) -> Self {
         let name = format!("{name}-{card}").replace(['.', '_'], "-").to_lowercase();
-        door.event(&name, 1).await;
+        api.event(&name, 1).await;
         Self { name, card }
     }
 
-    fn request(&self, door: &Door) -> reqwest::RequestBuilder {
-        door.purchase(&self.name, &cart(&self.name, self.card, &[&self.name]))
+    fn request(&self, api: &ApiClient) -> reqwest::RequestBuilder {
+        api.purchase(&self.name, &cart(&self.name, self.card, &[&self.name]))
     }
 
-    /// Sends the purchase until it has its final answer, and waits for its end. Checks that answer and the
-    /// audit. Returns the purchase.
-    async fn end(&self, door: &Door) -> Value {
+    /// Retries until the response is final, and waits for a terminal state. Checks the response and the
+    /// audit, and returns the purchase.
+    async fn end(&self, api: &ApiClient) -> Value {
         let (name, event) = (&self.name, EventId::parse(&self.name).unwrap());
         let is_final = |reply: &Reply| {
             reply.status < 500 && reply.status != 202 && reply.slug() != "purchase-in-progress"
         };
         let end = async {
             let answer =
-                eventually(DEADLINE, name, async || try_send(self.request(door)).await.filter(is_final));
+                eventually(DEADLINE, name, async || try_send(self.request(api)).await.filter(is_final));
             let answer = answer.await;
-            // The front door waits with longer pauses than a test does, which matters with many purchases at
-            // once.
-            door.get(&format!("/v1/audit/{name}?wait=30s")).await;
-            (answer, door.at_rest_within(&event, ENDS_WITHIN).await)
+            // Let the front door wait: it polls less often than the test would, which matters with many
+            // concurrent purchases.
+            api.get(&format!("/v1/audit/{name}?wait=30s")).await;
+            (answer, api.settled_audit_within(&event, COMPLETION_TIMEOUT).await)
         };
-        let (answer, audit) =
-            tokio::time::timeout(ENDS_WITHIN, end).await.unwrap_or_else(|_| panic!("{name} has not ended"));
-        assert_kept(&audit);
+        let (answer, audit) = tokio::time::timeout(COMPLETION_TIMEOUT, end)
+            .await
+            .unwrap_or_else(|_| panic!("{name} has not ended"));
+        assert_audit_passes(&audit);
 
-        let purchase = door.purchase_of(name).await.unwrap();
+        let purchase = api.purchase_of(name).await.unwrap();
         if purchase["status"] == "rejected" {
             assert_eq!(answer.body["purchase_id"], purchase["id"], "{name}: {}", answer.body);
             assert_eq!((audit.available, audit.charged), (1, 0), "{name}");
         } else {
             let price = json!({ "amount_minor": 4900, "currency": "EUR" });
-            assert_eq!(
-                (answer.status, &answer.body["amount"], &purchase["amount"]),
-                (201, &price, &price),
-                "{name}"
-            );
+            assert_eq!(answer.status, 201, "{name}");
+            assert_eq!(answer.body["amount"], price, "{name}");
+            assert_eq!(purchase["amount"], price, "{name}");
             assert_eq!(answer.body["tickets"].as_array().unwrap().len(), 1, "{name}");
             assert!(answer.body["timings"]["total_ms"].as_f64().unwrap() >= 0.0, "{name}");
         }

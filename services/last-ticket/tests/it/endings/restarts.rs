@@ -1,4 +1,4 @@
-//! A purchase ends, also if the shop that continues it differs from the one that began it.
+//! A purchase finishes even if the shop restarts with different settings, clock or version.
 
 use std::path::Path;
 
@@ -10,24 +10,24 @@ use testkit::{DEADLINE, LockServer, Program, TestDb, WallClock, eventually};
 use ticketing_types::PaymentId;
 use tokio_util::sync::CancellationToken;
 
-use super::{ENDS_WITHIN, Purchase};
+use super::{COMPLETION_TIMEOUT, Purchase};
 use crate::releases::{Release, data::stored_shop};
-use crate::support::client::{Door, Reply, cart, send_retrying, try_send};
+use crate::support::client::{ApiClient, Reply, cart, send_retrying, try_send};
 use crate::support::{free_ports, program};
 
-/// The start after a kill then waits one or two seconds for what was open, and not five. Not for the first
-/// start: on a busy machine, its recovery worker would take a purchase over and finish it without its fault.
+/// Shortens recovery after a kill from five seconds to one or two. Use it only for the restart: on a busy
+/// machine, the recovery worker would otherwise take over a purchase and bypass its fault.
 const QUICK_RECOVERY: [(&str, &str); 2] = [("RECOVERY_STALE_MS", "1000"), ("SETTLE_AFTER_MS", "1000")];
 
-/// Sends the request, and waits until it is held at the point. After a stall, it can end before that, without
-/// its lock.
-async fn retry_until_held_at(door: &Door, point: &str, request: reqwest::RequestBuilder) {
-    let before = door.fired(point).await;
+/// Sends the request, and waits until it is paused at `point`. Retries after a machine stall, which can make
+/// it fail earlier, without getting its lock.
+async fn retry_until_held_at(api: &ApiClient, point: &str, request: reqwest::RequestBuilder) {
+    let before = api.fired(point).await;
     let request = request.header("fault", format!("{point}=delay=300s"));
     testkit::repeat_until(&format!("the request reaches {point}"), async || {
         let sent = tokio::spawn(try_send(request.try_clone().unwrap()));
-        let is_held = async || (door.fired(point).await > before).then_some(());
-        // After a success, the point may still come, because the money is captured after the answer.
+        let is_held = async || (api.fired(point).await > before).then_some(());
+        // A successful purchase may still reach the point, because capture follows the response.
         let has_failed = async { !sent.await.unwrap().is_some_and(|reply| reply.is_success()) };
         tokio::select! {
             () = eventually(DEADLINE, point, is_held) => Some(()),
@@ -43,7 +43,7 @@ async fn start<'a>(
     variables: impl IntoIterator<Item = (&'a str, &'a str)>,
 ) -> Program {
     let mut command = program::command(dir, ports);
-    // The locks of a shop that was killed expire soon.
+    // A short TTL makes a killed shop's locks expire soon.
     command.env("SESSION_TTL_MS", "2000").envs(variables);
     program::spawn(command, ports).await
 }
@@ -51,73 +51,76 @@ async fn start<'a>(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_purchase_whose_lock_service_is_gone_after_a_restart_is_rejected_unless_it_has_its_seats() {
     let Some(etcd) = LockServer::start("etcd").await else { return };
-    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
-    let door = &Door::at(&ports);
+    let dir = tempfile::tempdir().unwrap();
+    let ports = free_ports();
+    let api = &ApiClient::at(&ports);
     let mut shop = start(dir.path(), &ports, [("ETCD_URLS", etcd.url().as_str())]).await;
     let mut purchases = Vec::new();
     for point in ["inventory.critical-section", "inventory.after-hold"] {
-        let purchase = Purchase::prepare(door, point, "card_ok").await;
-        retry_until_held_at(door, point, purchase.request(door).header("lock-strategy", "etcd")).await;
+        let purchase = Purchase::prepare(api, point, "card_ok").await;
+        retry_until_held_at(api, point, purchase.request(api).header("lock-strategy", "etcd")).await;
         purchases.push(purchase);
     }
     shop.kill().await;
 
     let _shop = start(dir.path(), &ports, QUICK_RECOVERY).await;
-    let without_seats = purchases[0].end(door).await;
+    let without_seats = purchases[0].end(api).await;
     assert_eq!([&without_seats["status"], &without_seats["reason"]], ["rejected", "strategy-unavailable"]);
-    let answer = send_retrying(purchases[0].request(door)).await.problem(422, "purchase-refused");
+    let answer = send_retrying(purchases[0].request(api)).await.problem(422, "purchase-refused");
     assert!(answer.body["detail"].as_str().unwrap().contains("--etcd-urls"), "{}", answer.body);
-    assert_eq!(purchases[1].end(door).await["status"], "completed");
+    assert_eq!(purchases[1].end(api).await["status"], "completed");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_purchase_whose_lock_service_stays_down_is_rejected() {
     let Some(mut etcd) = LockServer::start("etcd").await else { return };
-    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let dir = tempfile::tempdir().unwrap();
+    let ports = free_ports();
     let Some(clock) = WallClock::new(&dir.path().join("clock")) else { return };
-    let (door, url, with_clock) = (&Door::at(&ports), etcd.url(), clock.environment());
+    let (api, url, with_clock) = (&ApiClient::at(&ports), etcd.url(), clock.environment());
     let variables = with_clock
         .iter()
         .map(|(name, value)| (name.as_str(), value.as_str()))
         .chain([("ETCD_URLS", url.as_str())]);
     let mut shop = start(dir.path(), &ports, variables.clone()).await;
-    let purchase = Purchase::prepare(door, "down", "card_ok").await;
+    let purchase = Purchase::prepare(api, "down", "card_ok").await;
     retry_until_held_at(
-        door,
+        api,
         "inventory.critical-section",
-        purchase.request(door).header("lock-strategy", "etcd"),
+        purchase.request(api).header("lock-strategy", "etcd"),
     )
     .await;
     shop.kill().await;
     etcd.kill().await;
 
-    // Instead of waiting until the purchase is old.
+    // Advance the clock instead of waiting for the purchase to age.
     clock.set(60);
     let _shop = start(dir.path(), &ports, variables.chain(QUICK_RECOVERY)).await;
-    assert_eq!(purchase.end(door).await["reason"], "strategy-unavailable");
+    assert_eq!(purchase.end(api).await["reason"], "strategy-unavailable");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_a_restart_with_an_earlier_clock_purchases_holds_and_payments_end() {
-    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let dir = tempfile::tempdir().unwrap();
+    let ports = free_ports();
     let Some(clock) = WallClock::new(&dir.path().join("clock")) else { return };
-    let (door, with_clock) = (&Door::at(&ports), clock.environment());
+    let (api, with_clock) = (&ApiClient::at(&ports), clock.environment());
     let variables = with_clock.iter().map(|(name, value)| (name.as_str(), value.as_str()));
     let mut shop = start(dir.path(), &ports, variables.clone()).await;
     let mut purchases = Vec::new();
     for point in
         ["checkout.after-hold", "checkout.after-confirm", "billing.after-authorize", "billing.after-capture"]
     {
-        let purchase = Purchase::prepare(door, point, "card_ok").await;
-        retry_until_held_at(door, point, purchase.request(door)).await;
+        let purchase = Purchase::prepare(api, point, "card_ok").await;
+        retry_until_held_at(api, point, purchase.request(api)).await;
         purchases.push(purchase);
     }
     // A payment, a refund and a hold that no purchase will finish.
-    let billing = |method, path: &str| door.request_on(ports.billing[0], method, path);
+    let billing = |method, path: &str| api.request_on(ports.billing[0], method, path);
     let payment =
         json!({ "buyer": "ann", "amount": { "amount_minor": 100, "currency": "EUR" }, "card": "card_ok" });
     retry_until_held_at(
-        door,
+        api,
         "billing.after-authorize",
         billing(Method::PUT, "/v1/payments/open").json(&payment),
     )
@@ -125,25 +128,25 @@ async fn after_a_restart_with_an_earlier_clock_purchases_holds_and_payments_end(
     send_retrying(billing(Method::PUT, "/v1/payments/paid").json(&payment)).await.is(201);
     send_retrying(billing(Method::POST, "/v1/payments/paid/capture")).await.is(200);
     let refund = billing(Method::POST, "/v1/payments/paid/refunds").json(&json!({ "id": "refund" }));
-    retry_until_held_at(door, "gateway.before-charge", refund).await;
-    door.event("held", 1).await;
+    retry_until_held_at(api, "gateway.before-charge", refund).await;
+    api.event("held", 1).await;
     let mut hold = cart("ann", "card_ok", &["held"]);
     hold["ttl_ms"] = 4000.into();
-    send_retrying(door.request_on(ports.inventory[0], Method::PUT, "/v1/holds/alone").json(&hold))
+    send_retrying(api.request_on(ports.inventory[0], Method::PUT, "/v1/holds/alone").json(&hold))
         .await
         .is(201);
     shop.kill().await;
 
     clock.set(-3600);
     let _shop = start(dir.path(), &ports, variables.chain(QUICK_RECOVERY)).await;
-    for ended in join_all(purchases.iter().map(|purchase| purchase.end(door))).await {
+    for ended in join_all(purchases.iter().map(|purchase| purchase.end(api))).await {
         assert_eq!(ended["status"], "completed");
     }
-    eventually(ENDS_WITHIN, "the end of the hold, the payment and the refund", async || {
-        let is_free = door.get("/v1/events/held").await.body["available"] == 1;
+    eventually(COMPLETION_TIMEOUT, "the end of the hold, the payment and the refund", async || {
+        let is_free = api.get("/v1/events/held").await.body["available"] == 1;
         let is_settled =
             send_retrying(billing(Method::GET, "/v1/payments/open")).await.body["status"] == "authorized";
-        let is_refunded = door.ledger(vec![PaymentId::parse("paid").unwrap()]).await[0].refunded_minor == 100;
+        let is_refunded = api.ledger(vec![PaymentId::parse("paid").unwrap()]).await[0].refunded_minor == 100;
         (is_free && is_settled && is_refunded).then_some(())
     })
     .await;
@@ -154,30 +157,30 @@ testkit::for_each_engine! {
 
     async fn the_purchases_that_v0_2_0_has_left_stuck_end_after_the_upgrade(db: TestDb) {
         let (_dir, config) = stored_shop(Release("format-3-v0.2.0/stuck"), &db).await;
-        let door = Door::at(&config.ports);
+        let api = ApiClient::at(&config.ports);
         let shop = Shop::start(config, CancellationToken::new()).await.unwrap();
         for (name, card, status) in [
             ("cancelled-card-expiring", "card_expiring", "cancelled"),
             ("cancelled-card-ok", "card_ok", "cancelled"),
             ("etcd-card-ok", "card_ok", "rejected"),
         ] {
-            assert_eq!(Purchase { name: name.to_owned(), card }.end(&door).await["status"], status);
+            assert_eq!(Purchase { name: name.to_owned(), card }.end(&api).await["status"], status);
         }
         shop.stop().await.unwrap();
     }
 
     async fn the_purchases_that_v0_5_0_has_left_stuck_end_after_the_upgrade(db: TestDb) {
         let (_dir, config) = stored_shop(Release("format-6-v0.5.0/stuck"), &db).await;
-        let door = Door::at(&config.ports);
+        let api = ApiClient::at(&config.ports);
         let shop = Shop::start(config, CancellationToken::new()).await.unwrap();
         let refunded = Purchase { name: "refunded-at-gateway".to_owned(), card: "card_ok" };
-        assert_eq!(refunded.end(&door).await["status"], "cancelled");
+        assert_eq!(refunded.end(&api).await["status"], "cancelled");
 
         let unanswered = Purchase { name: "no-answer".to_owned(), card: "card_expiring" };
         let has_answer =
-            async || Some(send_retrying(unanswered.request(&door)).await).filter(Reply::replayed);
-        eventually(ENDS_WITHIN, "an answer", has_answer).await.problem(409, "purchase-cancelled");
-        door.assert_shop_passes().await;
+            async || Some(send_retrying(unanswered.request(&api)).await).filter(Reply::replayed);
+        eventually(COMPLETION_TIMEOUT, "an answer", has_answer).await.problem(409, "purchase-cancelled");
+        api.assert_shop_passes().await;
         shop.stop().await.unwrap();
     }
 }

@@ -1,8 +1,8 @@
-//! Buyers who make one purchase after the other, and keep a receipt of each.
+//! Buyers who buy continuously, and keep a receipt for each purchase.
 //!
-//! A cart has one to three events, and one to three seats of each. Some purchases are sent twice at once, and
-//! some are cancelled. A buyer repeats a request if the answer says so. A request without an answer from a
-//! ready shop fails the test.
+//! A cart has one to three events, and one to three seats for each. Some purchases are sent twice at once,
+//! and some are cancelled. A buyer retries if the response says so. The test fails if a ready shop does not
+//! respond.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -17,9 +17,9 @@ use serde_json::json;
 use testkit::eventually;
 use ticketing_types::{EventId, PurchaseId, Strategy};
 
-use super::ANSWER_WITHIN;
+use super::REQUEST_TIMEOUT;
 use crate::support::client::try_send;
-use crate::support::{Door, order};
+use crate::support::{ApiClient, order};
 
 const BUYERS: usize = 5;
 pub(super) const EVENTS: [&str; 3] = ["gala", "opera", CLUB];
@@ -27,32 +27,32 @@ pub(super) const EVENTS: [&str; 3] = ["gala", "opera", CLUB];
 /// outage.
 const CLUB: &str = "club";
 const CLUB_SEATS: u64 = 4;
-/// The limit of a wait for several requests in a row, each of which may take [`ANSWER_WITHIN`].
+/// Timeout for a series of requests, each of which may take [`REQUEST_TIMEOUT`].
 const SERVED_WITHIN: Duration = Duration::from_secs(300);
 
 /// What a buyer knows about one purchase.
 #[derive(Debug)]
 pub(super) struct Receipt {
     pub(super) order: Order,
-    /// The final answer: tickets, or a refusal.
+    /// The final response: tickets or a rejection.
     pub(super) answer: Answer,
     pub(super) is_cancelled: bool,
 }
 
 pub(super) struct Buyers<'a> {
-    door: &'a Door,
-    /// For each buyer, the number of purchases that were answered with tickets.
+    api: &'a ApiClient,
+    /// The number of successful purchases per buyer.
     served: [Cell<u32>; BUYERS],
     is_stopped: Cell<bool>,
 }
 
 impl<'a> Buyers<'a> {
-    pub(super) async fn with_new_events(door: &'a Door) -> Self {
+    pub(super) async fn with_new_events(api: &'a ApiClient) -> Self {
         for event in EVENTS {
             let capacity = if event == CLUB { CLUB_SEATS } else { 1_000_000 };
-            door.event_with(event, json!({ "capacity": capacity, "resell_cancelled": event == CLUB })).await;
+            api.event_with(event, json!({ "capacity": capacity, "resell_cancelled": event == CLUB })).await;
         }
-        Self { door, served: Default::default(), is_stopped: Cell::new(false) }
+        Self { api, served: Default::default(), is_stopped: Cell::new(false) }
     }
 
     pub(super) async fn buy_until_stopped(&self, seed: u64) -> Vec<Receipt> {
@@ -63,7 +63,7 @@ impl<'a> Buyers<'a> {
                 let receipt = self.purchase((receipts.len() * BUYERS + buyer) as u32, &mut rng).await;
                 self.served[buyer].update(|count| count + u32::from(receipt.answer.is_completed()));
                 receipts.push(receipt);
-                // Leaves processor time for other tests.
+                // Leave CPU time for other tests.
                 tokio::time::sleep(Duration::from_millis(rng.random_range(0..100))).await;
             }
             receipts
@@ -83,8 +83,8 @@ impl<'a> Buyers<'a> {
         eventually(SERVED_WITHIN, "three more sales", async || (served() >= before + 3).then_some(())).await;
     }
 
-    /// Waits until each buyer has got tickets twice more. The first purchase may be in progress now, but the
-    /// second is a new one.
+    /// Waits until each buyer completes two more purchases. The first may already be in flight, but the
+    /// second is certainly new.
     pub(super) async fn each_gets_tickets(&self, when: &str) {
         let before = self.served.clone();
         eventually(SERVED_WITHIN, &format!("tickets for each buyer {when}"), async || {
@@ -98,7 +98,8 @@ impl<'a> Buyers<'a> {
         let club = EventId::parse(CLUB).unwrap();
         let all = self.click(&order(Strategy::Raft, "late", 0, &[(&club, CLUB_SEATS)])).await;
         let one_more = self.click(&order(Strategy::Raft, "late", 1, &[(&club, 1)])).await;
-        assert!(all.is_completed() && one_more.is_sold_out(), "{all:?}\n{one_more:?}");
+        assert!(all.is_completed(), "{all:?}\n{one_more:?}");
+        assert!(one_more.is_sold_out(), "{all:?}\n{one_more:?}");
     }
 
     async fn purchase(&self, number: u32, rng: &mut StdRng) -> Receipt {
@@ -106,7 +107,7 @@ impl<'a> Buyers<'a> {
         let order = random_order(number, has_club, rng);
         let (clicks, cancels) = (if rng.random_bool(0.3) { 2 } else { 1 }, has_club || rng.random_bool(0.1));
 
-        // "Sold out" need not be the answer to both clicks, because a seat may become free between them.
+        // One click may get "sold out" and the other tickets, because a seat can become free between them.
         let answers = join_all((0..clicks).map(|_| self.click(&order))).await;
         let answer = answers.iter().find(|answer| answer.is_completed()).unwrap_or(&answers[0]).clone();
         for other in &answers {
@@ -124,10 +125,10 @@ impl<'a> Buyers<'a> {
         Receipt { order, answer, is_cancelled }
     }
 
-    /// Sends an order until its answer is final.
+    /// Retries an order until its response is final.
     async fn click(&self, order: &Order) -> Answer {
         eventually(SERVED_WITHIN, &format!("the end of {}", order.idempotency_key), async || {
-            let answer = self.send(order.apply(self.door.request(Method::POST, Order::PATH))).await?;
+            let answer = self.send(order.apply(self.api.request(Method::POST, Order::PATH))).await?;
             assert!(answer.is_allowed(), "{} got {answer:?}", order.idempotency_key);
             answer.is_final().then_some(answer)
         })
@@ -137,7 +138,7 @@ impl<'a> Buyers<'a> {
     /// Sends a cancellation until the shop has accepted it.
     async fn cancel(&self, id: &PurchaseId) {
         eventually(SERVED_WITHIN, &format!("the cancellation of {id}"), async || {
-            let request = self.door.request(Method::POST, &format!("/v1/purchases/{id}/cancel"));
+            let request = self.api.request(Method::POST, &format!("/v1/purchases/{id}/cancel"));
             let answer = self.send(request).await?;
             match answer.status {
                 Some(200 | 202) => Some(()),
@@ -159,17 +160,17 @@ impl<'a> Buyers<'a> {
             loop {
                 let begun = Instant::now();
                 tokio::time::sleep(Duration::from_secs(2)).await;
-                let reply = try_send(self.door.request(Method::GET, "/readyz")).await;
+                let reply = try_send(self.api.request(Method::GET, "/readyz")).await;
                 if reply.is_none_or(|reply| reply.status != 200) {
                     unready_for += begun.elapsed();
                 }
             }
         };
         let answer = tokio::select! {
-            response = request.timeout(ANSWER_WITHIN).send() => Answer::read(response).await,
+            response = request.timeout(REQUEST_TIMEOUT).send() => Answer::read(response).await,
             never = watch_shop => never,
         };
-        let is_excused = answer.is_silent() && unready_for >= ANSWER_WITHIN / 4;
+        let is_excused = answer.is_silent() && unready_for >= REQUEST_TIMEOUT / 4;
         (!is_excused).then_some(answer)
     }
 }

@@ -10,17 +10,16 @@ use ticketing_types::checkout::{PurchaseStatus, PurchaseView};
 use ticketing_types::inventory::{InventoryRecords, Ticket};
 
 use super::buyer::{EVENTS, Receipt};
-use crate::support::Door;
-use crate::support::client::{assert_kept, try_send};
+use crate::support::ApiClient;
+use crate::support::client::{assert_audit_passes, try_send};
 
-/// Each purchase that was answered with 201 still shows its tickets. They are valid unless the buyer has
-/// cancelled.
-pub(super) async fn purchases_match(door: &Door, receipts: &[Receipt]) {
+/// Checks that each purchase acknowledged with 201 still has its tickets, valid unless the buyer cancelled.
+pub(super) async fn purchases_match(api: &ApiClient, receipts: &[Receipt]) {
     for Receipt { answer, is_cancelled, .. } in receipts.iter().filter(|it| it.answer.is_completed()) {
         let id = answer.purchase_id.as_ref().unwrap();
         let status = if *is_cancelled { PurchaseStatus::Cancelled } else { PurchaseStatus::Completed };
         let purchase = eventually(DEADLINE, &format!("purchase {id} to be {status:?}"), async || {
-            let body = door.get(&format!("/v1/purchases/{id}")).await.body;
+            let body = api.get(&format!("/v1/purchases/{id}")).await.body;
             serde_json::from_value::<PurchaseView>(body).ok().filter(|purchase| purchase.status == status)
         })
         .await;
@@ -29,11 +28,11 @@ pub(super) async fn purchases_match(door: &Door, receipts: &[Receipt]) {
     }
 }
 
-/// Inventory has exactly the tickets that the buyers have kept. The card gateway has one charge for each
-/// sale, and no other.
-pub(super) async fn tickets_and_charges_match(door: &Door, receipts: &[Receipt]) {
+/// Checks that inventory has exactly the buyers' uncancelled tickets, and the gateway exactly one charge per
+/// sale.
+pub(super) async fn tickets_and_charges_match(api: &ApiClient, receipts: &[Receipt]) {
     for event in EVENTS.map(|event| EventId::parse(event).unwrap()) {
-        assert_kept(&door.at_rest(&event).await);
+        assert_audit_passes(&api.settled_audit(&event).await);
 
         let (mut tickets, mut charges) = (BTreeSet::new(), BTreeMap::new());
         for Receipt { order, answer, is_cancelled } in receipts {
@@ -44,18 +43,18 @@ pub(super) async fn tickets_and_charges_match(door: &Door, receipts: &[Receipt])
                 }
             }
         }
-        assert_eq!(valid_tickets(door, &event).await, tickets, "the tickets of {event}");
+        assert_eq!(valid_tickets(api, &event).await, tickets, "the tickets of {event}");
 
-        let mut charged = door.charges_by_key(&event).await;
+        let mut charged = api.charges_by_key(&event).await;
         charged.retain(|_, captures| *captures > 0);
         assert_eq!(charged, charges, "the charges of {event}");
     }
 }
 
-async fn valid_tickets(door: &Door, event: &EventId) -> BTreeSet<String> {
+async fn valid_tickets(api: &ApiClient, event: &EventId) -> BTreeSet<String> {
     let path = format!("/v1/audit-records/{event}");
     let records: InventoryRecords = eventually(DEADLINE, "inventory's records", async || {
-        let reply = try_send(door.request_on(door.ports().inventory[0], Method::GET, &path)).await?;
+        let reply = try_send(api.request_on(api.ports().inventory[0], Method::GET, &path)).await?;
         serde_json::from_value(reply.body).ok()
     })
     .await;

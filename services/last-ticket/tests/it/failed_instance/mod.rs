@@ -1,15 +1,15 @@
 //! The shop keeps selling while any one instance is frozen or dead.
 //!
-//! Each instance is a separate process, and three of them host the lock cluster. Buyers buy all the time
-//! ([`buyer`]), while one instance after the other fails and comes back ([`outage`]). At the end, the shop
-//! must agree with their receipts ([`checks`]).
+//! Each instance is a separate process, and three of them host the lock cluster. Buyers buy continuously
+//! ([`buyer`]) while instances fail and recover one at a time ([`outage`]). At the end, the shop must agree
+//! with the buyers' receipts ([`checks`]).
 //!
-//! The test measures no speed. All timeouts of the shop are at least as long as a buyer waits. So a request
-//! that stays at a frozen instance gets no answer, on a fast machine as on a slow one.
+//! The test does not depend on speed: the shop's timeouts are at least as long as a buyer's. So a request
+//! stuck at a frozen instance gets no response, on fast and slow machines alike.
 //!
-//! A seed chooses the outages and what the buyers do. It cannot choose the instruction at which a process
-//! stops, so a failure may need several runs to appear again. By default, there is a short plan on SQLite,
-//! and a full one on PostgreSQL. This runs the full plans of the seeds 1 to 30 on each database:
+//! A seed determines the outages and the buyers' actions, but not the instruction at which a process stops,
+//! so reproducing a failure may take several runs. The default is a short plan on SQLite and a full one on
+//! PostgreSQL. To run full plans for seeds 1 to 30 on both:
 //!
 //! ```sh
 //! SEEDS=1..30 cargo test --workspace --test it failed_instance:: -- --include-ignored
@@ -28,13 +28,13 @@ use testkit::TestDb;
 
 use self::buyer::Buyers;
 use self::outage::Outage;
-use crate::support::deployment::{Programs, Wiring};
+use crate::support::deployment::{Deployment, Topology};
 
-/// How long a buyer waits for the answer to one request.
-const ANSWER_WITHIN: Duration = Duration::from_secs(60);
+/// How long a buyer waits for one response.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 const SETTINGS: &[(&str, &str)] = &[
-    // No timeout ends a wait before `ANSWER_WITHIN`.
+    // No timeout ends a wait before `REQUEST_TIMEOUT`.
     ("CALL_TIMEOUT_MS", "60000"),
     ("LOCK_WAIT_MS", "60000"),
     ("PURCHASE_BUDGET_MS", "600000"),
@@ -69,30 +69,30 @@ async fn sell_during_outages(seed: u64, make_plan: fn(&mut StdRng) -> Vec<Outage
     let plan = make_plan(&mut rng);
     eprintln!("seed {seed}: {plan:?}");
 
-    let mut programs = Programs::start_with(Wiring::Embedded, Some(db), SETTINGS).await;
-    let door = programs.door.clone();
-    let buyers = Buyers::with_new_events(&door).await;
+    let mut deployment = Deployment::start_with(Topology::Embedded, Some(db), SETTINGS).await;
+    let api = deployment.api.clone();
+    let buyers = Buyers::with_new_events(&api).await;
 
-    // 1. Each buyer gets tickets while the instance is still away.
+    // 1. Each buyer gets tickets while the instance is down.
     let outages = async {
         for outage in plan {
             buyers.some_get_tickets().await;
-            let (victim, begun) = (outage.begin(&mut programs).await, Instant::now());
+            let (victim, begun) = (outage.begin(&mut deployment).await, Instant::now());
             buyers.each_gets_tickets(&format!("during {outage:?} of seed {seed}")).await;
             eprintln!("seed {seed}: {outage:?} hit {victim:?}; all had tickets after {:?}", begun.elapsed());
-            outage.end(&mut programs, victim).await;
+            outage.end(&mut deployment, victim).await;
         }
         buyers.stop();
     };
     let (receipts, ()) = tokio::join!(buyers.buy_until_stopped(rng.random()), outages);
 
-    // 2. The shop has the tickets and the charges of the receipts, and no others.
-    checks::purchases_match(&door, &receipts).await;
-    checks::tickets_and_charges_match(&door, &receipts).await;
+    // 2. The shop's tickets and charges match the receipts exactly.
+    checks::purchases_match(&api, &receipts).await;
+    checks::tickets_and_charges_match(&api, &receipts).await;
     buyers.sell_out_the_club().await;
 
     // 3. The records of the services agree with each other.
-    door.assert_shop_passes().await;
+    api.assert_shop_passes().await;
     eprintln!("seed {seed}: passed with {} purchases", receipts.len());
 }
 

@@ -1,4 +1,4 @@
-//! Takes one instance away, and brings it back.
+//! Freezes, kills or stops one instance, and later restores it.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use sqlx::{ConnectOptions as _, Connection as _};
 use sqlx_sqlite::SqliteConnectOptions;
 use testkit::{DEADLINE, eventually};
 
-use crate::support::deployment::{HOSTS, Name, Programs};
+use crate::support::deployment::{Deployment, HOSTS, Name};
 
 const SERVICES: [&str; 3] = ["inventory", "billing", "checkout"];
 
@@ -18,9 +18,9 @@ pub(super) enum Outage {
     /// SIGSTOP. The process keeps its connections, its locks and its open transactions, and later continues
     /// with them.
     Freeze(Victim),
-    /// SIGKILL, and later a new start.
+    /// SIGKILL, followed later by a restart.
     Kill(Victim),
-    /// SIGTERM, and later a new start.
+    /// SIGTERM, followed later by a restart.
     Restart(Victim),
 }
 
@@ -37,7 +37,7 @@ impl Outage {
         vec![Self::Freeze(Victim::among(&["inventory", "billing"], rng)), Self::Kill(Victim::HostOfLeader)]
     }
 
-    /// Has the outages of the short plan and six more, in any order.
+    /// Returns the short plan's outages and six more, shuffled.
     pub(super) fn full_plan(rng: &mut StdRng) -> Vec<Self> {
         let mut plan = Self::short_plan(rng);
         plan.extend([
@@ -50,32 +50,32 @@ impl Outage {
         plan
     }
 
-    /// Takes the instance away, and returns its name.
-    pub(super) async fn begin(self, programs: &mut Programs) -> Name {
+    /// Starts the outage, and returns the affected instance.
+    pub(super) async fn begin(self, deployment: &mut Deployment) -> Name {
         let (Self::Freeze(victim) | Self::Kill(victim) | Self::Restart(victim)) = self;
         let name = match victim {
             Victim::Instance(name) => name,
-            Victim::HostOfLeader => HOSTS[programs.door.lock_leader().await as usize - 1],
+            Victim::HostOfLeader => HOSTS[deployment.api.lock_leader().await as usize - 1],
         };
         eprintln!("{self:?} begins for {name:?}");
         match self {
-            Self::Freeze(_) => freeze(programs, name).await,
-            Self::Kill(_) => programs.kill(name).await,
-            Self::Restart(_) => _ = programs.terminate(name).await,
+            Self::Freeze(_) => freeze(deployment, name).await,
+            Self::Kill(_) => deployment.kill(name).await,
+            Self::Restart(_) => _ = deployment.terminate(name).await,
         }
         name
     }
 
-    /// Brings the instance back. Waits until it and its member work, because two outages at once may stop the
-    /// shop.
-    pub(super) async fn end(self, programs: &mut Programs, name: Name) {
+    /// Restores the instance. Waits until it and its member are healthy, because overlapping outages may stop
+    /// the shop.
+    pub(super) async fn end(self, deployment: &mut Deployment, name: Name) {
         match self {
-            Self::Freeze(_) => programs.get(name).resume().await,
-            Self::Kill(_) | Self::Restart(_) => programs.restart(name).await,
+            Self::Freeze(_) => deployment.get(name).resume().await,
+            Self::Kill(_) | Self::Restart(_) => deployment.restart(name).await,
         }
-        programs.wait_ready(name).await;
+        deployment.wait_ready(name).await;
         eventually(DEADLINE, "all three members to be connected", async || {
-            let topology = programs.door.get("/v1/topology").await.body;
+            let topology = deployment.api.get("/v1/topology").await.body;
             (topology["cluster"]["connected_ids"].as_array()?.len() == HOSTS.len()).then_some(())
         })
         .await;
@@ -88,13 +88,12 @@ impl Victim {
     }
 }
 
-/// Freezes an instance at any moment, with one exception.
+/// Freezes an instance at an arbitrary moment, except during a SQLite write.
 ///
-/// A process that is frozen while it writes to a SQLite file keeps the lock of that file, and no other
-/// process can take it away. `docs/operations.md` states this limit. So the test tries the lock itself. If
-/// the file is locked, the process continues, and is frozen again.
-async fn freeze(programs: &Programs, name: Name) {
-    let (program, database) = (programs.get(name), programs.database(name.0));
+/// A process frozen in mid-write keeps the file lock, which no other process can break (a limit documented in
+/// `docs/operations.md`). So if the file is locked, the process is resumed and frozen again.
+async fn freeze(deployment: &Deployment, name: Name) {
+    let (program, database) = (deployment.get(name), deployment.database(name.0));
     eventually(DEADLINE, "a freeze outside of a write to SQLite", async || {
         program.pause().await;
         if database.starts_with("sqlite:") && is_locked(&database).await {
@@ -107,7 +106,7 @@ async fn freeze(programs: &Programs, name: Name) {
     .await;
 }
 
-/// A slow write of the other instance also counts as locked. That only costs another try.
+/// Probes the write lock. A slow write by the other instance is a false positive, which only costs a retry.
 async fn is_locked(url: &str) -> bool {
     let options = url.parse::<SqliteConnectOptions>().unwrap().busy_timeout(Duration::from_millis(300));
     let write = async {

@@ -15,7 +15,7 @@ use super::learner::{Learner, folder};
 use super::{WITHOUT_REDIS, command};
 
 const WORDS_MAX: usize = 300;
-/// How the answer begins. If a race has not happened, the last two take its place.
+/// Phrases that introduce a lab's answer. The last two appear instead if the race did not occur.
 const ANSWERS: [&str; 7] = [
     "Your guess was",
     "Acertaste",
@@ -27,18 +27,18 @@ const ANSWERS: [&str; 7] = [
 ];
 
 #[track_caller]
-pub(super) fn assert_answers_first(said: &str) {
-    let before = before_the_answer(said).expect(said);
+pub(super) fn assert_answers_first(printed: &str) {
+    let before = before_the_answer(printed).expect(printed);
     let words = before.split_whitespace().count();
     assert!(words <= WORDS_MAX, "{words} words before the answer:\n{before}");
     assert!(tables_in(before) <= 1, "several tables before the answer:\n{before}");
 }
 
-fn before_the_answer(said: &str) -> Option<&str> {
-    ANSWERS.iter().filter_map(|answer| said.find(answer)).min().map(|at| &said[..at])
+fn before_the_answer(printed: &str) -> Option<&str> {
+    ANSWERS.iter().filter_map(|answer| printed.find(answer)).min().map(|at| &printed[..at])
 }
 
-/// Counts the paragraphs in which several lines have columns. The workshop's keys are no table.
+/// Counts the paragraphs in which several lines have columns, ignoring the workshop's key legend.
 pub(super) fn tables_in(text: &str) -> usize {
     let has_columns = |line: &&str| line.trim().contains("  ") && !line.contains(['[', '·']);
     text.split("\n\n").filter(|part| part.lines().filter(has_columns).count() > 1).count()
@@ -55,12 +55,16 @@ async fn each_lab_also_answers_first_in_its_other_language() {
         lab.envs([WITHOUT_REDIS]).env("TMPDIR", temporary.path());
         let mut lab = lab.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
         let mut output = BufReader::new(lab.stdout.take().unwrap());
-        let mut said = String::new();
-        while before_the_answer(&said).is_none() {
-            assert_ne!(timeout(DEADLINE, output.read_line(&mut said)).await.unwrap().unwrap(), 0, "{said}");
+        let mut printed = String::new();
+        while before_the_answer(&printed).is_none() {
+            assert_ne!(
+                timeout(DEADLINE, output.read_line(&mut printed)).await.unwrap().unwrap(),
+                0,
+                "{printed}"
+            );
         }
         lab.kill().await.unwrap();
-        assert_answers_first(&said);
+        assert_answers_first(&printed);
     }
 }
 
@@ -74,7 +78,8 @@ async fn a_single_lab_waits_before_each_further_table_even_in_a_tall_terminal() 
     }
     let mut learner = Learner::runs(&["lab", "13", "--guess", "a"], (80, 200), folder.path(), &[]);
     let first = learner.sees("").await;
-    assert!(first.contains("Your guess was wrong.") && tables_in(&first) == 1, "{first}");
+    assert!(first.contains("Your guess was wrong."), "{first}");
+    assert_eq!(tables_in(&first), 1, "{first}");
     for (text, tables) in [("- serializable", 1), ("count(*)", 1), ("row lock", 0), ("count + unique", 1)] {
         let screen = learner.enters("", text).await;
         assert_eq!(tables_in(&screen), tables, "{screen}");

@@ -1,7 +1,7 @@
-//! The labs that credit the lock must show the damage if it is broken.
+//! Labs that demonstrate the lock must report the anomalies if that lock is broken.
 //!
 //! A proxy simulates a lock that does not exclude other instances: it replaces `raft-unfenced` with
-//! `process`, a mutex per instance. It leaves `raft` alone, whose check would hide such a bug.
+//! `process`, a mutex per instance. It leaves `raft` alone, whose write check would hide such a bug.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -35,7 +35,7 @@ fn proxy(shop: String, replaced: Arc<AtomicUsize>) -> Router {
     })
 }
 
-/// Runs a lab whose sale with the lock consists of this many requests.
+/// Runs a lab through the proxy. `requests` is the number of its requests that select the lock.
 async fn assert_reports_the_lock(number: &str, requests: usize) {
     let (shop, url) = shop_with_a_race().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -45,19 +45,19 @@ async fn assert_reports_the_lock(number: &str, requests: usize) {
     let _server = AbortOnDropHandle::new(tokio::spawn(server.into_future()));
 
     let mut lab = Command::from(command(&[number, "--no-pause", "--target", &target]));
-    let said = testkit::repeat_until("a race between the two instances", async || {
+    let printed = testkit::repeat_until("a race between the two instances", async || {
         let run = lab.output().await.unwrap();
         eprintln!("{run:?}");
         assert_eq!(replaced.swap(0, Relaxed), requests, "the sale with the lock alone runs once");
-        let said = String::from_utf8(run.stdout).unwrap();
-        said.contains("The lock did not prevent the race").then(|| {
+        let printed = String::from_utf8(run.stdout).unwrap();
+        printed.contains("The lock did not prevent the race").then(|| {
             assert_eq!(run.status.code(), Some(1));
-            said
+            printed
         })
     })
     .await;
-    assert!(!said.contains("The right answer"));
-    assert!(said.contains("Run it again.\n\nBy hand"), "no explanation credits the lock");
+    assert!(!printed.contains("The right answer"));
+    assert!(printed.contains("Run it again.\n\nBy hand"), "no explanation credits the lock");
     shop.stop().await;
 }
 

@@ -5,11 +5,11 @@ use std::path::Path;
 use exercises::plan;
 use tokio::process::Command;
 
-use super::{TOKENS, guarded_shop, lab};
+use super::{TOKENS, lab, shop_with_tokens};
 use crate::support::AllInOne;
 
-/// What the blocks print. The last two disturb the lock cluster. The block of any other lab only has to
-/// succeed.
+/// Expected output by lab number. The two labs that disrupt the lock cluster come last. Blocks of unlisted
+/// labs only have to succeed.
 const BLOCKS: &[(usize, &[&str])] = &[
     (1, &["none: sold "]),
     (2, &["instances 1: held 10\n", "instances 2: held "]),
@@ -44,30 +44,27 @@ const BLOCKS: &[(usize, &[&str])] = &[
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_block_works_with_the_tokens_and_stops_at_the_refusal_without_them() {
+async fn every_block_succeeds_with_the_tokens_and_fails_without_them() {
     if !crate::support::console::can_paste() {
         return;
     }
-    let (shop, url) = guarded_shop().await;
+    let (shop, url) = shop_with_tokens().await;
     // `isolation.rs` runs the block of lab 13.
     let others = plan::labs().filter(|lab| *lab != 13 && BLOCKS.iter().all(|(number, _)| number != lab));
     for (number, lines) in others.map(|lab| (lab, &[][..])).chain(BLOCKS.iter().copied()) {
-        // The shop has the results of the blocks before this one. None of them may be printed.
+        // Without tokens, a block must fail rather than print results left by earlier blocks.
         let refused = block(number, &shop, &url).output().await.unwrap();
         let errors = String::from_utf8_lossy(&refused.stderr);
-        assert!(
-            errors.contains("401") && errors.contains("Set PRESENTER_TOKEN"),
-            "lab {number}: {refused:?}"
-        );
-        assert!(!refused.status.success() && refused.stdout.is_empty(), "lab {number}: {refused:?}");
+        assert!(errors.contains("401"), "lab {number}: {refused:?}");
+        assert!(errors.contains("Set PRESENTER_TOKEN"), "lab {number}: {refused:?}");
+        assert!(!refused.status.success(), "lab {number}: {refused:?}");
+        assert!(refused.stdout.is_empty(), "lab {number}: {refused:?}");
 
         let run = block(number, &shop, &url).envs(TOKENS).output().await.unwrap();
-        let said = String::from_utf8_lossy(&run.stdout);
-        eprintln!("lab {number}:\n{said}{}", String::from_utf8_lossy(&run.stderr));
-        assert!(
-            run.status.success() && lines.iter().all(|line| said.contains(line)),
-            "lab {number}: {run:?}"
-        );
+        let printed = String::from_utf8_lossy(&run.stdout);
+        eprintln!("lab {number}:\n{printed}{}", String::from_utf8_lossy(&run.stderr));
+        assert!(run.status.success(), "lab {number}: {run:?}");
+        assert!(lines.iter().all(|line| printed.contains(line)), "lab {number}: {run:?}");
     }
     shop.stop().await;
 }
@@ -78,7 +75,7 @@ async fn a_block_accepts_an_address_copied_from_a_browser() {
     if !crate::support::console::can_paste() {
         return;
     }
-    let (shop, url) = guarded_shop().await;
+    let (shop, url) = shop_with_tokens().await;
     for page in ["/#opening", "/explore?lang=es#log"] {
         let run = block(1, &shop, &format!("{url}{page}")).envs(TOKENS).output().await.unwrap();
         assert!(run.status.success(), "{page}: {run:?}");

@@ -12,7 +12,7 @@ use testkit::{DEADLINE, eventually};
 use super::command;
 use crate::support::AllInOne;
 
-/// Returns a folder for the `PATH`. Its `redis-server` notes its process id in `ids`, and becomes the real
+/// Returns a `PATH` folder with a `redis-server` wrapper, which appends its PID to `ids` and execs the real
 /// one.
 fn watched_redis() -> Option<TempDir> {
     let (folder, real) = (tempdir().unwrap(), testkit::Tool::REDIS.find()?);
@@ -34,12 +34,12 @@ async fn servers_end(programs: &TempDir) {
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_redis_without_its_link_and_a_check_sells_twice_and_the_redis_of_the_user_is_not_called() {
+async fn only_partitioned_unchecked_redis_oversells_and_the_users_redis_is_untouched() {
     let Some(programs) = watched_redis() else { return };
     let (temporary, of_user) = (tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
     let redis_url = format!("redis://{}", of_user.local_addr().unwrap());
     let shop = AllInOne::with(|config| config.rivals.redis_url = Some(redis_url.clone())).await;
-    let target = format!("127.0.0.1:{}", shop.door.ports().front_door);
+    let target = format!("127.0.0.1:{}", shop.api.ports().front_door);
     let variables = [
         ("PATH", programs.path().to_str().unwrap()),
         ("TMPDIR", temporary.path().to_str().unwrap()),
@@ -49,14 +49,15 @@ async fn only_redis_without_its_link_and_a_check_sells_twice_and_the_redis_of_th
     let run = command(&["4", "--no-pause", "--target", &target]).envs(variables).output().unwrap();
     shop.stop().await;
     assert!(run.status.success(), "{run:?}");
-    let said = String::from_utf8_lossy(&run.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
+    let printed = String::from_utf8_lossy(&run.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
 
-    assert!(said.contains("Redis, link intact gets the lock must wait 1"));
-    assert!(said.contains("Redis, link cut gets the lock gets the lock 2"));
-    assert!(said.contains("Raft, links intact gets the lock must wait 1"));
-    assert!(said.contains("Raft, all links cut gets an error gets the lock 1"));
-    assert!(said.contains("Redis, link cut, checked write gets the lock gets the lock 1"));
-    assert!(!said.contains("row lock") && !said.contains("serializable"), "the lab does not explain these");
+    assert!(printed.contains("Redis, link intact gets the lock must wait 1"));
+    assert!(printed.contains("Redis, link cut gets the lock gets the lock 2"));
+    assert!(printed.contains("Raft, links intact gets the lock must wait 1"));
+    assert!(printed.contains("Raft, all links cut gets an error gets the lock 1"));
+    assert!(printed.contains("Redis, link cut, checked write gets the lock gets the lock 1"));
+    assert!(!printed.contains("row lock"), "the lab does not explain these");
+    assert!(!printed.contains("serializable"), "the lab does not explain these");
     of_user.set_nonblocking(true).unwrap();
     assert_eq!(of_user.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
     servers_end(&programs).await;

@@ -1,4 +1,4 @@
-//! Lab 13: its tables are those of the talk and of the manual, and it leaves nothing behind.
+//! Lab 13: its results match the tables in the talk and the manual, and it cleans up after itself.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
@@ -30,15 +30,15 @@ fn lab(flags: &[&str]) -> Command {
     lab
 }
 
-/// Returns all that the lab has printed, with one space between the words.
+/// Runs the lab, checks its exit status, and returns its output with whitespace collapsed.
 async fn ends_with(status: i32, lab: &mut Command) -> String {
     let run = timeout(DEADLINE, lab.output()).await.unwrap().unwrap();
-    let said = String::from_utf8([run.stdout, run.stderr].concat()).unwrap();
-    assert_eq!(run.status.code(), Some(status), "{said}");
-    if status == 0 && said.starts_with("Lab") {
-        assert_answers_first(&said);
+    let printed = String::from_utf8([run.stdout, run.stderr].concat()).unwrap();
+    assert_eq!(run.status.code(), Some(status), "{printed}");
+    if status == 0 && printed.starts_with("Lab") {
+        assert_answers_first(&printed);
     }
-    said.split_whitespace().collect::<Vec<_>>().join(" ")
+    printed.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// Returns a new database, its URL, and a connection to it.
@@ -54,8 +54,8 @@ async fn number(sql: &'static str, connection: &mut PgConnection) -> i64 {
     sqlx::query_scalar(sql).fetch_one(connection).await.unwrap()
 }
 
-/// Returns a folder with the rights of `/tmp`, because root runs the server as the user `postgres`.
-fn open_folder() -> TempDir {
+/// Returns a folder with `/tmp`'s permissions, because root runs the server as the user `postgres`.
+fn world_writable_folder() -> TempDir {
     let folder = TempDir::with_prefix("a b").unwrap();
     fs::set_permissions(&folder, Permissions::from_mode(0o1777)).unwrap();
     folder
@@ -81,22 +81,23 @@ fn tickets(row: &[String]) -> String {
 
 #[thorough::only]
 #[tokio::test]
-async fn two_learners_measure_the_published_tables_beside_the_tables_of_a_user() {
+async fn concurrent_labs_reproduce_the_published_results_and_leave_user_tables_alone() {
     let Some((_db, url, mut user)) = database().await else { return };
     user.execute("create table event as select 7::bigint as available; create table ticket ()")
         .await
         .unwrap();
     let repository = Path::new(REPOSITORY);
     let learner = async |lang: &str, control: &str| {
-        let said = ends_with(0, &mut lab(&["--lang", lang, "--details", "--database-url", &url])).await;
+        let printed = ends_with(0, &mut lab(&["--lang", lang, "--details", "--database-url", &url])).await;
         let rows = rows_of(&repository.join(format!("workshop/labs/{lang}/lab-13.md")));
         assert_eq!(rows.len(), 9);
         for table in [&rows[..1], &rows[1..3], &rows[3..6], &rows[6..]] {
-            assert!(said.contains(&table.concat().join(" ")), "{table:?}\n{said}");
+            assert!(printed.contains(&table.concat().join(" ")), "{table:?}\n{printed}");
         }
-        let levels = said.find("- repeatable read: ").expect(&said);
-        assert!(levels < said.find("(40001)").unwrap(), "the levels are explained before their table");
-        assert!(said.contains(control) && said.contains("database is locked"), "{said}");
+        let levels = printed.find("- repeatable read: ").expect(&printed);
+        assert!(levels < printed.find("(40001)").unwrap(), "the levels are explained before their table");
+        assert!(printed.contains(control), "{printed}");
+        assert!(printed.contains("database is locked"), "{printed}");
         rows
     };
     let (measured, _) = tokio::join!(learner("en", " 0 of 9 "), learner("es", " 0 de 9 "));
@@ -126,11 +127,11 @@ async fn ctrl_c_deletes_the_schema() {
     let Some((db, url, mut user)) = database().await else { return };
     user.execute(BREAKPOINT).await.unwrap();
     let mut lab = lab(&["--database-url", &url]).stdout(Stdio::piped()).spawn().unwrap();
-    let (mut output, mut said) = (BufReader::new(lab.stdout.take().unwrap()), String::new());
-    while !said.contains("http://") {
-        assert_ne!(timeout(DEADLINE, output.read_line(&mut said)).await.unwrap().unwrap(), 0, "{said}");
+    let (mut output, mut printed) = (BufReader::new(lab.stdout.take().unwrap()), String::new());
+    while !printed.contains("http://") {
+        assert_ne!(timeout(DEADLINE, output.read_line(&mut printed)).await.unwrap().unwrap(), 0, "{printed}");
     }
-    let shop = said.split("http://").nth(1).unwrap().split('/').next().unwrap();
+    let shop = printed.split("http://").nth(1).unwrap().split('/').next().unwrap();
     let schemas = async || number(SCHEMAS, &mut PgConnection::connect(db.url()).await.unwrap()).await;
     eventually(DEADLINE, "the schema", async || (schemas().await == 1).then_some(())).await;
 
@@ -144,19 +145,20 @@ async fn ctrl_c_deletes_the_schema() {
 
 #[thorough::only]
 #[tokio::test]
-async fn an_installed_server_is_used_and_deleted_whatever_the_variables_of_another_project_say() {
+async fn a_temporary_server_ignores_foreign_variables_and_is_deleted_afterwards() {
     if testkit::Tool::POSTGRES.find().is_none() {
         return;
     }
-    let (temporary, mut lab) = (open_folder(), lab(&[]));
+    let (temporary, mut lab) = (world_writable_folder(), lab(&[]));
     lab.envs([("DATABASE_URL", "other:"), ("PGUSER", "other"), ("PGSSLMODE", "require")]);
-    let said = ends_with(0, lab.env("TMPDIR", temporary.path())).await;
-    assert!(said.contains("counter 2 1 (40001) 1 (40001)"), "{said}");
+    let printed = ends_with(0, lab.env("TMPDIR", temporary.path())).await;
+    assert!(printed.contains("counter 2 1 (40001) 1 (40001)"), "{printed}");
     assert!(
-        said.contains("counter + condition 1 count + unique 1 (23505) counter + for update 1 "),
-        "{said}"
+        printed.contains("counter + condition 1 count + unique 1 (23505) counter + for update 1 "),
+        "{printed}"
     );
-    assert!(!said.contains("counter + check") && !said.contains(" of 9 "), "these need --details: {said}");
+    assert!(!printed.contains("counter + check"), "these need --details: {printed}");
+    assert!(!printed.contains(" of 9 "), "these need --details: {printed}");
     assert_eq!(files_in(&temporary).len(), 0);
 }
 
@@ -166,8 +168,8 @@ async fn an_installed_server_is_private_and_ends_with_a_killed_lab() {
     if testkit::Tool::POSTGRES.find().is_none() {
         return;
     }
-    let (temporary, mut lab) = (open_folder(), lab(&[]));
-    // With this option, the lab waits for its first connection.
+    let (temporary, mut lab) = (world_writable_folder(), lab(&[]));
+    // This option blocks the lab on its first connection.
     lab.env("PGOPTIONS", "-c post_auth_delay=600").env("TMPDIR", temporary.path());
     let mut lab = lab.stdout(Stdio::null()).spawn().unwrap();
     let state = |folder: &Path| read(folder, "data/postmaster.pid");
@@ -178,7 +180,7 @@ async fn an_installed_server_is_private_and_ends_with_a_killed_lab() {
     assert_eq!(folder.metadata().unwrap().permissions().mode() & 0o077, 0);
 
     lab.kill().await.unwrap();
-    // A process that has ended has no command line, even before its parent has waited for it.
+    // An exited process has an empty command line, even while it is a zombie.
     let process = Path::new("/proc").join(state.lines().next().unwrap());
     let is_gone = || !folder.exists() && read(&process, "cmdline").is_empty();
     eventually(DEADLINE, "the end of the server", async || is_gone().then_some(())).await;
@@ -187,11 +189,11 @@ async fn an_installed_server_is_private_and_ends_with_a_killed_lab() {
 #[thorough::only]
 #[tokio::test]
 async fn without_a_server_the_lab_runs_on_sqlite_and_says_what_it_has_not_measured() {
-    let programs = open_folder();
+    let programs = world_writable_folder();
     for program in ["initdb", "pg_ctl", "postgres"] {
         fs::write(programs.path().join(program), "").unwrap();
     }
-    let said = ends_with(0, lab(&[]).env("PATH", programs.path())).await;
+    let printed = ends_with(0, lab(&[]).env("PATH", programs.path())).await;
     for text in [
         "database is locked",
         "did not start",
@@ -200,7 +202,7 @@ async fn without_a_server_the_lab_runs_on_sqlite_and_says_what_it_has_not_measur
         "NOT measured",
         "--database-url",
     ] {
-        assert!(said.contains(text), "{text}: {said}");
+        assert!(printed.contains(text), "{text}: {printed}");
     }
 }
 
@@ -208,8 +210,9 @@ async fn without_a_server_the_lab_runs_on_sqlite_and_says_what_it_has_not_measur
 #[tokio::test]
 async fn a_wrong_url_is_an_error_without_its_password() {
     let url = format!("postgres://me:hunter2@127.0.0.1:{}/mine", testkit::free_ports(1)[0]);
-    let said = ends_with(3, lab(&[]).env("LAB_DATABASE_URL", url)).await;
-    assert!(said.contains("cannot connect") && !said.contains("hunter2"), "{said}");
+    let printed = ends_with(3, lab(&[]).env("LAB_DATABASE_URL", url)).await;
+    assert!(printed.contains("cannot connect"), "{printed}");
+    assert!(!printed.contains("hunter2"), "{printed}");
 }
 
 #[thorough::only]
@@ -238,10 +241,11 @@ async fn the_workshop_passes_the_url_on_fits_a_panel_and_keeps_earlier_progress(
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_block_of_the_page_works_with_a_shop_on_postgres() {
+async fn the_by_hand_block_works_with_a_shop_on_postgres() {
     let Some(shop) = AllInOne::on_postgres().await else { return };
-    let url = format!("http://127.0.0.1:{}", shop.door.ports().front_door);
-    let said = ends_with(0, &mut super::by_hand::block(13, &shop, &url)).await;
-    assert!(said.contains("transaction: sold ") && said.contains("serializable: sold 10 of 10"), "{said}");
+    let url = format!("http://127.0.0.1:{}", shop.api.ports().front_door);
+    let printed = ends_with(0, &mut super::by_hand::block(13, &shop, &url)).await;
+    assert!(printed.contains("transaction: sold "), "{printed}");
+    assert!(printed.contains("serializable: sold 10 of 10"), "{printed}");
     shop.stop().await;
 }

@@ -1,4 +1,4 @@
-//! A learner at a real terminal, in which the workshop or a lab runs.
+//! Simulates a learner by driving the workshop or a lab through a pseudo-terminal.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -10,16 +10,16 @@ use tokio::process::Child;
 use tokio::time::timeout;
 
 const CLEAR: &str = "\x1b[H\x1b[2J";
-/// Connects its pipes with a pseudo-terminal, in which it runs its arguments.
+/// Python code that runs its arguments in a pseudo-terminal, relaying stdin and stdout.
 const TERMINAL: &str = "import pty, sys; status = pty.spawn(sys.argv[1:]); sys.exit(status >> 8 or status)";
-/// Gives its terminal the rows and columns of its first two arguments, and runs the others.
+/// Python code that sets the terminal's rows and columns from its first two arguments, and execs the rest.
 const SIZED: &str = "import fcntl, os, struct, sys, termios; \
     fcntl.ioctl(0, termios.TIOCSWINSZ, struct.pack('4H', *map(int, sys.argv[1:3]), 0, 0)); \
     os.execv(sys.argv[3], sys.argv[3:])";
 
-/// Returns a folder that is empty but for `.bin/python3`. Skips the test if Python is missing.
+/// Returns a folder that contains only `.bin/python3`. Skips the test if Python is missing.
 ///
-/// That is all that the learner has on the `PATH`. It avoids the slow wrapper of a version manager.
+/// `.bin` is the learner's entire `PATH`, which bypasses a version manager's slow shims.
 pub(super) fn folder() -> Option<TempDir> {
     let python = testkit::python()?;
     let folder = TempDir::new().unwrap();
@@ -28,7 +28,7 @@ pub(super) fn folder() -> Option<TempDir> {
     Some(folder)
 }
 
-/// Dropping it closes the terminal.
+/// A terminal session. Dropping it closes the terminal.
 pub(super) struct Learner {
     terminal: Child,
     columns: usize,
@@ -81,25 +81,25 @@ impl Learner {
     /// Reads until the output has this text and ends with a prompt. Returns what is new on the screen.
     pub(super) async fn sees(&mut self, text: &str) -> String {
         loop {
-            let said = String::from_utf8_lossy(&self.unread).replace("\r\n", "\n");
-            let line = said.lines().last().unwrap_or_default();
-            let is_prompt = said.ends_with(" > ") || (line.contains("Enter") && said.ends_with(". "));
-            if is_prompt && said.contains(text) {
+            let printed = String::from_utf8_lossy(&self.unread).replace("\r\n", "\n");
+            let line = printed.lines().last().unwrap_or_default();
+            let is_prompt = printed.ends_with(" > ") || (line.contains("Enter") && printed.ends_with(". "));
+            if is_prompt && printed.contains(text) {
                 self.unread.clear();
-                if said.contains(CLEAR) {
+                if printed.contains(CLEAR) {
                     self.scrollback.clear();
                 }
-                let screen = said.rsplit(CLEAR).next().unwrap();
+                let screen = printed.rsplit(CLEAR).next().unwrap();
                 self.scrollback += screen;
                 return screen.to_owned();
             }
             let read =
                 timeout(DEADLINE, self.terminal.stdout.as_mut().unwrap().read_buf(&mut self.unread)).await;
-            assert!(matches!(read, Ok(Ok(1..))), "expected {text:?}:\n{said}");
+            assert!(matches!(read, Ok(Ok(1..))), "expected {text:?}:\n{printed}");
         }
     }
 
-    /// Types a line, and checks that the answer has this text and fits the terminal.
+    /// Types a line, and checks that the resulting output contains `text` and fits the terminal.
     pub(super) async fn enters(&mut self, line: &str, text: &str) -> String {
         self.types(&format!("{line}\n")).await;
         let screen = self.sees("").await;
@@ -112,7 +112,8 @@ impl Learner {
         screen
     }
 
-    /// Like [`Learner::enters`], for a screen with lines to copy. These are left to the terminal to break.
+    /// Like [`Learner::enters`], but allows long lines: code meant for copying is wrapped only by the
+    /// terminal.
     pub(super) async fn enters_for_code(&mut self, line: &str, text: &str) -> String {
         self.types(&format!("{line}\n")).await;
         let screen = self.sees("").await;
@@ -122,12 +123,12 @@ impl Learner {
         screen
     }
 
-    /// Waits for the end of the workshop. Returns its last words.
+    /// Waits for the program to exit with `status`, and returns its remaining output.
     pub(super) async fn ends_with(mut self, status: i32) -> String {
         let _keyboard = self.terminal.stdin.take();
         let output = timeout(DEADLINE, self.terminal.wait_with_output()).await.unwrap().unwrap();
-        let said = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert_eq!(output.status.code(), Some(status), "{said}");
-        said
+        let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+        assert_eq!(output.status.code(), Some(status), "{printed}");
+        printed
     }
 }

@@ -25,22 +25,22 @@ use testkit::{DEADLINE, StallWatch};
 use crate::support::AllInOne;
 use crate::support::client::send_retrying;
 
-/// The variables of a learner who has the tokens of [`guarded_shop`].
+/// Environment variables with the tokens that [`shop_with_tokens`] requires.
 const TOKENS: [(&str, &str); 2] = [
     ("PRESENTER_TOKEN", "the-token-of-the-presenter"),
     ("LOCK_CLIENT_TOKEN", "the-token-of-the-lock-clients"),
 ];
 
-/// Lab 4 then leaves out its second half, which `failover.rs` tests.
+/// Hides `redis-server`, so that lab 4 skips its second half, which `failover.rs` tests.
 const WITHOUT_REDIS: (&str, &str) = ("PATH", "/nonexistent");
 
 /// Returns a shop that requires both tokens, and its URL.
-async fn guarded_shop() -> (AllInOne, String) {
+async fn shop_with_tokens() -> (AllInOne, String) {
     let shop = AllInOne::with(|config| {
         [config.presenter.presenter_token, config.lock_token] = TOKENS.map(|(_, token)| Secret::new(token));
     })
     .await;
-    let url = format!("http://127.0.0.1:{}", shop.door.ports().front_door);
+    let url = format!("http://127.0.0.1:{}", shop.api.ports().front_door);
     (shop, url)
 }
 
@@ -54,8 +54,8 @@ fn lab(args: &[&str]) -> Output {
     command(args).output().unwrap()
 }
 
-/// Runs a lab again, as a learner would, if the machine has stalled and the lab has missed its effect. For
-/// example, a call to the card gateway has timed out, and its retry has charged a third time.
+/// Runs a lab, and reruns it, as a learner would, if a machine stall spoiled the result. For example, a
+/// payment gateway call may time out, so that its retry charges a third time.
 fn run_retrying(lab: &mut Command) -> Output {
     const RUNS_MAX: u32 = 3;
     for _ in 1..RUNS_MAX {
@@ -71,7 +71,7 @@ fn run_retrying(lab: &mut Command) -> Output {
     lab.output().unwrap()
 }
 
-/// Runs a lab, and returns what it printed, with one space between the words.
+/// Runs a lab that must succeed, and returns its output with whitespace collapsed.
 #[track_caller]
 fn shows_its_effect(args: &[&str]) -> String {
     shows_its_effect_with(args, &[])
@@ -80,38 +80,42 @@ fn shows_its_effect(args: &[&str]) -> String {
 #[track_caller]
 fn shows_its_effect_with(args: &[&str], variables: &[(&str, &str)]) -> String {
     let run = run_retrying(command(args).arg("--no-pause").envs(variables.iter().copied()));
-    let (said, errors) = (String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
-    eprintln!("{said}\n{errors}");
+    let (printed, errors) = (String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
+    eprintln!("{printed}\n{errors}");
     assert_eq!(run.status.code(), Some(0));
-    answer_first::assert_answers_first(&said);
-    let has_advice = said.contains("In your own service:") || said.contains("En tu servicio:");
+    answer_first::assert_answers_first(&printed);
+    let has_advice = printed.contains("In your own service:") || printed.contains("En tu servicio:");
     assert_eq!(has_advice, args[0] == "7", "only lab 7 gives the closing advice");
     let lang = if args.contains(&"es") { Lang::Es } else { Lang::En };
     let next = Part::Lab(args[0].parse().unwrap()).what_follows("last-ticket", lang);
-    assert!(said.ends_with(&format!("--commands\n{next}\n")), "the lab ends with the next part of the plan");
-    said.split_whitespace().collect::<Vec<_>>().join(" ")
+    assert!(
+        printed.ends_with(&format!("--commands\n{next}\n")),
+        "the lab ends with the next part of the plan"
+    );
+    printed.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// Returns a shop that waits between the read and the write of the stock, so that the race does not depend on
 /// the machine. Only lab 1 is tested without that help.
 async fn shop_with_a_race() -> (AllInOne, String) {
-    let (shop, url) = guarded_shop().await;
-    let rule = shop.door.request(Method::PUT, "/v1/faults/inventory.critical-section");
+    let (shop, url) = shop_with_tokens().await;
+    let rule = shop.api.request(Method::PUT, "/v1/faults/inventory.critical-section");
     send_retrying(rule.bearer_auth(TOKENS[0].1).json(&json!({ "effect": "delay=30ms" }))).await.is(200);
     (shop, url)
 }
 
 async fn shows_its_race(args: &'static [&'static str]) -> String {
     let (shop, url) = shop_with_a_race().await;
-    let said = tokio::task::spawn_blocking(move || shows_its_effect(&[args, &["--target", &url]].concat()));
-    let said = said.await.unwrap();
+    let printed =
+        tokio::task::spawn_blocking(move || shows_its_effect(&[args, &["--target", &url]].concat()));
+    let printed = printed.await.unwrap();
     shop.stop().await;
-    said
+    printed
 }
 
-/// Reads the stream of the page until it has this text, and returns what it has read.
+/// Reads the page's event stream until it contains `text`, and returns everything read.
 async fn page_receives(shop: &AllInOne, text: &str) -> String {
-    let mut stream = shop.door.request(Method::GET, "/v1/stream").send().await.unwrap();
+    let mut stream = shop.api.request(Method::GET, "/v1/stream").send().await.unwrap();
     let mut received = Vec::new();
     let reading = async {
         while !String::from_utf8_lossy(&received).contains(text) {
@@ -125,32 +129,36 @@ async fn page_receives(shop: &AllInOne, text: &str) -> String {
 #[thorough::only]
 #[test]
 fn lab_1_sells_seats_twice_without_a_lock() {
-    let said = shows_its_effect(&["1", "--guess", "1"]);
-    let sold = said.split("without a lock 10 ").nth(1).unwrap().split(' ').next().unwrap();
+    let printed = shows_its_effect(&["1", "--guess", "1"]);
+    let sold = printed.split("without a lock 10 ").nth(1).unwrap().split(' ').next().unwrap();
     let right = if sold.parse::<u32>().unwrap() > 20 { "C: more than 20" } else { "B: 11 to 20" };
-    assert!(said.contains(&format!("Your guess was wrong. The right answer is {right}.")));
-    assert!(said.contains("If 30 requests read"), "the lab explains how each buyer can get a ticket");
-    assert!(said.contains("4 of 6 orders sell the seat twice"));
-    assert!(!said.contains("distributed lock"), "lab 3 asks what that lock does: {said}");
+    assert!(printed.contains(&format!("Your guess was wrong. The right answer is {right}.")));
+    assert!(printed.contains("If 30 requests read"), "the lab explains how each buyer can get a ticket");
+    assert!(printed.contains("4 of 6 orders sell the seat twice"));
+    assert!(!printed.contains("distributed lock"), "lab 3 asks what that lock does: {printed}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lab_2_needs_more_than_a_mutex_with_two_instances() {
-    let said = shows_its_race(&["2", "--lang", "es", "--guess", "c"]).await;
-    assert!(said.contains("No acertaste. La respuesta correcta es la B: 10 con una, más de 10 con dos."));
+    let printed = shows_its_race(&["2", "--lang", "es", "--guess", "c"]).await;
+    assert!(printed.contains("No acertaste. La respuesta correcta es la B: 10 con una, más de 10 con dos."));
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lab_4_shows_the_log_on_the_page_and_loses_no_purchase_with_the_leader() {
-    let (shop, url) = guarded_shop().await;
+async fn lab_4_shows_the_log_on_the_page_and_loses_no_purchase_in_a_failover() {
+    let (shop, url) = shop_with_tokens().await;
     let lab = move || shows_its_effect_with(&["4", "--target", &url], &[WITHOUT_REDIS]);
     let lab = tokio::task::spawn_blocking(lab);
     page_receives(&shop, r#""shows_log":true"#).await;
-    let said = lab.await.unwrap();
-    assert!(said.contains("The right answer is B: a short wait, and then a ticket."));
-    assert!(said.contains("time the last one before the cut ticket "), "the slow first purchase is left out");
-    assert!(said.contains("Left out: the second half") && said.contains("install redis-server"));
+    let printed = lab.await.unwrap();
+    assert!(printed.contains("The right answer is B: a short wait, and then a ticket."));
+    assert!(
+        printed.contains("time the last one before the cut ticket "),
+        "the slow first purchase is left out"
+    );
+    assert!(printed.contains("Left out: the second half"), "{printed}");
+    assert!(printed.contains("install redis-server"), "{printed}");
     page_receives(&shop, r#""shows_log":false"#).await;
     shop.stop().await;
 }
@@ -158,18 +166,18 @@ async fn lab_4_shows_the_log_on_the_page_and_loses_no_purchase_with_the_leader()
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lab_5_needs_the_token_in_one_order_and_the_version_in_the_other() {
-    let (shop, url) = guarded_shop().await;
-    let said = shows_its_effect(&["5", "--target", &url]);
+    let (shop, url) = shop_with_tokens().await;
+    let printed = shows_its_effect(&["5", "--target", &url]);
     let received = page_receives(&shop, "event: audience").await;
     shop.stop().await;
-    assert!(said.contains("no check, Ana writes first ticket ticket The right answer"));
+    assert!(printed.contains("no check, Ana writes first ticket ticket The right answer"));
     assert!(received.contains(r#"["no check, Ana writes first","ticket","ticket","nothing"]"#));
-    assert!(said.contains("checked, Ben writes first sold out ticket the token"));
-    assert!(said.contains("checked, Ana writes first ticket sold out the version"));
-    assert!(said.contains("The right answer is C: both."));
+    assert!(printed.contains("checked, Ben writes first sold out ticket the token"));
+    assert!(printed.contains("checked, Ana writes first ticket sold out the version"));
+    assert!(printed.contains("The right answer is C: both."));
 
     let mut tokens = Vec::new();
-    for steps in said.split("The steps that the shop reported").skip(1) {
+    for steps in printed.split("The steps that the shop reported").skip(1) {
         let number_after =
             |text| -> u64 { steps.split(text).nth(1).unwrap().split(' ').next().unwrap().parse().unwrap() };
         let (ana, ben) = (number_after(" 1 locks: token "), number_after(" 4 locks: token "));
@@ -181,10 +189,12 @@ async fn lab_5_needs_the_token_in_one_order_and_the_version_in_the_other() {
              6 writes: token {first}, version {version} → accepted \
              7 writes: token {second}, version {version} → refused: old {refusal}"
         );
-        assert!(ana < ben && steps.contains(&end), "{end}");
+        assert!(ana < ben, "{end}");
+        assert!(steps.contains(&end), "{end}");
         tokens.push([ana, ben]);
     }
-    assert!(tokens.len() == 2 && tokens[0] != tokens[1], "each sale has its own tokens: {tokens:?}");
+    assert_eq!(tokens.len(), 2, "each sale has its own tokens: {tokens:?}");
+    assert_ne!(tokens[0], tokens[1], "each sale has its own tokens: {tokens:?}");
     assert_scenes_of_lab_5(&received, &tokens);
 
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../workshop/labs/en/lab-05.md");
@@ -192,8 +202,9 @@ async fn lab_5_needs_the_token_in_one_order_and_the_version_in_the_other() {
     let sql = page.split("```").find_map(|block| block.strip_prefix("sql")).unwrap();
     let sql = sql.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(sql.ends_with("and fencing_token <= $token and version = $version_read"));
-    assert!(sql.contains("available = available - $quantity") && sql.contains("between 1 and available"));
-    assert!(said.contains(&format!("Ours ran the last two checks: {sql} Save")), "{sql}");
+    assert!(sql.contains("available = available - $quantity"), "{sql}");
+    assert!(sql.contains("between 1 and available"), "{sql}");
+    assert!(printed.contains(&format!("Ours ran the last two checks: {sql} Save")), "{sql}");
 }
 
 /// Checks that the page has received the four sales, and the last two with the tokens that the lab has
@@ -218,12 +229,13 @@ fn assert_scenes_of_lab_5(received: &str, tokens: &[[u64; 2]]) {
 }
 
 #[test]
-fn the_worksheet_leads_to_the_own_service_in_both_languages() {
+fn the_worksheet_refers_to_the_your_service_guide_in_both_languages() {
     for (lang, title) in [("en", "# Worksheet"), ("es", "# Hoja de trabajo")] {
-        let said = String::from_utf8(lab(&["worksheet", "--lang", lang]).stdout).unwrap();
-        assert!(said.starts_with(title) && said.contains("`docs/your-service.md`"), "{said}");
-        assert!(!said.contains("]("), "a link leads nowhere from the learner's folder: {said}");
-        assert!(!said.contains("skip="), "{said}");
+        let printed = String::from_utf8(lab(&["worksheet", "--lang", lang]).stdout).unwrap();
+        assert!(printed.starts_with(title), "{printed}");
+        assert!(printed.contains("`docs/your-service.md`"), "{printed}");
+        assert!(!printed.contains("]("), "a link leads nowhere from the learner's folder: {printed}");
+        assert!(!printed.contains("skip="), "{printed}");
     }
 }
 
@@ -238,18 +250,16 @@ fn lab_6_charges_twice_without_a_stable_key() {
 #[thorough::only]
 #[test]
 fn lab_7_sells_without_a_lock_cluster_and_saves_paid_calls_with_a_lock() {
-    let said = shows_its_effect(&["7"]);
-    assert!(said.contains("no answer 1 the members reconnect 2 Ben tries again ticket 2"));
-    assert!(said.contains("The right answer is C: only the one with the condition."));
-    assert!(
-        said.contains("paid calls lock and check, all at once 20 20 ")
-            && said.contains("check only, one by one 20 20 ")
-    );
-    let calls = said.split("check only, all at once 20 ").nth(1).unwrap().split(' ').next().unwrap();
+    let printed = shows_its_effect(&["7"]);
+    assert!(printed.contains("no answer 1 the members reconnect 2 Ben tries again ticket 2"));
+    assert!(printed.contains("The right answer is C: only the one with the condition."));
+    assert!(printed.contains("paid calls lock and check, all at once 20 20 "), "{printed}");
+    assert!(printed.contains("check only, one by one 20 20 "), "{printed}");
+    let calls = printed.split("check only, all at once 20 ").nth(1).unwrap().split(' ').next().unwrap();
     let calls: u32 = calls.parse().unwrap();
     assert!(calls > 20);
     let right = if calls > 40 { "C: more than 40" } else { "B: 21 to 40" };
-    assert!(said.contains(&format!("one by one 20 20 The right answer is {right}.")));
+    assert!(printed.contains(&format!("one by one 20 20 The right answer is {right}.")));
 }
 
 #[thorough::only]
@@ -261,7 +271,7 @@ async fn lab_8_oversells_if_the_lock_is_released_before_the_write() {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lab_9_ends_a_deadlock_by_its_time_limit_in_a_shop_with_tokens() {
-    let (shop, url) = guarded_shop().await;
+    let (shop, url) = shop_with_tokens().await;
     let refused = command(&["9", "--target", &url]).env_remove("LOCK_CLIENT_TOKEN").output().unwrap();
     assert_eq!(refused.status.code(), Some(3));
     assert!(String::from_utf8_lossy(&refused.stderr).contains("LOCK_CLIENT_TOKEN"), "{refused:?}");
@@ -278,41 +288,44 @@ fn lab_10_finishes_the_purchase_of_a_dead_checkout() {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lab_11_waits_for_the_session_of_a_killed_program_in_a_shop_with_tokens() {
-    let (shop, url) = guarded_shop().await;
-    let said = shows_its_effect(&["11", "--target", &url]);
-    assert!(said.contains("The right answer is B: until the session"));
+    let (shop, url) = shop_with_tokens().await;
+    let printed = shows_its_effect(&["11", "--target", &url]);
+    assert!(printed.contains("The right answer is B: until the session"));
     shop.stop().await;
 }
 
 #[thorough::only]
 #[test]
 fn lab_12_charges_a_double_click_twice_without_the_lock() {
-    let said = shows_its_effect(&["12"]);
-    assert!(said.contains("without a lock 2 × 49.00 EUR 2 with a lock on the purchase key 1 × 49.00 EUR 1"));
-    assert!(said.contains("The right answer is B: 98 €."));
+    let printed = shows_its_effect(&["12"]);
+    assert!(
+        printed.contains("without a lock 2 × 49.00 EUR 2 with a lock on the purchase key 1 × 49.00 EUR 1")
+    );
+    assert!(printed.contains("The right answer is B: 98 €."));
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lab_that_misses_its_effect_says_why_in_the_terminal_and_on_the_page() {
-    let (shop, url) = guarded_shop().await;
+    let (shop, url) = shop_with_tokens().await;
     // No purchase begins, so no card is charged.
-    let rule = shop.door.request(Method::PUT, "/v1/faults/checkout.critical-section");
+    let rule = shop.api.request(Method::PUT, "/v1/faults/checkout.critical-section");
     send_retrying(rule.bearer_auth(TOKENS[0].1).json(&json!({ "effect": "error=503" }))).await.is(200);
     let run = lab(&["6", "--guess", "b", "--target", &url]);
-    let said = String::from_utf8_lossy(&run.stdout);
+    let printed = String::from_utf8_lossy(&run.stdout);
     let reason = "The first row should have two charges";
     assert_eq!(run.status.code(), Some(1), "{run:?}");
-    assert!(said.contains(&format!("did not show its effect this time.\n{reason}")), "{said}");
+    assert!(printed.contains(&format!("did not show its effect this time.\n{reason}")), "{printed}");
     page_receives(&shop, reason).await;
     shop.stop().await;
 }
 
 #[test]
-fn a_guess_that_the_lab_does_not_offer_is_refused_before_anything_starts() {
+fn a_guess_that_the_lab_does_not_offer_is_rejected_before_anything_starts() {
     for guess in ["0", "4", "d"] {
         let run = lab(&["1", "--guess", guess]);
-        assert_eq!((run.status.code(), run.stdout.len()), (Some(3), 0));
+        assert_eq!(run.status.code(), Some(3));
+        assert!(run.stdout.is_empty(), "{run:?}");
         assert!(String::from_utf8_lossy(&run.stderr).contains("a number from 1 to 3"));
     }
 }
@@ -330,14 +343,14 @@ fn under_cargo_run_the_next_command_also_uses_cargo() {
 }
 
 #[test]
-fn a_lab_that_does_not_exist_is_refused_before_anything_starts() {
+fn a_lab_that_does_not_exist_is_rejected_before_anything_starts() {
     for number in ["0", &(plan::labs().end() + 1).to_string(), "race"] {
         let run = lab(&[number]);
         assert_eq!(run.status.code(), Some(3), "{number}");
-        let said = String::from_utf8_lossy(&run.stderr);
+        let printed = String::from_utf8_lossy(&run.stderr);
         assert!(
-            said.contains(&format!("there is no lab {number}. `last-ticket lab` lists all labs")),
-            "{said}"
+            printed.contains(&format!("there is no lab {number}. `last-ticket lab` lists all labs")),
+            "{printed}"
         );
     }
     let list = lab(&[]);
@@ -350,23 +363,24 @@ fn a_lab_that_does_not_exist_is_refused_before_anything_starts() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_page_of_the_target_shows_the_result() {
     let shop = AllInOne::on_sqlite().await;
-    let target = format!("127.0.0.1:{}", shop.door.ports().front_door);
+    let target = format!("127.0.0.1:{}", shop.api.ports().front_door);
     let link = format!("http://{target}/explore ");
     let from_browser = format!("{target}/explore?lang=en#money");
     let lab = move || shows_its_effect(&["6", "--guess", "1", "--target", &from_browser]);
     assert!(tokio::task::spawn_blocking(lab).await.unwrap().contains(&link));
-    assert_eq!(shop.door.get("/v1/audience").await.body["poll"]["right"], 1);
+    assert_eq!(shop.api.get("/v1/audience").await.body["poll"]["right"], 1);
     page_receives(&shop, r#"["the same payment key for each try","ticket","1 × 49.00 EUR"]"#).await;
     page_receives(&shop, r#""why":"The right answer is: 98 €."#).await;
     shop.stop().await;
 }
 
 #[test]
-fn a_lab_without_an_answer_of_its_target_says_so() {
+fn a_lab_reports_an_unreachable_target_without_its_password() {
     let port = testkit::free_ports(1)[0];
     let run = lab(&["1", "--no-pause", "--target", &format!("http://me:hunter2@127.0.0.1:{port}")]);
     assert_eq!(run.status.code(), Some(3));
-    let said = String::from_utf8_lossy(&run.stderr);
-    assert!(said.contains("no shop answers there"), "{said}");
-    assert!(!said.contains("hunter2") && !String::from_utf8_lossy(&run.stdout).contains("hunter2"), "{said}");
+    let printed = String::from_utf8_lossy(&run.stderr);
+    assert!(printed.contains("no shop answers there"), "{printed}");
+    assert!(!printed.contains("hunter2"), "{printed}");
+    assert!(!String::from_utf8_lossy(&run.stdout).contains("hunter2"), "{printed}");
 }

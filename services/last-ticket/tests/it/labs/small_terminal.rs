@@ -1,5 +1,5 @@
-//! The workshop in the panel of an editor, and in the container of Compose. [`Learner::enters`] checks that
-//! each screen fits.
+//! The workshop in an editor's small terminal panel, and under Docker Compose. [`Learner::enters`] checks
+//! that each screen fits.
 
 use std::fs::{self, File};
 
@@ -38,7 +38,7 @@ async fn each_question_verdict_and_hint_fits_a_panel() {
             }
             learner.enters("m", &format!("{hint} 3")).await;
             let solution = learner.enters_for_code("!", "import shop").await;
-            // The rest of a broken comment would be a syntax error in the learner's copy.
+            // If a comment were wrapped, its second line would be a syntax error in the learner's copy.
             let comment = solution.lines().find(|line| line.starts_with("    #"));
             assert!(comment.is_none_or(|line| line.ends_with('.')), "{solution}");
             learner.enters("l", "→").await;
@@ -54,7 +54,7 @@ async fn each_question_verdict_and_hint_fits_a_panel() {
 
 #[thorough::only]
 #[tokio::test]
-async fn a_long_lab_waits_before_its_text_leaves_a_panel() {
+async fn a_long_lab_pauses_before_its_text_scrolls_out_of_view() {
     let Some(folder) = folder() else { return };
     let mut learner = Learner::starts_in(PANEL, folder.path(), &[], &["--lang=es", "--language=py"]);
     learner.sees("").await;
@@ -73,7 +73,8 @@ async fn lab_4_sells_nothing_until_the_learner_has_had_time_to_open_its_page() {
     learner.sees("").await;
     learner.enters("lab 4", "B. ").await;
     let screen = learner.enters("b", "Press Enter to start the sale.").await;
-    assert!(screen.contains("/explore") && !screen.contains("the cut"), "{screen}");
+    assert!(screen.contains("/explore"), "{screen}");
+    assert!(!screen.contains("the cut"), "{screen}");
     learner.types("q\n").await;
     learner.ends_with(0).await;
 }
@@ -103,7 +104,8 @@ async fn under_compose_the_paths_and_commands_are_those_of_the_host() {
     save(folder, "desktop.ini", "");
     let mut learner = Learner::starts_in(PANEL, folder, &[IN_COMPOSE], &["--language=rust"]);
     let greeting = learner.sees("Type A or B").await;
-    assert!(greeting.contains("\n  my-workshop\n") && !greeting.contains("Rust"), "{greeting}");
+    assert!(greeting.contains("\n  my-workshop\n"), "{greeting}");
+    assert!(!greeting.contains("Rust"), "{greeting}");
     learner.enters("a", "").await;
     learner.enters(&step(Exercise(1)).to_string(), "Edit my-workshop/01-race.py").await;
     assert!(read(folder, "01-race.py").contains("Check: docker compose run --rm workshop exercise 1 --"));
@@ -119,8 +121,9 @@ async fn under_compose_the_paths_and_commands_are_those_of_the_host() {
 #[test]
 fn under_compose_lab_4_prints_the_logs_instead_of_a_link() {
     let run = super::command(&["4", "--no-pause"]).envs([IN_COMPOSE, super::WITHOUT_REDIS]).output().unwrap();
-    let said = String::from_utf8_lossy(&run.stdout);
-    assert_answers_first(&said);
-    assert_eq!(said.matches("committed up to").count(), 2, "{run:?}");
-    assert!(!said.contains("http://") && !said.contains("null"), "{said}");
+    let printed = String::from_utf8_lossy(&run.stdout);
+    assert_answers_first(&printed);
+    assert_eq!(printed.matches("committed up to").count(), 2, "{run:?}");
+    assert!(!printed.contains("http://"), "{printed}");
+    assert!(!printed.contains("null"), "{printed}");
 }

@@ -1,4 +1,4 @@
-//! The shop that a learner repairs with SQL, tested with the command and the solution on her screen.
+//! The SQL repair exercise (`sql-shop.py`), tested with the command and solution that the workshop displays.
 
 use std::path::Path;
 
@@ -25,7 +25,7 @@ const SIN_REPARAR: Verdict = ("Sin reparar:", 1);
 const VERDICTS: [Verdict; 7] =
     [NO_OVERSELL, OVERSOLD, NOT_REPAIRED, UNKNOWN, SIN_SOBREVENTA, SOBREVENTA, SIN_REPARAR];
 
-/// Goes to the last step. Returns the learner, and the command that she sees.
+/// Goes to the last step. Returns the learner and the displayed command.
 async fn at_the_last_step(folder: &Path, variables: &[(&str, &str)]) -> (Learner, String) {
     let mut learner = Learner::starts_in((80, 24), folder, variables, &["--language=py"]);
     learner.sees("").await;
@@ -40,10 +40,11 @@ fn edit(code: &str, old: &str, new: &str) -> String {
     code.replace(old, new)
 }
 
-/// Replaces the shop's pause by barriers, so that buyers have all read before one of them writes, however
-/// busy the machine is. The barriers are folders, which both processes see. They hold the buyers 1 to 8, who
-/// come together, the buyers 9 to 30, who want the last seat, and the guests of the check in one process.
-fn without_luck(code: &str) -> String {
+/// Replaces the shop's sleep with barriers, so that all buyers in a group read before any writes, however
+/// busy the machine is. The barriers are folders, so they work across processes. The groups are buyers 1 to
+/// 8, who arrive together, buyers 9 to 30, who want the last seat, and the guests of the single-process
+/// check.
+fn with_barriers(code: &str) -> String {
     const MEET: &str = r#"
 import os
 MUTEXES = None
@@ -78,28 +79,28 @@ async fn assert_result(command: &str, code: &str, status: i32, text: &str) -> St
     let mut shell = testkit::command("/bin/sh");
     shell.args(["-c", &format!("{command} 2>&1")]).current_dir(&folder);
     let run = shell.env("PATH", folder.path().join(".bin")).output().await.unwrap();
-    let said = String::from_utf8(run.stdout).unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains(text), "expected {text:?}:\n{said}");
-    assert_eq!(run.status.code(), Some(status), "{said}");
-    assert!(!said.contains("Traceback"), "{said}");
-    said
+    let printed = String::from_utf8(run.stdout).unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(printed.contains(text), "expected {text:?}:\n{printed}");
+    assert_eq!(run.status.code(), Some(status), "{printed}");
+    assert!(!printed.contains("Traceback"), "{printed}");
+    printed
 }
 
-/// Also checks that the output has this verdict, and no other.
+/// Like [`assert_result`], and checks that this is the only verdict in the output.
 async fn assert_verdict(command: &str, code: &str, (verdict, status): Verdict, text: &str) -> String {
-    let said = assert_result(command, code, status, text).await;
-    let found: Vec<_> = VERDICTS.iter().flat_map(|(words, _)| said.matches(words)).collect();
-    assert_eq!(found, [verdict], "{said}");
-    said
+    let printed = assert_result(command, code, status, text).await;
+    let found: Vec<_> = VERDICTS.iter().flat_map(|(words, _)| printed.matches(words)).collect();
+    assert_eq!(found, [verdict], "{printed}");
+    printed
 }
 
-/// Returns the learner's command, her file, and that file with the solution from her screen.
+/// Returns the displayed command, the starter code, and that code with the displayed solution applied.
 async fn before_and_after(folder: &Path, locale: &str) -> [String; 3] {
     let (mut learner, command) = at_the_last_step(folder, &[("LANG", locale)]).await;
     let screen = learner.enters_for_code("!", "rowcount").await;
     let solution: Vec<_> = screen.lines().filter(|line| line.starts_with("    ")).collect();
 
-    let starter = without_luck(&read(folder, FILE));
+    let starter = with_barriers(&read(folder, FILE));
     let repaired = edit(&starter, UPDATE, &solution.join("\n"));
     [command, starter, repaired]
 }
@@ -132,8 +133,8 @@ async fn a_ticket_that_is_inserted_before_the_update_gets_one_verdict_with_its_c
     let [command, _, repaired] = before_and_after(folder.path(), "C").await;
     let code = edit(&repaired, INSERT, "ticket");
     let code = edit(&code, "    take = ", &format!("    ticket = {INSERT}\n    take = "));
-    let said = assert_verdict(&command, &code, OVERSOLD, "Insert the ticket only after the update").await;
-    assert!(said.contains("31 tickets for 10 seats"), "{said}");
+    let printed = assert_verdict(&command, &code, OVERSOLD, "Insert the ticket only after the update").await;
+    assert!(printed.contains("31 tickets for 10 seats"), "{printed}");
 }
 
 #[tokio::test]
@@ -143,8 +144,8 @@ async fn a_plain_begin_gets_the_learners_line_and_the_advice_to_begin_immediate(
     let code = edit(&repaired, READ, &format!("    db.execute('begin')\n{READ}"));
     let line = 1 + code.lines().position(|line| line.contains("db.execute(take)")).unwrap();
     let error = format!("{line}: if db.execute(take).rowcount == 0: OperationalError: database is locked");
-    let said = assert_verdict(&command, &code, NOT_REPAIRED, &error).await;
-    assert!(said.contains("Write `begin immediate`"), "{said}");
+    let printed = assert_verdict(&command, &code, NOT_REPAIRED, &error).await;
+    assert!(printed.contains("Write `begin immediate`"), "{printed}");
 }
 
 #[thorough::only]
@@ -157,8 +158,8 @@ async fn the_verdicts_are_in_the_learners_language() {
         assert_verdict(&command, &mutex, SOBREVENTA, "cada proceso tiene el suyo"),
         assert_verdict(&command, &repaired, SIN_SOBREVENTA, "10 boletos para 10 asientos"),
     );
-    for said in [failed, passed] {
-        assert!([" the ", " en: ", " es: "].iter().all(|text| !said.contains(text)), "{said}");
+    for printed in [failed, passed] {
+        assert!([" the ", " en: ", " es: "].iter().all(|text| !printed.contains(text)), "{printed}");
     }
 }
 
@@ -167,7 +168,7 @@ async fn the_verdicts_are_in_the_learners_language() {
 async fn other_correct_repairs_pass() {
     let Some(folder) = folder() else { return };
     let [command, starter, repaired] = before_and_after(folder.path(), "C").await;
-    // Its buyers read one at a time, so they would never meet at a barrier.
+    // With `begin immediate`, buyers read one at a time, so a barrier would block forever.
     let immediate = edit(&starter, "    meet(buyer)\n", "");
     let immediate = edit(&immediate, READ, &format!("    db.execute('begin immediate')\n{READ}"));
     let needless_mutex = with_a_mutex(&repaired);
@@ -179,7 +180,7 @@ async fn other_correct_repairs_pass() {
 
 #[thorough::only]
 #[tokio::test]
-async fn a_repair_that_does_other_damage_is_refused_with_its_cause() {
+async fn a_repair_that_does_other_damage_is_rejected_with_its_cause() {
     let Some(folder) = folder() else { return };
     let [command, _, repaired] = before_and_after(folder.path(), "C").await;
     let refusal = "== 0:\n        return None";
@@ -204,7 +205,7 @@ async fn without_evidence_the_verdict_is_unknown() {
     let hangs = edit(&repaired, "    meet(buyer)", "    threading.Event().wait()");
     let hangs = edit(&hangs, "DEADLINE_S = 180", "DEADLINE_S = 0");
     assert_verdict(&command, &hangs, UNKNOWN, "did not end in time").await;
-    // Only the buyers of the load test have numbers.
+    // Only the load test's buyers have numeric names.
     let hangs_later = edit(&repaired, "    meet(buyer)", "    buyer.isdigit() and threading.Event().wait()");
     let hangs_later = edit(&hangs_later, "communicate(timeout=DEADLINE_S)", "communicate(timeout=0.5)");
     assert_verdict(&command, &hangs_later, UNKNOWN, "did not end in time").await;
@@ -222,8 +223,8 @@ async fn a_typing_error_is_reported_once_and_the_learners_file_is_kept() {
     assert_result("python3 sql-shop.py lodtest race", &starter, 1, "No se encontró: lodtest").await;
 
     let mistyped = edit(&starter, "update stock", "update stok");
-    let said = assert_verdict(&command, &mistyped, SIN_REPARAR, "db.execute(\"update stok").await;
-    assert_eq!(said.matches("no such table").count(), 1, "{said}");
+    let printed = assert_verdict(&command, &mistyped, SIN_REPARAR, "db.execute(\"update stok").await;
+    assert_eq!(printed.matches("no such table").count(), 1, "{printed}");
 
     save(folder.path(), FILE, &mistyped);
     learner.enters("l", "→").await;
@@ -232,7 +233,7 @@ async fn a_typing_error_is_reported_once_and_the_learners_file_is_kept() {
 }
 
 #[tokio::test]
-async fn the_command_starts_the_load_test_in_the_way_in_which_the_workshop_was_started() {
+async fn the_load_test_command_matches_how_the_workshop_was_started() {
     let cargo = service_kit::profile::cargo("run");
     let by_cargo = format!("python3 my-workshop/sql-shop.py {cargo} --bin loadtest -- race");
     let by_compose = "docker compose run --rm workshop python3 sql-shop.py loadtest race";

@@ -11,7 +11,7 @@ use super::answer_first::{assert_answers_first, tables_in};
 use super::learner::{Learner, folder};
 
 pub(super) const STEPS: usize = WHOLE.len();
-/// Each step but the worksheet can get a tick.
+/// The number of steps that can be ticked off as done: all but the worksheet.
 const TICKS: usize = STEPS - 1;
 const PROGRESS: &str = "workshop-progress.txt";
 const CTRL_C: &str = "\x03";
@@ -19,7 +19,7 @@ const END_OF_INPUT: &str = "\x04";
 const ENDLESS: &str =
     "import os, time\nopen('pids', 'a').write(f'{os.getpid()} ')\nwhile True: time.sleep(1)";
 
-/// Returns the number of a part in the list of the whole plan.
+/// Returns a part's step number in the whole plan.
 pub(super) fn step(part: Part) -> usize {
     WHOLE.iter().position(|it| *it == part).unwrap() + 1
 }
@@ -28,26 +28,26 @@ pub(super) fn read(folder: &Path, file: &str) -> String {
     fs::read_to_string(folder.join(file)).unwrap_or_default()
 }
 
-fn of_the_workshop(file: &str) -> String {
+fn workshop_file(file: &str) -> String {
     fs::read_to_string(format!("{}/../../workshop/{file}", env!("CARGO_MANIFEST_DIR"))).unwrap()
 }
 
-/// Saves as many editors do: a new file takes the name of the old one.
+/// Saves by renaming a temporary file, as many editors do.
 pub(super) fn save(folder: &Path, file: &str, text: &str) {
     fs::write(folder.join(".new"), text).unwrap();
     fs::rename(folder.join(".new"), folder.join(file)).unwrap();
 }
 
-/// The judge starts a solution hundreds of times, so it gets the `shop.py` that loads quickly.
+/// Saves the exercise's solution. The judge runs it hundreds of times, so it gets a fast-loading `shop.py`.
 fn solve(folder: &Path, exercise: &str) {
-    let quick_shop = of_the_workshop("exercises/tests/mutants/shop.py");
+    let quick_shop = workshop_file("exercises/tests/mutants/shop.py");
     fs::write(folder.join(".bin/shop.py"), quick_shop).unwrap();
-    let solution = of_the_workshop(&format!("exercises/python/{exercise}-solution.py"));
+    let solution = workshop_file(&format!("exercises/python/{exercise}-solution.py"));
     save(folder, &format!("{exercise}.py"), &format!("import sys; sys.path.insert(0, '.bin')\n{solution}"));
 }
 
-/// Takes the lab that is on the screen, and goes to the next step. A race may not happen: then there must be
-/// no tick.
+/// Completes the current lab, and goes to the next step. If the race did not occur, the lab must not be
+/// marked done.
 pub(super) async fn take_lab(learner: &mut Learner, folder: &Path, number: usize, guess: &str) -> String {
     let mut screen = learner.enters(guess, "").await;
     loop {
@@ -94,17 +94,16 @@ async fn walk(locale: &str, taken: &[usize], [question, lab, not_yet, solved]: [
                 false => learner.enters("s", "").await,
             };
         }
-        assert!(screen.contains(not_yet) && screen.contains(exercise), "{screen}");
+        assert!(screen.contains(not_yet), "{screen}");
+        assert!(screen.contains(exercise), "{screen}");
         solve(folder, exercise);
         learner.sees(solved).await;
         learner.types(exit).await;
         learner.ends_with(0).await;
         learner = Learner::starts(folder, locale, &[]);
         let path = learner.sees("").await;
-        assert!(
-            path.contains(&format!("✓ {step:>2}")) && path.contains(&format!("→ · {:>2}", step + 1)),
-            "{path}"
-        );
+        assert!(path.contains(&format!("✓ {step:>2}")), "{path}");
+        assert!(path.contains(&format!("→ · {:>2}", step + 1)), "{path}");
     }
 }
 
@@ -121,7 +120,7 @@ async fn an_empty_folder_leads_to_the_third_solved_exercise_in_spanish() {
 }
 
 #[tokio::test]
-async fn a_lab_gets_its_tick_and_a_skipped_step_gets_none() {
+async fn a_completed_lab_is_marked_done_and_a_skipped_step_is_not() {
     let Some(folder) = folder() else { return };
     let folder = folder.path();
     let heading = |step: usize| format!("paso {step} de {STEPS}");
@@ -136,7 +135,8 @@ async fn a_lab_gets_its_tick_and_a_skipped_step_gets_none() {
     assert!(next.contains(&heading(step(Lab(12)) + 1)), "{next}");
     learner.enters("l", "→").await;
     let exercise = learner.enters("ejercicio 5", "").await;
-    assert!(exercise.contains("Instala Node.js") && exercise.contains("--language"), "{exercise}");
+    assert!(exercise.contains("Instala Node.js"), "{exercise}");
+    assert!(exercise.contains("--language"), "{exercise}");
     learner.enters("s", &heading(step(Exercise(5)) + 1)).await;
     learner.enters("<", &heading(step(Exercise(5)))).await;
     // The lab has no tick if its race did not happen. `take_lab` has checked that.
@@ -150,7 +150,7 @@ async fn a_lab_gets_its_tick_and_a_skipped_step_gets_none() {
 }
 
 #[tokio::test]
-async fn the_list_and_the_headings_have_only_the_numbers_of_the_steps() {
+async fn the_list_and_the_headings_show_only_step_numbers() {
     let Some(folder) = folder() else { return };
     let mut learner = Learner::starts(folder.path(), "C", &["--language=py", "--plan=short"]);
     let list = learner.sees("").await;
@@ -180,17 +180,18 @@ async fn the_end_of_the_short_plan_leads_to_the_sql_repair_and_to_the_whole_plan
         let mut learner = Learner::starts(folder.path(), "C", &["--language=py", plan]);
         learner.sees("").await;
         learner.types("q\n").await;
-        let said = learner.ends_with(0).await.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(said.contains(words), "{said}");
-        assert!(said.ends_with(command), "{said}");
+        let printed = learner.ends_with(0).await.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(printed.contains(words), "{printed}");
+        assert!(printed.ends_with(command), "{printed}");
     }
 }
 
 #[tokio::test]
-async fn a_full_disk_leaves_no_part_of_a_file() {
+async fn a_full_disk_leaves_no_partial_file() {
     let Some(folder) = folder() else { return };
     let folder = folder.path();
-    // The terminal is a Python program, whose limit the workshop inherits. Only the progress file fits.
+    // The workshop inherits this file size limit from the Python terminal wrapper. Only the progress file
+    // fits.
     let limit = "import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (1000, 1000))";
     save(folder, ".bin/sitecustomize.py", limit);
     save(folder, PROGRESS, "language: python\nat: worksheet\n");
@@ -210,7 +211,8 @@ async fn an_old_runtime_is_named_before_the_first_step_and_blocks_nothing() {
     {
         let Some(folder) = folder() else { return };
         let install = |script: &str| {
-            // If this process wrote the file, the child of another test could keep it open for writing.
+            // Write from a subprocess. Otherwise another test's child could inherit the open file, and block
+            // its execution.
             let mut sh = testkit::blocking_command("sh");
             sh.args(["-c", r#"echo "$0" >node && chmod +x node"#, script]);
             assert!(sh.current_dir(folder.path().join(".bin")).status().unwrap().success());
@@ -226,7 +228,8 @@ async fn an_old_runtime_is_named_before_the_first_step_and_blocks_nothing() {
         learner.enters("l", "→").await;
         let exercise = learner.enters("exercise 1", no_blame).await;
         for text in ["Node.js 12.22.6", "Node.js 18", "--language python", "docker compose run"] {
-            assert!(note.contains(text) && exercise.contains(text), "{text}:\n{note}\n{exercise}");
+            assert!(note.contains(text), "{text}:\n{note}\n{exercise}");
+            assert!(exercise.contains(text), "{text}:\n{note}\n{exercise}");
         }
         assert!(!exercise.contains("SyntaxError"), "{exercise}");
         install("#!/bin/sh\n");
@@ -236,7 +239,7 @@ async fn an_old_runtime_is_named_before_the_first_step_and_blocks_nothing() {
 
 #[thorough::only]
 #[tokio::test]
-async fn a_save_replaces_an_endless_program_and_the_tick_follows_the_verdict() {
+async fn saving_stops_an_endless_program_and_progress_follows_the_verdict() {
     let Some(folder) = folder() else { return };
     let folder = folder.path();
     let mut learner = starts_an_endless_program(folder).await;
@@ -260,7 +263,7 @@ async fn a_save_replaces_an_endless_program_and_the_tick_follows_the_verdict() {
 
 #[thorough::only]
 #[tokio::test]
-async fn the_last_lines_say_where_the_learner_stands() {
+async fn the_exercise_status_stays_at_the_bottom_of_the_screen() {
     let Some(folder) = folder() else { return };
     let folder = folder.path();
     let mut learner = starts_an_endless_program(folder).await;
@@ -280,7 +283,7 @@ async fn the_last_lines_say_where_the_learner_stands() {
 }
 
 #[tokio::test]
-async fn each_way_to_leave_ends_the_programs_of_the_learner() {
+async fn every_way_to_quit_stops_the_learners_programs() {
     for keys in [Some("q\n"), Some(CTRL_C), Some(END_OF_INPUT), None] {
         let Some(folder) = folder() else { return };
         let mut learner = starts_an_endless_program(folder.path()).await;
@@ -345,9 +348,10 @@ async fn among_other_files_the_workshop_has_its_own_folder_and_remembers_the_fla
 #[test]
 fn without_a_terminal_the_workshop_prints_the_path_and_writes_nothing() {
     let folder = tempfile::tempdir().unwrap();
-    let said = without_a_terminal(folder.path());
-    assert!(said.contains(&format!("0 of {TICKS}")), "{said}");
-    assert!(said.ends_with(" lab 1\n") && !said.contains('\x1b'), "{said}");
+    let printed = without_a_terminal(folder.path());
+    assert!(printed.contains(&format!("0 of {TICKS}")), "{printed}");
+    assert!(printed.ends_with(" lab 1\n"), "{printed}");
+    assert!(!printed.contains('\x1b'), "{printed}");
     assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
 }
 
@@ -359,9 +363,9 @@ fn without_a_terminal(folder: &Path) -> String {
 }
 
 #[test]
-fn the_pages_of_the_workshop_have_the_install_line_of_the_manual() {
+fn the_workshop_readmes_and_the_manual_have_the_same_install_command() {
     let install_lines = |page: &str| -> Vec<String> {
-        of_the_workshop(page).lines().filter(|line| line.contains("cargo install")).map(Into::into).collect()
+        workshop_file(page).lines().filter(|line| line.contains("cargo install")).map(Into::into).collect()
     };
     for page in ["README.md", "LEEME.md"] {
         assert_eq!(install_lines(page), install_lines("../docs/install.md"), "{page}");

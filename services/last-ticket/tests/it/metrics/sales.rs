@@ -1,4 +1,4 @@
-//! Generates right and wrong sales. Breakpoints make each race happen, however busy the machine is.
+//! Generates sales with and without anomalies. Breakpoints force each race, however busy the machine is.
 
 use futures::future::join_all;
 use reqwest::RequestBuilder;
@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 use ticketing_types::EventId;
 
 use crate::support::client::{cart, send_retrying};
-use crate::support::{Door, Reply};
+use crate::support::{ApiClient, Reply};
 
-/// The series that these sales raise in each run.
-pub(super) const ERRORS: [&str; 7] = [
+/// The series that these sales always increment.
+pub(super) const ANOMALIES: [&str; 7] = [
     "seats_oversold none",
     "seats_oversold raft-early",
     "seats_oversold mixed",
@@ -22,18 +22,18 @@ pub(super) const ERRORS: [&str; 7] = [
 pub(super) struct Sale {
     /// The events of each cart.
     pub(super) events: Vec<EventId>,
-    /// The labels that its errors must get.
+    /// The metric labels expected on this sale's anomalies.
     pub(super) labels: String,
 }
 
-/// Sends requests, of which `inside` wait for each other between the read and the write of this service.
-pub(super) async fn together(
-    door: &Door,
+/// Sends all requests, and pauses them between `service`'s read and write until `inside` of them are there.
+pub(super) async fn send_racing(
+    api: &ApiClient,
     service: &str,
     requests: Vec<RequestBuilder>,
     inside: u64,
 ) -> Vec<Reply> {
-    let stop = door.breakpoint(&format!("{service}.critical-section")).await;
+    let stop = api.breakpoint(&format!("{service}.critical-section")).await;
     let sent: Vec<_> =
         requests.into_iter().map(|request| tokio::spawn(send_retrying(stop.holds(request)))).collect();
     stop.reached_by(inside).await;
@@ -43,13 +43,13 @@ pub(super) async fn together(
 
 /// What follows a race.
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Then {
+enum FollowUp {
     Nothing,
     Cancel,
     CancelAndBuy,
 }
 
-pub(super) async fn races(door: &Door) -> Vec<Sale> {
+pub(super) async fn races(api: &ApiClient) -> Vec<Sale> {
     let pairs = [
         (["none", "none"], "none"),
         (["raft-early", "raft-early"], "raft-early"),
@@ -58,9 +58,11 @@ pub(super) async fn races(door: &Door) -> Vec<Sale> {
     ];
     let mut sales = Vec::new();
     for (row, (strategies, label)) in pairs.into_iter().enumerate() {
-        for (column, then) in [Then::Cancel, Then::CancelAndBuy, Then::Nothing].into_iter().enumerate() {
+        for (column, follow_up) in
+            [FollowUp::Cancel, FollowUp::CancelAndBuy, FollowUp::Nothing].into_iter().enumerate()
+        {
             if thorough::enabled!() || row % 3 == column {
-                let events = race(door, sales.len(), strategies, then).await;
+                let events = race(api, sales.len(), strategies, follow_up).await;
                 sales.push(Sale { events, labels: label.to_owned() });
             }
         }
@@ -70,26 +72,26 @@ pub(super) async fn races(door: &Door) -> Vec<Sale> {
 
 /// Two buyers race for two events with room for two carts. If one write is lost, a third buyer with `raft`
 /// gets seats, too. Only the second event sells cancelled seats again.
-async fn race(door: &Door, number: usize, strategies: [&str; 2], then: Then) -> Vec<EventId> {
+async fn race(api: &ApiClient, number: usize, strategies: [&str; 2], follow_up: FollowUp) -> Vec<EventId> {
     let (mut events, mut items) = (Vec::new(), Vec::new());
     for (resells, quantity) in [(false, 1 + number % 4), (true, 5)] {
         let fields = json!({ "capacity": 2 * quantity, "resell_cancelled": resells });
-        let event = door.event_with(&format!("race-{number}-{resells}"), fields).await;
+        let event = api.event_with(&format!("race-{number}-{resells}"), fields).await;
         items.push(json!({ "event_id": event, "quantity": quantity }));
         events.push(event);
     }
     let buy = |buyer: &str, strategy: &str, items: &[Value]| {
         let order = json!({ "buyer": buyer, "items": items, "card": "card_ok" });
-        door.purchase(events[0].as_str(), &order).header("lock-strategy", strategy)
+        api.purchase(events[0].as_str(), &order).header("lock-strategy", strategy)
     };
     let racers = vec![buy("ana", strategies[0], &items), buy("ben", strategies[1], &items)];
-    together(door, "inventory", racers, 2).await;
+    send_racing(api, "inventory", racers, 2).await;
     send_retrying(buy("eva", "raft", &items)).await;
-    if then != Then::Nothing {
-        door.at_rest(&events[0]).await;
-        door.cancel(&json!(door.checkout_book(&events[0]).await.purchases[0].id)).await;
+    if follow_up != FollowUp::Nothing {
+        api.settled_audit(&events[0]).await;
+        api.cancel(&json!(api.checkout_records(&events[0]).await.purchases[0].id)).await;
     }
-    if then == Then::CancelAndBuy {
+    if follow_up == FollowUp::CancelAndBuy {
         send_retrying(buy("max", "atomic", &items[1..])).await;
     }
     events
@@ -97,15 +99,15 @@ async fn race(door: &Door, number: usize, strategies: [&str; 2], then: Then) -> 
 
 /// Why a card may be charged twice.
 #[derive(Debug, Clone, Copy)]
-enum Mishap {
-    /// A click with this charge strategy, beside two others.
+enum Duplicate {
+    /// A triple click, whose third request uses this charge strategy.
     ThirdClick(&'static str),
     PaymentSentTwice,
     LostReply,
 }
 
-pub(super) async fn double_charges(door: &Door) -> Vec<Sale> {
-    use Mishap::{LostReply, PaymentSentTwice, ThirdClick};
+pub(super) async fn double_charges(api: &ApiClient) -> Vec<Sale> {
+    use Duplicate::{LostReply, PaymentSentTwice, ThirdClick};
     let mut cases = vec![
         (ThirdClick("none"), "none", "stable", "card_ok", "none"),
         (ThirdClick("process"), "none", "stable", "card_ok", "mixed"),
@@ -115,33 +117,33 @@ pub(super) async fn double_charges(door: &Door) -> Vec<Sale> {
         (LostReply, "raft", "fresh", "card_lost_reply", "raft"),
     ];
     if thorough::enabled!() {
-        for mishap in [ThirdClick("unique"), PaymentSentTwice, LostReply] {
+        for duplicate in [ThirdClick("unique"), PaymentSentTwice, LostReply] {
             for (strategy, key) in
                 [("none", "stable"), ("none", "fresh"), ("unique", "stable"), ("unique", "fresh")]
             {
                 let card = ["card_flaky", "card_lost_reply", "card_expiring"][cases.len() % 3];
-                cases.push((mishap, strategy, key, card, strategy));
+                cases.push((duplicate, strategy, key, card, strategy));
             }
         }
     }
     let mut sales = Vec::new();
-    for (number, (mishap, strategy, key, card, label)) in cases.into_iter().enumerate() {
+    for (number, (duplicate, strategy, key, card, label)) in cases.into_iter().enumerate() {
         let mut events = Vec::new();
         for line in 0..=number % 2 {
-            events.push(door.event(&format!("charge-{number}-{line}"), 10).await);
+            events.push(api.event(&format!("charge-{number}-{line}"), 10).await);
         }
         let ids: Vec<_> = events.iter().map(EventId::as_str).collect();
         let buy = |strategy: &str| {
-            let purchase = door.purchase(ids[0], &cart("ana", card, &ids)).header("lock-strategy", "atomic");
+            let purchase = api.purchase(ids[0], &cart("ana", card, &ids)).header("lock-strategy", "atomic");
             purchase.header("charge-strategy", strategy).header("payment-key", key)
         };
-        match mishap {
+        match duplicate {
             ThirdClick(third) => {
-                together(door, "checkout", [strategy, strategy, third].map(buy).into(), 3).await
+                send_racing(api, "checkout", [strategy, strategy, third].map(buy).into(), 3).await
             }
             PaymentSentTwice => {
                 let twice = buy(strategy).header("fault", "checkout.payment-request=duplicate");
-                together(door, "billing", vec![twice], 2).await
+                send_racing(api, "billing", vec![twice], 2).await
             }
             LostReply => vec![send_retrying(buy(strategy)).await],
         };

@@ -1,5 +1,5 @@
-//! A release that was compiled from a clone with CRLF as line ends has stored other checksums. Its data
-//! opens, too.
+//! A release built from a clone with CRLF line endings stored different migration checksums. Its data must
+//! load too.
 
 use testkit::TestDb;
 

@@ -1,4 +1,4 @@
-//! The stored data of a release opens whole.
+//! The data stored by each release loads intact.
 
 use std::fs;
 use std::path::Path;
@@ -19,14 +19,14 @@ use ticketing_types::EventId;
 use tokio_util::sync::CancellationToken;
 
 use super::Release;
-use crate::support::Door;
-use crate::support::client::{LOCK_WAIT, assert_kept, send_retrying};
+use crate::support::ApiClient;
+use crate::support::client::{LOCK_WAIT, assert_audit_passes, send_retrying};
 
 /// A line of `purchases.jsonl`.
 #[derive(Deserialize)]
 struct Recorded {
     request: Value,
-    /// 0 if the shop was killed before it answered.
+    /// 0 if the shop was killed before it responded.
     status: u16,
     answer: String,
     /// The status that the purchase must reach.
@@ -35,53 +35,53 @@ struct Recorded {
 
 pub(super) async fn assert_shop_continues(dir: &Path, config: ShopConfig) {
     let identity = fs::read_to_string(dir.join("lock-node-1/identity")).unwrap();
-    let door = Door::at(&config.ports);
+    let api = ApiClient::at(&config.ports);
     let shop = Shop::start(config, CancellationToken::new()).await.unwrap();
 
-    let cluster = door.retry_at_lock_leader(Method::GET, "/v1/cluster", |request| request).await.body;
+    let cluster = api.retry_at_lock_leader(Method::GET, "/v1/cluster", |request| request).await.body;
     assert!(identity.contains(cluster["cluster_id"].as_str().unwrap()), "another cluster: {cluster}");
     let purchases = recorded(dir);
     assert!(purchases.iter().any(|purchase| purchase.status == 0), "no purchase was interrupted");
     for purchase in &purchases {
-        ends_and_replays(&door, purchase).await;
+        ends_and_replays(&api, purchase).await;
     }
 
     // A stored cart may have more than 10 tickets, and a new one may not.
     let line = json!({"event_id": "gala", "quantity": 6});
     let large = json!({"buyer": "large-cart", "items": [line, line], "card": "card_ok"});
-    send_retrying(door.purchase("new", &large)).await.problem(400, "invalid-request");
-    send_retrying(door.request_on(door.ports().inventory[0], Method::PUT, "/v1/holds/new").json(&large))
+    send_retrying(api.purchase("new", &large)).await.problem(400, "invalid-request");
+    send_retrying(api.request_on(api.ports().inventory[0], Method::PUT, "/v1/holds/new").json(&large))
         .await
         .is(400);
 
     // An old purchase can be cancelled, and an old cancellation does not count for the buyer's limit.
-    let finished = purchase_of(&door, "finished").await;
+    let finished = purchase_of(&api, "finished").await;
     let cancel = format!("/v1/purchases/{}/cancel", finished["id"].as_str().unwrap());
-    assert_eq!(door.post(&cancel, &json!({})).await.is(200).body["status"], "cancelled");
+    assert_eq!(api.post(&cancel, &json!({})).await.is(200).body["status"], "cancelled");
     for (event, status) in [("gala", 201), ("one-each", 201), ("locked", 201), ("one-seat", 409)] {
         let items = json!([{"event_id": event, "quantity": 1}]);
         let order = json!({"buyer": "cancelled", "items": items, "card": "card_ok"});
-        send_retrying(door.purchase(event, &order)).await.is(status);
+        send_retrying(api.purchase(event, &order)).await.is(status);
         // The audit also checks that the new fencing token is not below the stored ones.
-        assert_kept(&door.at_rest(&EventId::parse(event).unwrap()).await);
+        assert_audit_passes(&api.settled_audit(&EventId::parse(event).unwrap()).await);
     }
-    door.assert_shop_passes().await;
-    crate::metrics::assert_sums_fit_the_audits(&door).await;
+    api.assert_shop_passes().await;
+    crate::metrics::assert_sums_fit_the_audits(&api).await;
     shop.stop().await.unwrap();
 }
 
-async fn ends_and_replays(door: &Door, recorded: &Recorded) {
+async fn ends_and_replays(api: &ApiClient, recorded: &Recorded) {
     let buyer = recorded.request["buyer"].as_str().unwrap();
     let ended =
         eventually(DEADLINE, &format!("the purchase of {buyer} to be {}", recorded.ends), async || {
-            Some(purchase_of(door, buyer).await).filter(|purchase| purchase["status"] == recorded.ends)
+            Some(purchase_of(api, buyer).await).filter(|purchase| purchase["status"] == recorded.ends)
         })
         .await;
     assert_eq!(ended["items"], recorded.request["items"]);
 
-    // A purchase that was interrupted during its capture is `completed` a moment before it has an answer.
+    // A purchase interrupted during capture becomes `completed` just before its response is stored.
     let again = eventually(DEADLINE, &format!("an answer for {buyer}"), async || {
-        let again = send_retrying(door.purchase(buyer, &recorded.request)).await;
+        let again = send_retrying(api.purchase(buyer, &recorded.request)).await;
         (again.slug() != "purchase-in-progress").then_some(again)
     })
     .await;
@@ -158,9 +158,8 @@ fn recorded(dir: &Path) -> Vec<Recorded> {
 }
 
 /// Returns the only purchase of a buyer.
-async fn purchase_of(door: &Door, buyer: &str) -> Value {
-    let list =
-        door.request_on(door.ports().checkout[0], Method::GET, &format!("/v1/purchases?buyer={buyer}"));
+async fn purchase_of(api: &ApiClient, buyer: &str) -> Value {
+    let list = api.request_on(api.ports().checkout[0], Method::GET, &format!("/v1/purchases?buyer={buyer}"));
     let list = send_retrying(list).await.is(200).body;
     let [purchase] = list["purchases"].as_array().unwrap().as_slice() else { panic!("{buyer}: {list}") };
     purchase.clone()

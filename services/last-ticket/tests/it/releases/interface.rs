@@ -16,7 +16,7 @@ use crate::support::client::send_retrying;
 
 pub(super) async fn no_route_or_field_is_gone(release: Release) {
     let (documents, shop) = (release.unpack("openapi"), SharedShop::join().await);
-    let ports = shop.door.ports();
+    let ports = shop.api.ports();
     let mut gone = Vec::new();
     for (part, port) in [
         ("boxoffice", ports.front_door),
@@ -26,18 +26,15 @@ pub(super) async fn no_route_or_field_is_gone(release: Release) {
         ("gateway", ports.gateway),
         ("lock-node", ports.lock_clients[0]),
     ] {
-        let then = fs::read_to_string(documents.path().join(format!("{part}.json"))).unwrap();
-        let then = offers(&then.parse().unwrap());
-        assert!(then.iter().any(|offer| offer.contains(" answer.")), "no field of {part} was found");
-        let today = send_retrying(shop.door.request_on(port, Method::GET, "/openapi.json")).await.is(200);
-        gone.extend(then.difference(&offers(&today.body)).map(|offer| format!("{part} {offer}")));
+        let released = fs::read_to_string(documents.path().join(format!("{part}.json"))).unwrap();
+        let released = api_surface(&released.parse().unwrap());
+        assert!(released.iter().any(|item| item.contains(" answer.")), "no field of {part} was found");
+        let current = send_retrying(shop.api.request_on(port, Method::GET, "/openapi.json")).await.is(200);
+        gone.extend(released.difference(&api_surface(&current.body)).map(|item| format!("{part} {item}")));
     }
     let removed = fs::read_to_string(release.file("removed.txt")).unwrap_or_default();
     for line in removed.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
-        assert!(
-            gone.extract_if(.., |offer| offer.starts_with(line)).count() > 0,
-            "it is not removed: {line}"
-        );
+        assert!(gone.extract_if(.., |item| item.starts_with(line)).count() > 0, "it is not removed: {line}");
     }
     assert!(gone.is_empty(), "{gone:#?}");
 }
@@ -48,7 +45,7 @@ pub(super) fn no_flag_or_variable_is_gone(release: Release) {
         let (command, flags) = line.split_once(": ").unwrap();
         let help = output_of(&format!("{command} --help"));
         let words: BTreeSet<_> = help.split([' ', '\n', '[', ']', '=', '.', ',']).collect();
-        // A variable follows its flag.
+        // In `flags.txt`, each variable follows its flag, and counts as replaced if that flag is.
         let mut is_replaced = false;
         for name in flags.split(' ') {
             let exists = words.contains(name.trim_end_matches('='));
@@ -68,7 +65,7 @@ pub(super) fn no_flag_or_variable_is_gone(release: Release) {
 /// Runs a command line, and returns all that it prints.
 fn output_of(line: &str) -> String {
     let (program, args) = line.split_once(' ').unwrap();
-    // The image has these names as links.
+    // The Docker image provides these names as links to `last-ticket`.
     let is_link = ["inventory", "billing", "checkout", "card-gateway", "boxoffice"].contains(&program);
     let file = testkit::binary(if is_link { "last-ticket" } else { program });
     let output = testkit::blocking_command(file).arg0(program).args(args.split(' ')).output().unwrap();
@@ -76,41 +73,41 @@ fn output_of(line: &str) -> String {
 }
 
 /// Lists what an OpenAPI document offers, for example `get /v1/events/{} answer.price.currency`.
-fn offers(document: &Value) -> BTreeSet<String> {
-    let mut offers = BTreeSet::new();
+fn api_surface(document: &Value) -> BTreeSet<String> {
+    let mut surface = BTreeSet::new();
     for (path, methods) in members(&document["paths"]) {
-        // A client does not send the names of the parameters in a path.
+        // Path parameter names never go over the wire, so renaming one is compatible.
         let unnamed: Vec<_> =
             path.split('/').map(|part| if part.starts_with('{') { "{}" } else { part }).collect();
         for (method, operation) in members(methods) {
             let route = format!("{method} {}", unnamed.join("/"));
             let names = elements(&operation["parameters"]).filter_map(|parameter| parameter["name"].as_str());
             let sent = names.filter(|name| !path.contains(&format!("{name}}}")));
-            offers.extend(sent.map(|name| format!("{route} parameter.{}", name.to_lowercase())));
+            surface.extend(sent.map(|name| format!("{route} parameter.{}", name.to_lowercase())));
             let answers = members(&operation["responses"]).map(|(_, answer)| ("answer", answer));
             for (kind, body) in answers.chain([("request", &operation["requestBody"])]) {
                 for (_, content) in members(&body["content"]) {
-                    add_fields(document, &content["schema"], &format!("{route} {kind}"), &mut offers);
+                    add_fields(document, &content["schema"], &format!("{route} {kind}"), &mut surface);
                 }
             }
-            offers.insert(route);
+            surface.insert(route);
         }
     }
-    offers
+    surface
 }
 
 /// Adds the fields of a schema, and the values of its enumerations.
-fn add_fields(document: &Value, schema: &Value, at: &str, offers: &mut BTreeSet<String>) {
-    offers.extend(elements(&schema["enum"]).filter_map(Value::as_str).map(|value| format!("{at}={value}")));
+fn add_fields(document: &Value, schema: &Value, at: &str, surface: &mut BTreeSet<String>) {
+    surface.extend(elements(&schema["enum"]).filter_map(Value::as_str).map(|value| format!("{at}={value}")));
     for (name, field) in members(&schema["properties"]) {
-        offers.insert(format!("{at}.{name}"));
-        add_fields(document, field, &format!("{at}.{name}"), offers);
+        surface.insert(format!("{at}.{name}"));
+        add_fields(document, field, &format!("{at}.{name}"), surface);
     }
     let referenced = schema["$ref"].as_str().and_then(|link| document.pointer(link.strip_prefix('#')?));
     let contained = ["items", "additionalProperties"].into_iter().filter_map(|key| schema.get(key));
     let combined = ["allOf", "oneOf", "anyOf"].into_iter().flat_map(|key| elements(&schema[key]));
     for part in contained.chain(combined).chain(referenced) {
-        add_fields(document, part, at, offers);
+        add_fields(document, part, at, surface);
     }
 }
 

@@ -1,4 +1,4 @@
-//! An upgrade that cannot be finished changes nothing, and one that is interrupted continues.
+//! A rejected upgrade changes nothing, and an interrupted one resumes.
 
 use std::fs;
 use std::path::Path;
@@ -16,21 +16,21 @@ const FIRST: Release = Release("format-1-v0.1.0");
 testkit::for_each_engine! {
     on_postgres: #[thorough::only];
 
-    async fn one_newer_store_keeps_all_stores_as_they_are(db: TestDb) {
+    async fn no_store_is_upgraded_if_one_is_from_a_newer_version(db: TestDb) {
         let (dir, config) = stored_shop(Release("format-2-v0.1.0"), &db).await;
         let identity = dir.path().join("lock-node-3/identity");
         let before = fs::read_to_string(&identity).unwrap();
         let log = files_in(&dir.path().join("lock-node-1/log"));
 
         fs::write(&identity, before.replace("lock-node 4", "lock-node 99")).unwrap();
-        assert_refused(&config, "lock-node 99").await;
+        assert_start_fails(&config, "lock-node 99").await;
         fs::write(&identity, before).unwrap();
 
         // Checkout is the last service that starts.
         let newer = "insert into _sqlx_migrations
             select 99, description, installed_on, success, checksum, execution_time from _sqlx_migrations";
         execute(&config, "checkout", newer).await.unwrap();
-        assert_refused(&config, "a newer version").await;
+        assert_start_fails(&config, "a newer version").await;
 
         for service in ["billing", "checkout"] {
             execute(&config, service, "select * from fence").await.expect_err("it was migrated");
@@ -41,12 +41,12 @@ testkit::for_each_engine! {
 
 testkit::for_each_engine! {
     #[thorough::only]
-    async fn an_upgrade_that_stops_inside_a_database_continues(db: TestDb) {
+    async fn an_upgrade_resumes_after_a_failed_migration(db: TestDb) {
         let (dir, config) = stored_shop(FIRST, &db).await;
-        // The conversion needs this name after it has dropped the old tables. The other stores are converted
-        // by then.
+        // Make the migration fail midway: it creates this table after dropping the old ones. The other stores
+        // are already converted by then.
         execute(&config, "checkout", "create table purchase_of_event (obstacle text)").await.unwrap();
-        assert_refused(&config, "migration failed").await;
+        assert_start_fails(&config, "migration failed").await;
         execute(&config, "checkout", "drop table purchase_of_event").await.unwrap();
         assert_shop_continues(dir.path(), config).await;
     }
@@ -75,7 +75,7 @@ async fn a_lock_node_that_was_killed_after_the_commit_of_its_upgrade_finishes_it
     assert_node_continues(dir.path()).await;
 }
 
-async fn assert_refused(config: &ShopConfig, why: &str) {
+async fn assert_start_fails(config: &ShopConfig, why: &str) {
     let error = Shop::start(config.clone(), CancellationToken::new()).await.unwrap_err();
     assert!(format!("{error:#}").contains(why), "{error:#}");
 }

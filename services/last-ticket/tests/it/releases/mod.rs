@@ -1,12 +1,12 @@
-//! Today's programs against what earlier releases stored and offered. `tests/releases/make` has recorded
-//! that.
+//! Backward compatibility with the data and interfaces of earlier releases.
 //!
-//! To add a release, run `tests/releases/make` with its programs, and add a line at the end of this file.
+//! To add a release, record it by running `tests/releases/make` with its programs, and add a line at the end
+//! of this file.
 
+mod crlf;
 pub(crate) mod data;
 mod interface;
 mod interrupted;
-mod crlf;
 
 use std::path::{Path, PathBuf};
 

@@ -4,20 +4,20 @@ use reqwest::Method;
 use serde_json::json;
 
 use crate::support::SharedShop;
-use crate::support::client::{assert_kept, send_retrying};
+use crate::support::client::{assert_audit_passes, send_retrying};
 
 const JSON: &str = "application/json";
 const BUY: &str = "/v1/purchases";
 
-/// A purchase of one line with this text as its quantity.
+/// Returns a one-item purchase body with this raw JSON as its quantity.
 fn with_quantity(quantity: &str) -> String {
     format!(
         r#"{{"buyer": "bob", "items": [{{"event_id": "show", "quantity": {quantity}}}], "card": "card_ok"}}"#
     )
 }
 
-/// A purchase of one ticket of each of these events.
-fn of(events: &[&str]) -> String {
+/// Returns a purchase body with one ticket for each event.
+fn with_events(events: &[&str]) -> String {
     let lines: Vec<_> = events.iter().map(|event| json!({ "event_id": event, "quantity": 1 })).collect();
     json!({ "buyer": "bob", "items": lines, "card": "card_ok" }).to_string()
 }
@@ -26,29 +26,29 @@ fn with_card(card: &str) -> String {
     format!(r#"{{"buyer": "bob", "items": [{{"event_id": "show", "quantity": 1}}], "card": {card}}}"#)
 }
 
-/// A new event with this text as one of its members.
-fn event_with(member: &str, value: &str) -> String {
-    let mut members = vec![
+/// Returns an event body with one field set to this raw JSON.
+fn event_with(field: &str, value: &str) -> String {
+    let mut fields = vec![
         ("id", r#""refused""#),
         ("name", r#""A show""#),
         ("capacity", "1"),
         ("price", r#"{"amount_minor": 1, "currency": "EUR"}"#),
     ];
-    members.retain(|(name, _)| *name != member);
-    members.push((member, value));
-    let members: Vec<_> = members.iter().map(|(name, value)| format!(r#""{name}": {value}"#)).collect();
-    format!("{{{}}}", members.join(","))
+    fields.retain(|(name, _)| *name != field);
+    fields.push((field, value));
+    let fields: Vec<_> = fields.iter().map(|(name, value)| format!(r#""{name}": {value}"#)).collect();
+    format!("{{{}}}", fields.join(","))
 }
 
-/// Texts that are not a whole number from 1 to 10.
-fn no_quantities() -> Vec<String> {
+/// Returns JSON values that are not integers from 1 to 10.
+fn invalid_quantities() -> Vec<String> {
     let powers = [(1_u64 << 31).to_string(), (1_u64 << 63).to_string(), format!("1{}", "0".repeat(30))];
     let plain = ["0", "-1", "11", "1.5", "\"1\"", "null"];
     plain.into_iter().map(str::to_owned).chain(powers).collect()
 }
 
 /// A request, and the expected error.
-struct Row {
+struct Case {
     method: Method,
     path: &'static str,
     content_type: &'static str,
@@ -58,9 +58,9 @@ struct Row {
     pointer: Option<&'static str>,
 }
 
-/// A purchase with this error.
-fn refused(body: impl Into<String>, status: u16, slug: &'static str) -> Row {
-    Row {
+/// A purchase that must fail with this error.
+fn rejected(body: impl Into<String>, status: u16, slug: &'static str) -> Case {
+    Case {
         method: Method::POST,
         path: BUY,
         content_type: JSON,
@@ -72,65 +72,66 @@ fn refused(body: impl Into<String>, status: u16, slug: &'static str) -> Row {
 }
 
 /// A purchase with an invalid field.
-fn invalid(body: impl Into<String>, pointer: &'static str) -> Row {
-    Row { pointer: Some(pointer), ..refused(body, 400, "invalid-request") }
+fn invalid(body: impl Into<String>, pointer: &'static str) -> Case {
+    Case { pointer: Some(pointer), ..rejected(body, 400, "invalid-request") }
 }
 
-impl Row {
+impl Case {
     fn to(self, method: Method, path: &'static str) -> Self {
         Self { method, path, ..self }
     }
 
-    fn typed(self, content_type: &'static str) -> Self {
+    fn with_content_type(self, content_type: &'static str) -> Self {
         Self { content_type, ..self }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_bad_body_is_refused_where_it_is_wrong() {
+async fn every_invalid_body_is_rejected_with_the_right_error_and_field() {
     let shop = SharedShop::join().await;
-    let door = &shop.door;
+    let api = &shop.api;
     let events = [
-        door.event("show", 10).await,
-        door.event_with("usd", json!({ "price": { "amount_minor": 5000, "currency": "USD" } })).await,
-        door.event_with("dear", json!({ "price": { "amount_minor": i64::MAX, "currency": "EUR" } })).await,
+        api.event("show", 10).await,
+        api.event_with("usd", json!({ "price": { "amount_minor": 5000, "currency": "USD" } })).await,
+        api.event_with("dear", json!({ "price": { "amount_minor": i64::MAX, "currency": "EUR" } })).await,
     ];
 
-    let mut table: Vec<Row> = Vec::new();
-    for bad in no_quantities() {
+    let mut table: Vec<Case> = Vec::new();
+    for bad in invalid_quantities() {
         table.push(invalid(with_quantity(&bad), "/items/0/quantity"));
     }
-    let good = || of(&["show"]);
+    let good = || with_events(&["show"]);
     let megabyte = with_card(&format!("\"{}\"", "c".repeat(1024 * 1024)));
     table.extend([
-        invalid(of(&[]), "/items"),
-        invalid(of(&["show"; 11]), "/items"),
-        invalid(of(&["No Such Id"]), "/items/0/event_id"),
-        invalid(of(&["dear", "dear"]), "/items"), // too much money for 63 bits
-        invalid(of(&["dear", "show"]), "/items"),
+        invalid(with_events(&[]), "/items"),
+        invalid(with_events(&["show"; 11]), "/items"),
+        invalid(with_events(&["No Such Id"]), "/items/0/event_id"),
+        invalid(with_events(&["dear", "dear"]), "/items"), // too much money for 63 bits
+        invalid(with_events(&["dear", "show"]), "/items"),
         invalid(with_card("\"card_gold\""), "/card"),
         invalid(with_card("null"), "/card"),
         invalid(good().replace("bob", ""), "/buyer"),
         invalid(good().replace('}', ""), ""),
         invalid(format!("{} {{}}", good()), ""),
         invalid("", ""),
-        refused("{}", 400, "invalid-request"),
-        refused(of(&["nowhere"]), 422, "unknown-event"),
-        refused(of(&["show", "nowhere"]), 422, "unknown-event"),
-        refused(of(&["show", "usd"]), 422, "mixed-currencies"),
-        refused(megabyte, 413, "body-too-large"),
-        refused(good(), 415, "unsupported-media-type").typed("text/plain"),
-        refused("a=b", 415, "unsupported-media-type").typed("application/x-www-form-urlencoded"),
-        refused(good(), 404, "not-found").to(Method::POST, "/v1/purchase"),
-        refused(good(), 404, "not-found").to(Method::POST, "/v1/purchases/"),
-        refused(good(), 405, "method-not-allowed").to(Method::PUT, BUY),
-        refused("", 405, "method-not-allowed").to(Method::DELETE, "/v1/events/show"),
-        refused("", 404, "purchase-not-found").to(Method::GET, "/v1/purchases/nobody-s"),
-        refused("", 404, "event-not-found").to(Method::GET, "/v1/events/nowhere"),
-        invalid(of(&["show"; 10]).replace(r#""quantity":1"#, r#""quantity":2"#), "/items"), // 20 tickets
-        refused(good(), 404, "not-found").to(Method::PUT, "/v1/holds/mine"),
+        rejected("{}", 400, "invalid-request"),
+        rejected(with_events(&["nowhere"]), 422, "unknown-event"),
+        rejected(with_events(&["show", "nowhere"]), 422, "unknown-event"),
+        rejected(with_events(&["show", "usd"]), 422, "mixed-currencies"),
+        rejected(megabyte, 413, "body-too-large"),
+        rejected(good(), 415, "unsupported-media-type").with_content_type("text/plain"),
+        rejected("a=b", 415, "unsupported-media-type").with_content_type("application/x-www-form-urlencoded"),
+        rejected(good(), 404, "not-found").to(Method::POST, "/v1/purchase"),
+        rejected(good(), 404, "not-found").to(Method::POST, "/v1/purchases/"),
+        rejected(good(), 405, "method-not-allowed").to(Method::PUT, BUY),
+        rejected("", 405, "method-not-allowed").to(Method::DELETE, "/v1/events/show"),
+        rejected("", 404, "purchase-not-found").to(Method::GET, "/v1/purchases/nobody-s"),
+        rejected("", 404, "event-not-found").to(Method::GET, "/v1/events/nowhere"),
+        // 20 tickets in total.
+        invalid(with_events(&["show"; 10]).replace(r#""quantity":1"#, r#""quantity":2"#), "/items"),
+        rejected(good(), 404, "not-found").to(Method::PUT, "/v1/holds/mine"),
     ]);
-    for (member, bad, pointer) in [
+    for (field, bad, pointer) in [
         ("capacity", "0", "/capacity"),
         ("capacity", "-1", "/capacity"),
         ("capacity", "1000000000", "/capacity"),
@@ -141,13 +142,13 @@ async fn every_bad_body_is_refused_where_it_is_wrong() {
         ("price", r#"{"amount_minor": -1, "currency": "EUR"}"#, "/price"),
         ("price", r#"{"amount_minor": 1, "currency": "EURO"}"#, "/price/currency"),
     ] {
-        table.push(invalid(event_with(member, bad), pointer).to(Method::POST, "/v1/events"));
+        table.push(invalid(event_with(field, bad), pointer).to(Method::POST, "/v1/events"));
     }
 
     for (at, row) in table.into_iter().enumerate() {
         let start = &row.body[..row.body.len().min(120)];
         let case = format!("{} {} {} {start}", row.method, row.path, row.content_type);
-        let request = door.request(row.method, row.path).header("idempotency-key", format!("row-{at}"));
+        let request = api.request(row.method, row.path).header("idempotency-key", format!("row-{at}"));
         let request = request.header("content-type", row.content_type).body(row.body);
         let reply = send_retrying(request).await;
         assert_eq!((reply.status, reply.slug()), (row.status, row.slug), "{case}: {}", reply.body);
@@ -157,43 +158,43 @@ async fn every_bad_body_is_refused_where_it_is_wrong() {
         reply.problem(row.status, row.slug);
     }
     for event in &events {
-        door.assert_untouched(event).await;
+        api.assert_untouched(event).await;
     }
-    door.get("/v1/events/refused").await.problem(404, "event-not-found");
+    api.get("/v1/events/refused").await.problem(404, "event-not-found");
     // The key of an invalid request can be used again.
-    let request = door.request(Method::POST, BUY).header("idempotency-key", "row-0");
+    let request = api.request(Method::POST, BUY).header("idempotency-key", "row-0");
     send_retrying(request.header("content-type", JSON).body(good())).await.is(201);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn two_lines_of_one_event_are_one_wish() {
+async fn two_items_for_one_event_are_checked_as_their_sum() {
     let shop = SharedShop::join().await;
-    let door = &shop.door;
-    let event = door.event("small", 5).await;
+    let api = &shop.api;
+    let event = api.event("small", 5).await;
     let lines = |a: u32, b: u32| {
         json!({ "buyer": "bob", "card": "card_ok", "items": [
             { "event_id": "small", "quantity": a }, { "event_id": "small", "quantity": b }
         ] })
     };
-    let short = send_retrying(door.purchase("six", &lines(3, 3))).await.problem(409, "sold-out");
+    let short = send_retrying(api.purchase("six", &lines(3, 3))).await.problem(409, "sold-out");
     assert_eq!(
         short.body["lines"],
         json!([
             { "event_id": "small", "requested": 6, "available": 5, "may_return": false }
         ])
     );
-    door.assert_untouched(&event).await;
+    api.assert_untouched(&event).await;
 
-    let sold = send_retrying(door.purchase("five", &lines(2, 3))).await.is(201);
+    let sold = send_retrying(api.purchase("five", &lines(2, 3))).await.is(201);
     assert_eq!(sold.body["tickets"].as_array().map(Vec::len), Some(5));
-    let audit = door.at_rest(&event).await;
-    assert_kept(&audit);
+    let audit = api.settled_audit(&event).await;
+    assert_audit_passes(&audit);
     assert_eq!((audit.sold, audit.charged), (5, 1));
 
-    let limited = door.event_with("limited", json!({ "max_per_buyer": 4 })).await;
+    let limited = api.event_with("limited", json!({ "max_per_buyer": 4 })).await;
     let five = json!({ "buyer": "bob", "card": "card_ok", "items": [
         { "event_id": "limited", "quantity": 2 }, { "event_id": "limited", "quantity": 3 }
     ] });
-    send_retrying(door.purchase("limit", &five)).await.problem(422, "limit-reached");
-    door.assert_untouched(&limited).await;
+    send_retrying(api.purchase("limit", &five)).await.problem(422, "limit-reached");
+    api.assert_untouched(&limited).await;
 }

@@ -1,4 +1,4 @@
-//! The header `Ignored-Input` names what a request has sent without an effect, and nothing else.
+//! The `Ignored-Input` response header lists exactly the parts of a request that had no effect.
 
 use reqwest::Method;
 use serde_json::json;
@@ -23,45 +23,45 @@ async fn unknown_parameters_are_named_within_the_limits() {
         (long.as_str(), Some(shortened.as_str())),
         ("/buy?lang=es", None),
     ] {
-        assert_eq!(shop.door.get(path).await.is(200).header(HEADER), named, "{path}");
+        assert_eq!(shop.api.get(path).await.is(200).header(HEADER), named, "{path}");
     }
 }
 
 #[tokio::test]
 async fn unknown_fields_are_named_and_the_request_is_executed() {
     let shop = SharedShop::join().await;
-    let door = &shop.door;
+    let api = &shop.api;
     let event = json!({ "id": "ignored", "name": "Gala", "capacity": 5, "maxPerBuyer": 2,
         "price": { "amount_minor": 1, "currency": "EUR", "a/b": {} }, "resell": true });
     assert_eq!(
-        door.post("/v1/events?dry", &event).await.is(201).header(HEADER),
+        api.post("/v1/events?dry", &event).await.is(201).header(HEADER),
         Some("?dry, /price/a~1b, /resell")
     );
 
     let mut order = cart("ignacio", "card_ok", &["ignored"]);
-    let sale = send_retrying(door.purchase("usual", &order)).await.is(201);
+    let sale = send_retrying(api.purchase("usual", &order)).await.is(201);
     assert_eq!(sale.header(HEADER), None);
     order["items"][0]["seat"] = json!("A1");
     for (key, status) in [("new", 201), ("usual", 201), ("over-the-limit", 422)] {
         assert_eq!(
-            send_retrying(door.purchase(key, &order)).await.is(status).header(HEADER),
+            send_retrying(api.purchase(key, &order)).await.is(status).header(HEADER),
             Some("/items/0/seat"),
             "{key}"
         );
     }
 
     let cancel = format!("/v1/purchases/{}/cancel", sale.body["id"].as_str().unwrap());
-    assert_eq!(door.post(&cancel, &json!({ "quantity": 1 })).await.header(HEADER), Some("body"));
-    assert_eq!(door.cancel(&sale.body["id"]).await.header(HEADER), None);
+    assert_eq!(api.post(&cancel, &json!({ "quantity": 1 })).await.header(HEADER), Some("body"));
+    assert_eq!(api.cancel(&sale.body["id"]).await.header(HEADER), None);
 }
 
 #[tokio::test]
 async fn a_header_that_a_client_relies_on_is_named_unless_the_route_reads_it() {
     let shop = SharedShop::join().await;
-    let door = &shop.door;
-    door.event("relied-on", 5).await;
-    let buy = || door.purchase("k", &cart("ines", "card_ok", &["relied-on"]));
-    let post = |path| door.request(Method::POST, path);
+    let api = &shop.api;
+    api.event("relied-on", 5).await;
+    let buy = || api.purchase("k", &cart("ines", "card_ok", &["relied-on"]));
+    let post = |path| api.request(Method::POST, path);
     let fault = "inventory.after-hold=delay=1ms";
     for (request, named) in [
         (buy().header("Lock-Strategy", "raft").header("Fault", fault), None),
@@ -84,8 +84,8 @@ async fn a_header_that_a_client_relies_on_is_named_unless_the_route_reads_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shop_without_faults_says_that_it_has_ignored_one() {
     let shop = AllInOne::with(|config| config.no_faults = true).await;
-    shop.door.event("calm", 5).await;
-    let buy = || shop.door.purchase("k", &cart("ines", "card_ok", &["calm"]));
+    shop.api.event("calm", 5).await;
+    let buy = || shop.api.purchase("k", &cart("ines", "card_ok", &["calm"]));
     let with_fault = buy().header("Fault", "inventory.after-hold=error=503").header("Prefer", "wait=1");
     assert_eq!(send_retrying(with_fault).await.is(201).header(HEADER), Some("prefer, fault"));
     assert_eq!(send_retrying(buy()).await.is(201).header(HEADER), None);
@@ -93,9 +93,9 @@ async fn a_shop_without_faults_says_that_it_has_ignored_one() {
 }
 
 #[tokio::test]
-async fn each_route_names_an_unknown_parameter_and_names_or_refuses_an_unknown_field() {
+async fn each_route_names_an_unknown_parameter_and_names_or_rejects_an_unknown_field() {
     let shop = SharedShop::join().await;
-    let document = shop.door.get("/openapi.json").await.body;
+    let document = shop.api.get("/openapi.json").await.body;
     for (path, operations) in document["paths"].as_object().unwrap() {
         for (method, operation) in operations.as_object().unwrap() {
             let mut body = operation["requestBody"]["content"]["application/json"]["example"].clone();
@@ -104,8 +104,8 @@ async fn each_route_names_an_unknown_parameter_and_names_or_refuses_an_unknown_f
             let path = path.replace("{point}", "inventory.after-hold").replace("{name}", "inventory.ana");
             let path = path.replace(['{', '}'], "") + "?odd=1";
             let method: Method = method.to_uppercase().parse().unwrap();
-            // Not `send`: the body of a stream has no end.
-            let response = shop.door.request(method.clone(), &path).json(&body).send().await.unwrap();
+            // Avoid the `send` helper: it reads the whole body, and an event stream never ends.
+            let response = shop.api.request(method.clone(), &path).json(&body).send().await.unwrap();
             let named = response.headers().get(HEADER).expect(&path).clone();
             let expected = if !reads_body {
                 "?odd, body"

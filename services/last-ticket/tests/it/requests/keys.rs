@@ -5,19 +5,19 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
 use crate::support::SharedShop;
-use crate::support::client::{assert_kept, send_retrying};
+use crate::support::client::{assert_audit_passes, send_retrying};
 
 /// One ticket for the event `headers`.
-fn wish() -> Value {
+fn valid_order() -> Value {
     json!({ "buyer": "bob", "items": [{ "event_id": "headers", "quantity": 1 }], "card": "card_ok" })
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_bad_header_is_refused() {
+async fn every_bad_header_is_rejected() {
     let shop = SharedShop::join().await;
-    let door = &shop.door;
-    let event = door.event("headers", 10).await;
-    let bare = || door.request(Method::POST, "/v1/purchases").json(&wish());
+    let api = &shop.api;
+    let event = api.event("headers", 10).await;
+    let bare = || api.request(Method::POST, "/v1/purchases").json(&valid_order());
     let with_key =
         |key: &str| bare().header("idempotency-key", HeaderValue::from_bytes(key.as_bytes()).unwrap());
     let invalid = "idempotency-key-invalid";
@@ -43,24 +43,26 @@ async fn every_bad_header_is_refused() {
         assert_eq!((reply.status, reply.slug()), (400, slug), "{case}: {}", reply.body);
         if slug == "unknown-strategy" {
             let known = reply.body["known"].as_array().expect("a list");
-            assert!(known.contains(&json!("raft")) && known.contains(&json!("none")), "{}", reply.body);
+            assert!(known.contains(&json!("raft")), "{}", reply.body);
+            assert!(known.contains(&json!("none")), "{}", reply.body);
         }
         reply.problem(400, slug);
     }
-    door.assert_untouched(&event).await;
+    api.assert_untouched(&event).await;
 
     // The longest key is valid, and quotes are not part of it.
     let longest = "k".repeat(255);
     let first = send_retrying(with_key(&longest)).await.is(201);
     let again = send_retrying(with_key(&format!("\"{longest}\""))).await.is(201);
-    assert_eq!((again.header("idempotent-replayed"), &again.body), (Some("true"), &first.body));
+    assert_eq!(again.header("idempotent-replayed"), Some("true"));
+    assert_eq!(again.body, first.body);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_key_stands_for_one_order_of_one_buyer() {
+async fn a_key_identifies_one_order_per_buyer() {
     let shop = SharedShop::join().await;
-    let door = &shop.door;
-    let event = door.event("keys", 20).await;
+    let api = &shop.api;
+    let event = api.event("keys", 20).await;
     let order = |buyer: &str, quantity: u32, card: &str| {
         json!({
             "buyer": buyer,
@@ -68,11 +70,11 @@ async fn a_key_stands_for_one_order_of_one_buyer() {
             "card": card
         })
     };
-    let buy = |key: &str, body: Value| send_retrying(door.purchase(key, &body));
+    let buy = |key: &str, body: Value| send_retrying(api.purchase(key, &body));
 
     // While the first purchase is in progress.
-    let stop = door.breakpoint("checkout.after-hold").await;
-    let first = tokio::spawn(send_retrying(stop.holds(door.purchase("k", &order("bob", 1, "card_ok")))));
+    let stop = api.breakpoint("checkout.after-hold").await;
+    let first = tokio::spawn(send_retrying(stop.holds(api.purchase("k", &order("bob", 1, "card_ok")))));
     stop.reached_by(1).await;
     buy("k", order("bob", 2, "card_ok")).await.problem(422, "idempotency-key-reused");
     let running = buy("k", order("bob", 1, "card_ok")).await.problem(409, "purchase-in-progress");
@@ -99,7 +101,7 @@ async fn a_key_stands_for_one_order_of_one_buyer() {
     assert_eq!(again.header("idempotent-replayed"), Some("true"));
     buy("d2", order("bob", 1, "card_ok")).await.is(201);
 
-    let audit = door.at_rest(&event).await;
-    assert_kept(&audit);
+    let audit = api.settled_audit(&event).await;
+    assert_audit_passes(&audit);
     assert_eq!((audit.sold, audit.charged, audit.purchases.declined), (3, 3, 1));
 }

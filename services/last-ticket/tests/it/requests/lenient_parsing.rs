@@ -1,4 +1,4 @@
-//! A request as people write it has the result of the clean form, or is refused with the cause.
+//! Hand-typed variations of a request are either normalized or rejected with the reason.
 
 use serde_json::{Value, json};
 use ticketing_types::context::FAULT_POINTS;
@@ -18,17 +18,17 @@ fn order(buyer: &str, event: &Value) -> Value {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_spellings_are_the_same_event_and_the_same_buyer() {
     let shop = SharedShop::join().await;
-    let door = &shop.door;
+    let api = &shop.api;
     let event = json!({
         "name": "Gala",
         "capacity": 5,
         "maxPerBuyer": 1,
         "price": { "amount_minor": 1, "currency": "eur" }
     });
-    let event = door.post("/v1/events", &event).await.is(201).body;
+    let event = api.post("/v1/events", &event).await.is(201).body;
     assert_eq!((&event["price"]["currency"], &event["max_per_buyer"]), (&json!("EUR"), &json!(1)));
 
-    let buy = |key, buyer| door.purchase(key, &order(buyer, &event["id"])).header("lock-strategy", "Raft");
+    let buy = |key, buyer| api.purchase(key, &order(buyer, &event["id"])).header("lock-strategy", "Raft");
     let first = send_retrying(buy("k", "José").header("fault", "inventory.after-hold=delay=0.01s"))
         .await
         .is(201)
@@ -40,13 +40,14 @@ async fn other_spellings_are_the_same_event_and_the_same_buyer() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_would_be_misread_is_refused_with_its_cause() {
+async fn input_that_would_be_misread_is_rejected_with_the_reason() {
     let shop = SharedShop::join().await;
-    let (door, event) = (&shop.door, shop.door.event("gala", 5).await);
+    let api = &shop.api;
+    let event = shop.api.event("gala", 5).await;
     let with = |field: &str, value: &str| {
         let mut order = order("ana", &json!(event));
         order[field] = json!(value);
-        door.purchase("k", &order)
+        api.purchase("k", &order)
     };
     for (request, cause) in [
         (with("strategy", "none"), "Lock-Strategy"),
@@ -60,9 +61,9 @@ async fn what_would_be_misread_is_refused_with_its_cause() {
         let refusal = send_retrying(request).await.problem(400, "invalid-request").body;
         assert!(refusal["detail"].as_str().unwrap().contains(cause), "{refusal}");
     }
-    door.assert_untouched(&event).await;
+    api.assert_untouched(&event).await;
 
-    let faults = door.get("/v1/faults").await.body;
+    let faults = api.get("/v1/faults").await.body;
     let points = faults["points"].as_array().unwrap().iter().map(|point| point["point"].as_str().unwrap());
     let of_the_shop = points.filter(|point| !point.starts_with("raft.") && !point.starts_with("lock."));
     assert_eq!(Vec::from_iter(of_the_shop), FAULT_POINTS);

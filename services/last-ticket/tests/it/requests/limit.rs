@@ -4,9 +4,9 @@
 use serde_json::json;
 use ticketing_types::{Buyer, Strategy};
 
+use crate::support::client::assert_audit_passes;
 use crate::support::crowd::outcomes;
-use crate::support::client::assert_kept;
-use crate::support::{Crowd, Manner, SharedShop, order};
+use crate::support::{Crowd, RetryPolicy, SharedShop, order};
 
 const PURCHASES: u32 = 30;
 
@@ -15,20 +15,19 @@ async fn thirty_purchases_at_once_do_not_pass_a_limit_of_two() {
     let shop = SharedShop::join().await;
     for strategy in [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic] {
         let id = format!("limited-{strategy}");
-        let event = shop.door.event_with(&id, json!({ "capacity": 100, "max_per_buyer": 2 })).await;
+        let event = shop.api.event_with(&id, json!({ "capacity": 100, "max_per_buyer": 2 })).await;
         let orders = (0..PURCHASES).map(|index| buyers::Order {
             idempotency_key: format!("{id}-{index}"),
             buyer: Buyer::parse("greedy").unwrap(),
             ..order(strategy, "limit", index, &[(&event, 1)])
         });
-        let records =
-            Crowd::release(&shop.door.shop, orders.collect(), Manner::RetryAfterStall).records().await;
+        let records = Crowd::start(&shop.api.shop, orders.collect(), RetryPolicy::AfterStall).records().await;
         let outcomes = outcomes(&records);
         // No seat is released here, so the two that fit are sold.
         assert_eq!(outcomes.get("201"), Some(&2), "{strategy}: {outcomes:?}");
         assert_eq!(outcomes.get("422 limit-reached"), Some(&28), "{strategy}: {outcomes:?}");
-        let audit = shop.door.at_rest(&event).await;
-        assert_kept(&audit);
+        let audit = shop.api.settled_audit(&event).await;
+        assert_audit_passes(&audit);
         assert_eq!((audit.sold, audit.charged), (2, 2), "{strategy}");
     }
 }

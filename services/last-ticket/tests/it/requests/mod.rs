@@ -4,12 +4,12 @@
 //! | file | what it tests |
 //! |---|---|
 //! | [`bad_input`] | invalid requests |
-//! | [`lenient_parsing`] | requests as people write them |
+//! | [`lenient_parsing`] | hand-typed variations of a request |
 //! | [`ignored_input`] | parameters and fields that the shop does not know |
-//! | [`conventions`] | `Location`, and the list that does not exist |
+//! | [`conventions`] | the `Location` and `Allow` headers |
 //! | [`keys`] | the `Idempotency-Key` |
 //! | [`carts`] | carts with the same events in opposite orders |
-//! | [`limit`] | one buyer, many purchases, a limit |
+//! | [`limit`] | the per-buyer limit under concurrent purchases |
 //! | [`advice`] | errors that say what to do next |
 //! | [`statements`] | refunds on card statements |
 //! | [`openapi_files`], [`openapi_examples`] | the OpenAPI documents and their examples |
@@ -20,8 +20,8 @@ mod carts;
 mod conventions;
 mod ignored_input;
 mod keys;
+mod lenient_parsing;
 mod limit;
 mod openapi_examples;
 mod openapi_files;
 mod statements;
-mod lenient_parsing;

@@ -56,9 +56,9 @@ fn each_example_purchase_has_the_status_that_its_response_implies() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_example_audit_is_that_of_a_real_sale() {
     let shop = SharedShop::join().await;
-    let event = shop.door.event("as-documented", 100).await;
-    send_retrying(shop.door.purchase("k", &cart("documented", "card_ok", &["as-documented"]))).await.is(201);
-    let mut real = json!(shop.door.at_rest(&event).await);
+    let event = shop.api.event("as-documented", 100).await;
+    send_retrying(shop.api.purchase("k", &cart("documented", "card_ok", &["as-documented"]))).await.is(201);
+    let mut real = json!(shop.api.settled_audit(&event).await);
 
     let example = &read("boxoffice")["components"]["schemas"]["AuditReport"]["example"];
     // The fencing tokens depend on the other tests, and on stalls.
@@ -109,7 +109,7 @@ fn examples(node: &Value) -> Vec<&Value> {
     named.chain(items(&node["examples"])).chain(node.get("example")).collect()
 }
 
-/// Validates the JSON Schema keywords that our examples meet, and also rejects undocumented fields.
+/// Validates the JSON Schema keywords that our examples need, and also rejects undocumented fields.
 fn is_valid(document: &Value, schema: &Value, value: &Value) -> bool {
     let size = match value {
         Value::String(text) => Some(text.chars().count() as f64),

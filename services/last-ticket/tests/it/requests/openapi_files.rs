@@ -15,7 +15,7 @@ const UPDATE: &str = "UPDATE_OPENAPI=1 cargo test --workspace --test it openapi_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_service_serves_the_document_in_its_file() {
     let shop = SharedShop::join().await;
-    let ports = shop.door.ports();
+    let ports = shop.api.ports();
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/openapi");
     for (service, port) in [
         ("boxoffice", ports.front_door),
@@ -26,8 +26,8 @@ async fn each_service_serves_the_document_in_its_file() {
         ("lock-node", ports.lock_clients[0]),
     ] {
         let mut served =
-            send_retrying(shop.door.request_on(port, Method::GET, "/openapi.json")).await.is(200).body;
-        // This is the address of the running shop.
+            send_retrying(shop.api.request_on(port, Method::GET, "/openapi.json")).await.is(200).body;
+        // `servers` holds the shop's address, which differs between runs.
         served.as_object_mut().unwrap().remove("servers");
         served.sort_all_objects();
 

@@ -8,17 +8,17 @@ use crate::support::client::{cart, send_retrying};
 #[tokio::test]
 async fn a_statement_shows_the_sum_of_its_buyers_refunds() {
     let shop = SharedShop::join().await;
-    let event = shop.door.event("refunds", 4).await;
-    let buy = |buyer, key| send_retrying(shop.door.purchase(key, &cart(buyer, "card_ok", &["refunds"])));
+    let event = shop.api.event("refunds", 4).await;
+    let buy = |buyer, key| send_retrying(shop.api.purchase(key, &cart(buyer, "card_ok", &["refunds"])));
     buy("paying", "kept").await.is(201);
     buy("refunded", "kept").await.is(201);
     for key in ["first", "second"] {
         let purchase = buy("refunded", key).await.is(201);
-        shop.door.cancel(&purchase.body["id"]).await;
+        shop.api.cancel(&purchase.body["id"]).await;
     }
-    shop.door.at_rest(&event).await;
+    shop.api.settled_audit(&event).await;
 
-    let statements = &shop.door.get("/v1/audit/refunds/statements").await.is(200).body["statements"];
+    let statements = &shop.api.get("/v1/audit/refunds/statements").await.is(200).body["statements"];
     let price = json!({"amount_minor": 4900, "currency": "EUR"});
     assert_eq!(statements[0], json!({"buyer": "paying", "charges": [price]}));
     assert_eq!(statements[1]["charges"], json!([price, price, price]));

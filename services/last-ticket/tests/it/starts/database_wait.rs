@@ -8,7 +8,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-use super::refusal;
+use super::startup_error;
 
 fn command(service: &str, url: &str) -> Command {
     let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
@@ -27,14 +27,14 @@ async fn line_with(text: &str, output: impl AsyncRead + Unpin) -> String {
     }
 }
 
-/// Starts a service, and returns it when it has said that it waits.
+/// Starts a service, and returns it with its "waiting for PostgreSQL" log line.
 async fn waiting(service: &str, url: &str) -> (Child, String) {
     let mut child = command(service, url).spawn().unwrap();
     let line = line_with("waiting for PostgreSQL", child.stderr.as_mut().unwrap()).await;
     (child, line)
 }
 
-/// Answers one login as a server does during its start, which is too short to meet reliably.
+/// Rejects one login as PostgreSQL does while starting up. The real phase is too short to hit reliably.
 async fn answer_starting_up(mut client: TcpStream) -> std::io::Result<()> {
     const FIELDS: &[u8] = b"SFATAL\0C57P03\0Mthe database system is starting up\0\0";
     let mut login = vec![0; client.read_u32().await? as usize - 4];
@@ -44,7 +44,7 @@ async fn answer_starting_up(mut client: TcpStream) -> std::io::Result<()> {
 
 #[thorough::only]
 #[tokio::test]
-async fn a_service_starts_when_its_server_has_started() {
+async fn a_service_waits_until_its_database_server_has_started() {
     let Some(db) = testkit::postgres().await else { return };
     let (address, server) = (format!("127.0.0.1:{}", free_ports(1)[0]), db.host().to_owned());
     let (mut gateway, _) =
@@ -71,23 +71,26 @@ async fn the_wait_names_the_server_and_ends_at_sigterm_or_at_its_limit() {
     for (service, host) in [("inventory", &closed), ("billing", &unknown), ("checkout", &closed)] {
         let url = format!("postgres://me:QZX@{host}/shop");
         let (mut child, line) = waiting(service, &url).await;
-        assert!(line.contains(host) && line.contains("120s") && !line.contains("QZX"), "{line}");
+        assert!(line.contains(host), "{line}");
+        assert!(line.contains("120s"), "{line}");
+        assert!(!line.contains("QZX"), "{line}");
         testkit::signal(child.id().unwrap(), "TERM");
         assert!(timeout(DEADLINE, child.wait()).await.unwrap().unwrap().success());
 
-        let why = refusal(command(service, &url).env("DATABASE_WAIT_MS", "1")).await;
-        assert!(why.contains("not available within 1ms") && !why.contains("QZX"), "{why}");
+        let why = startup_error(command(service, &url).env("DATABASE_WAIT_MS", "1")).await;
+        assert!(why.contains("not available within 1ms"), "{why}");
+        assert!(!why.contains("QZX"), "{why}");
     }
 }
 
 #[thorough::only]
 #[tokio::test]
-async fn a_refused_login_or_a_malformed_url_fails_without_a_wait() {
+async fn a_rejected_login_or_a_malformed_url_fails_without_a_wait() {
     let Some(db) = testkit::postgres().await else { return };
     let stranger = format!("postgres://stranger:wrong@{}/shop", db.host());
     for (url, cause) in [(stranger, "\"stranger\""), (format!("{}?sslmode=on", db.url()), "sslmode must be")]
     {
-        let why = refusal(&mut command("gateway", &url)).await;
+        let why = startup_error(&mut command("gateway", &url)).await;
         assert!(why.contains(cause), "{why}");
     }
 }

@@ -3,25 +3,26 @@
 use sqlx_postgres::PgPool;
 use testkit::{DEADLINE, eventually};
 
-use super::{buy, refusal};
-use crate::support::{Door, free_ports, program};
+use super::{buy, startup_error};
+use crate::support::{ApiClient, free_ports, program};
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_second_shop_is_refused_until_the_first_one_has_ended() {
+async fn a_second_shop_is_rejected_until_the_first_one_has_ended() {
     const LOCKS: &str = "select from pg_locks join pg_database on oid = database
         where datname = current_database() and locktype = 'advisory' and mode = 'ShareLock' having count(*) = 4";
     let Some(db) = testkit::postgres().await else { return };
-    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let dir = tempfile::tempdir().unwrap();
+    let ports = free_ports();
     let command = |folder: &str, ports: &_| {
         let mut command = program::command(&dir.path().join(folder), ports);
         command.env("DATABASE_URL", db.url());
         command
     };
     let mut first = program::spawn(command("first", &ports), &ports).await;
-    Door::at(&ports).event("gala", 10).await;
+    ApiClient::at(&ports).event("gala", 10).await;
 
-    // A copy of a data folder has the same id of its lock cluster.
+    // A copied data folder has the same lock cluster id, but must also be rejected.
     first.kill().await;
     assert!(
         testkit::command("cp")
@@ -34,7 +35,7 @@ async fn a_second_shop_is_refused_until_the_first_one_has_ended() {
     );
     let mut first = program::spawn(command("first", &ports), &ports).await;
 
-    // As after a restart of the server, or a switchover.
+    // Drop all connections, as a server restart or switchover would.
     db.end_sessions().await;
     let inventory = PgPool::connect(&db.url_for("inventory")).await.unwrap();
     eventually(DEADLINE, "two locks of each instance", async || {
@@ -43,7 +44,7 @@ async fn a_second_shop_is_refused_until_the_first_one_has_ended() {
     .await;
 
     let refuses = async |folder: &str| {
-        let why = refusal(&mut command(folder, &free_ports())).await;
+        let why = startup_error(&mut command(folder, &free_ports())).await;
         assert!(why.contains("another shop is running on this database"), "{why}");
     };
     tokio::join!(refuses("second"), refuses("copy"));
@@ -51,5 +52,5 @@ async fn a_second_shop_is_refused_until_the_first_one_has_ended() {
     // To the database, this is a shop that has lost its lock data.
     first.kill().await;
     let _second = program::spawn(command("second", &ports), &ports).await;
-    buy(&Door::at(&ports), "ana").await;
+    buy(&ApiClient::at(&ports), "ana").await;
 }

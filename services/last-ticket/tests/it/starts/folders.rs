@@ -8,11 +8,11 @@ use last_ticket::Ports;
 use lock_node::{Node, NodeConfig};
 use ticketing_types::EventId;
 
-use super::{buy, refusal};
-use crate::support::client::assert_kept;
-use crate::support::program::{self};
-use crate::support::console::Started;
-use crate::support::{Door, free_ports};
+use super::{buy, startup_error};
+use crate::support::client::assert_audit_passes;
+use crate::support::console::ShopConsole;
+use crate::support::program;
+use crate::support::{ApiClient, free_ports};
 
 async fn shell(script: &str, dir: &Path) {
     let status = testkit::command("sh").args(["-ec", script]).current_dir(dir).status().await.unwrap();
@@ -21,28 +21,31 @@ async fn shell(script: &str, dir: &Path) {
 
 /// Starts a shop, sells one ticket of a new event, and kills the shop.
 async fn sell_one(dir: &Path, ports: &Ports) {
-    let (door, mut shop) = (Door::at(ports), program::start(dir, ports).await);
-    let event = door.event("gala", 10).await;
-    buy(&door, "ana").await;
-    door.at_rest(&event).await;
+    let api = ApiClient::at(ports);
+    let mut shop = program::start(dir, ports).await;
+    let event = api.event("gala", 10).await;
+    buy(&api, "ana").await;
+    api.settled_audit(&event).await;
     shop.kill().await;
 }
 
-/// Gives a node the folder that it has after a start without the other nodes.
+/// Creates the data folder of a member that started without its peers, and so never joined a cluster.
 async fn start_alone(id: u64, dir: &Path) {
     let member = format!("{id}=127.0.0.1:0,127.0.0.1:0").parse().unwrap();
     let config = NodeConfig::member(id, &[member], dir.join(format!("lock-node-{id}"))).unwrap();
     Node::start(NodeConfig { bootstrap: false, ..config }).await.unwrap().shutdown().await;
 }
 
-/// Runs the command that the error offers, and checks that the shop then sells and has kept its ticket.
+/// Runs the command that the error suggests, and checks that the shop then sells and still has the earlier
+/// sale.
 async fn follow_advice(error: &str, dir: &Path, ports: &Ports) {
     let command = error.lines().find(|line| line.trim().starts_with("rm ")).expect(error);
     shell(command, dir.parent().unwrap()).await;
-    let (door, mut shop) = (Door::at(ports), program::start(dir, ports).await);
-    buy(&door, "ben").await;
-    let audit = door.at_rest(&EventId::parse("gala").unwrap()).await;
-    assert_kept(&audit);
+    let api = ApiClient::at(ports);
+    let mut shop = program::start(dir, ports).await;
+    buy(&api, "ben").await;
+    let audit = api.settled_audit(&EventId::parse("gala").unwrap()).await;
+    assert_audit_passes(&audit);
     assert_eq!((audit.sold, audit.charged), (2, 2));
     shop.kill().await;
 }
@@ -51,8 +54,8 @@ async fn follow_advice(error: &str, dir: &Path, ports: &Ports) {
 async fn lost_databases(dir: &Path, ports: &Ports) -> Vec<String> {
     // The shop logs its warnings before it starts a member.
     let mut command = program::command(dir, ports);
-    let mut shop = Started::as_it_is(command.env("RUST_LOG", "warn,lock_node::node=info")).await;
-    let log = shop.warnings_until("member of the lock cluster started").await;
+    let mut shop = ShopConsole::start(command.env("RUST_LOG", "warn,lock_node::node=info")).await;
+    let log = shop.read_log_until("member of the lock cluster started").await;
     shop.kill().await;
     let named = log.lines().filter_map(|line| line.split_once(" is missing or empty"));
     named
@@ -67,7 +70,8 @@ async fn lost_databases(dir: &Path, ports: &Ports) -> Vec<String> {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_database_is_named_only_if_another_one_has_sales() {
-    let (temp, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let temp = tempfile::tempdir().unwrap();
+    let ports = free_ports();
     let dir = temp.path();
     assert_eq!(lost_databases(dir, &ports).await, [""; 0], "a new folder");
     shell("rm checkout.db*", dir).await;
@@ -81,7 +85,8 @@ async fn a_lost_database_is_named_only_if_another_one_has_sales() {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_lock_folder_is_named_and_the_advice_works() {
-    let (temp, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let temp = tempfile::tempdir().unwrap();
+    let ports = free_ports();
     let dir = temp.path().join("ana's shop");
     sell_one(&dir, &ports).await;
     shell("mkdir ../copy; cp -R lock-node-* ../copy", &dir).await;
@@ -103,9 +108,10 @@ async fn a_lost_lock_folder_is_named_and_the_advice_works() {
         ("rm -r lock-node-1", "lock-node-1 is missing"),
     ] {
         shell(&format!("rm -rf lock-node-*; cp -R ../copy/* .; {damage}"), &dir).await;
-        error = refusal(&mut program::command(&dir, &ports)).await;
+        error = startup_error(&mut program::command(&dir, &ports)).await;
         assert!(error.contains(problem), "{damage}: {error}");
-        assert!(error.contains("rm -rf") && !error.contains("lockctl members"), "{damage}: {error}");
+        assert!(error.contains("rm -rf"), "{damage}: {error}");
+        assert!(!error.contains("lockctl members"), "{damage}: {error}");
     }
     assert!(!dir.join("lock-node-1").exists(), "the folder can be put back");
     follow_advice(&error, &dir, &ports).await;
@@ -113,8 +119,9 @@ async fn a_lost_lock_folder_is_named_and_the_advice_works() {
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_that_was_copied_over_a_longer_log_is_refused_and_the_advice_works() {
-    let (temp, ports) = (tempfile::tempdir().unwrap(), free_ports());
+async fn a_backup_that_was_copied_over_a_longer_log_is_rejected_and_the_advice_works() {
+    let temp = tempfile::tempdir().unwrap();
+    let ports = free_ports();
     let dir = temp.path().join("shop");
     sell_one(&dir, &ports).await;
     shell("cp -R shop backup", temp.path()).await;
@@ -131,27 +138,28 @@ async fn a_backup_that_was_copied_over_a_longer_log_is_refused_and_the_advice_wo
     .await;
     shop.kill().await;
     shell("cp -R backup/. shop", temp.path()).await;
-    let error = refusal(&mut program::command(&dir, &ports)).await;
+    let error = startup_error(&mut program::command(&dir, &ports)).await;
     assert!(error.contains("a backup was copied over newer ones"), "{error}");
     follow_advice(&error, &dir, &ports).await;
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_manuals_backup_and_restore_give_the_shop_of_that_moment() {
+async fn the_manuals_commands_back_up_and_restore_a_shop() {
     let manual =
         fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations.md")).unwrap();
     let blocks = manual.split("```").filter_map(|block| block.strip_prefix(concat!("sh by=", file!())));
     let [back_up, restore] = Vec::from_iter(blocks)[..] else { panic!("the manual has two blocks") };
-    let (temp, ports) = (tempfile::tempdir().unwrap(), free_ports());
-    let (dir, door) = (temp.path().join(".last-ticket"), Door::at(&ports));
+    let temp = tempfile::tempdir().unwrap();
+    let ports = free_ports();
+    let (dir, api) = (temp.path().join(".last-ticket"), ApiClient::at(&ports));
     sell_one(&dir, &ports).await;
     for (commands, buyer) in [(back_up, "is-forgotten"), (restore, "ben")] {
         shell(commands, temp.path()).await;
         let mut shop = program::start(&dir, &ports).await;
-        buy(&door, buyer).await;
-        let audit = door.at_rest(&EventId::parse("gala").unwrap()).await;
-        assert_kept(&audit);
+        buy(&api, buyer).await;
+        let audit = api.settled_audit(&EventId::parse("gala").unwrap()).await;
+        assert_audit_passes(&audit);
         assert_eq!((audit.sold, audit.charged), (2, 2));
         shop.kill().await;
     }
@@ -161,22 +169,24 @@ async fn the_manuals_backup_and_restore_give_the_shop_of_that_moment() {
 async fn the_shop_does_not_advise_to_delete_the_lock_folders_of_a_newer_version() {
     let dir = tempfile::tempdir().unwrap();
     shell("mkdir lock-node-1; echo lock-node 99 >lock-node-1/identity", dir.path()).await;
-    let error = refusal(&mut program::command(dir.path(), &free_ports())).await;
-    assert!(error.contains("start that version") && !error.contains("rm -rf"), "{error}");
+    let error = startup_error(&mut program::command(dir.path(), &free_ports())).await;
+    assert!(error.contains("start that version"), "{error}");
+    assert!(!error.contains("rm -rf"), "{error}");
 }
 
-/// The start of a release has created such folders in place of the deleted ones.
+/// An earlier release created such folders at startup, in place of deleted ones.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lock_folder_that_was_replaced_by_a_new_one_is_refused_and_the_advice_works() {
-    let (temp, ports) = (tempfile::tempdir().unwrap(), free_ports());
+async fn a_lock_folder_that_was_replaced_by_a_new_one_is_rejected_and_the_advice_works() {
+    let temp = tempfile::tempdir().unwrap();
+    let ports = free_ports();
     let dir = temp.path().join("shop");
     sell_one(&dir, &ports).await;
     let mut error = String::new();
     for id in [3, 1] {
         fs::remove_dir_all(dir.join(format!("lock-node-{id}"))).unwrap();
         start_alone(id, &dir).await;
-        error = refusal(&mut program::command(&dir, &ports)).await;
+        error = startup_error(&mut program::command(&dir, &ports)).await;
     }
     follow_advice(&error, &dir, &ports).await;
 }
@@ -191,30 +201,31 @@ async fn a_first_start_that_was_killed_is_finished_by_the_next() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_second_shop_in_the_same_folder_is_refused_and_the_first_continues() {
-    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
-    let (door, mut first) = (Door::at(&ports), program::start(dir.path(), &ports).await);
+async fn a_second_shop_in_the_same_folder_is_rejected_and_the_first_continues() {
+    let dir = tempfile::tempdir().unwrap();
+    let ports = free_ports();
+    let api = ApiClient::at(&ports);
+    let mut first = program::start(dir.path(), &ports).await;
     for ports in [free_ports(), ports] {
-        let error = refusal(&mut program::command(dir.path(), &ports)).await;
-        assert!(
-            error.contains("another shop is using the data folder") && error.contains("--data-dir"),
-            "{error}"
-        );
+        let error = startup_error(&mut program::command(dir.path(), &ports)).await;
+        assert!(error.contains("another shop is using the data folder"), "{error}");
+        assert!(error.contains("--data-dir"), "{error}");
     }
-    door.event("gala", 1).await;
-    buy(&door, "ana").await;
+    api.event("gala", 1).await;
+    buy(&api, "ana").await;
     first.kill().await;
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_database_file_that_cannot_be_written_is_named() {
-    let (temp, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let temp = tempfile::tempdir().unwrap();
+    let ports = free_ports();
     let dir = temp.path().join("shop");
     sell_one(&dir, &ports).await;
     let mut start = program::command(&dir, &ports);
     if fs::metadata(&dir).unwrap().uid() == 0 {
-        // Root may write to each file. Another user may not reach the program where it was built.
+        // Root can write to any file, so run as `nobody`, who may lack access to the build folder.
         let copy = temp.path().join("last-ticket");
         shell(&format!("cp '{}' . && chmod -R a+rwX .", env!("CARGO_BIN_EXE_last-ticket")), temp.path())
             .await;
@@ -222,6 +233,7 @@ async fn a_database_file_that_cannot_be_written_is_named() {
         start.args(as_root.as_std().get_args()).uid(65534).gid(65534);
     }
     shell("chmod 444 inventory.db", &dir).await;
-    let error = refusal(&mut start).await;
-    assert!(error.contains("cannot write to") && error.contains("inventory.db"), "{error}");
+    let error = startup_error(&mut start).await;
+    assert!(error.contains("cannot write to"), "{error}");
+    assert!(error.contains("inventory.db"), "{error}");
 }

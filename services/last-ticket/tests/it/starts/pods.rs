@@ -54,7 +54,8 @@ impl Pods {
         command
     }
 
-    /// An instance is only ready when it is admitted to the database, and can take locks.
+    /// Starts a pod, and waits until it is ready: it passed the database's cluster id check, and can acquire
+    /// locks.
     async fn start(&self, pod: usize) -> Program {
         let mut program = Program::spawn(&format!("pod-{pod}"), self.command(pod)).unwrap();
         wait_ready(DEADLINE, &program.ready(DEADLINE).await).await;
@@ -65,7 +66,7 @@ impl Pods {
         let urls: Vec<_> = self.members.iter().map(|member| member.client_url()).collect();
         let mut command = testkit::command(binary("lockctl"));
         command.args(line.split(' ')).env("LOCK_URLS", urls.join(",")).env("LOCK_ADMIN_TOKEN", SECRETS[1]);
-        // Each command may be repeated, and an election on a busy machine can make that necessary.
+        // These commands are safe to retry, which an election on a busy machine can make necessary.
         testkit::eventually(DEADLINE, line, async || {
             let run = command.output().await.unwrap();
             eprintln!("lockctl {line}: {run:?}");
@@ -81,19 +82,20 @@ impl Pods {
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_without_its_volume_returns_by_the_steps_in_its_refusal() {
+async fn a_member_that_lost_its_volume_rejoins_by_the_steps_in_its_error() {
     let Some(db) = testkit::postgres().await else { return };
     let pods = Pods::new(db);
     let mut running = join_all((1..=4).map(|pod| pods.start(pod))).await;
     assert_eq!(pods.volume(4).read_dir().unwrap().count(), 1, "the replica hosts no member");
     let token_before = pods.next_token().await;
 
-    // Member 1 is the one that may found a cluster.
+    // Wipe member 1, because it is the one that may bootstrap a cluster.
     assert!(running[0].terminate(DEADLINE).await.success());
     fs::remove_dir_all(pods.volume(1)).unwrap();
     let refused = timeout(DEADLINE, pods.command(1).output()).await.unwrap().unwrap();
     let log = String::from_utf8(refused.stderr).unwrap();
-    assert!(!refused.status.success() && log.contains("operations.md#a-member-has-lost-its-data"), "{log}");
+    assert!(!refused.status.success(), "{log}");
+    assert!(log.contains("operations.md#a-member-has-lost-its-data"), "{log}");
     let step = |start: &str| log.lines().find_map(|line| line.trim().strip_prefix(start)).expect(&log);
 
     pods.lockctl(step("1. lockctl ")).await;
@@ -109,7 +111,7 @@ async fn a_member_without_its_volume_returns_by_the_steps_in_its_refusal() {
 }
 
 #[tokio::test]
-async fn a_replica_without_a_name_is_refused() {
+async fn a_replica_without_a_name_is_rejected() {
     let pods = Pods::new(testkit::sqlite());
     let run = timeout(DEADLINE, pods.command(1).env_remove("INSTANCE").output()).await.unwrap().unwrap();
     assert!(String::from_utf8_lossy(&run.stderr).contains("--instance"), "{run:?}");

@@ -1,5 +1,5 @@
-//! Several shops on one machine. One test has all cases with default ports, because the machine has these
-//! only once.
+//! Several shops on one machine. All cases that use the default ports share one test, so that they cannot run
+//! concurrently.
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -14,16 +14,16 @@ use ticketing_types::EventId;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
-use super::{buy, refusal};
-use crate::support::client::{assert_kept, send_retrying};
-use crate::support::program::{self};
-use crate::support::{Door, free_ports};
+use super::{buy, startup_error};
+use crate::support::client::{assert_audit_passes, send_retrying};
+use crate::support::program;
+use crate::support::{ApiClient, free_ports};
 
-/// A shop that has only its front door's port from a flag.
+/// A shop started with only `--port`, which chooses its internal ports itself.
 struct Shop {
     process: Child,
-    /// With the ports that the shop has printed.
-    door: Door,
+    /// Uses the ports from the startup message.
+    api: ApiClient,
 }
 
 impl Shop {
@@ -34,7 +34,7 @@ impl Shop {
         loop {
             let line = lines.next_line().await.unwrap().expect("the shop starts");
             let (flag, list) = match line.split_whitespace().collect::<Vec<_>>()[..] {
-                ["stop", "Ctrl-C"] => return Self { process, door: Door::at(&ports) },
+                ["stop", "Ctrl-C"] => return Self { process, api: ApiClient::at(&ports) },
                 [.., flag, list] => (flag, list),
                 _ => continue,
             };
@@ -51,19 +51,19 @@ impl Shop {
         }
     }
 
-    /// Sells the ticket with this number, and stops. Returns the inner ports and the id of the lock cluster.
+    /// Sells the shop's `ticket`-th ticket, and stops it. Returns its internal ports and lock cluster id.
     async fn sell(self, ticket: u64) -> (Vec<u16>, String) {
-        let door = &self.door;
+        let api = &self.api;
         if ticket == 1 {
-            door.event("gala", 10).await;
+            api.event("gala", 10).await;
         }
-        buy(door, &format!("buyer-{ticket}")).await;
-        let audit = door.at_rest(&EventId::parse("gala").unwrap()).await;
-        assert_kept(&audit);
+        buy(api, &format!("buyer-{ticket}")).await;
+        let audit = api.settled_audit(&EventId::parse("gala").unwrap()).await;
+        assert_audit_passes(&audit);
         assert_eq!(u64::try_from(audit.sold).ok(), Some(ticket));
-        let cluster = cluster_at_its_ports(door).await;
+        let cluster = check_advertised_urls(api).await;
         assert!(testkit::end_of(self.process, Some("TERM")).await.status.success());
-        (inner(door.ports()), cluster)
+        (internal_ports(api.ports()), cluster)
     }
 }
 
@@ -73,13 +73,13 @@ fn command(dir: &Path, port: u16) -> Command {
     command
 }
 
-/// Checks that each node gives clients the present addresses of all nodes. Returns the id of the cluster.
-async fn cluster_at_its_ports(door: &Door) -> String {
-    let ports = door.ports().lock_clients;
+/// Checks that each member advertises the current addresses of all members. Returns the cluster id.
+async fn check_advertised_urls(api: &ApiClient) -> String {
+    let ports = api.ports().lock_clients;
     let mut id = String::new();
     for port in ports {
         let cluster = testkit::eventually(DEADLINE, "the node to know its cluster", async || {
-            let cluster = send_retrying(door.request_on(port, Method::GET, "/v1/cluster")).await.body;
+            let cluster = send_retrying(api.request_on(port, Method::GET, "/v1/cluster")).await.body;
             cluster["cluster_id"].is_string().then_some(cluster)
         })
         .await;
@@ -91,12 +91,12 @@ async fn cluster_at_its_ports(door: &Door) -> String {
     id
 }
 
-fn inner(ports: &Ports) -> Vec<u16> {
+fn internal_ports(ports: &Ports) -> Vec<u16> {
     let Ports { checkout, inventory, billing, gateway, lock_clients, lock_peers, .. } = ports;
     [&checkout[..], inventory, billing, &[*gateway], lock_clients, lock_peers].concat()
 }
 
-/// Listens on these ports, except where another program does.
+/// Binds those of `ports` that are free.
 fn occupy(ports: &[u16]) -> Vec<TcpListener> {
     ports.iter().filter_map(|&port| TcpListener::bind(("127.0.0.1", port)).ok()).collect()
 }
@@ -112,30 +112,35 @@ fn assert_not_called(listeners: Vec<TcpListener>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shops_replace_default_ports_that_are_taken_and_keep_their_clusters() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
-    let (dir, default_ports) = (dirs[0].path(), inner(&defaults()));
+    let (dir, default_ports) = (dirs[0].path(), internal_ports(&defaults()));
 
-    let class = join_all(dirs.iter().map(|dir| Shop::start(dir.path()))).await;
-    let sold = join_all(class.into_iter().map(|shop| shop.sell(1))).await;
+    let shops = join_all(dirs.iter().map(|dir| Shop::start(dir.path()))).await;
+    let sold = join_all(shops.into_iter().map(|shop| shop.sell(1))).await;
     let cluster = &sold[0].1;
-    assert!(*cluster != sold[1].1 && *cluster != sold[2].1 && sold[1].1 != sold[2].1);
+    assert_ne!(*cluster, sold[1].1);
+    assert_ne!(*cluster, sold[2].1);
+    assert_ne!(sold[1].1, sold[2].1);
 
     let defaults = occupy(&default_ports);
     let are_all_ours = defaults.len() == default_ports.len();
     let moved = Shop::start(dir).await.sell(2).await;
-    assert!(moved.1 == *cluster && moved.0.iter().all(|port| !default_ports.contains(port)), "{moved:?}");
+    assert_eq!(moved.1, *cluster, "{moved:?}");
+    assert!(moved.0.iter().all(|port| !default_ports.contains(port)), "{moved:?}");
     assert_eq!(Shop::start(dir).await.sell(3).await, moved, "a restart has the same ports");
 
     let earlier = occupy(&moved.0);
     let again = Shop::start(dir).await.sell(4).await;
-    assert!(again.1 == *cluster && again.0.iter().all(|port| !moved.0.contains(port)), "{again:?}");
+    assert_eq!(again.1, *cluster, "{again:?}");
+    assert!(again.0.iter().all(|port| !moved.0.contains(port)), "{again:?}");
     assert_not_called(earlier);
 
-    // A port that was named is binding, also if it is the default.
+    // An explicit port is never reassigned, even if it equals the default.
     let port = testkit::free_ports(1)[0];
-    let by_flag = refusal(command(dir, port).args(["--gateway-port", "8401"])).await;
-    let by_variable = refusal(command(dir, port).env("GATEWAY_PORT", "8401")).await;
+    let by_flag = startup_error(command(dir, port).args(["--gateway-port", "8401"])).await;
+    let by_variable = startup_error(command(dir, port).env("GATEWAY_PORT", "8401")).await;
     for error in [by_flag, by_variable] {
-        assert!(error.contains("127.0.0.1:8401") && error.contains("--gateway-port"), "{error}");
+        assert!(error.contains("127.0.0.1:8401"), "{error}");
+        assert!(error.contains("--gateway-port"), "{error}");
     }
     assert_not_called(defaults);
 
@@ -150,19 +155,22 @@ async fn shops_replace_default_ports_that_are_taken_and_keep_their_clusters() {
 async fn a_shop_never_calls_the_ports_that_its_lock_cluster_had_before() {
     let (dir, before, now) = (tempfile::tempdir().unwrap(), free_ports(), free_ports());
     program::start(dir.path(), &before).await.kill().await;
-    let others = occupy(&inner(&before));
-    let (door, mut shop) = (Door::at(&now), program::start(dir.path(), &now).await);
-    door.event("gala", 1).await;
-    buy(&door, "ana").await;
+    let others = occupy(&internal_ports(&before));
+    let api = ApiClient::at(&now);
+    let mut shop = program::start(dir.path(), &now).await;
+    api.event("gala", 1).await;
+    buy(&api, "ana").await;
     assert_not_called(others);
-    cluster_at_its_ports(&door).await;
+    check_advertised_urls(&api).await;
     shop.kill().await;
 }
 
 #[tokio::test]
-async fn a_port_that_is_named_twice_is_refused() {
-    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+async fn a_port_assigned_twice_is_rejected() {
+    let dir = tempfile::tempdir().unwrap();
+    let ports = free_ports();
     let error =
-        refusal(&mut program::command(dir.path(), &Ports { gateway: ports.billing[0], ..ports })).await;
-    assert!(error.contains("assigned twice") && error.contains("--gateway-port"), "{error}");
+        startup_error(&mut program::command(dir.path(), &Ports { gateway: ports.billing[0], ..ports })).await;
+    assert!(error.contains("assigned twice"), "{error}");
+    assert!(error.contains("--gateway-port"), "{error}");
 }

@@ -8,9 +8,9 @@ use ticketing_types::Strategy;
 use ticketing_types::strategy::Server;
 use tokio::process::Command;
 
-use super::{buy, refusal};
-use crate::support::program::{self};
-use crate::support::{AllInOne, Door, free_ports};
+use super::{buy, startup_error};
+use crate::support::program;
+use crate::support::{AllInOne, ApiClient, free_ports};
 
 fn inventory(dir: &Path) -> Command {
     let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
@@ -19,8 +19,9 @@ fn inventory(dir: &Path) -> Command {
 }
 
 #[tokio::test]
-async fn a_strategy_without_its_server_is_refused_before_any_data_exists() {
-    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+async fn a_strategy_without_its_server_is_rejected_before_any_data_exists() {
+    let dir = tempfile::tempdir().unwrap();
+    let ports = free_ports();
     let member = format!("--embed-lock-node 1 --member 1=127.0.0.1:{},127.0.0.1:0", ports.lock_peers[0]);
     for (words, flag) in [
         ("--strategy row", "--database-url"),
@@ -37,16 +38,14 @@ async fn a_strategy_without_its_server_is_refused_before_any_data_exists() {
         for mut command in
             [program::command(&dir.path().join("shop"), &ports), inventory(dir.path()), hosting]
         {
-            let error = refusal(command.args(words.split(' '))).await;
+            let error = startup_error(command.args(words.split(' '))).await;
             assert!(error.contains(flag), "{words}: {error}");
         }
     }
     for strategy in Strategy::ALL.iter().filter(|it| it.server() == Some(Server::LockCluster)) {
-        let error = refusal(inventory(dir.path()).env("STRATEGY", strategy.name())).await;
-        assert!(
-            error.contains(&format!("--strategy {strategy} ")) && error.contains("--lock-urls"),
-            "{error}"
-        );
+        let error = startup_error(inventory(dir.path()).env("STRATEGY", strategy.name())).await;
+        assert!(error.contains(&format!("--strategy {strategy} ")), "{error}");
+        assert!(error.contains("--lock-urls"), "{error}");
     }
     assert_eq!(dir.path().read_dir().unwrap().count(), 0);
 }
@@ -65,24 +64,25 @@ async fn a_strategy_with_its_server_sells() {
             }
         })
         .await;
-        shop.door.event("gala", 1).await;
-        buy(&shop.door, "ana").await;
+        shop.api.event("gala", 1).await;
+        buy(&shop.api, "ana").await;
         shop.stop().await;
     }
     let Some(db) = testkit::postgres().await else { return };
-    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let dir = tempfile::tempdir().unwrap();
+    let ports = free_ports();
     let mut command = program::command(dir.path(), &ports);
     command.args(["--strategy", "row", "--database-url", db.url()]);
     let mut shop = Program::spawn("last-ticket", command).unwrap();
     shop.ready(DEADLINE).await;
-    Door::at(&ports).event("gala", 1).await;
-    buy(&Door::at(&ports), "ana").await;
+    ApiClient::at(&ports).event("gala", 1).await;
+    buy(&ApiClient::at(&ports), "ana").await;
     shop.kill().await;
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_strategy_whose_server_is_down_is_refused_by_the_shop_and_makes_inventory_not_ready() {
+async fn a_strategy_whose_server_is_down_is_rejected_by_the_shop_and_makes_inventory_not_ready() {
     let Some(mut redis) = LockServer::start("redis").await else { return };
     let (dir, flags) = (tempfile::tempdir().unwrap(), ["--strategy", "redis", "--redis-url", &redis.url()]);
     let mut command = inventory(dir.path());
@@ -92,8 +92,9 @@ async fn a_strategy_whose_server_is_down_is_refused_by_the_shop_and_makes_invent
     wait_ready(DEADLINE, &url).await;
 
     redis.kill().await;
-    let error = refusal(program::command(&dir.path().join("shop"), &free_ports()).args(flags)).await;
-    assert!(error.contains("--redis-url") && !dir.path().join("shop").exists(), "{error}");
+    let error = startup_error(program::command(&dir.path().join("shop"), &free_ports()).args(flags)).await;
+    assert!(error.contains("--redis-url"), "{error}");
+    assert!(!dir.path().join("shop").exists(), "{error}");
     let ask = testkit::http_client().request(Method::GET, format!("{url}/readyz"));
     eventually(DEADLINE, "inventory not to be ready", async || {
         (ask.try_clone()?.send().await.ok()?.status() == 503).then_some(())

@@ -1,13 +1,13 @@
-//! A command is not stopped by variables that are meant for another one, and names those that it uses.
+//! A command ignores environment variables meant for another one, and reports those that it uses.
 
 use testkit::{DEADLINE, Program, binary};
 use tokio::process::Command;
 
-use super::refusal;
-use crate::support::console::Started;
+use super::startup_error;
+use crate::support::console::ShopConsole;
 use crate::support::{free_ports, program};
 
-/// What Kubernetes sets for Services with these names.
+/// Returns the variables that Kubernetes injects for Services with these names.
 fn service_links() -> Vec<(String, &'static str)> {
     let names =
         "GATEWAY INVENTORY BILLING CHECKOUT BOXOFFICE LOCK LOCK_NODE LOCK_CLIENT LOCKCTL LOADTEST REDIS PG";
@@ -55,9 +55,9 @@ async fn a_subcommand_ignores_the_variables_of_the_main_command() {
 
 #[tokio::test]
 async fn the_whole_shop_ignores_a_service_link_but_not_a_mistyped_port() {
-    // This strategy is refused right after the settings are read.
+    // This strategy makes startup fail right after the settings are parsed.
     let mut shop = command("last-ticket --strategy row");
-    let why = refusal(&mut shop).await;
+    let why = startup_error(&mut shop).await;
     assert!(why.contains("PostgreSQL"), "{why}");
 
     let run = shop.env("GATEWAY_PORT", "84o1").output().await.unwrap();
@@ -66,12 +66,15 @@ async fn the_whole_shop_ignores_a_service_link_but_not_a_mistyped_port() {
 
 #[tokio::test]
 async fn an_error_names_the_variable_of_another_project() {
-    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let dir = tempfile::tempdir().unwrap();
+    let ports = free_ports();
     for mut command in [program::command(dir.path(), &ports), command("last-ticket inventory")] {
-        let why =
-            refusal(command.env("DATABASE_URL", "mysql://blog:hunter2@127.0.0.1/blog").current_dir(&dir))
-                .await;
-        assert!(why.contains("from the variable DATABASE_URL") && !why.contains("hunter2"), "{why}");
+        let why = startup_error(
+            command.env("DATABASE_URL", "mysql://blog:hunter2@127.0.0.1/blog").current_dir(&dir),
+        )
+        .await;
+        assert!(why.contains("from the variable DATABASE_URL"), "{why}");
+        assert!(!why.contains("hunter2"), "{why}");
     }
     for (name, value) in [("PORT", "web"), ("LOG_FORMAT", "pretty"), ("STRATEGY", "rolling")] {
         let run = command("last-ticket").env(name, value).current_dir(&dir).output().await.unwrap();
@@ -82,14 +85,19 @@ async fn an_error_names_the_variable_of_another_project() {
 #[thorough::only]
 #[tokio::test]
 async fn the_start_message_names_the_variables_and_where_the_data_goes() {
-    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let dir = tempfile::tempdir().unwrap();
+    let ports = free_ports();
     let mut command = program::command(dir.path(), &ports);
     // The flag `--port` wins over PORT, an empty variable counts as not set, and a path is not a public URL.
     command.env("DATABASE_URL", format!("sqlite://{}/blog", dir.path().display()));
     let shop =
-        Started::with(command.env("PORT", "3000").env("REDIS_URL", "").env("PUBLIC_URL", "/app")).await;
+        ShopConsole::start_quiet(command.env("PORT", "3000").env("REDIS_URL", "").env("PUBLIC_URL", "/app"))
+            .await;
     let names: Vec<_> = shop.after("variables in use").split(", ").collect();
-    assert!(names.contains(&"DATABASE_URL") && !names.contains(&"PORT") && !names.contains(&"REDIS_URL"));
+    assert!(names.contains(&"DATABASE_URL"), "{names:?}");
+    assert!(!names.contains(&"PORT"), "{names:?}");
+    assert!(!names.contains(&"REDIS_URL"), "{names:?}");
     let (file, rest) = shop.after("sqlite://").split_once(" and ").unwrap();
-    assert!(std::path::Path::new(file).exists() && rest.contains("DATABASE_URL"), "{}", shop.message);
+    assert!(std::path::Path::new(file).exists(), "{}", shop.message);
+    assert!(rest.contains("DATABASE_URL"), "{}", shop.message);
 }

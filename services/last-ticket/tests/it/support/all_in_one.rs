@@ -1,4 +1,4 @@
-//! The shop in the process of the test.
+//! Runs the whole shop inside the test process.
 
 use std::path::{Path, PathBuf};
 
@@ -7,13 +7,13 @@ use service_kit::Secret;
 use testkit::TestDb;
 use tokio_util::sync::CancellationToken;
 
-use super::{Door, free_ports};
+use super::{ApiClient, free_ports};
 
 /// A shop with empty databases. End the test with [`AllInOne::stop`], which checks that the shop stops
 /// cleanly.
 pub(crate) struct AllInOne {
     shop: Shop,
-    pub(crate) door: Door,
+    pub(crate) api: ApiClient,
     data_dir: PathBuf,
     _dir: tempfile::TempDir,
     db: Option<TestDb>,
@@ -24,7 +24,7 @@ impl AllInOne {
         Self::start(None, |_| {}).await
     }
 
-    /// A shop with other settings.
+    /// Starts a shop on SQLite with adjusted settings.
     pub(crate) async fn with(adjust: impl FnOnce(&mut ShopConfig)) -> Self {
         Self::start(None, adjust).await
     }
@@ -38,17 +38,17 @@ impl AllInOne {
         Some(Self::in_database(testkit::postgres().await?).await)
     }
 
-    /// A shop whose lock cluster requires this token.
-    pub(crate) async fn guarded_by(lock_token: Secret) -> Self {
+    /// Starts a shop whose lock cluster requires this token.
+    pub(crate) async fn with_lock_token(lock_token: Secret) -> Self {
         Self::with(|config| config.lock_token = Some(lock_token)).await
     }
 
-    /// A shop in this database, with other settings.
+    /// Starts a shop with adjusted settings, on `db` or else on temporary SQLite files.
     pub(crate) async fn start(db: Option<TestDb>, adjust: impl FnOnce(&mut ShopConfig)) -> Self {
         super::log_if_asked();
         service_kit::limits::raise_nofile();
         let dir = tempfile::tempdir().unwrap();
-        // On SQLite, the files of the services are then those that `TestDb::url_for` names.
+        // On SQLite, use `db`'s folder, so that `TestDb::url_for` points at the services' files.
         let file = db.as_ref().and_then(|db| db.url().strip_prefix("sqlite://"));
         let data_dir = file.and_then(|file| Path::new(file).parent()).unwrap_or(dir.path()).to_owned();
         let mut config = ShopConfig {
@@ -58,17 +58,16 @@ impl AllInOne {
             ..service_kit::args::defaults()
         };
         adjust(&mut config);
-        let door = Door::at(&config.ports);
+        let api = ApiClient::at(&config.ports);
         let shop = Shop::start(config, CancellationToken::new()).await.expect("the shop starts");
-        Self { shop, door, data_dir, _dir: dir, db }
+        Self { shop, api, data_dir, _dir: dir, db }
     }
 
-    /// The database on PostgreSQL.
+    /// Returns the database that the shop was started with. Panics if none was given.
     pub(crate) fn db(&self) -> &TestDb {
         self.db.as_ref().expect("this shop uses PostgreSQL")
     }
 
-    /// The folder of the databases.
     pub(crate) fn data_dir(&self) -> &Path {
         &self.data_dir
     }

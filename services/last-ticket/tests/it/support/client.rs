@@ -1,7 +1,7 @@
-//! Requests to the front door, also invalid ones, and the records behind it: a test that only read the audit
-//! would trust it.
+//! The tests' HTTP client. It sends arbitrary requests to the front door, and reads the services' records
+//! directly, so that tests need not trust the audit.
 //!
-//! Short forms such as [`Door::get`] use [`send_retrying`]. To see a refusal in any case, use [`send`].
+//! Shorthands such as [`ApiClient::get`] use [`send_retrying`]. To send a request exactly once, use [`send`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,41 +18,45 @@ use ticketing_types::checkout::{CheckoutRecords, PurchaseStatus};
 use ticketing_types::gateway::{Ledger, LedgerLookup, LedgerTotals};
 use ticketing_types::{EventId, PaymentId};
 
-/// For a test in which the shop must end each hold itself. After 60 seconds, a forgotten hold would expire.
+/// A timeout below the 60-second hold TTL, so that expiry cannot hide a leaked hold.
 pub(crate) const BEFORE_HOLDS_EXPIRE: Duration = Duration::from_secs(40);
-/// How long a test's own lock client waits. The lock cluster limits this time.
+/// The lock wait timeout for a test's own lock client. The lock cluster caps this value.
 pub(crate) const LOCK_WAIT: Duration = Duration::from_secs(60);
-/// A lock session with this time to live outlasts a stall of the machine and the election after it.
-pub(crate) const LASTING_SESSIONS: Duration = Duration::from_secs(60);
+/// A lock session TTL that outlasts a machine stall and the resulting election.
+pub(crate) const LONG_SESSION_TTL: Duration = Duration::from_secs(60);
 
-/// The ports of a shop.
+/// An HTTP client for one shop's front door and internal ports.
 #[derive(Debug, Clone)]
-pub(crate) struct Door {
+pub(crate) struct ApiClient {
     pub(crate) shop: Shop,
     http: reqwest::Client,
     ports: Ports,
 }
 
-impl Door {
+impl ApiClient {
     pub(crate) fn at(ports: &Ports) -> Self {
-        Self { shop: Shop::new(&on(ports.front_door)).unwrap(), http: http_client(), ports: ports.clone() }
+        Self {
+            shop: Shop::new(&local_url(ports.front_door)).unwrap(),
+            http: http_client(),
+            ports: ports.clone(),
+        }
     }
 
     pub(crate) fn ports(&self) -> &Ports {
         &self.ports
     }
 
-    /// A request to the front door.
+    /// Builds a request to the front door.
     pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
         self.request_on(self.ports.front_door, method, path)
     }
 
-    /// A request to this port.
+    /// Builds a request to the component on `port`.
     pub(crate) fn request_on(&self, port: u16, method: Method, path: &str) -> RequestBuilder {
-        self.http.request(method, format!("{}{path}", on(port))).timeout(DEADLINE)
+        self.http.request(method, format!("{}{path}", local_url(port))).timeout(DEADLINE)
     }
 
-    /// A purchase under this key.
+    /// Builds a purchase request with this idempotency key.
     pub(crate) fn purchase(&self, key: &str, body: &Value) -> RequestBuilder {
         self.request(Method::POST, "/v1/purchases").header("idempotency-key", key).json(body)
     }
@@ -72,35 +76,35 @@ impl Door {
         id
     }
 
-    /// Creates an event with these fields.
-    pub(crate) async fn event_with(&self, id: &str, members: Value) -> EventId {
+    /// Creates an event with 10 seats at 50.00 EUR, unless `fields` overrides that.
+    pub(crate) async fn event_with(&self, id: &str, fields: Value) -> EventId {
         let mut event = json!({
             "id": id, "name": "A show", "capacity": 10, "price": { "amount_minor": 5000, "currency": "EUR" }
         });
-        for (name, value) in members.as_object().unwrap() {
+        for (name, value) in fields.as_object().unwrap() {
             event[name] = value.clone();
         }
         self.post("/v1/events", &event).await.is(201);
         EventId::parse(id).unwrap()
     }
 
-    /// Waits until no purchase of this event is pending and no seat is on hold, then reads the audit.
+    /// Waits until the event has no pending purchases or held seats, and returns its audit.
     ///
-    /// The shop promises that within a minute. A longer wait would also let a forgotten hold expire.
-    pub(crate) async fn at_rest(&self, event: &EventId) -> AuditReport {
-        self.at_rest_within(event, Duration::from_secs(60)).await
+    /// The shop guarantees that within a minute. A longer wait would also let a leaked hold expire.
+    pub(crate) async fn settled_audit(&self, event: &EventId) -> AuditReport {
+        self.settled_audit_within(event, Duration::from_secs(60)).await
     }
 
-    pub(crate) async fn at_rest_within(&self, event: &EventId, within: Duration) -> AuditReport {
+    pub(crate) async fn settled_audit_within(&self, event: &EventId, within: Duration) -> AuditReport {
         let mut last = None;
         let rest = eventually(2 * within, "rest", async || {
             let audit = self.shop.audit(event).await.ok()?;
             let known = audit.verdict != Verdict::Unknown;
-            let at_rest = known && audit.purchases.pending == 0 && audit.held == 0;
+            let is_settled = known && audit.purchases.pending == 0 && audit.held == 0;
             last = Some(audit.clone());
-            at_rest.then_some(audit)
+            is_settled.then_some(audit)
         });
-        // A shorter limit than that of the test, to report the last audit.
+        // Time out before `eventually` does, so that the panic can show the last audit.
         let rest = tokio::time::timeout(within, rest).await;
         rest.unwrap_or_else(|_| panic!("{event} still had open purchases after {within:?}: {last:#?}"))
     }
@@ -111,10 +115,10 @@ impl Door {
         assert_eq!(audit["verdict"], "pass", "{audit:#}");
     }
 
-    /// Fails if something of this event was held, sold or charged.
+    /// Fails if the event has any held seat, sold ticket or charge.
     pub(crate) async fn assert_untouched(&self, event: &EventId) {
-        let audit = self.at_rest(event).await;
-        assert_kept(&audit);
+        let audit = self.settled_audit(event).await;
+        assert_audit_passes(&audit);
         let numbers = (audit.available, audit.held, audit.sold, audit.charged);
         assert_eq!(numbers, (audit.capacity, 0, 0, 0), "{audit:?}");
         let charges = self.charges_by_key(event).await;
@@ -122,12 +126,12 @@ impl Door {
     }
 
     /// Returns checkout's records of an event.
-    pub(crate) async fn checkout_book(&self, event: &EventId) -> CheckoutRecords {
+    pub(crate) async fn checkout_records(&self, event: &EventId) -> CheckoutRecords {
         let path = format!("/v1/audit-records/{event}");
         read(send_retrying(self.request_on(self.ports.checkout[0], Method::GET, &path)).await.is(200))
     }
 
-    /// Returns the gateway's ledger of these payments.
+    /// Returns the gateway's ledger totals for these payments.
     pub(crate) async fn ledger(&self, references: Vec<PaymentId>) -> Vec<LedgerTotals> {
         let lookup = self.request_on(self.ports.gateway, Method::POST, "/v1/ledger/lookup");
         let lookup = lookup.json(&LedgerLookup { references });
@@ -135,27 +139,28 @@ impl Door {
         ledger.totals
     }
 
-    /// Waits until a purchase of this event has reached the card gateway. It needs no lock after that.
+    /// Waits until a purchase for this event reaches the payment gateway. It needs no lock after that.
     pub(crate) async fn wait_for_a_charge(&self, event: &EventId) {
         eventually(DEADLINE, "a purchase at the card gateway", async || {
-            let purchase = self.checkout_book(event).await.purchases.pop()?;
+            let purchase = self.checkout_records(event).await.purchases.pop()?;
             self.ledger(vec![purchase.id.payment()]).await.pop()
         })
         .await;
     }
 
-    /// Counts the charges per buyer and key, from checkout's records and the gateway's ledger. Waits until
-    /// all purchases have ended: the money is captured after the answer.
+    /// Counts the charges per buyer and key, from checkout's records and the gateway's ledger. First waits
+    /// for all purchases to finish, because capture follows the response.
     pub(crate) async fn charges_by_key(&self, event: &EventId) -> BTreeMap<(String, String), i64> {
-        let book = eventually(DEADLINE, "the end of all purchases", async || {
-            let book = self.checkout_book(event).await;
-            let ended = book.purchases.iter().all(|purchase| purchase.status != PurchaseStatus::Pending);
-            ended.then_some(book)
+        let records = eventually(DEADLINE, "the end of all purchases", async || {
+            let records = self.checkout_records(event).await;
+            let ended = records.purchases.iter().all(|purchase| purchase.status != PurchaseStatus::Pending);
+            ended.then_some(records)
         })
         .await;
-        let totals = self.ledger(book.purchases.iter().map(|purchase| purchase.id.payment()).collect()).await;
+        let totals =
+            self.ledger(records.purchases.iter().map(|purchase| purchase.id.payment()).collect()).await;
         let mut charges = BTreeMap::new();
-        for purchase in book.purchases {
+        for purchase in records.purchases {
             let captures =
                 totals.iter().find(|t| t.reference == purchase.id.payment()).map_or(0, |t| t.captures);
             *charges.entry((purchase.buyer.to_string(), purchase.idempotency_key)).or_insert(0) += captures;
@@ -170,7 +175,6 @@ impl Door {
         try_send(list).await?.body["purchases"].get(0).cloned()
     }
 
-    /// Asks to cancel a purchase.
     pub(crate) async fn cancel(&self, id: &Value) -> Reply {
         send_retrying(self.request(Method::POST, &format!("/v1/purchases/{}/cancel", id.as_str().unwrap())))
             .await
@@ -194,7 +198,7 @@ impl Door {
 
     /// Sets a breakpoint at this fault point, in all instances of its service.
     pub(crate) async fn breakpoint(&self, point: &str) -> Breakpoint {
-        let urls: Vec<_> = self.ports_of(point).iter().copied().map(on).collect();
+        let urls: Vec<_> = self.ports_of(point).iter().copied().map(local_url).collect();
         Breakpoint::at(&urls, point).await
     }
 
@@ -246,8 +250,7 @@ pub(crate) fn cart(buyer: &str, card: &str, events: &[&str]) -> Value {
     json!({ "buyer": buyer, "items": items, "card": card })
 }
 
-/// Returns the URL of a port.
-pub(crate) fn on(port: u16) -> String {
+pub(crate) fn local_url(port: u16) -> String {
     format!("http://127.0.0.1:{port}")
 }
 
@@ -255,11 +258,12 @@ fn read<T: DeserializeOwned>(reply: Reply) -> T {
     serde_json::from_value(reply.body).expect("a body of the type that both share")
 }
 
-/// Fails unless the audit could read all records and found every promise kept.
+/// Fails unless the audit could read all records, and every invariant holds.
 #[track_caller]
-pub(crate) fn assert_kept(audit: &AuditReport) {
+pub(crate) fn assert_audit_passes(audit: &AuditReport) {
     let broken: Vec<_> = audit.invariants.iter().filter(|(_, i)| i.verdict != Verdict::Pass).collect();
-    assert!(broken.is_empty() && audit.verdict == Verdict::Pass, "{broken:#?}\n{audit:?}");
+    assert!(broken.is_empty(), "{broken:#?}\n{audit:?}");
+    assert_eq!(audit.verdict, Verdict::Pass, "{broken:#?}\n{audit:?}");
     let wrong = [
         audit.oversold,
         audit.undersold,

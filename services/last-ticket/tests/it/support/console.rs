@@ -1,5 +1,5 @@
-//! The program `last-ticket` as a person sees it: its start message, its warnings, and a shell to paste its
-//! commands into.
+//! Runs `last-ticket` as a user would: reads its startup message and log, and pastes its commands into a
+//! shell.
 
 use std::process::Stdio;
 
@@ -9,21 +9,21 @@ use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 use tokio::time::timeout;
 
-/// A shop that has printed its start message.
-pub(crate) struct Started {
+/// A running shop, with its startup message and captured stderr.
+pub(crate) struct ShopConsole {
     pub(crate) message: String,
     child: Child,
     stderr: BufReader<ChildStderr>,
     _stdout: Lines<BufReader<ChildStdout>>,
 }
 
-impl Started {
+impl ShopConsole {
     /// Starts a shop that logs only the warnings of its front door.
-    pub(crate) async fn with(command: &mut Command) -> Self {
-        Self::as_it_is(command.env("RUST_LOG", "off,boxoffice=warn")).await
+    pub(crate) async fn start_quiet(command: &mut Command) -> Self {
+        Self::start(command.env("RUST_LOG", "off,boxoffice=warn")).await
     }
 
-    pub(crate) async fn as_it_is(command: &mut Command) -> Self {
+    pub(crate) async fn start(command: &mut Command) -> Self {
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.kill_on_drop(true).spawn().unwrap();
         let mut stdout = BufReader::new(child.stdout.take().unwrap()).lines();
@@ -38,14 +38,14 @@ impl Started {
         Self { message, child, stderr, _stdout: stdout }
     }
 
-    /// Returns the rest of the line in which the start message has these words.
+    /// Returns the rest of the startup message's first line that contains `words`.
     pub(crate) fn after(&self, words: &str) -> &str {
         let found = self.message.lines().find_map(|line| line.split_once(words));
         found.unwrap_or_else(|| panic!("no {words} in {}", self.message)).1.trim()
     }
 
-    /// Waits for a warning with these words, and returns all warnings up to it.
-    pub(crate) async fn warnings_until(&mut self, words: &str) -> String {
+    /// Reads the log until it contains `words`, and returns the lines read.
+    pub(crate) async fn read_log_until(&mut self, words: &str) -> String {
         let mut all = String::new();
         while !all.contains(words) {
             let read = timeout(DEADLINE, self.stderr.read_line(&mut all)).await;
@@ -64,8 +64,8 @@ pub(crate) fn can_paste() -> bool {
     [testkit::Tool::BASH, testkit::Tool::CURL].iter().all(|tool| tool.find().is_some())
 }
 
-/// Runs a curl command in bash. Returns the status and the body of the answer.
-/// Repeats it if the lock cluster did not answer after a stall of the machine.
+/// Runs a curl command in bash, and returns the response's status and body. Retries if the lock cluster was
+/// unavailable after a machine stall.
 pub(crate) async fn paste_retrying(command: &str, presenter_token: &str) -> (u16, Value) {
     testkit::repeat_until("the lock cluster answers", async || {
         let (status, body) = paste_once(command, presenter_token).await;

@@ -1,4 +1,4 @@
-//! Buyers who buy at the same time, one task each.
+//! Runs concurrent buyers, one task each.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,29 +11,30 @@ use ticketing_types::{Buyer, Cart, EventId, Line, Quantity, Strategy};
 use tokio::sync::{Barrier, watch};
 use tokio::task::JoinSet;
 
-/// Timeout of one request: longer than those of the services, so that they can report the outcome.
-const PATIENCE: Duration = Duration::from_secs(75);
+/// Longer than the services' own timeouts, so that they can report the outcome.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(75);
 /// Longest pause between two requests, whatever `Retry-After` says.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// The label of the answer to a purchase during a long election. Nothing was done.
+/// The response label of a purchase rejected during a long election. Nothing was done.
 pub(crate) const LOCK_UNAVAILABLE: &str = "503 lock-unavailable";
-/// A burst provokes this answer if its buyers share no queue: others were faster in each try.
+/// The response label of a purchase that lost a write conflict on every attempt. Expected in a burst whose
+/// buyers share no lock queue.
 pub(crate) const CONTENDED: &str = "503 contended";
 
-/// How the buyers behave.
+/// When a buyer retries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Manner {
+pub(crate) enum RetryPolicy {
     /// One request each.
-    Once,
-    /// One request each, but a buyer retries if the lock cluster did not answer after a stall.
-    RetryAfterStall,
-    /// Each buyer retries under the same key until the answer is final. This is for a test that provokes
-    /// other answers, for example by killing a service.
-    RetryUntilKnown,
+    Never,
+    /// Retry only if the lock cluster was unavailable after a machine stall.
+    AfterStall,
+    /// Retry with the same key until the response is final. For tests that provoke transient errors, for
+    /// example by killing a service.
+    UntilFinal,
 }
 
-/// Buyers in progress.
+/// A group of running buyers.
 pub(crate) struct Crowd {
     buyers: JoinSet<Vec<Record>>,
     sold: watch::Receiver<u64>,
@@ -41,22 +42,22 @@ pub(crate) struct Crowd {
 
 impl Crowd {
     /// Starts all buyers at the same moment.
-    pub(crate) fn release(shop: &Shop, orders: Vec<Order>, manner: Manner) -> Self {
-        let door = Arc::new(Barrier::new(orders.len()));
+    pub(crate) fn start(shop: &Shop, orders: Vec<Order>, policy: RetryPolicy) -> Self {
+        let barrier = Arc::new(Barrier::new(orders.len()));
         let (count, sold) = watch::channel(0);
         let mut buyers = JoinSet::new();
         for order in orders {
-            let (shop, door, count) = (shop.clone(), Arc::clone(&door), count.clone());
+            let (shop, barrier, count) = (shop.clone(), Arc::clone(&barrier), count.clone());
             buyers.spawn(async move {
-                door.wait().await;
-                buy(&shop, &order, manner, &count).await
+                barrier.wait().await;
+                buy(&shop, &order, policy, &count).await
             });
         }
         Self { buyers, sold }
     }
 
     /// Waits until this many buyers have a ticket.
-    pub(crate) async fn has_sold(&mut self, tickets: u64) {
+    pub(crate) async fn wait_for_sales(&mut self, tickets: u64) {
         let enough = tokio::time::timeout(DEADLINE, self.sold.wait_for(|&sold| sold >= tickets)).await;
         assert!(matches!(enough, Ok(Ok(_))), "fewer than {tickets} sales within {DEADLINE:?}");
     }
@@ -67,19 +68,18 @@ impl Crowd {
     }
 }
 
-async fn buy(shop: &Shop, order: &Order, manner: Manner, sold: &watch::Sender<u64>) -> Vec<Record> {
+async fn buy(shop: &Shop, order: &Order, policy: RetryPolicy, sold: &watch::Sender<u64>) -> Vec<Record> {
     let started = Instant::now();
     let mut records = Vec::new();
     let mut retries = Retries::start();
     for attempt in 0.. {
         let sent = Instant::now();
-        let answer = shop.buy(order, PATIENCE).await;
+        let answer = shop.buy(order, REQUEST_TIMEOUT).await;
         if answer.is_completed() {
             sold.send_modify(|sold| *sold += 1);
         }
         let record = Record::new(order, attempt, sent - started, sent.elapsed(), answer);
-        let must_retry =
-            started.elapsed() < DEADLINE && waits_for_a_retry(manner, &record, &mut retries).await;
+        let must_retry = started.elapsed() < DEADLINE && should_retry(policy, &record, &mut retries).await;
         records.push(record);
         if !must_retry {
             break;
@@ -88,13 +88,13 @@ async fn buy(shop: &Shop, order: &Order, manner: Manner, sold: &watch::Sender<u6
     records
 }
 
-/// Whether the buyer retries after this request. If so, returns after the pause before the retry.
-async fn waits_for_a_retry(manner: Manner, record: &Record, retries: &mut Retries) -> bool {
+/// Returns whether the buyer should retry, after sleeping for the retry delay if so.
+async fn should_retry(policy: RetryPolicy, record: &Record, retries: &mut Retries) -> bool {
     let answer = &record.answer;
     let failure = format!("{} got {}", record.idempotency_key, answer.label());
-    match manner {
-        Manner::RetryAfterStall if answer.label() == LOCK_UNAVAILABLE => retries.excuses(&failure).await,
-        Manner::RetryUntilKnown if !answer.is_final() => {
+    match policy {
+        RetryPolicy::AfterStall if answer.label() == LOCK_UNAVAILABLE => retries.excuses(&failure).await,
+        RetryPolicy::UntilFinal if !answer.is_final() => {
             eprintln!("repeated, because {failure}");
             let pause = answer.retry_after_s.map_or(Duration::from_millis(100), Duration::from_secs);
             tokio::time::sleep(pause.min(PAUSE_MAX)).await;
@@ -124,7 +124,7 @@ pub(crate) fn order(strategy: Strategy, group: &'static str, index: u32, items: 
     }
 }
 
-/// Counts the answers by outcome.
+/// Counts the responses by label.
 pub(crate) fn outcomes(records: &[Record]) -> BTreeMap<String, usize> {
     let mut outcomes = BTreeMap::new();
     for record in records {
@@ -133,7 +133,7 @@ pub(crate) fn outcomes(records: &[Record]) -> BTreeMap<String, usize> {
     outcomes
 }
 
-/// Fails if a buyer had to retry, unless the machine has stalled, or the test has `provoked` that answer.
+/// Fails if a buyer had to retry, unless the machine stalled or the response's label is in `provoked`.
 #[track_caller]
 pub(crate) fn assert_retries_are_excused(records: &[Record], provoked: &[&str], watch: &StallWatch) {
     let retried = records.iter().map(|record| &record.answer).filter(|answer| !answer.is_final());
@@ -145,7 +145,7 @@ pub(crate) fn assert_retries_are_excused(records: &[Record], provoked: &[&str], 
     }
 }
 
-/// Fails if a request has no answer, or one that contention must not cause (I9).
+/// Fails if a request got no response, or one that contention must not cause (I9).
 #[track_caller]
 pub(crate) fn assert_allowed(records: &[Record]) {
     let wrong: Vec<_> = records.iter().filter(|record| !record.answer.is_allowed()).collect();

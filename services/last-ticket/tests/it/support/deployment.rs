@@ -1,4 +1,4 @@
-//! Every service and every lock node as a separate program.
+//! Runs each service instance in its own process, with standalone or embedded lock cluster members.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,12 +8,12 @@ use last_ticket::Ports;
 use testkit::{DEADLINE, Program, TestDb, wait_ready};
 use tokio::process::Command;
 
-use super::{Door, free_ports, log_filter};
+use super::{ApiClient, free_ports, log_filter};
 
-/// A service or `lock-node`, and the number of its instance.
+/// A service name or `lock-node`, and an instance number counted from 1.
 pub(crate) type Name = (&'static str, usize);
 
-/// In the order of the start: the first instance of a service creates its database.
+/// All processes in startup order. A service's first instance creates its database.
 const ALL: [Name; 11] = [
     ("lock-node", 1),
     ("lock-node", 2),
@@ -31,62 +31,62 @@ const ALL: [Name; 11] = [
 /// How long the locks of a dead instance remain. Shorter than the default, because tests wait for it.
 const LOCK_SESSION_TTL_MS: &str = "2000";
 
-/// Which inventory a checkout calls.
+/// How checkout reaches inventory, and where the lock cluster members run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Wiring {
-    /// Any, as by default.
-    Any,
-    /// The one with the same number, so that a test knows which instance sells.
-    Own,
-    /// Any, and the members of the lock cluster are in the [`HOSTS`].
+pub(crate) enum Topology {
+    /// Checkout calls any inventory instance. The members are separate processes.
+    Balanced,
+    /// Checkout N calls only inventory N, so that a test knows which instance sells.
+    Paired,
+    /// Like `Balanced`, but the members are embedded in the [`HOSTS`].
     Embedded,
 }
 
-/// The hosts of the members 1, 2 and 3.
+/// The instances that embed members 1, 2 and 3.
 pub(crate) const HOSTS: [Name; 3] = [("inventory", 1), ("billing", 1), ("checkout", 1)];
 
-/// All programs of the shop.
-pub(crate) struct Programs {
-    pub(crate) door: Door,
-    wiring: Wiring,
-    /// Before `db`, so that the programs end before their databases are deleted.
+/// A shop whose processes can be killed and restarted individually.
+pub(crate) struct Deployment {
+    pub(crate) api: ApiClient,
+    topology: Topology,
+    /// Declared before `db`, so that the processes are killed before their databases are deleted.
     running: BTreeMap<Name, Program>,
-    /// Without one, the databases are files in `dir`.
+    /// If `None`, the databases are SQLite files in `dir`.
     db: Option<TestDb>,
     /// More environment variables for each program that is started from now on.
     pub(crate) variables: &'static [(&'static str, &'static str)],
     dir: tempfile::TempDir,
 }
 
-impl Programs {
-    /// Starts all of them, and waits until a purchase would succeed.
-    pub(crate) async fn start(wiring: Wiring) -> Self {
-        Self::start_with(wiring, None, &[]).await
+impl Deployment {
+    /// Starts all processes, and waits until a purchase would succeed.
+    pub(crate) async fn start(topology: Topology) -> Self {
+        Self::start_with(topology, None, &[]).await
     }
 
-    /// The same in this database, and with these environment variables.
+    /// Like [`Self::start`], with a database and extra environment variables.
     pub(crate) async fn start_with(
-        wiring: Wiring,
+        topology: Topology,
         db: Option<TestDb>,
         variables: &'static [(&'static str, &'static str)],
     ) -> Self {
-        let mut programs = Self {
-            door: Door::at(&free_ports()),
-            wiring,
+        let mut deployment = Self {
+            api: ApiClient::at(&free_ports()),
+            topology,
             db,
             variables,
             running: BTreeMap::new(),
             dir: tempfile::tempdir().unwrap(),
         };
-        for name in ALL.into_iter().filter(|name| wiring != Wiring::Embedded || name.0 != "lock-node") {
-            programs.restart(name).await;
+        for name in ALL.into_iter().filter(|name| topology != Topology::Embedded || name.0 != "lock-node") {
+            deployment.restart(name).await;
         }
-        let front_door = programs.door.shop.base().to_owned();
+        let front_door = deployment.api.shop.base().to_owned();
         wait_ready(DEADLINE, &front_door).await;
-        programs
+        deployment
     }
 
-    /// Starts one, again or for the first time, and waits until it listens.
+    /// Starts a process that is not running, and waits until it listens.
     pub(crate) async fn restart(&mut self, name: Name) {
         let label = format!("{}-{}", name.0, name.1);
         let mut program = Program::spawn(&label, self.command(name)).unwrap();
@@ -94,7 +94,7 @@ impl Programs {
         self.running.insert(name, program);
     }
 
-    /// Kills one, and starts it again with another value for one of its flags.
+    /// Kills a process, and restarts it with a different value for `flag`.
     pub(crate) async fn restart_with(&mut self, name: Name, flag: &str, value: &str) {
         self.kill(name).await;
         let usual = self.command(name);
@@ -108,23 +108,23 @@ impl Programs {
         self.running.get_mut(&name).unwrap().ready(DEADLINE).await;
     }
 
-    /// `kill -9`.
+    /// Sends SIGKILL.
     pub(crate) async fn kill(&mut self, name: Name) {
         let mut program = self.running.remove(&name).expect("it runs");
         program.kill().await;
     }
 
-    /// Sends SIGTERM, and waits for the end.
+    /// Sends SIGTERM, and waits for the process to exit.
     pub(crate) async fn terminate(&mut self, name: Name) -> ExitStatus {
         self.running.remove(&name).expect("it runs").terminate(DEADLINE).await
     }
 
-    /// Waits until one ends by itself.
-    pub(crate) async fn end_of(&mut self, name: Name) -> ExitStatus {
+    /// Waits for a process to exit by itself.
+    pub(crate) async fn wait_for_exit(&mut self, name: Name) -> ExitStatus {
         self.running.remove(&name).expect("it runs").wait(DEADLINE).await
     }
 
-    /// Starts a host again without the data of its member, and waits for its end.
+    /// Deletes a member's data, restarts its host, and waits for the host to exit.
     pub(crate) async fn run_without_lock_data(&self, member: usize) -> ExitStatus {
         std::fs::remove_dir_all(self.dir.path().join(format!("lock-node-{member}"))).unwrap();
         Program::spawn("host", self.command(HOSTS[member - 1])).unwrap().wait(DEADLINE).await
@@ -135,14 +135,14 @@ impl Programs {
         &self.running[&name]
     }
 
-    /// Waits until a running program says that it can do its work.
+    /// Waits until a running process passes its readiness check.
     pub(crate) async fn wait_ready(&mut self, name: Name) {
         let url = self.running.get_mut(&name).expect("it runs").ready(DEADLINE).await;
         wait_ready(DEADLINE, &url).await;
     }
 
     fn command(&self, name: Name) -> Command {
-        let (ports, dir) = (self.door.ports(), self.dir.path());
+        let (ports, dir) = (self.api.ports(), self.dir.path());
         let (service, instance) = name;
         let at = instance - 1;
         if service == "lock-node" {
@@ -150,9 +150,9 @@ impl Programs {
         }
         let mut command = testkit::command(testkit::binary("last-ticket"));
         command.args([service, "--instance", &format!("{service}-{instance}")]);
-        let inventories = match self.wiring {
-            Wiring::Any | Wiring::Embedded => urls(&ports.inventory),
-            Wiring::Own => urls(&ports.inventory[at..=at]),
+        let inventories = match self.topology {
+            Topology::Balanced | Topology::Embedded => urls(&ports.inventory),
+            Topology::Paired => urls(&ports.inventory[at..=at]),
         };
         let listen = match service {
             "gateway" => {
@@ -170,7 +170,7 @@ impl Programs {
             service => {
                 command.args(["--database-url", &self.database(service)]);
                 command.arg("--enable-faults").env("SESSION_TTL_MS", LOCK_SESSION_TTL_MS);
-                match HOSTS.iter().position(|host| self.wiring == Wiring::Embedded && *host == name) {
+                match HOSTS.iter().position(|host| self.topology == Topology::Embedded && *host == name) {
                     Some(at) => add_member(command.arg("--embed-lock-node"), ports, dir, at + 1),
                     None => command.args(["--lock-urls", &urls(&ports.lock_clients)]),
                 };
@@ -193,7 +193,7 @@ impl Programs {
         command
     }
 
-    /// Returns the URL of the database of a service.
+    /// Returns a service's database URL.
     pub(crate) fn database(&self, service: &str) -> String {
         let file = || format!("sqlite://{}", self.dir.path().join(format!("{service}.db")).display());
         self.db.as_ref().map_or_else(file, |db| db.url_for(service))

@@ -1,26 +1,26 @@
-//! Helpers of the tests.
+//! Shared test helpers.
 //!
-//! | file | what it has |
+//! | file | contents |
 //! |---|---|
-//! | [`all_in_one`] | the shop in the process of the test |
+//! | [`all_in_one`] | the whole shop inside the test process |
 //! | [`shared`] | one shop for the tests that only send requests |
-//! | [`program`] | the program `last-ticket` |
-//! | [`console`] | that program's start message and warnings |
-//! | [`deployment`] | every service as a separate program, to kill them one by one |
-//! | [`client`] | requests to the front door, and the records behind it |
-//! | [`crowd`] | buyers who buy at the same time |
+//! | [`program`] | the whole shop as a child process |
+//! | [`console`] | that process's startup message and log |
+//! | [`deployment`] | one process per instance, so that each can be killed |
+//! | [`client`] | the HTTP client for the front door and the services' records |
+//! | [`crowd`] | concurrent buyers |
 
 pub(crate) mod all_in_one;
-pub(crate) mod crowd;
 pub(crate) mod client;
-pub(crate) mod program;
-pub(crate) mod deployment;
-pub(crate) mod shared;
 pub(crate) mod console;
+pub(crate) mod crowd;
+pub(crate) mod deployment;
+pub(crate) mod program;
+pub(crate) mod shared;
 
 pub(crate) use all_in_one::AllInOne;
-pub(crate) use crowd::{Crowd, Manner, order};
-pub(crate) use client::{Door, Reply};
+pub(crate) use client::{ApiClient, Reply};
+pub(crate) use crowd::{Crowd, RetryPolicy, order};
 pub(crate) use shared::SharedShop;
 
 use last_ticket::Ports;
@@ -31,14 +31,15 @@ pub(crate) fn free_ports() -> Ports {
     Ports::deal(testkit::free_ports(Ports::COUNT))
 }
 
-/// Chooses what the shops of the tests log, in the form of `RUST_LOG`.
+/// Sets the log filter for shops under test, in `RUST_LOG` syntax.
 const LOG_VARIABLE: &str = "LAST_TICKET_TEST_LOG";
 
 fn log_filter() -> String {
     std::env::var(LOG_VARIABLE).unwrap_or("warn,openraft=error".to_owned())
 }
 
-/// Lets the services in this process log. A burst logs too much to read, so they do that only on request.
+/// Enables logging for in-process services if [`LOG_VARIABLE`] is set. It is opt-in, because a burst logs too
+/// much to read.
 pub(crate) fn log_if_asked() {
     if let Ok(filter) = std::env::var(LOG_VARIABLE) {
         let filter: Targets = filter.parse().expect("a filter such as `info,openraft=warn`");

@@ -1,4 +1,4 @@
-//! The program `last-ticket`.
+//! Runs the all-in-one `last-ticket` binary as a child process.
 
 use std::path::Path;
 
@@ -25,21 +25,21 @@ pub(crate) fn command(data_dir: &Path, ports: &Ports) -> Command {
     command
 }
 
-/// Starts it, and waits until a purchase would succeed.
+/// Starts a shop, and waits until a purchase would succeed.
 pub(crate) async fn start(data_dir: &Path, ports: &Ports) -> Program {
     spawn(command(data_dir, ports), ports).await
 }
 
-/// Starts it with files that cannot grow beyond 1 MiB. Further writes fail, as on a full disk.
-pub(crate) async fn start_without_room(data_dir: &Path, ports: &Ports) -> Program {
-    let roomy = command(data_dir, ports);
-    let mut tight = testkit::command("sh");
-    tight.args(["-c", "trap '' XFSZ; ulimit -f 2048; exec \"$0\" \"$@\""]);
-    tight.arg(roomy.as_std().get_program()).args(roomy.as_std().get_args()).env("RUST_LOG", "off");
-    spawn(tight, ports).await
+/// Starts a shop whose files cannot grow beyond 1 MiB. Further writes fail, as on a full disk.
+pub(crate) async fn start_with_file_size_limit(data_dir: &Path, ports: &Ports) -> Program {
+    let plain = command(data_dir, ports);
+    let mut limited = testkit::command("sh");
+    limited.args(["-c", "trap '' XFSZ; ulimit -f 2048; exec \"$0\" \"$@\""]);
+    limited.arg(plain.as_std().get_program()).args(plain.as_std().get_args()).env("RUST_LOG", "off");
+    spawn(limited, ports).await
 }
 
-/// Starts this command line of a shop, and waits until a purchase would succeed.
+/// Like [`start`], with a custom command.
 pub(crate) async fn spawn(command: Command, ports: &Ports) -> Program {
     let mut program = Program::spawn("last-ticket", command).unwrap();
     let url = program.ready(DEADLINE).await;

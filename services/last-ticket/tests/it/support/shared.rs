@@ -7,24 +7,24 @@ use std::thread::JoinHandle;
 use last_ticket::Ports;
 use tokio::sync::{Mutex, oneshot};
 
-use super::{AllInOne, Door};
+use super::{AllInOne, ApiClient};
 
-/// A test's use of the shared shop. The shop stops when no test uses it, because even an idle one needs
-/// processor time.
+/// A handle to the shared shop. Dropping the last one stops the shop, because even an idle shop uses CPU
+/// time.
 pub(crate) struct SharedShop {
-    /// Each test has its own, because connections end with the runtime of the test that has opened them.
-    pub(crate) door: Door,
+    /// One client per test, because connections die with the runtime that opened them.
+    pub(crate) api: ApiClient,
     _running: Arc<Running>,
 }
 
-/// The shop on its own thread, where it outlives the runtime of the test that has started it.
+/// The shop, running on its own thread so that it outlives the runtime of the test that started it.
 struct Running {
     ports: Ports,
     stop: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
 }
 
 impl SharedShop {
-    /// Joins the tests that use the shop, or starts it.
+    /// Returns a handle to the shop, starting it if needed.
     pub(crate) async fn join() -> Self {
         static RUNNING: Mutex<Weak<Running>> = Mutex::const_new(Weak::new());
         let mut shared = RUNNING.lock().await;
@@ -33,7 +33,7 @@ impl SharedShop {
             None => Arc::new(Running::start().await),
         };
         *shared = Arc::downgrade(&running);
-        Self { door: Door::at(&running.ports), _running: running }
+        Self { api: ApiClient::at(&running.ports), _running: running }
     }
 }
 
@@ -43,7 +43,7 @@ impl Running {
         let thread = std::thread::spawn(|| {
             tokio::runtime::Runtime::new().unwrap().block_on(async {
                 let shop = AllInOne::on_sqlite().await;
-                _ = ready.send(shop.door.ports().clone());
+                _ = ready.send(shop.api.ports().clone());
                 _ = stopped.await;
                 shop.stop().await;
             });
