@@ -1,7 +1,7 @@
-//! [`Account`]: what has become of each buyer of a burst.
+//! [`Account`]: counts a burst's buyers by outcome.
 //!
-//! A buyer can send several requests, by a retry or a double click. So the counts of the answers do not add
-//! up to the buyers. Here each buyer counts exactly once, with the answer that says the most.
+//! Retries and double clicks give a buyer several requests, so response counts do not add up to the number of
+//! buyers. Here each buyer counts exactly once, by its most conclusive response.
 
 use std::collections::BTreeMap;
 
@@ -28,10 +28,10 @@ pub struct Account {
     pub retried: BTreeMap<String, u64>,
 }
 
-/// How much an answer says about its buyer, the least first.
+/// What a response means for its buyer, ordered from least to most conclusive.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Outcome {
-    /// It only points to the buyer's other request.
+    /// Another request with the same idempotency key is still running.
     InProgress,
     NotServed,
     Refused,
@@ -44,7 +44,7 @@ impl Account {
     pub fn of(burst: &Burst) -> Self {
         let mut account = Self::default();
         burst.for_each_buyer(|requests| {
-            // Of equal answers, this takes the last one.
+            // On a tie, `max_by_key` picks the latest request.
             let answer = requests.iter().map(|it| it.answer).max_by_key(|it| Outcome::of(it));
             let answer = answer.expect("a buyer has a request");
             account.count(answer);
@@ -82,22 +82,22 @@ impl Account {
         }
     }
 
-    /// Returns the number of all buyers.
+    /// Returns the total number of buyers.
     pub fn buyers(&self) -> u64 {
         self.served() + self.not_served()
     }
 
-    /// Returns the number of the buyers who got a ticket or a refusal.
+    /// Returns how many buyers got a ticket or a final rejection.
     pub fn served(&self) -> u64 {
         self.with_ticket + self.sold_out + self.refused.values().sum::<u64>()
     }
 
-    /// Returns the number of the other buyers.
+    /// Returns how many buyers got neither a ticket nor a final rejection.
     pub fn not_served(&self) -> u64 {
         self.unserved.values().sum()
     }
 
-    /// Returns the number of the served buyers who had to retry.
+    /// Returns how many served buyers had to retry.
     pub fn served_after_retry(&self) -> u64 {
         self.retried.values().sum()
     }
@@ -135,7 +135,7 @@ mod tests {
     use super::*;
     use crate::{Plan, Record, RunId};
 
-    /// The answers of a buyer in their order, the one that counts, and why a served buyer had to retry.
+    /// Each case has a buyer's responses in order, the one that counts, and why a served buyer had to retry.
     const BUYERS: [(&[&str], &str, Option<&str>); 11] = [
         (&["201"], "201", None),
         (&["201", "201"], "201", None),
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn each_buyer_counts_once_whether_or_not_the_details_of_sold_out_are_kept() {
+    fn each_buyer_counts_once_with_full_or_compact_records() {
         let plan = Plan::new(RunId::named("a"), Strategy::Raft);
         for seed in 0..200 {
             let mut random = StdRng::seed_from_u64(seed);

@@ -1,7 +1,7 @@
-//! The answer to a purchase, or why there is none.
+//! Parses and classifies the response to a purchase request, or the transport error.
 //!
-//! Reports count answers by label: `201`, `201 replayed`, `409 sold-out`, `503 lock-wait-timeout`, `timeout`.
-//! Without an answer, only the audit can say what happened.
+//! Reports count responses by label: `201`, `201 replayed`, `409 sold-out`, `503 lock-wait-timeout`,
+//! `timeout`. Without a response, only the audit can tell what happened.
 
 use std::time::Duration;
 
@@ -14,17 +14,17 @@ use crate::Order;
 
 /// The shortest pause before a retry, whatever `Retry-After` says.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
-/// The longest pause of a buyer who races on purpose.
+/// The longest pause before a retry that is meant to race with other requests.
 const RACING_PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// The answer to one request.
+/// The parsed response to one purchase request, or its transport error.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct Answer {
-    /// The status; `None` without an answer.
+    /// The HTTP status, or `None` if there was no response.
     pub status: Option<u16>,
-    /// The slug of the problem, or `timeout`, `connection-refused`, `connection-lost`.
+    /// The problem slug, or for a transport error `timeout`, `connection-refused` or `connection-lost`.
     pub slug: Option<String>,
-    /// The detail of the problem.
+    /// The `detail` field of a problem response.
     pub detail: Option<String>,
     /// The id of the purchase.
     pub purchase_id: Option<PurchaseId>,
@@ -32,11 +32,11 @@ pub struct Answer {
     pub purchase_status: Option<PurchaseStatus>,
     /// The tickets.
     pub tickets: Vec<Ticket>,
-    /// How the shop has protected the money.
+    /// The protection against double charges that the shop reports having used.
     pub charge_strategy: Option<ChargeStrategy>,
     /// How long the parts of the purchase took.
     pub timings: Option<PurchaseTimings>,
-    /// `Idempotent-Replayed: true`: the stored answer to an earlier request.
+    /// `Idempotent-Replayed: true`: this is the stored response to an earlier request.
     pub replayed: bool,
     /// `Retry-After`, in seconds.
     pub retry_after_s: Option<u64>,
@@ -60,11 +60,11 @@ struct Body {
 }
 
 impl Answer {
-    /// Reads a response, or why there is none.
+    /// Reads and parses a response, or classifies the transport error.
     pub async fn read(result: Result<reqwest::Response, reqwest::Error>) -> Self {
         let response = match result {
             Ok(response) => response,
-            Err(error) => return Self::none_because(&error),
+            Err(error) => return Self::from_transport_error(&error),
         };
         let status = response.status().as_u16();
         let header = |name| response.headers().get(name).and_then(|v| v.to_str().ok());
@@ -72,11 +72,11 @@ impl Answer {
         let retry_after_s = header("retry-after").and_then(|v| v.trim().parse().ok());
         match response.bytes().await {
             Ok(body) => Self::parse(status, replayed, retry_after_s, &body),
-            Err(error) => Self::none_because(&error),
+            Err(error) => Self::from_transport_error(&error),
         }
     }
 
-    /// Creates an answer from its parts.
+    /// Parses a response body. If it is neither a purchase nor a problem, the body's fields stay empty.
     pub fn parse(status: u16, replayed: bool, retry_after_s: Option<u64>, body: &[u8]) -> Self {
         let mut answer = Self { status: Some(status), replayed, retry_after_s, ..Self::default() };
         if let Ok(body) = serde_json::from_slice::<Body>(body) {
@@ -92,7 +92,7 @@ impl Answer {
         answer
     }
 
-    fn none_because(error: &reqwest::Error) -> Self {
+    fn from_transport_error(error: &reqwest::Error) -> Self {
         let slug = if error.is_timeout() {
             "timeout"
         } else if error.is_connect() {
@@ -118,13 +118,13 @@ impl Answer {
         self.status == Some(201)
     }
 
-    /// Whether the purchase was refused because no seat is left.
+    /// Whether the purchase was rejected because no seat is left.
     pub fn is_sold_out(&self) -> bool {
         self.problem_kind() == Some(ProblemKind::SoldOut)
     }
 
     /// Returns the pause before the same request is sent again, or `None` if a retry would get the same
-    /// answer, or the retry budget is used up.
+    /// response, or the retry budget is used up.
     ///
     /// The pause honours `Retry-After`, but ends with the budget, so the buyer then makes one last attempt.
     pub fn retry_pause_within(&self, budget_left: Duration) -> Option<Duration> {
@@ -141,12 +141,12 @@ impl Answer {
         self.retry_pause_within(RACING_PAUSE_MAX)
     }
 
-    /// Returns the kind of the shop's error. A request without an answer has none.
+    /// Returns the kind of a problem response. A transport error has none.
     pub fn problem_kind(&self) -> Option<ProblemKind> {
         ProblemKind::from_slug(self.slug.as_deref()?)
     }
 
-    /// Whether the purchase has ended: a retry gets the same answer.
+    /// Whether the outcome is final, so that a retry would get the same response.
     pub fn is_final(&self) -> bool {
         match self.status {
             Some(201 | 402 | 422) => true,
@@ -155,7 +155,8 @@ impl Answer {
         }
     }
 
-    /// Whether contention may cause this answer (I9): a sale, a refusal, or 202 or 503 with `Retry-After`.
+    /// Whether invariant I9 allows this response under contention: a sale, a rejection, or 202 or 503 with
+    /// `Retry-After`.
     pub fn is_allowed(&self) -> bool {
         match self.status {
             Some(201 | 402 | 409 | 422) => true,
@@ -164,7 +165,7 @@ impl Answer {
         }
     }
 
-    /// Whether there is no answer.
+    /// Whether the request got no response, because of a timeout or a connection error.
     pub fn is_silent(&self) -> bool {
         self.status.is_none()
     }
@@ -173,19 +174,19 @@ impl Answer {
 /// One request of one buyer.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Record {
-    /// The part of the round.
+    /// The part of the round that sent it: see [`Order::group`].
     pub group: &'static str,
-    /// The number of the buyer in the group.
+    /// The buyer's index within the group.
     pub index: u32,
     /// Which of the buyer's requests this is, from 0.
     pub attempt: u32,
-    /// The key of the purchase.
+    /// The purchase's idempotency key.
     pub idempotency_key: String,
     /// When it was sent, in milliseconds after the first request.
     pub sent_ms: f64,
-    /// How long the answer took, in milliseconds.
+    /// The response time, in milliseconds.
     pub latency_ms: f64,
-    /// The answer.
+    /// The response, or the transport error.
     pub answer: Answer,
 }
 
@@ -203,7 +204,7 @@ impl Record {
         }
     }
 
-    /// Returns when the answer came, in milliseconds after the first request.
+    /// Returns when the response arrived, in milliseconds after the first request.
     pub fn answered_ms(&self) -> f64 {
         self.sent_ms + self.latency_ms
     }

@@ -13,13 +13,13 @@ use tokio::task::JoinSet;
 
 use crate::{Answer, Order, Phase, Plan, Progress, Record, Shop};
 
-/// Buyers who connect in advance: enough to begin the race, and too few to displace each other at a small
-/// front door.
-const LINED_UP_MAX: u32 = 128;
+/// How many connections are opened in advance: enough to start the race, but too few to evict each other at a
+/// front door with a low connection limit.
+const WARM_CONNECTIONS_MAX: u32 = 128;
 /// How long a buyer waits for its connection. After this time the burst starts anyway.
 const LINE_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What each request in [`Burst::sold_out`] has as its answer.
+/// The response shared by all requests in [`Burst::sold_out`].
 static SOLD_OUT: LazyLock<Answer> = LazyLock::new(|| Answer {
     status: Some(ProblemKind::SoldOut.status().as_u16()),
     slug: Some(ProblemKind::SoldOut.slug().to_owned()),
@@ -31,13 +31,13 @@ static SOLD_OUT: LazyLock<Answer> = LazyLock::new(|| Answer {
 pub struct Burst {
     /// One record for each request that is not in `sold_out`.
     pub records: Vec<Record>,
-    /// The answers "sold out" whose details [`Burst::add_briefly`] has dropped.
+    /// The sold-out requests that [`Burst::add_briefly`] stored in compact form.
     pub sold_out: Vec<Request<'static>>,
     /// From the first request to the last response.
     pub wall: Duration,
 }
 
-/// The part of a [`Record`] from which counts and times are made.
+/// The fields of a [`Record`] that statistics need.
 #[derive(Debug, Clone, Copy)]
 #[expect(missing_docs, reason = "`Record` explains the fields")]
 pub struct Request<'a> {
@@ -56,14 +56,14 @@ impl Burst {
 
     /// Adds a request.
     pub fn add(&mut self, record: Record) {
-        self.last_until(&record);
+        self.extend_wall_time(&record);
         self.records.push(record);
     }
 
-    /// Adds a request. Of a first "sold out", it keeps only the buyer and the times, because a long sale gets
-    /// millions of them.
+    /// Like [`Burst::add`], but keeps only the buyer and the timings of a sold-out response, unless it is a
+    /// replay. This saves memory, because a long sale gets millions of them.
     pub fn add_briefly(&mut self, record: Record) {
-        self.last_until(&record);
+        self.extend_wall_time(&record);
         if record.answer.is_sold_out() && !record.answer.replayed {
             let Record { index, sent_ms, latency_ms, .. } = record;
             self.sold_out.push(Request { index, sent_ms, latency_ms, answer: &SOLD_OUT });
@@ -72,7 +72,7 @@ impl Burst {
         }
     }
 
-    fn last_until(&mut self, record: &Record) {
+    fn extend_wall_time(&mut self, record: &Record) {
         self.wall = self.wall.max(Duration::from_secs_f64(record.answered_ms() / 1000.0));
     }
 
@@ -82,8 +82,8 @@ impl Burst {
         self.records.iter().map(Request::from).chain(sold_out.iter().copied())
     }
 
-    /// Returns, by the number of the buyer, the milliseconds from the first request to a ticket or a refusal.
-    /// `None` for a buyer who got neither, and so was not served.
+    /// Maps each buyer's index to the milliseconds from its first request to a ticket or final rejection. The
+    /// value is `None` for an unserved buyer, who got neither.
     pub fn served_after_ms(&self) -> BTreeMap<u32, Option<f64>> {
         let mut buyers = Vec::new();
         self.for_each_buyer(|requests| {
@@ -104,7 +104,7 @@ impl Burst {
 }
 
 impl Request<'_> {
-    /// Returns when the answer came, in milliseconds after the first request.
+    /// Returns when the response arrived, in milliseconds after the first request.
     pub fn answered_ms(&self) -> f64 {
         self.sent_ms + self.latency_ms
     }
@@ -117,17 +117,17 @@ impl<'a> From<&'a Record> for Request<'a> {
     }
 }
 
-/// Opens a connection for each of the first buyers of the plan. A proxy such as Docker's accepts new
-/// connections in groups, and purchases that arrive far apart rarely overlap (decision 0029).
+/// Warms up the connection pool for the plan's first buyers. A proxy such as Docker's accepts new connections
+/// in groups, and purchases that arrive far apart rarely overlap (decision 0029).
 pub async fn line_up(shop: &Shop, plan: &Plan) {
-    // The front door answers this itself. For a request that it passes on, it would keep a further connection
-    // open.
+    // The front door serves this route itself. A proxied request would make it keep an upstream connection
+    // open as well.
     let url = format!("{}/healthz", shop.base());
-    let requests = (0..(plan.buyers * plan.clicks).min(LINED_UP_MAX)).map(async |_| {
-        // A connection is used again only after its body was read.
+    let requests = (0..(plan.buyers * plan.clicks).min(WARM_CONNECTIONS_MAX)).map(async |_| {
+        // A connection returns to the pool only after the response body has been read.
         shop.http().get(&url).timeout(LINE_UP_TIMEOUT).send().await?.bytes().await
     });
-    // What is wrong with the shop shows in the answers to the purchases.
+    // Errors are ignored: if the shop is broken, the purchases will show it.
     join_all(requests).await;
 }
 
@@ -140,7 +140,7 @@ pub async fn release(shop: &Shop, plan: &Plan, progress: &Progress) -> Burst {
     Burst::of(all_at_once(buyers.collect(), progress).await)
 }
 
-/// One request and what came of it.
+/// A finished request with its timing and response.
 pub(crate) struct Sent {
     pub(crate) order: Order,
     /// Which of the buyer's requests this is, from 0.
@@ -150,7 +150,7 @@ pub(crate) struct Sent {
     pub(crate) answer: Answer,
 }
 
-/// What one buyer does; it calls the function after each response.
+/// Runs one buyer's requests, and reports each response to the [`Progress`].
 pub(crate) type Buyer = Box<dyn FnOnce(Progress) -> BoxFuture<'static, Vec<Sent>> + Send>;
 
 /// A buyer who sends an order once.
@@ -166,7 +166,8 @@ pub(crate) fn once(shop: &Shop, order: Order, attempt: u32, timeout: Duration) -
     })
 }
 
-/// Starts all buyers at the same moment, and returns a record of each request. Dropped, it stops them.
+/// Starts all buyers at the same moment, and returns a record of each request. Dropping the future aborts the
+/// buyers.
 pub(crate) async fn all_at_once(buyers: Vec<Buyer>, progress: &Progress) -> Vec<Record> {
     let start = std::sync::Arc::new(Barrier::new(buyers.len()));
     let mut tasks = JoinSet::new();

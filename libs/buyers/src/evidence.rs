@@ -1,33 +1,33 @@
-//! Collects everything that a round is judged by, so that the judge needs no network.
+//! Collects the inputs for a round's verdict, so that `judge` needs no I/O.
 
 use ticketing_types::ChargeStrategy;
 use ticketing_types::audit::AuditReport;
 
 use crate::{Burst, LockPrice, LockUse, Phase, Plan, Progress, Record, Shop};
 
-/// Whether the completed purchases that buyers saw still exist.
+/// The result of the durability check: whether acknowledged purchases still exist unchanged.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Kept {
-    /// Purchases with a 201.
+    /// The number of purchases acknowledged with 201.
     pub seen: u64,
     /// Descriptions of those that are missing or have changed.
     pub lost: Vec<String>,
-    /// The number of those that could not be read.
+    /// How many of them could not be read back.
     pub unreadable: u64,
 }
 
-/// Everything that a round is judged by.
+/// The inputs for a round's verdict: responses, metrics and audits.
 #[derive(Debug, Clone)]
 pub struct Evidence {
     /// The plan of the round.
     pub plan: Plan,
-    /// The answers of the burst.
+    /// The burst's requests and responses.
     pub burst: Burst,
-    /// The price of the lock during the burst, if inventory's counters could be read.
+    /// Mean lock timings during the burst, if inventory's counters could be read.
     pub lock_price: Option<LockPrice>,
-    /// What the services have counted during the burst.
+    /// The services' lock metrics for the burst.
     pub lock_use: LockUse,
-    /// The answers of the retry storm.
+    /// The retry storm's requests and responses.
     pub storm: Vec<Record>,
     /// Whether all purchases and holds ended in time.
     pub at_rest: bool,
@@ -35,13 +35,13 @@ pub struct Evidence {
     pub audits: Option<Vec<AuditReport>>,
     /// The audit of the storm's event.
     pub storm_audit: Option<AuditReport>,
-    /// The completed purchases, read again.
+    /// The result of reading back each completed purchase.
     pub kept: Kept,
 }
 
 impl Evidence {
-    /// Returns how the money was really protected. A shop names this in each sale. An older one does not, and
-    /// ignores the charge strategy of the plan.
+    /// Returns the charge strategy that the shop actually used, which it reports with each sale. An older
+    /// shop does not report it, and ignores the plan's charge strategy.
     pub fn charge_strategy(&self) -> ChargeStrategy {
         let sale = self.burst.records.iter().find(|record| record.answer.is_completed());
         match sale.map(|sale| sale.answer.charge_strategy) {

@@ -1,13 +1,13 @@
-//! A round that shows how soon sales resume: the lock cluster's leader is cut off while buyers keep arriving.
+//! A round that shows how soon sales resume: the lock cluster's leader is partitioned while buyers arrive.
 //!
 //! ```text
 //! buyers     1 2 3 . . . 40 | 41 . . . . . . . 80 | 81 . . . 120      one every 40 ms, for 100 seats
-//! cluster          the cut ─┘       the election ─┘
+//! cluster    the partition ─┘       the election ─┘
 //! ```
 //!
-//! Buyer 41 does not arrive before the cut, and buyer 81 not before the election. Usually neither has to
-//! wait. But even on a slow machine, 20 seats are left for the new leader. The old leader stays cut off until
-//! all buyers have their answers.
+//! Buyer 41 does not arrive before the partition, nor buyer 81 before the election. Usually neither has to
+//! wait. But even on a slow machine, 20 seats are left for the new leader. The old leader stays partitioned
+//! until all buyers have their responses.
 
 pub(crate) mod timeline;
 
@@ -26,16 +26,16 @@ pub const SEATS: u32 = 100;
 /// The buyers that the plan must have.
 pub const BUYERS: u32 = 120;
 
-const ARRIVE_EVERY: Duration = Duration::from_millis(40);
-const ANSWERS_BEFORE_CUT: u64 = 15;
-/// The buyers who may arrive before the cut, between the cut and the election, and after the election.
-const BUYERS_PER_STEP: usize = BUYERS as usize / 3;
+const ARRIVAL_INTERVAL: Duration = Duration::from_millis(40);
+const RESPONSES_BEFORE_PARTITION: u64 = 15;
+/// How many buyers may arrive in each phase: before the partition, until the election, and after it.
+const BUYERS_PER_PHASE: usize = BUYERS as usize / 3;
 /// How long to wait until all members follow one leader.
-const COMPLETE_WITHIN: Duration = Duration::from_secs(30);
-pub(crate) const ELECTION_WITHIN: Duration = Duration::from_secs(60);
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const ALL_CONNECTED_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Lets the buyers arrive one after the other.
+/// Paces the buyers, and holds each third of them back until its phase begins.
 #[derive(Debug)]
 pub struct Arrivals {
     allowed: Semaphore,
@@ -45,13 +45,13 @@ pub struct Arrivals {
 
 impl Arrivals {
     fn new() -> Self {
-        let mut pace = interval(ARRIVE_EVERY);
+        let mut pace = interval(ARRIVAL_INTERVAL);
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Self { allowed: Semaphore::new(BUYERS_PER_STEP), pace: Mutex::new(pace), first: Default::default() }
+        Self { allowed: Semaphore::new(BUYERS_PER_PHASE), pace: Mutex::new(pace), first: Default::default() }
     }
 
-    /// Waits until the next buyer may send. Returns the first arrival, from which the times of all records
-    /// must count.
+    /// Waits until the next buyer may send. Returns the time of the first arrival, which all records must use
+    /// as their time origin.
     pub async fn wait(&self) -> Instant {
         self.allowed.acquire().await.expect("the semaphore is never closed").forget();
         self.pace.lock().await.tick().await;
@@ -63,7 +63,7 @@ impl Arrivals {
     }
 }
 
-/// Runs and judges the round. `send` sends each buyer after [`Arrivals::wait`], and counts the answers in
+/// Runs and judges the round. `send` sends each buyer after [`Arrivals::wait`], and counts the responses in
 /// `progress`.
 ///
 /// If the future is dropped, the shop reconnects the old leader by itself.
@@ -79,18 +79,17 @@ pub async fn run<E: From<ShopError>>(
     let mut seen = Failover::default();
     let sale = async || {
         let disturb = async {
-            while progress.now().answered < ANSWERS_BEFORE_CUT {
-                sleep(LOOK_EVERY).await;
+            while progress.now().answered < RESPONSES_BEFORE_PARTITION {
+                sleep(POLL_INTERVAL).await;
             }
-            // If a step does not succeed, the sale still ends and is audited. The judge names what is
-            // missing.
+            // If a step fails, the sale still finishes and is audited. The verdict names the missing step.
             replace_leader(shop, plan, &owner, &arrivals, &mut seen).await;
             arrivals.allowed.add_permits(plan.buyers as usize);
             Ok(())
         };
         let sold = futures::future::try_join(send(Arc::clone(&arrivals)), disturb).await;
         if let Some(old) = seen.cut {
-            // After an error, the front door continues to try when the owner is dropped.
+            // If this fails, the front door keeps retrying once the owner is dropped.
             let _ = shop.reconnect(old.member).await;
         }
         drop(owner);
@@ -101,7 +100,7 @@ pub async fn run<E: From<ShopError>>(
     Ok((judge::failover(&evidence, &seen), seen))
 }
 
-/// Cuts off the leader, and waits for the next one. Notes each step that has succeeded.
+/// Partitions the leader and waits for its successor. Records each successful step in `seen`.
 async fn replace_leader(
     shop: &Shop,
     plan: &Plan,
@@ -109,10 +108,10 @@ async fn replace_leader(
     arrivals: &Arrivals,
     seen: &mut Failover,
 ) -> Option<()> {
-    let (old, old_term) = wait_for_leader(shop, ELECTION_WITHIN, Cluster::is_complete).await?;
+    let (old, old_term) = wait_for_leader(shop, ELECTION_TIMEOUT, Cluster::is_fully_connected).await?;
     shop.cut_off(old, Some(owner)).await.ok()?;
     seen.cut = Some(Leader { member: old, term: old_term, at_ms: arrivals.now_ms() });
-    arrivals.allowed.add_permits(BUYERS_PER_STEP);
+    arrivals.allowed.add_permits(BUYERS_PER_PHASE);
 
     let (member, term) = wait_for_successor(shop, old, old_term).await?;
     seen.elected = Some(Leader { member, term, at_ms: arrivals.now_ms() });
@@ -130,7 +129,7 @@ pub(crate) async fn wait_for_leader(
         loop {
             match shop.cluster().await.ok().filter(&is_ready) {
                 Some(Cluster { leader: Some(leader), term, .. }) => return (leader, term),
-                _ => sleep(LOOK_EVERY).await,
+                _ => sleep(POLL_INTERVAL).await,
             }
         }
     };
@@ -140,22 +139,22 @@ pub(crate) async fn wait_for_leader(
 /// Returns the leader that replaces `old`, and its term.
 pub(crate) async fn wait_for_successor(shop: &Shop, old: u64, old_term: u64) -> Option<(u64, u64)> {
     let is_new = |cluster: &Cluster| cluster.term > old_term && cluster.leader != Some(old);
-    wait_for_leader(shop, ELECTION_WITHIN, is_new).await
+    wait_for_leader(shop, ELECTION_TIMEOUT, is_new).await
 }
 
-/// Checks that the shop allows the cut, and that its other members can elect a leader.
+/// Checks that the shop allows partitioning the leader, and that the other members can elect a leader.
 pub(crate) async fn check_shop(shop: &Shop) -> Result<(), ShopError> {
     if shop.ignores_faults().await {
         return Err(unavailable(NO_FAULTS));
     }
-    if let Some(why) = why_unsuitable(&shop.cluster().await.map_err(explain)?) {
+    if let Some(why) = why_unsuitable(&shop.cluster().await.map_err(into_skip_reason)?) {
         return Err(unavailable(why));
     }
-    let (leader, _) = wait_for_leader(shop, COMPLETE_WITHIN, Cluster::is_complete)
+    let (leader, _) = wait_for_leader(shop, ALL_CONNECTED_TIMEOUT, Cluster::is_fully_connected)
         .await
         .ok_or_else(|| unavailable("a member of the lock cluster is already down or partitioned"))?;
-    // This changes nothing, and needs the same rights as the cut.
-    shop.reconnect(leader).await.map_err(explain)
+    // A permission check: reconnecting is a no-op here, but needs the same rights as partitioning.
+    shop.reconnect(leader).await.map_err(into_skip_reason)
 }
 
 const NO_FAULTS: &str =
@@ -174,8 +173,8 @@ fn why_unsuitable(cluster: &Cluster) -> Option<&'static str> {
     }
 }
 
-/// Turns a refusal into the reason why the round is left out.
-fn explain(error: ShopError) -> ShopError {
+/// Turns an error response into the reason for skipping the round.
+fn into_skip_reason(error: ShopError) -> ShopError {
     match error {
         ShopError::Refused { status: 401, .. } => {
             unavailable("partitioning the leader needs the presenter's token: use --presenter-token-file")

@@ -20,17 +20,17 @@ use tokio::time::sleep;
 
 use self::observations::{Election, Observations, has_acquire_in_term};
 pub use self::observations::{GrantHistory, grant_history};
-use crate::failover::{self, ELECTION_WITHIN, unavailable, wait_for_leader, wait_for_successor};
+use crate::failover::{self, ELECTION_TIMEOUT, unavailable, wait_for_leader, wait_for_successor};
 use crate::paused::buy;
 use crate::shop::cluster::{Cluster, CutOwner};
-use crate::stepper::LOOK_EVERY;
+use crate::stepper::POLL_INTERVAL;
 use crate::{Burst, Evidence, Plan, Progress, Record, RoundReport, Shop, ShopError, Stepper, Stop, judge};
 
 /// The shop chooses each rival's instance, so several may be needed until one reaches another instance.
 const RIVALS_MAX: u32 = 8;
 /// How long a rival gets to appear in the lock's queue before the next one is sent.
 const RIVAL_INTERVAL: Duration = Duration::from_millis(500);
-/// The same after the election, when an instance must first find the new leader.
+/// The interval between rivals after the election, when an instance must first find the new leader.
 const RESEND_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the rivals get to reach a leader, or to buy the seat once the holder has lost its lock.
 const RIVAL_TIMEOUT: Duration = Duration::from_secs(15);
@@ -47,7 +47,7 @@ pub async fn run(shop: &Shop, plan: &Plan, progress: &Progress) -> Result<RoundR
     let owner = shop.cut_owner().await?;
     let begun = Instant::now();
     let request = |headers| buy(shop.clone(), plan.burst_order(0), headers, plan.request_timeout, begun);
-    let holder = Stepper::start(shop, Stop::KeepingLock("read"), request).await.map_err(explain)?;
+    let holder = Stepper::start(shop, Stop::KeepingLock("read"), request).await.map_err(into_skip_reason)?;
     // The purchase's timeout limits this wait.
     holder.wait(Duration::MAX).await?;
 
@@ -91,7 +91,8 @@ impl Round<'_> {
         self.seen.waiter = Some(self.queue_rival().await?);
 
         // 2. Partition the leader, and wait for its successor.
-        let (old, old_term) = wait_for_leader(self.shop, ELECTION_WITHIN, Cluster::is_complete).await?;
+        let (old, old_term) =
+            wait_for_leader(self.shop, ELECTION_TIMEOUT, Cluster::is_fully_connected).await?;
         self.shop.cut_off(old, Some(owner)).await.ok()?;
         self.seen.partitioned = Some(old);
         let (leader, term) = wait_for_successor(self.shop, old, old_term).await?;
@@ -123,7 +124,7 @@ impl Round<'_> {
                 self.send_rival();
                 next_rival_at = Instant::now() + RESEND_TIMEOUT;
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -134,7 +135,7 @@ impl Round<'_> {
             self.send_rival();
             let deadline = Instant::now() + if index < RIVALS_MAX { RIVAL_INTERVAL } else { RIVAL_TIMEOUT };
             while Instant::now() < deadline {
-                sleep(LOOK_EVERY).await;
+                sleep(POLL_INTERVAL).await;
                 if let Some(waiter) = self.lock().await?.waiters.pop() {
                     return Some(waiter.label);
                 }
@@ -172,7 +173,7 @@ impl Round<'_> {
 }
 
 /// Turns a rejected breakpoint into the reason for skipping the round.
-fn explain(error: ShopError) -> ShopError {
+fn into_skip_reason(error: ShopError) -> ShopError {
     match error {
         ShopError::Refused { .. } => unavailable(&format!("this shop cannot stop a lock holder ({error})")),
         error => error,

@@ -1,8 +1,8 @@
-//! Judges a round. Pure: records and audits in, verdicts and sentences out.
+//! Computes a round's verdict and its reason from the request records and audits, without I/O.
 //!
-//! `checks` says which promises were kept, and `promises` which of them the settings of the round make. For a
-//! round of an experiment, `race`, `election` or `lock_survival` also checks that the round has tested its
-//! protection. `retries` keeps a lock from being blamed for a charge that no lock can prevent.
+//! `checks` determines which invariants held, and `promises` which of them the round's settings guarantee. In
+//! an experiment, `race`, `election` or `lock_survival` also checks that the round exercised its protection.
+//! `retries` keeps a lock from being blamed for a charge that no lock can prevent.
 
 mod checks;
 mod election;
@@ -19,7 +19,7 @@ use ticketing_types::audit::{AuditReport, Invariant, Verdict};
 
 pub use self::promises::{Promises, Subject};
 pub use self::race::Race;
-use self::reasons::{reason_of_round, reason_of_strategy};
+use self::reasons::{round_reason, strategy_reason};
 use crate::failover::timeline::Failover;
 use crate::held_lock::observations::Observations;
 use crate::stats::{Percentiles, ServedWithin, mean, median};
@@ -30,17 +30,17 @@ use crate::{
 
 /// The check that every completed purchase still exists.
 pub const SEEN_201: &str = "seen_201";
-/// The check that each key has one answer.
+/// The check that each idempotency key has only one result.
 pub const ONE_ANSWER_PER_KEY: &str = "one_answer_per_key";
-/// The check that the requests of an experiment have competed.
+/// The check that an experiment's requests actually raced.
 pub const RACE: &str = "race";
-/// The check that the lock's leader has changed during the sale.
+/// The check that the lock cluster's leader changed during the sale.
 pub const ELECTION: &str = "election";
-/// The check that a held lock has survived a leader election.
+/// The check that a held lock survived a leader election.
 pub const HELD_LOCK: &str = "held_lock";
-/// The check that a round has only if retries with fresh keys have spoiled its test of billing's lock.
+/// A check that is present only if retries with fresh payment keys invalidated the test of billing's lock.
 pub const RETRIES: &str = "retries";
-/// The check that a round has only if none of its buyers was served.
+/// A check that is present only if no buyer was served.
 pub const SERVED: &str = "served";
 
 /// Judges one round. It cannot pass if no buyer was served: a shop that sells nothing also oversells nothing.
@@ -53,13 +53,13 @@ pub fn round(evidence: &Evidence) -> RoundReport {
     report(evidence, Promises::of(evidence, true), checks)
 }
 
-/// Judges one round of an experiment. It passes only if its race has taken place. Unless the experiment
+/// Judges one round of an experiment. It passes only if its race actually occurred. Unless the experiment
 /// pauses a holder, the lock alone (`raft-unfenced`) must be enough.
 pub fn experiment(evidence: &Evidence, race: Race) -> RoundReport {
     experiment_with(Promises::of(evidence, matches!(race, Race::PausedHolder { .. })), evidence, race)
 }
 
-/// Like [`experiment`], for a shop in which a fault pauses the holders of the lock. The lock alone promises
+/// Like [`experiment`], for a shop in which an injected fault pauses lock holders. The lock alone guarantees
 /// nothing there.
 pub fn experiment_with_pauses(evidence: &Evidence, race: Race) -> RoundReport {
     experiment_with(Promises::of(evidence, true), evidence, race)
@@ -71,8 +71,8 @@ fn experiment_with(promises: Promises, evidence: &Evidence, race: Race) -> Round
     report(evidence, promises, checks)
 }
 
-/// Judges a round in which the lock's leader is cut off. It passes only if another member has become the
-/// leader while seats were left, and the sale has continued.
+/// Judges a round in which the lock cluster's leader is partitioned. It passes only if another member became
+/// leader while seats were left, and the sale continued.
 pub fn failover(evidence: &Evidence, seen: &Failover) -> RoundReport {
     let mut checks = checks::all(evidence);
     let election = election::check(&evidence.burst.records, seen);
@@ -101,11 +101,11 @@ fn report(evidence: &Evidence, promises: Promises, mut checks: BTreeMap<String, 
     let Evidence { plan, burst, .. } = evidence;
     let sum = |number: fn(&AuditReport) -> i64| evidence.audits.iter().flatten().map(number).sum::<i64>();
     let storm = plan.storm.map(|_| storm_report(evidence));
-    let is_spoiled = retries::have_spoiled(evidence);
-    if is_spoiled {
+    let is_invalidated = retries::invalidate_round(evidence);
+    if is_invalidated {
         checks.insert(RETRIES.into(), retries::check(sum(|a| a.charged_by_retries)));
     }
-    let judged = checks.iter().filter(|(name, _)| !(is_spoiled && retries::explain(name)));
+    let judged = checks.iter().filter(|(name, _)| !(is_invalidated && retries::can_fail_check(name)));
     let verdict = judged.map(|(name, check)| promises.verdict(name, check.verdict)).max();
     let account = Account::of(burst);
     let seconds = burst.wall.as_secs_f64();
@@ -156,7 +156,7 @@ fn report(evidence: &Evidence, promises: Promises, mut checks: BTreeMap<String, 
         verdict: verdict.unwrap_or(StrategyVerdict::Unknown),
         reason: String::new(),
     };
-    report.reason = reason_of_round(&report);
+    report.reason = round_reason(&report);
     report
 }
 
@@ -165,13 +165,13 @@ pub fn strategy(name: Strategy, rounds: Vec<RoundReport>) -> StrategyReport {
     let Some(verdict) = rounds.iter().map(|r| r.verdict).max() else {
         return StrategyReport::skipped(name, "no round was run");
     };
-    let reason = reason_of_strategy(verdict, &rounds);
+    let reason = strategy_reason(verdict, &rounds);
     let medians = medians(&rounds);
     StrategyReport { name, verdict, reason, rounds, medians }
 }
 
-/// Returns the exit status of a load test: 0 all promises kept, 1 a promise broken, 2 unknown, 3 no strategy
-/// could run, 4 a threshold missed. A broken promise outweighs a slow answer.
+/// Returns a load test's exit status: 0 all guarantees held, 1 a guarantee was violated, 2 unknown, 3 no
+/// strategy could run, 4 a threshold was missed. If several failures apply, the lowest number wins.
 pub fn exit_status(strategies: &[StrategyReport], threshold_missed: bool) -> u8 {
     let any = |verdict| strategies.iter().any(|s| s.verdict == verdict);
     if any(StrategyVerdict::Fail) {

@@ -1,4 +1,4 @@
-//! Buyers for a ticket shop: a burst, a retry storm, and the judgement of what happened.
+//! Simulated buyers for a ticket shop: a burst, a retry storm, and a verdict on the result.
 //!
 //! The load test and the front door (`POST /v1/rounds`) share this code. A round has these steps
 //! ([`round::play`]):
@@ -10,11 +10,11 @@
 //!           whose reply is lost and who retry
 //! rest      audit all events until no purchase is pending                    Shop::audit_at_rest
 //! check     read every completed purchase again                              Shop::check_kept
-//! judge     compare the result with what the strategy promises               judge::round
+//! judge     compare the result with what the strategy guarantees             judge::round
 //! ```
 //!
 //! The storm has its own event with enough seats. After the burst the first event is sold out, and a purchase
-//! that is refused before it pays cannot be charged twice.
+//! that is rejected before it pays cannot be charged twice.
 //!
 //! The same seed creates the same buyers. Which of them wins the race depends on the machine.
 //!

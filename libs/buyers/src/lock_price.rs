@@ -1,8 +1,8 @@
-//! The price of a lock: how long a critical section waits for it, holds it and releases it, and how many
-//! grants it needs.
+//! Measures lock overhead: the time spent waiting for, holding and releasing a lock, and the number of
+//! grants.
 //!
-//! Each instance counts this for each strategy (`GET /metrics`). Two readings, before and after a
-//! measurement, give the figures of the sections between them.
+//! Each instance exports counters per strategy (`GET /metrics`). The results are the differences between two
+//! scrapes, one before and one after the measurement.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,24 +33,22 @@ pub struct LockPrice {
 /// The metrics of all instances at one moment.
 #[derive(Debug, Clone, Default)]
 pub struct LockCounters {
-    /// By service and URL, in the text format of Prometheus. `None` if the instance did not answer.
+    /// Prometheus text by service and instance URL. `None` if the scrape failed.
     pub(crate) instances: BTreeMap<(&'static str, String), Option<String>>,
 }
 
 /// How the services used their locks between two readings.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct LockUse {
-    /// The price of inventory's lock, if its strategy has one.
+    /// Inventory's mean lock timings, if its strategy uses a lock.
     pub price: Option<LockPrice>,
-    /// Grants of a lock service, for each service that has counted them.
+    /// Lock grants, for each service that reported a count.
     pub grants: BTreeMap<&'static str, f64>,
-    /// Writes that the database has refused, for each service that has counted them.
+    /// Writes rejected by the database, for each service that reported a count.
     pub refused_writes: BTreeMap<&'static str, u64>,
-    /// The services with an instance that has used `unique` in place of the lock, as one without a lock
-    /// cluster does.
+    /// The services in which an instance fell back to `unique`, as it does without a lock cluster.
     pub without_lock: BTreeSet<&'static str>,
-    /// Whether an instance of billing has stopped or started. One that stops loses replies of the card
-    /// gateway.
+    /// Whether a billing instance stopped or started. Stopping loses in-flight payment gateway responses.
     pub billing_restarted: bool,
 }
 
@@ -68,7 +66,7 @@ impl LockCounters {
     /// The services that take locks.
     pub const SERVICES: [&'static str; 3] = ["inventory", "checkout", "billing"];
 
-    /// Returns what was counted for the strategies of the plan after an earlier reading.
+    /// Returns the counter increases since an earlier reading, for the plan's strategies.
     pub fn since(&self, earlier: &Self, plan: &Plan) -> LockUse {
         let of_services = |counter| {
             Self::SERVICES.into_iter().filter_map(move |service| {
@@ -133,7 +131,8 @@ impl LockCounters {
 
     fn has_restarted(&self, earlier: &Self, service: &str) -> bool {
         self.pairs(earlier, service).any(|pair| match pair {
-            // Earlier releases do not report their start. A new process counts from 0, but can catch up.
+            // Older releases export no start time, so also look for a counter reset. That alone is
+            // unreliable, because a new process can catch up with the old count.
             (Some(before), Some(now)) => {
                 sum(now, STARTED, &[]) != sum(before, STARTED, &[])
                     || sum(now, SECTIONS, &[]) < sum(before, SECTIONS, &[])
@@ -142,8 +141,8 @@ impl LockCounters {
         })
     }
 
-    /// Returns the earlier and the current metrics of each instance of a service. An instance that was found
-    /// by DNS can be in only one of the readings.
+    /// Returns the earlier and the current metrics of each instance of a service. An instance discovered
+    /// through DNS may appear in only one of the readings.
     fn pairs<'a>(
         &'a self,
         earlier: &'a Self,
@@ -157,7 +156,7 @@ impl LockCounters {
     }
 }
 
-/// Adds the series of a counter that have all these label values. `None` if there is no such series.
+/// Sums the series of a counter that have all these label values. `None` if there is no such series.
 fn sum(metrics: &str, counter: &str, labels: &[&str]) -> Option<f64> {
     metrics
         .lines()
@@ -222,13 +221,14 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_is_noticed_also_if_no_counter_has_fallen() {
+    fn a_restart_is_detected_even_if_no_counter_decreased() {
         let start = || {
             let metrics = service_kit::Metrics::new("billing", "billing-1").encode();
             LockCounters { instances: [(("billing", String::new()), Some(metrics))].into() }
         };
         let (first, second) = (start(), start());
-        assert!(second.has_restarted(&first, "billing") && !first.has_restarted(&first, "billing"));
+        assert!(second.has_restarted(&first, "billing"));
+        assert!(!first.has_restarted(&first, "billing"));
     }
 
     #[test]

@@ -1,16 +1,16 @@
-//! The purchase of one buyer. Each retry has the same key.
+//! Builds one buyer's purchase request. Every retry uses the same idempotency key.
 
 use reqwest::RequestBuilder;
 use ticketing_types::billing::Card;
 use ticketing_types::checkout::BuyTickets;
 use ticketing_types::{Buyer, Cart, ChargeStrategy, FaultSpec, PaymentKey, Strategy, header};
 
-/// What one buyer wants, and how the services guard it.
+/// One buyer's purchase request, with the strategies that the services should use for it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Order {
     /// Which part of the round it belongs to: `burst`, `triple`, `lost`, `probe`.
     pub group: &'static str,
-    /// The number of the buyer in the group.
+    /// The buyer's index within the group.
     pub index: u32,
     /// The same for each retry.
     pub idempotency_key: String,

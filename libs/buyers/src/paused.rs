@@ -1,4 +1,4 @@
-//! A round that shows what the check of a write is for: a lock holder is paused until it has lost its lock.
+//! A round that shows why writes need a check: a lock holder is paused until it has lost its lock.
 //!
 //! ```text
 //! first buyer    gets the lock, reads "1 seat is free", is paused . . . . . . . . . . continues, and writes
@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::judge::{self, Race};
-use crate::stepper::LOOK_EVERY;
+use crate::stepper::POLL_INTERVAL;
 use crate::{
     Answer, Burst, Evidence, Order, Plan, Progress, Record, RoundReport, Shop, ShopError, Stepper, Stop,
 };
@@ -31,8 +31,8 @@ pub async fn run(shop: &Shop, plans: &[Plan], progress: &Progress) -> Result<Vec
         shop.prepare(plan).await?;
     }
     let begun = Instant::now();
-    // All are paused first: a pause ends the session of its instance, in which a second buyer might be
-    // waiting.
+    // Pause all holders first: a pause ends its instance's session, which another round's second buyer might
+    // be using to wait for a lock.
     let holders = try_join_all(plans.iter().map(|plan| Holder::pause(shop, plan, begun))).await?;
     join_all(holders.into_iter().map(|holder| holder.overtake(begun, progress))).await.into_iter().collect()
 }
@@ -45,10 +45,11 @@ struct Holder<'a> {
 }
 
 impl<'a> Holder<'a> {
-    /// Sends the purchase, and waits until it is paused behind its read, or has ended.
+    /// Sends the purchase, and waits until it is paused after its read, or has finished.
     async fn pause(shop: &'a Shop, plan: &'a Plan, begun: Instant) -> Result<Self, ShopError> {
         let request = |headers| buy(shop.clone(), plan.burst_order(0), headers, plan.request_timeout, begun);
-        let purchase = Stepper::start(shop, Stop::LosingLock("read"), request).await.map_err(explain)?;
+        let purchase =
+            Stepper::start(shop, Stop::LosingLock("read"), request).await.map_err(into_skip_reason)?;
         // The timeout of the purchase limits this wait.
         purchase.wait(Duration::MAX).await?;
         Ok(Self { shop, plan, purchase })
@@ -65,9 +66,9 @@ impl<'a> Holder<'a> {
         let second = buy(shop.clone(), plan.burst_order(1), HeaderMap::new(), plan.request_timeout, begun);
         let second = AbortOnDropHandle::new(tokio::spawn(second));
         while !second.is_finished() {
-            // Reports a shop that is gone, long before the second buyer would give up.
+            // Fails fast if the shop is down, long before the second buyer would time out.
             self.is_paused().await?;
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         let mut records = second.await.expect("a buyer does not panic");
         let was_overtaken =
@@ -75,8 +76,7 @@ impl<'a> Holder<'a> {
         records.extend(self.purchase.finish().await?);
 
         let mut evidence = Evidence::gather(shop, plan, Burst::of(records), None, Vec::new(), progress).await;
-        // From the event's audit, because the counters of an instance also have the writes of the other
-        // rounds.
+        // Use the event's audit, because an instance's counters also include the concurrent rounds.
         let refused =
             evidence.audits.iter().flatten().map(|audit| audit.stale_tokens_rejected.unsigned_abs());
         evidence.lock_use.refused_writes.extend(refused.map(|count| ("inventory", count)));
@@ -88,7 +88,8 @@ impl<'a> Holder<'a> {
     }
 }
 
-/// Sends an order with these further headers until its outcome is known, at most for `timeout`.
+/// Sends an order with extra headers, and retries until its outcome is known or `timeout` has passed since
+/// `begun`. Each attempt also has this timeout.
 pub(crate) async fn buy(
     shop: Shop,
     order: Order,
@@ -110,8 +111,8 @@ pub(crate) async fn buy(
     }
 }
 
-/// Names the reason if the shop cannot pause a request.
-fn explain(error: ShopError) -> ShopError {
+/// Turns a rejected breakpoint into the reason for skipping the round.
+fn into_skip_reason(error: ShopError) -> ShopError {
     let detail = match error {
         ShopError::Refused { status: 403, .. } => {
             "this shop does not allow faults, so it cannot pause a lock holder"

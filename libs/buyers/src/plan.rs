@@ -53,12 +53,12 @@ impl Default for StormPlan {
 /// One round: one strategy, one burst, and an optional retry storm.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// The run.
+    /// The run that this round belongs to.
     pub run: RunId,
-    /// Repeats the same buyers.
+    /// The same seed generates the same buyers.
     pub seed: u64,
     /// Part of every idempotency key. Run and seed are public; a stranger who could guess a key would get the
-    /// stored answer, and with it the id that cancels the purchase.
+    /// stored response, and with it the id that cancels the purchase.
     pub secret: uuid::Uuid,
     /// How inventory protects the seats.
     pub strategy: Strategy,
@@ -66,7 +66,7 @@ pub struct Plan {
     pub charge_strategy: Option<ChargeStrategy>,
     /// How payment keys are made. `None`: stable keys.
     pub payment_key: Option<PaymentKey>,
-    /// Events of the burst. Buyer `n` wants a ticket of event `n mod events`.
+    /// The number of events in the burst. Buyer `n` wants a ticket for event `n mod events`.
     pub events: u32,
     /// Seats of each event.
     pub capacity: u32,
@@ -81,9 +81,9 @@ pub struct Plan {
     /// A fault for every purchase, such as `inventory.critical-section=delay=5ms` to make the race easier to
     /// hit.
     pub fault: Option<FaultSpec>,
-    /// Timeout of a purchase. Longer than those of the services, so that they can report what happened.
+    /// The purchase timeout. It exceeds the services' timeouts, so that they can report the outcome.
     pub request_timeout: Duration,
-    /// How long to wait until all purchases have ended. Longer than a hold lives.
+    /// How long to wait for all purchases to finish. It exceeds a hold's lifetime.
     pub rest_timeout: Duration,
 }
 
@@ -120,7 +120,7 @@ impl Plan {
         self.payment_key.unwrap_or(self.strategy.default_payment_key())
     }
 
-    /// The event that this buyer of the burst wants a ticket of.
+    /// Returns the event that this burst buyer wants a ticket for.
     pub fn event_id(&self, buyer: u32) -> EventId {
         self.named_event(&format!("round{}", buyer % self.events))
     }

@@ -1,4 +1,4 @@
-//! The progress of a round.
+//! Tracks a running round's phase and response counts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -147,14 +147,14 @@ pub struct RoundReport {
 }
 
 impl RoundReport {
-    /// Whether the audit has counted the tickets and the charges. If not, a count of 0 means nothing.
+    /// Whether the audit could count the tickets and charges. If not, a count of 0 means nothing.
     pub fn is_counted(&self) -> bool {
         ["I2", "I4"]
             .iter()
             .all(|name| self.checks.get(*name).is_some_and(|check| check.verdict != Verdict::Unknown))
     }
 
-    /// Returns the unserved buyers who have a ticket that they do not know of. There can be more.
+    /// Returns a lower bound on the unserved buyers whose purchase completed without their knowledge.
     pub fn completed_later(&self) -> i64 {
         // A buyer with a second ticket also has an extra charge.
         let known_tickets = self.account.with_ticket.cast_signed() + self.double_charged;

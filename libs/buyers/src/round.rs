@@ -1,17 +1,18 @@
-//! A whole round.
+//! Runs a round's steps in order: probe, event creation, burst, retry storm and audit.
 
 use crate::{Burst, Evidence, Phase, Plan, Progress, RoundReport, Shop, ShopError, burst, judge, storm};
 
 /// Runs one round and judges it. An error means that the round could not start.
 ///
-/// Dropping the future ends the buyers. The shop finishes or undoes the purchases that they had started.
+/// Dropping the future aborts the buyers. The shop finishes or compensates the purchases that they had
+/// started.
 pub async fn run(shop: &Shop, plan: &Plan, progress: &Progress) -> Result<RoundReport, ShopError> {
     let burst = async || Ok::<_, ShopError>(burst::release(shop, plan, progress).await);
     Ok(judge::round(&play(shop, plan, progress, burst).await?))
 }
 
-/// [`run`] without the purchase that first tests the strategy. That purchase would wait for an election in
-/// place of the buyers.
+/// Like [`run`], but skips the probe purchase, which would wait out an election that the buyers are meant to
+/// experience.
 pub async fn run_without_probe(
     shop: &Shop,
     plan: &Plan,
@@ -22,7 +23,7 @@ pub async fn run_without_probe(
     Ok(judge::round(&sell(shop, plan, progress, burst).await?))
 }
 
-/// Runs one round whose buyers are sent by `burst`, and returns everything that it is judged by.
+/// Runs one round whose buyers are sent by `burst`, and returns the evidence for its verdict.
 pub async fn play<E: From<ShopError>>(
     shop: &Shop,
     plan: &Plan,

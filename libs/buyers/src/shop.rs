@@ -1,4 +1,4 @@
-//! [`Shop`]: the client of the front door, for the load test, the labs and the tests.
+//! [`Shop`]: an HTTP client for the front door, used by the load test, the labs and the tests.
 
 mod accept_queue;
 pub(crate) mod cluster;
@@ -25,14 +25,16 @@ use crate::{Answer, LockCounters, Order, Plan};
 
 /// Timeout of a request that is not a purchase.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Timeout for the metrics of an instance. A container that was killed does not refuse the connection.
+/// Timeout of a metrics scrape. It is short, because connecting to a killed container hangs instead of
+/// failing.
 const METRICS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to retry while the shop is busy or down (an election, a restart).
 const RETRY_FOR: Duration = Duration::from_secs(20);
 /// The pause before a retry.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
-/// The first request of each measurement. Each release of the shop has its route.
+/// Names the first request of every measurement. All releases have that route, so an unexpected response
+/// means that the server is not our shop.
 const CREATING: &str = "creating an event";
 
 /// Why a request to the shop failed.
@@ -45,11 +47,11 @@ pub enum ShopError {
     /// The response was an error, or could not be read.
     #[error("{what}: {status} {detail}")]
     Refused { what: &'static str, status: u16, detail: String },
-    /// The strategy exists, but this shop has no server or database for it, or does not allow the fault of
-    /// the round.
+    /// The strategy exists, but this shop has no server or database for it, or does not allow the round's
+    /// fault.
     #[error("{detail}")]
     StrategyUnavailable { detail: String },
-    /// The server does not answer as this shop does.
+    /// The server's response shows that it is not a Last Ticket shop.
     #[error(
         "{base} is not the front door of Last Ticket: POST /v1/events returned {status}. To test your own \
          shop, use `loadtest race`: see docs/your-service.md"
@@ -57,7 +59,7 @@ pub enum ShopError {
     AnotherServer { base: String, status: u16 },
 }
 
-/// A shop at one address. Cheap to clone.
+/// A client for one shop. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Shop {
     http: reqwest::Client,
@@ -67,8 +69,8 @@ pub struct Shop {
 }
 
 impl Shop {
-    /// The shop at this address (`http://127.0.0.1:8080`). Its HTTP client opens a connection for every
-    /// buyer, and makes no retries that the records would not show.
+    /// Creates a client for a base URL such as `http://127.0.0.1:8080`. It opens a connection per buyer, and
+    /// disables reqwest's automatic retries, which the records would not show.
     pub fn new(base: &str) -> Result<Self, ShopError> {
         Self::with_queue(base.trim_end_matches('/'), AcceptQueue::len_at(base)).map_err(|error| {
             ShopError::Unreachable {
@@ -126,7 +128,8 @@ impl Shop {
         order.apply(self.request(Method::POST, Order::PATH)).timeout(timeout)
     }
 
-    /// Adds headers and body of an order to a `POST` to [`Order::PATH`], also of another HTTP client.
+    /// Adds an order's headers and body to a `POST` to [`Order::PATH`], which may come from another HTTP
+    /// client.
     pub fn fill_in(&self, order: &Order, request: RequestBuilder) -> RequestBuilder {
         order.apply(self.authorize(request))
     }
@@ -187,7 +190,7 @@ impl Shop {
         Ok(())
     }
 
-    /// Creates one event, tickets at 49.00 EUR.
+    /// Creates one event with tickets at 49.00 EUR.
     pub async fn create_event(
         &self,
         id: &EventId,
@@ -253,12 +256,12 @@ impl Shop {
         }
     }
 
-    /// Whether the front door gives no response at this moment.
+    /// Whether the front door currently fails to respond to a health check at all.
     pub async fn is_silent(&self) -> bool {
         self.request(Method::GET, "/healthz").timeout(TIMEOUT).send().await.is_err()
     }
 
-    /// Returns the services and the members of the lock cluster, as the front door has last seen them.
+    /// Returns the services and the members of the lock cluster, as the front door last saw them.
     pub async fn topology(&self) -> Result<Value, ShopError> {
         self.get("reading the instances", "/v1/topology").await
     }
@@ -268,7 +271,7 @@ impl Shop {
         Ok(instances_in(&self.topology().await?, service))
     }
 
-    /// Reads the metrics of the instances that take locks, as far as they can be reached from here.
+    /// Scrapes the metrics of all reachable instances that take locks.
     pub async fn lock_counters(&self) -> LockCounters {
         let topology = self.topology().await.unwrap_or_default();
         let mut readings = Vec::new();
@@ -290,8 +293,8 @@ impl Shop {
         self.send(what, self.request(Method::GET, path)).await
     }
 
-    /// Sends a request until there is an answer other than a 5xx. If it must not be repeated, use
-    /// [`Shop::without_retries`].
+    /// Sends a request and parses its JSON response. Transport errors and 5xx are retried for 20 seconds; if
+    /// the request must not be repeated, use [`Shop::without_retries`].
     pub async fn send<T: DeserializeOwned>(
         &self,
         what: &'static str,
@@ -333,7 +336,7 @@ impl Shop {
             let answer = Answer::parse(status.as_u16(), false, None, &body);
             answer.detail.or(answer.slug).unwrap_or_default()
         };
-        // A proxy in front of the shop may answer with its own 5xx.
+        // A proxy in front of the shop may return its own 5xx.
         let may_be_ours = is_our_problem(&body) || (status.is_server_error() && status.as_u16() != 501);
         if what == CREATING && !may_be_ours {
             return Err(ShopError::AnotherServer {

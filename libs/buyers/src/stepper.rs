@@ -1,11 +1,11 @@
 //! [`Stepper`]: a real purchase that waits at a breakpoint of inventory until the client lets it continue.
 //!
-//! The client chooses the order of the steps, so that order is the same on a slow machine. A
-//! breakpoint expires unless it is renewed (`libs/kit/src/experiments/breakpoints.rs`), and a task does that
-//! for as long as the stepper exists. If the client crashes, the purchase continues by itself.
+//! The client chooses the order of the steps, so that order is the same on a slow machine. A breakpoint
+//! expires unless it is renewed (`libs/kit/src/experiments/breakpoints.rs`), and a task does that for as long
+//! as the stepper exists. If the client crashes, the purchase continues by itself.
 //!
-//! A scene of the front door has its own code (`stage/workers/scenes/purchases.rs`). It is no
-//! client: it gives different orders to checkout and to inventory, over its own connections.
+//! The front door's scenes have their own code (`stage/workers/scenes/purchases.rs`). They set different
+//! breakpoints in checkout and inventory, over the front door's own connections.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,14 +22,14 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::{Shop, ShopError};
 
-/// Much less than the lease of a breakpoint, so that several renewals in a row may fail.
-const RENEW_EVERY: Duration = Duration::from_secs(1);
-/// How often a client that waits for a step asks the shop.
-pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// Timeout of a request to an inner port of the shop, which may be closed to this computer.
+/// Much shorter than a breakpoint's lease, so that it survives several failed renewals in a row.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+/// How often to poll the shop while waiting for a step.
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Timeout of a request to an instance's internal port, which may be unreachable from this machine.
 const INNER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Where a request waits: behind one of the [steps](ticketing_types::stepping::BREAKPOINTS), such as `read`.
+/// Where a request waits: after one of the [steps](ticketing_types::stepping::BREAKPOINTS), such as `read`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stop {
     /// The request keeps its lock while it waits.
@@ -38,9 +38,9 @@ pub enum Stop {
     LosingLock(&'static str),
 }
 
-/// A request that waits at breakpoints, and ends with a `T`.
+/// A request that waits at breakpoints, and finally returns a `T`.
 ///
-/// Dropping it removes the breakpoint, and closes the connection of the request.
+/// Dropping it removes the breakpoint, and closes the request's connection.
 #[derive(Debug)]
 pub struct Stepper<T> {
     breakpoint: Arc<Breakpoint>,
@@ -65,7 +65,8 @@ impl<T: Send + 'static> Stepper<T> {
         headers.insert(BREAKPOINTS, HeaderValue::from_str(&name).expect("letters, digits and a dot"));
         let breakpoint = Arc::new(Breakpoint { shop: shop.clone(), name, orders: Mutex::new(stop.orders()) });
 
-        // The task starts first, because orders that fail may still have reached an instance.
+        // Start the renewal task first, because it also cleans up: a failed request may still have set the
+        // breakpoint on an instance.
         let dropped = CancellationToken::new();
         tokio::spawn(breakpoint.clone().renew_until(dropped.clone()));
         let _renewals = dropped.drop_guard();
@@ -82,18 +83,18 @@ impl<T: Send + 'static> Stepper<T> {
     pub async fn wait(&self, at_most: Duration) -> Result<(), ShopError> {
         let begun = Instant::now();
         while !self.has_ended() && self.step().await?.is_none() && begun.elapsed() < at_most {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
 
-    /// Asks the shop for the step behind which the request waits. `None` if it is not at its breakpoint.
+    /// Returns the step that the request stopped after, or `None` if it is not at its breakpoint.
     pub async fn step(&self) -> Result<Option<Step>, ShopError> {
         self.breakpoint.send(&self.breakpoint.shop).await
     }
 
-    /// Returns the statement of the write behind which the request waits. The front door does not
-    /// pass it on, so this asks the instances that the front door names.
+    /// Returns the SQL of the write that the request stopped after. The front door does not forward it, so
+    /// this asks the inventory instances directly.
     pub async fn sql(&self) -> Option<String> {
         let Breakpoint { shop, name, orders } = &*self.breakpoint;
         let urls = shop.instances("inventory").await.ok()?;
@@ -130,7 +131,7 @@ impl Stop {
 struct Breakpoint {
     shop: Shop,
     name: String,
-    /// Locked while they are sent, so that a renewal cannot overtake newer orders.
+    /// Stays locked during a send, so that a stale renewal cannot overwrite newer orders.
     orders: Mutex<Orders>,
 }
 
@@ -144,10 +145,11 @@ impl Breakpoint {
         self.send(&self.shop).await.map(drop)
     }
 
-    /// Ignores errors: the next renewal is the retry, and a breakpoint that remains expires.
+    /// Renews the breakpoint until the stepper is dropped, then removes it. Errors are ignored: the next
+    /// renewal is the retry, and a leftover breakpoint expires.
     async fn renew_until(self: Arc<Self>, dropped: CancellationToken) {
         let shop = self.shop.without_retries();
-        while dropped.run_until_cancelled(sleep(RENEW_EVERY)).await.is_some() {
+        while dropped.run_until_cancelled(sleep(RENEWAL_INTERVAL)).await.is_some() {
             let _ = self.send(&shop).await;
         }
         let _ = shop.order(&self.name, &Orders::default()).await;

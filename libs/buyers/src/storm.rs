@@ -1,11 +1,11 @@
 //! The retry storm: what real clients do to a shop on a bad network.
 //!
-//! *Triples* send one purchase three times at the same moment (a double click, a proxy that retries), under
-//! one key. *Lost replies* pay with a card whose card gateway charges and then drops the connection. They
-//! time out, and retry under the same key until they know the outcome, and then once more to see that the
-//! answer stays the same.
+//! *Triples* send one purchase three times at the same moment (a double click, a proxy that retries), with
+//! one idempotency key. *Lost replies* pay with a card for which the payment gateway charges and then drops
+//! the connection. They time out, and retry under the same key until they know the outcome, and then once
+//! more to see that the response stays the same.
 //!
-//! Correct is one purchase and one charge per key. Every further answer is the stored one, marked
+//! A correct shop makes one purchase and one charge per key. Every further response is the stored one, marked
 //! `Idempotent-Replayed: true`, or says that the purchase is in progress.
 
 use std::collections::BTreeMap;
@@ -14,10 +14,10 @@ use std::time::{Duration, Instant};
 use crate::burst::{Buyer, Sent, all_at_once, once};
 use crate::{Answer, Order, Phase, Plan, Progress, Record, Shop, StormPlan};
 
-/// Most requests of a buyer who retries.
+/// The maximum number of attempts per retrying buyer.
 pub const ATTEMPTS_MAX: u32 = 12;
-/// The first request times out after 300 ms and up to this much more.
-const TIMEOUT_SPREAD_MS: u64 = 400;
+/// The range of the jitter that is added to the first attempt's 300 ms timeout.
+const TIMEOUT_JITTER_MS: u64 = 400;
 
 /// Runs the storm. Does nothing if the plan has none.
 pub async fn release(shop: &Shop, plan: &Plan, progress: &Progress) -> Vec<Record> {
@@ -31,12 +31,12 @@ pub async fn release(shop: &Shop, plan: &Plan, progress: &Progress) -> Vec<Recor
     }
     for index in 0..lost_replies {
         // Different for each buyer, and the same for the same seed.
-        let spread = plan.seed.wrapping_add(index.into()).wrapping_mul(149) % TIMEOUT_SPREAD_MS;
+        let jitter = plan.seed.wrapping_add(index.into()).wrapping_mul(149) % TIMEOUT_JITTER_MS;
         let shop = shop.clone();
         let order = plan.lost_reply_order(index);
         let plan = plan.clone();
         buyers.push(Box::new(move |progress| {
-            let first_timeout = Duration::from_millis(300 + spread);
+            let first_timeout = Duration::from_millis(300 + jitter);
             Box::pin(async move {
                 retry_until_known(&shop, &order, first_timeout, plan.request_timeout, &progress).await
             })
@@ -61,7 +61,7 @@ async fn retry_until_known(
         let pause = answer.retry_pause();
         requests.push(Sent { order: order.clone(), attempt, at, latency: at.elapsed(), answer });
         if known {
-            break; // that was the request after the final answer
+            break; // that was the extra request after the final response
         }
         match pause {
             Some(pause) => tokio::time::sleep(pause).await,
@@ -71,20 +71,20 @@ async fn retry_until_known(
     requests
 }
 
-/// Counts the wrong answers to repeated requests: per key, each original answer after the first one, and each
-/// replay that differs from the original answer.
+/// Counts idempotency violations. For each key, these are all final responses after the first that are not
+/// replays, and all replays that differ from the original.
 pub fn wrong_duplicates(records: &[Record]) -> u64 {
     let mut by_key: BTreeMap<&str, Vec<&Answer>> = BTreeMap::new();
     for record in records {
         by_key.entry(&record.idempotency_key).or_default().push(&record.answer);
     }
-    by_key.values().map(|answers| wrong_of_one_key(answers)).sum()
+    by_key.values().map(|answers| violations_for_key(answers)).sum()
 }
 
-fn wrong_of_one_key(answers: &[&Answer]) -> u64 {
+fn violations_for_key(answers: &[&Answer]) -> u64 {
     let finals = || answers.iter().filter(|a| a.is_final());
     let originals = finals().filter(|a| !a.replayed).count() as u64;
-    // If the original answer was lost, the replays must still agree with each other.
+    // If the original response was lost, the replays must still agree with each other.
     let Some(stored) = finals().find(|a| !a.replayed).or_else(|| finals().next()) else {
         return 0;
     };

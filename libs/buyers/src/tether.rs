@@ -1,7 +1,7 @@
-//! [`Tether`]: ends the programs that a load test or a lab has started, however it ends itself.
+//! [`Tether`]: kills the child processes of a load test or a lab, however the parent exits.
 //!
-//! A process that gets `kill -9` cannot stop its children. But the kernel closes its pipes. So a small shell
-//! waits for the end of a pipe, and then kills its own process group, which the programs have joined. They
+//! A process that gets `kill -9` cannot stop its children, but the kernel closes its pipes. So a watchdog
+//! shell waits for EOF on a pipe, and then kills its own process group, which the children have joined. They
 //! need not cooperate, so this also works for an older `last-ticket`.
 
 use std::io;
@@ -13,26 +13,26 @@ use tokio::process::{Child, Command};
 /// not reach it.
 #[derive(Debug)]
 pub struct Tether {
-    watcher: Child,
+    watchdog: Child,
 }
 
 impl Tether {
     /// Starts an empty group.
     pub fn new() -> io::Result<Self> {
         #[expect(clippy::disallowed_methods, reason = "not a test")]
-        let watcher = Command::new("/bin/sh")
+        let watchdog = Command::new("/bin/sh")
             .args(["-c", "read -r line; kill -s KILL 0"])
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .process_group(0)
             .spawn()?;
-        Ok(Self { watcher })
+        Ok(Self { watchdog })
     }
 
     /// Starts a program in the group, without input. Dropping the child also kills it.
     pub fn spawn(&self, command: &mut Command) -> io::Result<Child> {
-        let group = self.watcher.id().expect("a child has its id until it is waited for");
+        let group = self.watchdog.id().expect("a child has its id until it is waited for");
         command.process_group(group.cast_signed()).stdin(Stdio::null()).kill_on_drop(true).spawn()
     }
 }

@@ -1,23 +1,23 @@
-//! What was seen during a round in which the leader was cut off. The judge and the reports read it.
+//! The timeline of a round in which the leader is partitioned, for the verdict and the reports.
 
 use serde::Serialize;
 
 use crate::Record;
 
-/// The course of the round. Times are in milliseconds after the first request.
+/// The timeline of a failover round. Times are in milliseconds after the first request.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct Failover {
-    /// The leader that was cut off, if the shop has confirmed the cut.
+    /// The old leader, if the shop confirmed its partition.
     pub cut: Option<Leader>,
-    /// The leader after it, if the shop has reported one in time.
+    /// The new leader, if the shop reported one in time.
     pub elected: Option<Leader>,
     /// The free seats after the election.
     pub seats_left: Option<i64>,
-    /// When each buyer arrived, in rising order.
+    /// When each buyer arrived, in ascending order.
     pub arrivals_ms: Vec<f64>,
-    /// When each ticket reached its buyer, in rising order.
+    /// When each ticket reached its buyer, in ascending order.
     pub sales_ms: Vec<f64>,
-    /// The longest time between two tickets that ended after the cut.
+    /// The longest gap between consecutive sales, among the gaps that ended after the partition.
     pub longest_pause: Option<Pause>,
 }
 
@@ -28,21 +28,21 @@ pub struct Leader {
     pub member: u64,
     /// Its term.
     pub term: u64,
-    /// When the shop confirmed the cut, or reported the election.
+    /// When the shop confirmed the partition, or reported the election.
     pub at_ms: f64,
 }
 
-/// A time without a sale.
+/// A gap between two consecutive sales.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Pause {
-    /// The last sale before it.
+    /// The time of the sale before the gap.
     pub from_ms: f64,
     /// Its length.
     pub length_ms: f64,
 }
 
 impl Failover {
-    /// Adds what the buyers have seen.
+    /// Fills in the arrival times, the sale times and the longest pause.
     pub(crate) fn with_sales(mut self, records: &[Record]) -> Self {
         self.arrivals_ms = records.iter().filter(|it| it.attempt == 0).map(|it| it.sent_ms).collect();
         self.arrivals_ms.sort_by(f64::total_cmp);

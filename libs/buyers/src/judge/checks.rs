@@ -1,7 +1,7 @@
-//! Checks each promise against the evidence of a round.
+//! Checks each invariant against a round's evidence.
 //!
-//! Most results come from the audits. Only buyers can check I9 (no answer that contention must not cause),
-//! and that every 201 is still true.
+//! Most results come from the audits. Only the client side can check I9 (contention causes no unexpected
+//! errors), and that every purchase acknowledged with 201 still exists.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use ticketing_types::audit::{AuditReport, Invariant, Verdict};
 use super::{ONE_ANSWER_PER_KEY, SEEN_201};
 use crate::{Evidence, Record, storm};
 
-/// The promises that the audit of each release checks. A newer one may check more.
+/// The invariants that every release's audit checks. A newer audit may check more.
 pub(super) const AUDITED: [&str; 9] = ["I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I10"];
 
 /// Returns the result of each check, by its name.
@@ -25,7 +25,7 @@ pub(super) fn all(evidence: &Evidence) -> BTreeMap<String, Invariant> {
         let not_yet = unknown(format!("purchases or holds were still pending after {seconds} s"));
         worsen(&mut checks, "I6", not_yet);
     }
-    checks.insert("I9".into(), answers(evidence));
+    checks.insert("I9".into(), check_responses(evidence));
     checks.insert(SEEN_201.into(), seen_201(evidence));
     if evidence.plan.storm.is_some() || evidence.plan.clicks > 1 {
         let burst = &evidence.burst.records;
@@ -44,7 +44,7 @@ pub(super) fn all(evidence: &Evidence) -> BTreeMap<String, Invariant> {
     checks
 }
 
-/// Returns the worst verdict of all audits on one promise.
+/// Returns one invariant's worst result across all audits.
 fn audited(evidence: &Evidence, name: &str) -> Invariant {
     let unread = |what: &str| unknown(format!("the audit of the {what} could not be read"));
     let of = |audit: &AuditReport| audit.invariants.get(name).cloned().unwrap_or_else(|| unread("event"));
@@ -56,13 +56,13 @@ fn audited(evidence: &Evidence, name: &str) -> Invariant {
         let storm = evidence.storm_audit.as_ref().map_or_else(|| unread("storm"), of);
         all.push(Invariant { detail: format!("retry storm: {}", storm.detail), ..storm });
     }
-    // The first one of the worst.
+    // Reversed, so that the first audit wins a tie.
     all.into_iter().rev().max_by_key(|check| check.verdict).unwrap_or_else(|| unread("burst"))
 }
 
 /// I9: contention causes no 5xx other than 503 with `Retry-After`.
-fn answers(evidence: &Evidence) -> Invariant {
-    // A lost answer leaves nothing unknown if the buyer has learned the outcome from a retry.
+fn check_responses(evidence: &Evidence) -> Invariant {
+    // A lost response does not count if the buyer learned the outcome from a retry.
     let served = evidence.burst.served_after_ms();
     let burst = evidence.burst.records.iter().filter(|r| !r.answer.is_silent() || served[&r.index].is_none());
     // In the storm, buyers close connections on purpose.

@@ -1,4 +1,4 @@
-//! Checks that a round has tested the failure of the lock's leader.
+//! Checks that a round actually tested a leader failover.
 //!
 //! An election before the first sale or after the last one cannot oversell a seat, and neither can a shop
 //! that has stopped. Such a round is *unknown*. It is never *failed*, because a slow machine looks the same.
@@ -10,7 +10,7 @@ use ticketing_types::plural;
 use crate::Record;
 use crate::failover::timeline::Failover;
 
-/// Describes the change of the leader, or returns which evidence is missing.
+/// Describes the leader change, or returns which evidence is missing.
 pub(super) fn check(records: &[Record], seen: &Failover) -> Result<String, &'static str> {
     let sales = || records.iter().filter(|record| record.answer.is_completed());
     let old = seen.cut.ok_or("the shop did not confirm that its leader was partitioned")?;
@@ -20,7 +20,7 @@ pub(super) fn check(records: &[Record], seen: &Failover) -> Result<String, &'sta
     let new = seen.elected.filter(|new| new.term > old.term && new.member != old.member);
     let new = new.ok_or("the shop did not report a new leader in time")?;
     let left = seen.seats_left.filter(|&left| left > 0).ok_or("no free seat was seen after the election")?;
-    // An earlier buyer may have got the lock from the old leader, however late the answer has come.
+    // An earlier buyer may have got the lock from the old leader, however late its response arrived.
     let earlier: BTreeSet<_> =
         records.iter().filter(|it| it.sent_ms < new.at_ms).map(|it| it.index).collect();
     if sales().all(|sale| earlier.contains(&sale.index)) {

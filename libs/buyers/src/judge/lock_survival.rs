@@ -1,4 +1,4 @@
-//! Checks that a held lock has survived a leader election.
+//! Checks that a held lock survived a leader election.
 //!
 //! An oversold seat alone does not show a broken lock: the holder's session may have expired during the
 //! election, and the lock alone guarantees nothing then. So the check fails only if the Raft log shows two

@@ -1,8 +1,8 @@
-//! Decides which promises the settings of a round make, and so what a failed check means.
+//! Decides which invariants a round's settings guarantee, and so what a failed check means.
 //!
-//! The strategy answers for the seats, and the charge strategy for the money. A broken promise is a *fail*.
-//! If a check fails that the settings do not promise, the race is *reproduced*. If it does not fail, the race
-//! is *not reproduced*, which is never a *pass*.
+//! The strategy protects the seats, and the charge strategy the money. Violating a guaranteed invariant is a
+//! *fail*. For any other invariant, a violation means *race reproduced*, and no violation means *race not
+//! reproduced*, never *pass*.
 
 use ticketing_types::audit::Verdict;
 use ticketing_types::billing::Card;
@@ -12,12 +12,12 @@ use ticketing_types::{ChargeStrategy, Effect, PaymentKey};
 use super::{ONE_ANSWER_PER_KEY, RACE, SEEN_201};
 use crate::{Evidence, StrategyVerdict};
 
-/// What the settings of a round promise.
+/// The guarantees that a round's settings give.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Promises {
     /// No seat is sold twice.
     pub seats: bool,
-    /// Each key has one purchase, and each purchase one payment.
+    /// Each idempotency key has one purchase, and each purchase one payment.
     pub purchases: bool,
     /// Each payment charges the card once.
     pub charges: bool,
@@ -46,7 +46,7 @@ impl Subject {
 }
 
 impl Promises {
-    /// Returns the promises of a round. The lock without a check makes them only if no holder can be paused.
+    /// Returns a round's guarantees. The unfenced lock gives them only if no holder can be paused.
     pub(super) fn of(evidence: &Evidence, may_pause: bool) -> Self {
         let seats = evidence.plan.strategy;
         let money = evidence.charge_strategy();
@@ -85,8 +85,10 @@ impl Promises {
     }
 }
 
-/// A lock prevents two charges at the same time, not a second charge after a lost reply. So with fresh
-/// payment keys it answers for the money only in a round that delivers requests twice and loses no reply.
+/// Whether the lock must prevent double charges even with fresh payment keys.
+///
+/// A lock prevents concurrent charges, but not a second charge after a lost response. So this holds only in a
+/// round that duplicates requests and loses no response.
 pub(super) fn lock_is_enough(Evidence { plan, lock_use, .. }: &Evidence) -> bool {
     let duplicates = plan.fault.as_ref().is_some_and(|fault| fault.effect == Effect::Duplicate);
     let loses_replies = plan.card != Card::CardOk || plan.storm.is_some() || lock_use.billing_restarted;

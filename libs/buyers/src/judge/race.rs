@@ -1,4 +1,4 @@
-//! Checks that a round of an experiment has tested its protection.
+//! Checks that an experiment's round actually exercised its protection.
 //!
 //! A shop that sells nothing oversells nothing, and buyers who come one after the other need no lock. The
 //! audit of such a round finds no damage, but that does not show that the protection works. So it is
@@ -11,18 +11,18 @@ use ticketing_types::audit::Invariant;
 use super::checks::{pass, unknown};
 use crate::{Evidence, Record};
 
-/// What competes in the round of an experiment.
+/// The kind of race that an experiment provokes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Race {
     /// Buyers want seats of the same event.
     Buyers,
-    /// The clicks of a buyer have the same key.
+    /// A buyer sends concurrent requests with the same idempotency key.
     Clicks,
     /// The shop itself repeats a request, which buyers cannot see.
     Repeats,
     /// A holder of inventory's lock is paused between its read and its write.
     PausedHolder {
-        /// Whether another buyer has got a ticket during the pause.
+        /// Whether another buyer got a ticket during the pause.
         was_overtaken: bool,
     },
 }
@@ -56,8 +56,8 @@ impl Race {
     }
 }
 
-/// Whether two requests of the same group were in progress at the same time. Requests that were turned away
-/// do not count.
+/// Whether two requests of the same group were in flight at the same time. Only processed requests count, so
+/// not one that got 503, for example.
 fn overlap(records: &[Record], group: impl Fn(&Record) -> u32) -> bool {
     let has_competed = |record: &&Record| matches!(record.answer.status, Some(201 | 202 | 402 | 409));
     let mut records: Vec<_> = records.iter().filter(has_competed).collect();

@@ -1,4 +1,4 @@
-//! Explains verdicts in sentences, with the numbers.
+//! Formats the human-readable reason for a round's or a strategy's verdict.
 
 use ticketing_types::audit::Verdict;
 use ticketing_types::plural;
@@ -7,7 +7,7 @@ use super::HELD_LOCK;
 use crate::stats::median;
 use crate::{RoundReport, StormReport, StrategyVerdict};
 
-pub(super) fn reason_of_round(report: &RoundReport) -> String {
+pub(super) fn round_reason(report: &RoundReport) -> String {
     let details = |verdict| details(report, verdict);
     match report.verdict {
         StrategyVerdict::Fail => details(Verdict::Fail),
@@ -20,8 +20,8 @@ pub(super) fn reason_of_round(report: &RoundReport) -> String {
     }
 }
 
-/// Describes the checks with this verdict. Checks with the same text, such as those of a missing audit, share
-/// it.
+/// Describes the checks with this verdict. Checks with identical details, as after a missing audit, are
+/// grouped.
 fn details(report: &RoundReport, verdict: Verdict) -> String {
     let mut groups: Vec<(String, &str)> = Vec::new();
     for (name, check) in report.checks.iter().filter(|(_, check)| check.verdict == verdict) {
@@ -63,7 +63,7 @@ fn numbers(report: &RoundReport) -> String {
     words.join(", ")
 }
 
-pub(super) fn reason_of_strategy(verdict: StrategyVerdict, rounds: &[RoundReport]) -> String {
+pub(super) fn strategy_reason(verdict: StrategyVerdict, rounds: &[RoundReport]) -> String {
     // Medians say nothing about a single round.
     if let [round] = rounds
         && (verdict == StrategyVerdict::RaceReproduced || round.checks.contains_key(HELD_LOCK))

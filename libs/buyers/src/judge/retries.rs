@@ -1,9 +1,9 @@
-//! Tells a failure of billing's lock from a retry with a fresh payment key.
+//! Distinguishes a failure of billing's lock from a retry with a fresh payment key.
 //!
-//! The round that delivers each payment twice uses fresh keys, so that only the lock protects the money. If a
-//! reply of the card gateway is late in that round, billing retries, and the fresh key charges the card
-//! again. No lock promises to prevent this, so the round is *unknown*. That holds only if the audit traces
-//! every extra charge to a retry.
+//! The round that delivers each payment twice uses fresh keys, so that only the lock protects the money. If
+//! the payment gateway responds late in that round, billing retries, and the fresh key charges the card
+//! again. No lock can prevent this, so the round is *unknown*, but only if the audit traces every extra
+//! charge to a retry.
 
 use ticketing_types::audit::Invariant;
 use ticketing_types::plural;
@@ -12,8 +12,8 @@ use super::checks::unknown;
 use super::promises::lock_is_enough;
 use crate::Evidence;
 
-/// Whether the round should test the lock, and retries have caused all its damage to the money.
-pub(super) fn have_spoiled(evidence: &Evidence) -> bool {
+/// Whether the round was meant to test the lock, but retries caused all of its wrong charges.
+pub(super) fn invalidate_round(evidence: &Evidence) -> bool {
     let audits = || evidence.audits.iter().flatten();
     let has_retries = audits().any(|audit| audit.charged_by_retries > 0);
     let has_other_damage = audits().any(|audit| {
@@ -25,7 +25,7 @@ pub(super) fn have_spoiled(evidence: &Evidence) -> bool {
 }
 
 /// Whether a second charge of one payment makes this check fail.
-pub(super) fn explain(check: &str) -> bool {
+pub(super) fn can_fail_check(check: &str) -> bool {
     matches!(check, "I3" | "I4" | "I11")
 }
 

@@ -46,7 +46,7 @@ fn audit(plan: &Plan, sold: i64) -> AuditReport {
     }
 }
 
-/// 2 seats, 4 buyers: two sales and two refusals, everything as it should be.
+/// A correct round with 2 seats and 4 buyers: two sales and two rejections.
 fn evidence(strategy: Strategy) -> Evidence {
     let plan = Plan { capacity: 2, buyers: 4, storm: None, ..Plan::new(RunId::named("test"), strategy) };
     let records = (0..4)
@@ -69,7 +69,7 @@ fn evidence(strategy: Strategy) -> Evidence {
     }
 }
 
-fn break_promise(evidence: &mut Evidence, name: &str) {
+fn violate_invariant(evidence: &mut Evidence, name: &str) {
     let audits = evidence.audits.as_mut().expect("an audit");
     audits[0].invariants.insert(name.into(), fail("broken".into()));
 }
@@ -85,34 +85,34 @@ fn a_round_in_which_everything_holds_passes() {
 }
 
 #[test]
-fn a_strategy_without_promises_never_passes() {
+fn a_strategy_without_guarantees_never_passes() {
     for strategy in [Strategy::None, Strategy::Process, Strategy::RaftUnfenced] {
         assert_eq!(round(&evidence(strategy)).verdict, StrategyVerdict::RaceNotReproduced);
     }
 }
 
 #[test]
-fn a_broken_promise_fails_only_strategies_that_made_it() {
+fn a_violated_invariant_fails_only_strategies_that_guarantee_it() {
     for name in AUDITED {
         let mut guarded = evidence(Strategy::Raft);
-        break_promise(&mut guarded, name);
+        violate_invariant(&mut guarded, name);
         let report = round(&guarded);
         assert_eq!(report.verdict, StrategyVerdict::Fail, "{name}");
         assert!(report.reason.contains(name), "{}", report.reason);
 
         let mut open = evidence(Strategy::None);
-        break_promise(&mut open, name);
+        violate_invariant(&mut open, name);
         assert_eq!(round(&open).verdict, StrategyVerdict::RaceReproduced, "{name}");
     }
 }
 
 #[test]
-fn with_fresh_payment_keys_a_lock_answers_for_the_stock_but_not_for_the_money() {
+fn with_fresh_payment_keys_a_lock_guarantees_the_stock_but_not_the_charges() {
     let fresh = |name: Option<&str>| {
         let mut evidence = evidence(Strategy::Raft);
         evidence.plan.payment_key = Some(PaymentKey::Fresh);
         if let Some(name) = name {
-            break_promise(&mut evidence, name);
+            violate_invariant(&mut evidence, name);
         }
         round(&evidence).verdict
     };
@@ -251,14 +251,14 @@ fn the_admission_wait_is_the_mean_of_the_tickets_and_unknown_for_an_older_shop()
 #[test]
 fn one_round_without_damage_does_not_hide_a_race() {
     let mut oversold = evidence(Strategy::None);
-    break_promise(&mut oversold, "I2");
+    violate_invariant(&mut oversold, "I2");
     let report = strategy(Strategy::None, vec![round(&oversold), round(&evidence(Strategy::None))]);
     assert_eq!(report.verdict, StrategyVerdict::RaceReproduced);
     assert_eq!(serde_json::to_value(report.verdict).expect("a string"), "race reproduced");
 }
 
 #[test]
-fn the_exit_status_tells_the_worst_news() {
+fn the_exit_status_reflects_the_worst_verdict() {
     let of = |verdict| StrategyReport { verdict, ..StrategyReport::skipped(Strategy::Raft, "") };
     use StrategyVerdict::{Fail, Pass, RaceReproduced, Skipped, Unknown};
     assert_eq!(exit_status(&[of(Pass), of(RaceReproduced), of(Skipped)], false), 0);
@@ -271,7 +271,7 @@ fn the_exit_status_tells_the_worst_news() {
 #[test]
 fn the_verdict_on_rounds_without_a_retry_storm_does_not_name_one() {
     let mut unguarded = evidence(Strategy::None);
-    break_promise(&mut unguarded, "I2");
+    violate_invariant(&mut unguarded, "I2");
     unguarded.audits.as_mut().expect("an audit")[0].oversold = 2;
     let report = strategy(Strategy::None, vec![round(&unguarded)]);
     assert_eq!(report.reason, "sold 2 of 2, 2 oversold");
@@ -281,7 +281,7 @@ fn the_verdict_on_rounds_without_a_retry_storm_does_not_name_one() {
 fn one_double_charge_is_singular() {
     for (count, words) in [(1, ", 1 extra charge"), (2, ", 2 extra charges")] {
         let mut unguarded = evidence(Strategy::None);
-        break_promise(&mut unguarded, "I3");
+        violate_invariant(&mut unguarded, "I3");
         unguarded.audits.as_mut().expect("an audit")[0].double_charged = count;
         let reason = round(&unguarded).reason;
         assert!(reason.ends_with(words), "{reason}");
@@ -294,21 +294,24 @@ fn a_buyer_is_served_by_a_ticket_or_a_refusal_and_not_by_a_503() {
     evidence.burst.records[3].answer = answer(503, Some("lock-unavailable"));
     let report = round(&evidence);
     assert_eq!((report.sold_out, report.unavailable, report.unserved), (1, 1, 1));
-    assert_eq!((report.purchases_per_s, report.latency_ms.max), (30.0, 3.0));
+    assert_eq!(report.purchases_per_s, 30.0);
+    assert_eq!(report.latency_ms.max, 3.0);
 }
 
 #[test]
-fn a_retry_makes_a_lost_answer_known_and_counts_as_the_same_buyer() {
+fn a_retry_resolves_a_lost_response_and_counts_as_the_same_buyer() {
     let mut evidence = evidence(Strategy::Raft);
     let retry = Record { attempt: 1, sent_ms: 50.0, ..evidence.burst.records[3].clone() };
     evidence.burst.records[3].answer = Answer::default();
     evidence.burst.records.push(retry);
     let report = round(&evidence);
-    assert_eq!((report.verdict, report.buyers, report.latency_ms.max), (StrategyVerdict::Pass, 4, 54.0));
+    assert_eq!(report.verdict, StrategyVerdict::Pass);
+    assert_eq!(report.buyers, 4);
+    assert_eq!(report.latency_ms.max, 54.0);
 }
 
 #[test]
-fn the_strategy_answers_for_the_seats_and_the_charge_strategy_for_the_money() {
+fn the_strategy_guarantees_the_seats_and_the_charge_strategy_the_charges() {
     use StrategyVerdict::{Fail, RaceReproduced};
     for (seats, money, broken, verdict) in [
         (Strategy::None, ChargeStrategy::Raft, "I2", RaceReproduced),
@@ -319,17 +322,17 @@ fn the_strategy_answers_for_the_seats_and_the_charge_strategy_for_the_money() {
     ] {
         let mut evidence = evidence(seats);
         evidence.burst.records[0].answer.charge_strategy = Some(money);
-        break_promise(&mut evidence, broken);
+        violate_invariant(&mut evidence, broken);
         assert_eq!(round(&evidence).verdict, verdict, "{seats}, {money}, {broken}");
     }
 }
 
 #[test]
-fn the_lock_answers_for_a_request_that_is_delivered_twice_unless_billing_was_killed() {
+fn the_lock_must_stop_a_duplicate_request_unless_billing_restarted() {
     let mut evidence = evidence(Strategy::Raft);
     evidence.plan.payment_key = Some(PaymentKey::Fresh);
     evidence.plan.fault = "checkout.payment-request=duplicate".parse().ok();
-    break_promise(&mut evidence, "I4");
+    violate_invariant(&mut evidence, "I4");
     assert_eq!(round(&evidence).verdict, StrategyVerdict::Fail);
     evidence.lock_use.billing_restarted = true;
     assert_eq!(round(&evidence).verdict, StrategyVerdict::RaceReproduced);

@@ -1,12 +1,12 @@
 //! [`AcceptQueue`]: opens connections no faster than the shop accepts them.
 //!
-//! A new connection waits in a queue of the operating system until the server accepts it. On macOS this queue
-//! has 128 places, and further connections may be reset. A buyer cannot simply retry then: the reset can
-//! arrive after the purchase was written, and a second copy of a purchase would change the experiment.
+//! A new connection waits in the kernel's accept queue (the listen backlog) until the server accepts it. On
+//! macOS the queue holds 128 connections, and further ones may be reset. A buyer cannot simply retry then:
+//! the reset can arrive after the purchase was written, and a duplicate would change the experiment.
 //!
-//! A client does not see when its connection is accepted, but the queue keeps its order. So after each group
-//! of connections, we open one more and send a health check on it. Its answer proves that the whole group has
-//! left the queue.
+//! A client cannot see when its connection is accepted, but the queue is FIFO. So after each group of
+//! connections, we send a health check on a new one. Its response proves that the whole group has left the
+//! queue.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,17 +15,17 @@ use parking_lot::Mutex;
 use reqwest::{Client, Url};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The length of the queue on macOS, and our guess for each system that does not report it.
+/// The backlog size on macOS, also assumed for any other system that does not report it.
 const DEFAULT_LEN: usize = 128;
-/// Places that are left for the health checks and for other clients, such as the page.
+/// Backlog slots reserved for the health checks and for other clients, such as the page.
 const SPARE: usize = 16;
 /// One group connects while the other one waits for its health check.
 const GROUPS: usize = 2;
 
 /// The connections of one client that the shop may not have accepted yet.
 pub(super) struct AcceptQueue {
-    places: Arc<Semaphore>,
-    /// The places of the connections that were opened since the last health check began.
+    slots: Arc<Semaphore>,
+    /// The slots of the connections opened since the last health check began.
     group: Mutex<Vec<OwnedSemaphorePermit>>,
     group_len: usize,
     /// Opens a new connection for each request.
@@ -34,8 +34,7 @@ pub(super) struct AcceptQueue {
 }
 
 impl AcceptQueue {
-    /// Returns the length of the shop's queue. It is unknown for another machine, and for a proxy that adds
-    /// TLS.
+    /// Returns the shop's backlog size, or `None` for a remote host or a TLS proxy.
     pub(super) fn len_at(base: &str) -> Option<usize> {
         let url = Url::parse(base).ok().filter(|url| url.scheme() == "http")?;
         let host = url.host_str()?.trim_matches(['[', ']']);
@@ -49,7 +48,7 @@ impl AcceptQueue {
         // Plain HTTP needs no CA certificates, which are slow to load.
         let http = service_kit::http_client_builder().tls_certs_only([]).pool_max_idle_per_host(0);
         Ok(Arc::new(Self {
-            places: Arc::new(Semaphore::new(group_len * GROUPS)),
+            slots: Arc::new(Semaphore::new(group_len * GROUPS)),
             group: Mutex::default(),
             group_len,
             http: http.redirect(reqwest::redirect::Policy::none()).timeout(super::TIMEOUT).build()?,
@@ -57,22 +56,22 @@ impl AcceptQueue {
         }))
     }
 
-    /// Waits for a place in the queue, and then connects.
+    /// Waits for a backlog slot, and then connects.
     pub(super) async fn enter<C, E>(
         self: Arc<Self>,
         connect: impl Future<Output = Result<C, E>>,
     ) -> Result<C, E> {
-        let place = Arc::clone(&self.places).acquire_owned().await.expect("the semaphore is never closed");
+        let slot = Arc::clone(&self.slots).acquire_owned().await.expect("the semaphore is never closed");
         let connection = connect.await?;
         let mut group = self.group.lock();
-        group.push(place);
+        group.push(slot);
         if group.len() == self.group_len {
-            let places = std::mem::take(&mut *group);
+            let slots = std::mem::take(&mut *group);
             let check = self.http.head(&self.health_url);
             tokio::spawn(async move {
-                // What is wrong with the shop shows in the answers to the purchases.
+                // Errors are ignored: if the shop is broken, the purchases will show it.
                 let _ = check.send().await;
-                drop(places);
+                drop(slots);
             });
         }
         Ok(connection)
@@ -92,8 +91,8 @@ mod tests {
     const QUEUE_LEN: usize = 24;
     const BUYERS: usize = 60;
 
-    /// Closes the connections that do not fit into the queue. Answers the purchases only when all have
-    /// arrived, so buyers who wait for each other's answers would fail.
+    /// Simulates a short backlog by closing excess connections. Responds to purchases only once all have
+    /// arrived, so the test fails if buyers wait for each other's responses.
     async fn serve(listener: TcpListener) {
         let (mut purchases, mut lost) = (Vec::new(), 0);
         while purchases.len() + lost < BUYERS {

@@ -1,7 +1,7 @@
-//! Reads which member leads the lock cluster, cuts a member off from the others, and delays their messages.
+//! Reads the lock cluster's state, partitions a member, and delays messages between members.
 //!
-//! A cut must not outlive the load test, even if that is killed. So it is made as the shop's page makes it:
-//! in the name of an open stream. The front door itself ends the cut 5 seconds after that stream has closed.
+//! A partition must not outlive the load test, even if that is killed. So, as on the shop's page, the fault
+//! is tied to an open stream: the front door removes it 5 seconds after the stream closes.
 
 use std::time::Duration;
 
@@ -11,14 +11,14 @@ use serde::de::IgnoredAny;
 
 use super::{Shop, ShopError, TIMEOUT};
 
-/// The lock cluster, as the front door has last seen it.
+/// The lock cluster, as the front door last saw it.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Cluster {
     pub(crate) leader: Option<u64>,
     pub(crate) term: u64,
     pub(crate) voters: usize,
-    /// The leader and the voters that answer it. A shop before 0.3.0 does not say.
+    /// The leader and the voters that respond to it. Shops older than 0.3.0 omit this.
     pub(crate) connected_ids: Option<Vec<u64>>,
     /// The members that the front door knows.
     pub(crate) nodes: Vec<IgnoredAny>,
@@ -26,12 +26,12 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Whether all voters are connected to the leader.
-    pub(crate) fn is_complete(&self) -> bool {
+    pub(crate) fn is_fully_connected(&self) -> bool {
         self.connected_ids.as_ref().map_or(0, Vec::len) == self.voters
     }
 }
 
-/// An open stream of the front door. The faults in its name last until it is dropped, and 5 seconds more.
+/// An open stream to the front door that keeps injected faults alive. They end 5 seconds after it is dropped.
 #[derive(Debug)]
 pub struct CutOwner {
     name: String,
@@ -42,7 +42,7 @@ impl Shop {
     /// The fault point of [`Shop::delay_members`]. [`Shop::disarm`] ends the delay.
     pub const ROUND_TRIP: &'static str = "raft.round-trip";
 
-    /// Waits for the front door's next look at the lock cluster, and returns it.
+    /// Returns the lock cluster's state from the front door's next poll, not from its cache.
     pub(crate) async fn cluster(&self) -> Result<Cluster, ShopError> {
         #[derive(Deserialize)]
         struct Topology {
@@ -51,7 +51,7 @@ impl Shop {
         Ok(self.get::<Topology>("reading the lock cluster", "/v1/topology?fresh=true").await?.cluster)
     }
 
-    /// Returns the leader, as the front door has last seen it.
+    /// Returns the leader, as the front door last saw it.
     pub async fn leader(&self) -> Result<Option<u64>, ShopError> {
         Ok(self.topology().await?["cluster"]["leader"].as_u64())
     }
@@ -68,7 +68,7 @@ impl Shop {
     /// Opens a stream for [`Shop::cut_off`] or [`Shop::delay_members`].
     pub async fn cut_owner(&self) -> Result<CutOwner, ShopError> {
         let name = uuid::Uuid::new_v4().simple().to_string();
-        // A timeout of the request would also end the stream.
+        // reqwest's own timeout covers the body, so it would also end the stream.
         let request = self.http.get(format!("{}/v1/stream?page={name}", self.base)).send();
         match tokio::time::timeout(TIMEOUT, request).await {
             Ok(Ok(stream)) if stream.status().is_success() => Ok(CutOwner { name, _stream: stream }),
@@ -81,18 +81,18 @@ impl Shop {
         }
     }
 
-    /// Makes all members drop their messages to and from this one. Without an owner, only [`Shop::reconnect`]
-    /// ends the cut.
+    /// Partitions a member: all messages to and from it are dropped. Without an owner, the partition lasts
+    /// until [`Shop::reconnect`].
     pub async fn cut_off(&self, member: u64, owner: Option<&CutOwner>) -> Result<(), ShopError> {
         self.arm_for(owner, &format!("raft.peer/{member}"), "error=503").await
     }
 
-    /// Makes each round trip between the members longer by this time, in whole milliseconds.
+    /// Adds this latency, in whole milliseconds, to each round trip between members.
     pub async fn delay_members(&self, by: Duration, owner: Option<&CutOwner>) -> Result<(), ShopError> {
         self.arm_for(owner, Self::ROUND_TRIP, &format!("delay={}ms", by.as_millis())).await
     }
 
-    /// Ends the cut of a member.
+    /// Ends a member's partition.
     pub async fn reconnect(&self, member: u64) -> Result<(), ShopError> {
         self.disarm(&format!("raft.peer/{member}")).await
     }

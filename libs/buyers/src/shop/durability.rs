@@ -1,4 +1,4 @@
-//! Checks that the shop has kept each purchase that a buyer saw completed.
+//! Checks durability: every purchase acknowledged to a buyer must still exist unchanged.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -21,8 +21,8 @@ impl Shop {
                 seen.insert(id, &answer.tickets);
             }
         }
-        // Each request retries for a while. For all purchases of a shop that is down, that would add up to
-        // many minutes.
+        // Skip the remaining reads once the shop is down. Each would retry for a while, adding up to many
+        // minutes.
         let is_down = &AtomicBool::new(false);
         let checks = seen.iter().map(|(&id, &tickets)| async move {
             if is_down.load(Relaxed) {

@@ -1,4 +1,4 @@
-//! The requests that disturb the shop on purpose: faults and breakpoints.
+//! Fault injection and breakpoint requests.
 
 use reqwest::Method;
 use serde::de::IgnoredAny;
@@ -14,7 +14,7 @@ impl Shop {
         self.get("reading the faults", "/v1/faults").await
     }
 
-    /// Whether the shop says that it has no faults. It then ignores the fault of a purchase.
+    /// Whether the shop reports fault injection as disabled. It then ignores a purchase's `Fault` header.
     pub async fn ignores_faults(&self) -> bool {
         self.faults().await.is_ok_and(|faults| faults["enabled"] == false)
     }
@@ -30,8 +30,8 @@ impl Shop {
         self.send("ending a fault", self.request(Method::DELETE, &format!("/v1/faults/{point}"))).await
     }
 
-    /// Sends the orders for the request with these breakpoints. Returns the step behind which it waits, if it
-    /// does.
+    /// Sets or renews the breakpoints with this name. If their request is waiting, returns the step that it
+    /// stopped after.
     pub async fn order(&self, name: &str, orders: &Orders) -> Result<Option<Step>, ShopError> {
         let request = self.request(Method::PUT, &format!("/v1/breakpoints/{name}"));
         self.send("setting a breakpoint", request.json(orders)).await

@@ -1,4 +1,4 @@
-//! Whole rounds against a toy shop: one that keeps its promises, and three that break one each.
+//! Runs whole rounds against a mock shop, which is either correct or has one defect.
 
 mod stepper;
 mod toy;
@@ -32,7 +32,7 @@ async fn run(strategy: Strategy, defect: Option<Defect>) -> (RoundReport, Progre
 }
 
 #[tokio::test]
-async fn an_honest_shop_passes() {
+async fn a_correct_shop_passes() {
     let (report, progress) = run(Strategy::Raft, None).await;
     assert_eq!(report.verdict, StrategyVerdict::Pass, "{}", report.reason);
     assert_eq!((report.sold, report.oversold, report.double_charged), (5, 0, 0));
@@ -46,7 +46,7 @@ async fn an_honest_shop_passes() {
     assert_eq!(progress.now().outcomes, report.outcomes);
 }
 
-/// Plays a round, and returns how many buyers have connected before its burst.
+/// Runs a round, and returns how many buyers connected before its burst.
 async fn lined_up(buyers: u32) -> usize {
     let toy = ToyShop::start(None).await;
     let shop = Shop::new(&toy.base()).expect("a client");
@@ -92,7 +92,7 @@ async fn a_shop_that_loses_a_sale_is_caught_by_asking_again() {
 }
 
 #[tokio::test]
-async fn a_strategy_that_is_not_there_is_no_failure() {
+async fn an_unavailable_strategy_is_an_error_instead_of_a_verdict() {
     let toy = ToyShop::start(Some(Defect::HasNoSuchStrategy)).await;
     let shop = Shop::new(&toy.base()).expect("a client");
     let error =

@@ -1,5 +1,5 @@
-//! What a stepper sends to a shop, which here only records the orders. The labs and `loadtest` test it with a
-//! real shop.
+//! Checks the breakpoint requests that a stepper sends to a recording mock. The labs and `loadtest` test it
+//! with a real shop.
 
 use std::future::pending;
 use std::time::Duration;

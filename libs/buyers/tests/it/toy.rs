@@ -1,7 +1,7 @@
-//! A shop in memory: one mutex, five routes, and a defect on request.
+//! An in-memory mock shop with one mutex, five routes and an optional defect.
 //!
-//! A round counts only if its buyers have overlapped, and this shop is fast enough to serve them one after
-//! the other. So it answers the first purchase of a burst only when the second one has arrived.
+//! A round counts only if its requests overlapped, and this shop is fast enough to serve them sequentially.
+//! So it holds a burst's first purchase until the second one arrives.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -17,27 +17,27 @@ use tokio::sync::watch;
 /// How long a buyer tries to connect before a burst. After a longer stall, [`ToyShop::lined_up`] can miss it.
 pub(crate) const LINE_UP_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
-/// What is wrong with it.
+/// A way in which the shop misbehaves.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Defect {
     /// It never says sold out.
     SellsForever,
-    /// It takes a repeat for a new purchase.
+    /// It treats a retry as a new purchase.
     ForgetsKeys,
-    /// It loses the first purchase of the burst after it was answered.
+    /// It loses the burst's first purchase after acknowledging it.
     LosesASale,
-    /// It closes the connection of each buyer of the burst without an answer.
+    /// It closes each burst buyer's connection without responding.
     ClosesConnections,
-    /// Its lock server is not there.
+    /// It rejects every purchase with 503 `strategy-unavailable`.
     HasNoSuchStrategy,
-    /// It answers 503 to the first request of each buyer of the burst.
+    /// It returns 503 for each burst buyer's first request.
     IsBusyAtFirst,
 }
 
 #[derive(Default)]
 struct Books {
     capacity: BTreeMap<String, i64>,
-    /// Event, purchase id → the answer that was given.
+    /// Each sale's event, purchase id and response body.
     sales: Vec<(String, String, Value)>,
     by_key: BTreeMap<String, (u16, Value)>,
     seen_keys: BTreeSet<String>,
@@ -52,7 +52,7 @@ struct Toy {
     crowd: watch::Sender<Crowd>,
 }
 
-/// The buyers since the last event was created.
+/// Request counts since the last event was created.
 #[derive(Default)]
 struct Crowd {
     /// Only the buyers of a burst connect in advance.

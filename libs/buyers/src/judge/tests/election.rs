@@ -1,4 +1,4 @@
-//! Generated rounds in which the leader fails: right ones, and the same ones with one defect.
+//! Generated failover rounds: correct ones, and the same rounds with one defect each.
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -8,13 +8,13 @@ use crate::failover::Leader;
 
 const CASES: u64 = 200;
 
-/// Returns a right round, and the length of its pause.
+/// Returns a correct round, and the length of its sales pause in milliseconds.
 fn sale(seed: u64) -> (Evidence, Failover, f64) {
     let random = &mut StdRng::seed_from_u64(seed);
     let (before, after) = (random.random_range(1..20), random.random_range(1..20));
     let (pause, term) = (random.random_range(100..30_000), random.random_range(1..99));
     let mut evidence = evidence(Strategy::Raft);
-    // The first sale is long before the others. That is not the pause of the election.
+    // The first sale is long before the others. That gap must not be taken for the election's pause.
     let sent_ms = |buyer: u32| buyer.min(1) * 60_000 + buyer * 10 + if buyer > before { pause } else { 0 };
     let record = |buyer| {
         let sent = Duration::from_millis(sent_ms(buyer).into());
@@ -79,17 +79,17 @@ fn missing_evidence_of_the_election_is_unknown_and_hides_no_damage() {
             let report = failover(&evidence, &seen);
             assert_eq!(report.verdict, StrategyVerdict::Unknown, "seed {seed}: {why}");
             assert!(report.reason.contains(why), "seed {seed}: {}", report.reason);
-            break_promise(&mut evidence, "I2");
+            violate_invariant(&mut evidence, "I2");
             assert_eq!(failover(&evidence, &seen).verdict, StrategyVerdict::Fail, "seed {seed}: {why}");
         }
     }
 }
 
 #[test]
-fn a_promise_that_is_broken_during_an_election_fails() {
+fn an_invariant_violation_during_an_election_fails() {
     for (seed, name) in (0..CASES).zip(AUDITED.iter().cycle()) {
         let (mut evidence, seen, _) = sale(seed);
-        break_promise(&mut evidence, name);
+        violate_invariant(&mut evidence, name);
         assert_eq!(failover(&evidence, &seen).verdict, StrategyVerdict::Fail, "seed {seed}");
     }
 }

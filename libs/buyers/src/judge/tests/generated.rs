@@ -1,4 +1,4 @@
-//! Rounds with random sizes, settings and flaws. The generator knows what it has broken, and so the verdict.
+//! Rounds with random sizes, settings and flaws. The injected flaw determines the expected verdict.
 
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
@@ -15,24 +15,24 @@ enum Flaw {
     None,
     /// What the experiment tries to cause.
     Damage,
-    /// A promise that a newer audit checks is broken.
-    NewPromiseBroken,
+    /// An invariant that only a newer audit checks is violated.
+    NewInvariantViolated,
     NothingSold,
     /// The requests that should compete came one after the other, while others overlapped.
     NoOverlap,
     AuditMissing,
-    PromiseUnknown,
+    InvariantUnknown,
     NotAtRest,
 }
 
 const FLAWS: [Flaw; 8] = [
     Flaw::None,
     Flaw::Damage,
-    Flaw::NewPromiseBroken,
+    Flaw::NewInvariantViolated,
     Flaw::NothingSold,
     Flaw::NoOverlap,
     Flaw::AuditMissing,
-    Flaw::PromiseUnknown,
+    Flaw::InvariantUnknown,
     Flaw::NotAtRest,
 ];
 
@@ -58,8 +58,8 @@ fn plan(random: &mut StdRng, race: Race, side: &str) -> Plan {
     }
 }
 
-/// Returns the requests in any order. Competitors begin 10 ms apart; the first request of each event or key
-/// gets a ticket.
+/// Returns the requests in random order. Competitors begin 10 ms apart; the first request of each event or
+/// key gets a ticket.
 fn records(random: &mut StdRng, plan: &Plan, flaw: Flaw) -> Vec<Record> {
     let mut records = Vec::new();
     for (at, order) in (0..).zip(plan.burst_orders()) {
@@ -101,8 +101,8 @@ fn a_round_of_an_experiment_passes_only_if_it_has_tested_a_protection_that_held(
         let damage = if matches!(race, Race::Clicks | Race::Repeats) { "I4" } else { "I2" };
         let changed = match flaw {
             Flaw::Damage => Some((damage, fail("broken".into()))),
-            Flaw::NewPromiseBroken => Some(("I99", fail("broken".into()))),
-            Flaw::PromiseUnknown => {
+            Flaw::NewInvariantViolated => Some(("I99", fail("broken".into()))),
+            Flaw::InvariantUnknown => {
                 Some((*AUDITED.choose(random).expect("a name"), unknown("moving".into())))
             }
             _ => None,
@@ -118,8 +118,8 @@ fn a_round_of_an_experiment_passes_only_if_it_has_tested_a_protection_that_held(
 
         let is_promised = side == "raft" || (side == "raft-unfenced" && race != paused);
         let expected = match flaw {
-            Flaw::Damage | Flaw::NewPromiseBroken if is_promised => Fail,
-            Flaw::Damage | Flaw::NewPromiseBroken => RaceReproduced,
+            Flaw::Damage | Flaw::NewInvariantViolated if is_promised => Fail,
+            Flaw::Damage | Flaw::NewInvariantViolated => RaceReproduced,
             Flaw::NoOverlap if race != Race::Repeats => Unknown,
             Flaw::None | Flaw::NoOverlap if is_promised => Pass,
             Flaw::None | Flaw::NoOverlap => RaceNotReproduced,
@@ -147,7 +147,7 @@ fn a_round_that_has_served_no_buyer_is_unknown_unless_it_has_done_damage() {
         }
         let mut evidence = Evidence { burst: Burst::of(records), plan, ..evidence(Strategy::Raft) };
         if is_damaged {
-            break_promise(&mut evidence, "I2");
+            violate_invariant(&mut evidence, "I2");
         }
 
         let expected = match (is_damaged, is_promised) {

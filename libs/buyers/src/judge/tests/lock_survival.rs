@@ -79,7 +79,7 @@ impl Case {
 
     fn oversell(&mut self) {
         self.evidence.audits = Some(vec![audit(&self.evidence.plan, 3)]);
-        break_promise(&mut self.evidence, "I2");
+        violate_invariant(&mut self.evidence, "I2");
     }
 
     fn position_after_grant(&mut self) -> usize {
@@ -177,6 +177,6 @@ fn a_held_lock_is_untested_if_any_evidence_is_missing() {
 fn a_double_charge_fails_whatever_happened_to_the_seat_lock() {
     let mut case = Case::forgotten(0);
     case.end_grant(Expire);
-    break_promise(&mut case.evidence, "I4");
+    violate_invariant(&mut case.evidence, "I4");
     assert_eq!(case.judge().verdict, StrategyVerdict::Fail);
 }

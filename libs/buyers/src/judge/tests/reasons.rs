@@ -1,4 +1,4 @@
-//! The reason of a verdict agrees with the verdict.
+//! A verdict's reason is consistent with the verdict.
 
 use super::*;
 
@@ -9,7 +9,7 @@ fn reason(evidence: &Evidence) -> String {
 #[test]
 fn a_race_that_oversells_nothing_names_the_check_that_has_failed() {
     let mut evidence = evidence(Strategy::None);
-    break_promise(&mut evidence, "I1");
+    violate_invariant(&mut evidence, "I1");
     assert!(reason(&evidence).ends_with("but the race left wrong records (I1: broken)"));
 }
 
@@ -22,7 +22,7 @@ fn a_missing_audit_is_named_once_and_gives_no_counts() {
 }
 
 #[test]
-fn something_went_wrong_if_a_buyer_was_not_served() {
+fn unserved_buyers_show_in_the_reason_and_the_percentiles() {
     let mut evidence = evidence(Strategy::None);
     evidence.burst.records[3].answer = answer(503, Some("busy"));
     assert!(reason(&evidence).contains("buyers were not served"));

@@ -28,7 +28,7 @@ fn a_round_is_unknown_only_if_retries_explain_all_its_damage() {
             ("I11", by_retries),
         ] {
             if damage > 0 {
-                break_promise(&mut evidence, name);
+                violate_invariant(&mut evidence, name);
             }
         }
         let expected = match (by_races + without_ticket + unpaid + over_refunded, by_retries) {
