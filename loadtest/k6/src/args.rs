@@ -1,4 +1,4 @@
-//! The flags of a test. They have the names of k6's flags.
+//! Command-line flags, named as in k6.
 
 mod option_flags;
 mod switch;
@@ -183,7 +183,7 @@ impl RunArgs {
         !self.no_summary && self.summary_mode != SummaryMode::Disabled
     }
 
-    /// Returns the values of `--out`. As in k6, the variable can have several, with commas between them.
+    /// Returns the values of `--out`. As in k6, `K6_OUT` may hold a comma-separated list.
     pub(crate) fn outputs(&self) -> Vec<String> {
         match (&self.out[..], std::env::var("K6_OUT")) {
             ([only], Ok(variable)) if *only == variable => split_outputs(only),
@@ -202,8 +202,8 @@ impl RunArgs {
         }
     }
 
-    /// Returns the variables that set options and outputs. k6 adds those of `-e` only if the script also gets
-    /// the environment.
+    /// Returns the environment variables that can set options and outputs. As in k6, `-e` values are included
+    /// only with `--include-system-env-vars`.
     pub(crate) fn variables(&self) -> BTreeMap<String, String> {
         let mut variables = BTreeMap::new();
         for (name, text) in std::env::vars_os() {
@@ -215,8 +215,8 @@ impl RunArgs {
         variables
     }
 
-    /// Whether goose must count the requests, too. That takes processor time.
-    pub(crate) fn needs_metrics_of_goose(&self) -> bool {
+    /// Whether goose must also record each request, which costs CPU time.
+    pub(crate) fn needs_goose_metrics(&self) -> bool {
         self.dashboard || !self.report_file.is_empty()
     }
 }
@@ -231,7 +231,8 @@ pub(crate) fn pairs(flags: &[String]) -> impl Iterator<Item = (String, String)> 
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned()))
 }
 
-/// A number alone means milliseconds in a script. On a command line, that would surprise.
+/// Parses a duration with a unit. A script's bare number means milliseconds, which would be surprising in a
+/// flag.
 fn time(text: &str) -> Result<Duration, String> {
     match text.trim().parse::<f64>() {
         Ok(_) => Err(format!("add a unit, as in {text}s")),

@@ -1,6 +1,6 @@
 //! The arrival-rate executors: an open model, in which a slow server does not lower the load.
 //!
-//! One thread follows the clock and gives each iteration to a free VU. An iteration never waits: without a
+//! A dispatcher thread gives each iteration to a free VU when it is due. An iteration never waits: without a
 //! free VU it is dropped and counted, and one more VU is started for the later ones, up to `maxVUs`.
 
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::schedule::{self, Assignment};
 use crate::test::{self, Test, Worker};
 use crate::{executor, limits};
 
-/// Starts the iterations of a scenario, and waits for the VUs that it has added.
+/// Dispatches a scenario's iterations, and then joins the VUs that it added.
 pub(crate) fn dispatch(test: &Arc<Test>, index: usize) -> Result<(), Failure> {
     let scenario = &test.options().scenarios[index];
     let Executor::Arrivals(rate) = &scenario.executor else { return Ok(()) };
@@ -27,7 +27,7 @@ pub(crate) fn dispatch(test: &Arc<Test>, index: usize) -> Result<(), Failure> {
     result.and(joined)
 }
 
-/// Starts each iteration at its time. `added` gets the threads of the VUs that this needs in addition.
+/// Starts each iteration when it is due. The threads of any extra VUs are pushed to `added`.
 fn start_iterations(
     test: &Arc<Test>,
     load: &Load,

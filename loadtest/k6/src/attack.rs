@@ -3,11 +3,11 @@
 //! A user runs one transaction, which sends the requests of its VU until the test ends. `GooseUser::request`
 //! can send only one request at a time, and starts its timer as soon as it is called. So three kinds of
 //! requests are sent directly with the HTTP client: `http.batch`, `http.asyncRequest`, and requests that wait
-//! for other VUs in order to leave together.
+//! for other VUs in order to be sent together.
 //!
-//! goose would take each status except 2xx for an error, and count requests that k6 does not count. So it
-//! counts no request by itself. If a report or its dashboard needs them, the VU reports each one that it has
-//! counted for the summary.
+//! goose would treat every non-2xx status as an error, and count requests that k6 does not count. So its
+//! automatic metrics are disabled. If a report or its dashboard needs them, the VU reports each request that
+//! it counted for the summary.
 
 use std::io::ErrorKind;
 use std::pin::pin;
@@ -26,7 +26,7 @@ use tokio::sync::mpsc;
 
 use crate::args::RunArgs;
 use crate::failure::{Exit, Failure};
-use crate::http::{Caller, Departure, Job, Message, NoResponse, Queue, Reading, Reply, Users};
+use crate::http::{BodyPolicy, Caller, Job, Message, Queue, Reply, RequestError, SyncHandle, Users};
 use crate::recording::Group;
 use crate::test::{self, Test, Worker};
 
@@ -69,13 +69,13 @@ pub(crate) fn start_goose(test: &Arc<Test>, count: usize) -> Result<(Users, Work
 
 fn attack(users: usize, args: &RunArgs, transaction: Transaction) -> Result<(), GooseError> {
     let mut config = GooseConfiguration::default();
-    // goose requires a host, which its dashboard shows. Each request has a whole URL.
+    // goose requires a host, which its dashboard shows. Each request has an absolute URL.
     config.host = Some(format!("script:{}", args.script.file_name().unwrap_or_default().display()));
     config.users = Some(users);
     config.iterations = Some(1);
     config.increase_rate = Some("1000000".to_owned());
     config.report_file.clone_from(&args.report_file);
-    config.no_metrics = !args.needs_metrics_of_goose();
+    config.no_metrics = !args.needs_goose_metrics();
     // The dashboard always saves goose's own report, which lacks the verdict of the test. So that report
     // goes to a temporary folder.
     let dashboard_folder = if args.dashboard { Some(tempfile::tempdir()?) } else { None };
@@ -91,7 +91,7 @@ fn attack(users: usize, args: &RunArgs, transaction: Transaction) -> Result<(), 
     config.quiet = 1;
     // Each request replaces this client, so it need not load CA certificates.
     let unused = GooseClientBuilder::new().without_cookies().accept_invalid_certs(true);
-    // The other half of the processors is for the JavaScript.
+    // Leave the other half of the CPUs to the JavaScript threads.
     let threads = thread::available_parallelism().map_or(1, |count| count.get().div_ceil(2));
     let mut runtime = if threads == 1 { Builder::new_current_thread() } else { Builder::new_multi_thread() };
     runtime.worker_threads(threads).enable_all().build()?.block_on(async {
@@ -113,7 +113,7 @@ async fn serve(user: &mut GooseUser, mut messages: mpsc::UnboundedReceiver<Messa
         tokio::select! {
             message = messages.recv() => match message.unwrap_or(Message::End) {
                 Message::Send(job) => {
-                    let is_alone = job.is_blocking && job.departure.is_none() && open.is_empty();
+                    let is_alone = job.is_blocking && job.sync_handle.is_none() && open.is_empty();
                     if is_alone && METHODS.contains(job.request.method()) {
                         send_alone(user, *job).await;
                     } else {
@@ -145,51 +145,50 @@ async fn send_alone(user: &mut GooseUser, job: Job) {
         .build();
     {
         // These futures are kilobytes large. With `pin!`, only a reference is passed on, and not a copy.
-        let send = pin!(async { Ok(user.request(request).await.map_err(NoResponse::other)?.response?) });
-        let reply = pin!(Reply::receive(send, job.reading));
-        answer(job.caller, job.not_before, reply).await;
+        let send = pin!(async { Ok(user.request(request).await.map_err(RequestError::other)?.response?) });
+        let reply = pin!(Reply::receive(send, job.body_policy));
+        deliver_reply(job.caller, job.not_before, reply).await;
     }
     // Drop this handle of the VU's client, so that the connection closes when the VU drops its own.
     user.client = unused;
 }
 
 async fn send_concurrently(job: Job) {
-    let Job { request, client, reading, departure, .. } = job;
+    let Job { request, client, body_policy, sync_handle, .. } = job;
     let reply = pin!(async {
-        let Some(departure) = departure else {
-            return Reply::receive(async { Ok(client.execute(request).await?) }, reading).await;
+        let Some(sync_handle) = sync_handle else {
+            return Reply::receive(async { Ok(client.execute(request).await?) }, body_policy).await;
         };
         // Boxed, so that other requests do not need its memory.
-        Box::pin(send_in_group(departure, &client, request, reading)).await
+        Box::pin(send_in_group(sync_handle, &client, request, body_policy)).await
     });
-    answer(job.caller, job.not_before, reply).await;
+    deliver_reply(job.caller, job.not_before, reply).await;
 }
 
-/// The times of the reply leave out the waits for the rest of the group.
+/// Sends a request in sync with its group. The reply's timings exclude waiting for the other requests.
 async fn send_in_group(
-    departure: Departure,
+    sync_handle: SyncHandle,
     client: &Client,
     mut request: Request,
-    reading: Reading,
+    body_policy: BodyPolicy,
 ) -> Reply {
-    let (connect_time, open_request) = departure.prepare(client, &mut request).await;
+    let (connect_time, open_request) = sync_handle.prepare(client, &mut request).await;
     let mut since_last_byte = None;
     let send = async {
         let response = client.execute(request).await;
         since_last_byte = open_request.end();
         Ok(response?)
     };
-    let reply = Reply::receive(send, reading).await;
+    let reply = Reply::receive(send, body_policy).await;
     let waiting = since_last_byte.unwrap_or(reply.waiting);
-    // A connection that was opened for this request is not a kept-alive one, so the request must not be
-    // repeated.
+    // A connection opened for this request cannot be stale, so its failure must not trigger a retry.
     let had_stale_connection = reply.had_stale_connection && connect_time.is_none();
     let connecting = reply.connecting + connect_time.unwrap_or_default();
     Reply { had_stale_connection, connecting, waiting, ..reply }
 }
 
 /// Waits for the reply and passes it to the VU, unless the VU cancels the request.
-async fn answer(
+async fn deliver_reply(
     Caller(mut sender, thread): Caller,
     not_before: Option<Instant>,
     reply: impl Future<Output = Reply>,
@@ -205,7 +204,7 @@ async fn answer(
         reply = reply => reply,
         () = sender.closed() => return,
     };
-    // A woken VU may take the processor. Responses that have already arrived are read and timed before that.
+    // The woken VU may preempt this thread, so first read and time the responses that have already arrived.
     tokio::task::yield_now().await;
     let _ = sender.send(reply);
     thread.unpark();

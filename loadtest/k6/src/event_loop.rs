@@ -1,6 +1,7 @@
 //! The event loop of a VU: promises, timers and asynchronous requests.
 //!
-//! A call of the script ends when nothing is pending, or with the first rejected promise that has no handler.
+//! A call into the script ends when nothing is pending, or with the first rejected promise that has no
+//! handler.
 
 use std::rc::Rc;
 
@@ -27,7 +28,7 @@ pub(crate) fn finish<'js>(vu: &Rc<Vu>, result: Value<'js>) -> Result<Value<'js>>
         call.check_not_interrupted()?;
         if vu.events.borrow().pending() == 0 {
             return match result.as_promise() {
-                Some(promise) => promise.result().unwrap_or_else(|| call.give(())),
+                Some(promise) => promise.result().unwrap_or_else(|| call.to_js(())),
                 None => Ok(result),
             };
         }
@@ -38,11 +39,11 @@ pub(crate) fn finish<'js>(vu: &Rc<Vu>, result: Value<'js>) -> Result<Value<'js>>
 /// Drops the work that a failed call has left, so that the next call does not run it. Returns false if some
 /// remains.
 pub(crate) fn discard(vu: &Vu, ctx: &Ctx) -> bool {
-    // The engine cannot remove a job without running it, and jobs may create more jobs than an interrupt
-    // ends.
+    // The engine cannot drop a job without running it. The attempts are limited, because jobs may spawn new
+    // jobs faster than interrupts end them.
     let is_empty =
         (0..INTERRUPTED_JOBS_MAX).any(|_| ctx.drain_jobs().map_err(|job| job.into_value(ctx)).is_ok());
-    // As in k6, a request that was answered counts, and one in progress is cancelled.
+    // As in k6, a request with a response is counted, and one in flight is cancelled.
     for request in vu.events.take().requests {
         request.transfer.cancel(&vu.test);
     }
@@ -53,7 +54,7 @@ pub(crate) fn discard(vu: &Vu, ctx: &Ctx) -> bool {
 fn run_next_event(call: &Call) -> Result<()> {
     let Call { vu, ctx, .. } = call;
     let due = vu.events.borrow().next_due();
-    // Responses come first, or an interval of 0 ms would keep them waiting for ever.
+    // Responses take priority, or a 0 ms interval would starve them.
     if vu.events.borrow().answered.is_empty() {
         vu.wait(due, || !vu.events.borrow().answered.is_empty())?;
     }

@@ -18,7 +18,7 @@ pub(crate) struct Events {
     last_timer_id: u32,
     /// The requests in progress.
     pub(crate) requests: Vec<AsyncRequest>,
-    /// The requests that have ended and whose promises are not settled yet, the oldest first.
+    /// Finished requests whose promises are not settled yet, oldest first.
     pub(crate) answered: VecDeque<AsyncRequest>,
     /// Promises without a handler, and why they were rejected.
     rejections: Vec<(Saved, Saved)>,
@@ -73,7 +73,7 @@ impl Events {
         self.timers.first_key_value().map(|(key, _)| key.0)
     }
 
-    /// Handles the replies that have come: counts them, stores their cookies, and follows their redirects.
+    /// Handles the received replies: counts them, stores their cookies, and follows their redirects.
     pub(crate) fn advance_requests(&mut self, test: &Test) {
         self.answered.extend(self.requests.extract_if(.., |request| request.transfer.advance(test)));
     }

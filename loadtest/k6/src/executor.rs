@@ -14,12 +14,12 @@ use crate::meeting::Event;
 use crate::metrics::{BuiltIn, ms};
 use crate::options::Executor;
 use crate::schedule::Assignment;
-use crate::script::{self, Ended, Script};
+use crate::script::{self, CallError, Script};
 use crate::test::{Test, Worker};
 use crate::vu::{Iteration, OnStop, Vu};
 
-/// Starts the thread of a VU. It calls `on_ready` after the init code, or drops it after it has stopped the
-/// test.
+/// Starts a VU's thread. It calls `on_ready` after the init code. If that code fails, it stops the test
+/// first, and then drops `on_ready` without calling it.
 pub(crate) fn start_vu(
     test: &Arc<Test>,
     id: usize,
@@ -47,23 +47,23 @@ pub(crate) fn start_vu(
     })
 }
 
-/// While this exists, the recording counts a VU as working.
-struct Working<'a>(&'a Test);
+/// A guard that counts a VU as active in the recording.
+struct ActiveVuGuard<'a>(&'a Test);
 
-impl<'a> Working<'a> {
+impl<'a> ActiveVuGuard<'a> {
     fn begin(test: &'a Test) -> Self {
         test.record_vus(1);
         Self(test)
     }
 }
 
-impl Drop for Working<'_> {
+impl Drop for ActiveVuGuard<'_> {
     fn drop(&mut self) {
         self.0.record_vus(-1);
     }
 }
 
-/// A VU during the scenarios.
+/// Runs one VU's iterations.
 struct Runner<'a, 'js> {
     test: &'a Test,
     load: &'a Load,
@@ -89,9 +89,9 @@ impl Runner<'_, '_> {
         for window in &assignment.windows {
             test.sleep_until(load.start + window.start)?;
             // With an arrival rate, a VU works only during an iteration.
-            let _working = (!has_arrivals).then(|| Working::begin(test));
+            let _working = (!has_arrivals).then(|| ActiveVuGuard::begin(test));
             while let Some(number) = self.claim(index, load.start + window.end) {
-                let _working = has_arrivals.then(|| Working::begin(test));
+                let _working = has_arrivals.then(|| ActiveVuGuard::begin(test));
                 if has_arrivals {
                     test.report(Some(index), id, Event::Arrival);
                 }
@@ -152,11 +152,11 @@ impl Runner<'_, '_> {
         test.report(Some(scenario), vu.id, Event::IterationEnded { began: began - load.start });
         match result {
             // k6 counts the iteration that aborts the test as complete.
-            Err(Ended::Interrupted) if !vu.has_aborted.get() => {
+            Err(CallError::Interrupted) if !vu.has_aborted.get() => {
                 test.counts.interrupted.fetch_add(1, Relaxed);
                 return test.check();
             }
-            Err(Ended::Threw(exception)) => {
+            Err(CallError::Threw(exception)) => {
                 test.counts.thrown.fetch_add(1, Relaxed);
                 test.log_failure("ERRO", exception);
             }

@@ -1,7 +1,6 @@
-//! Reads options as leniently as k6: names in any case, and numbers with or without quotes.
+//! Reads options as leniently as k6: names are case-insensitive, and numbers may be quoted.
 //!
-//! Each value remembers its path, so that an error can name its line in the script or the configuration, or
-//! its variable.
+//! Each value keeps its path, so that an error can name the line or the environment variable that set it.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -13,7 +12,7 @@ use crate::failure::{Exit, Failure};
 use crate::limits;
 use crate::sources::{self, Sources};
 
-/// What has set an option.
+/// Where an option was set.
 #[derive(Clone)]
 pub(crate) enum Origin {
     File { path: String, text: Arc<str> },
@@ -22,7 +21,7 @@ pub(crate) enum Origin {
     Flag,
 }
 
-/// The origin of each option at the top.
+/// The origin of each top-level option.
 pub(crate) type Origins = Vec<(String, Origin)>;
 
 /// A value in the options.
@@ -49,14 +48,14 @@ impl<'a> Field<'a> {
     }
 
     pub(crate) fn invalid(&self, why: impl Display) -> Failure {
-        // The scenario of the short form has other names for two options.
+        // The scenario generated from the shorthand options renames two of them.
         let option = match self.path.get(1).map_or("", String::as_str) {
             "maxDuration" => "duration",
             "startVUs" => "vus",
             option => option,
         };
         let origin = self.origins.iter().find(|(name, _)| name.eq_ignore_ascii_case(option));
-        let place = match origin.map(|(_, origin)| origin) {
+        let location = match origin.map(|(_, origin)| origin) {
             Some(Origin::Variable(name)) => name.clone(),
             Some(Origin::Flag) => format!("the flag for `{option}`"),
             Some(Origin::File { path, text }) => {
@@ -68,7 +67,7 @@ impl<'a> Field<'a> {
             }
             _ => format!("{}: {}", self.sources.locate(&self.path), self.path.join(".")),
         };
-        Exit::Options.because(format!("{place}: {why}"))
+        Exit::Options.because(format!("{location}: {why}"))
     }
 
     pub(crate) fn warn(&self, why: impl Display) {
@@ -101,7 +100,7 @@ impl<'a> Field<'a> {
     }
 
     /// Warns of each member that was not taken.
-    pub(crate) fn warn_of_rest(self) -> Result<(), Failure> {
+    pub(crate) fn warn_about_unknown(self) -> Result<(), Failure> {
         for rest in self.members()? {
             rest.warn("this option has no effect");
         }
@@ -166,7 +165,7 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     let text = text.trim();
     let fraction =
         |(unit, seconds): (&str, f64)| Some(text.strip_suffix(unit)?.parse::<f64>().ok()? * seconds);
-    // Scripts compute times such as `${10 / 3}s`, which have too many digits for the library.
+    // Scripts compute times such as `${10 / 3}s`, which have too many digits for `humantime`.
     let time = match [("", 0.001), ("ms", 0.001), ("s", 1.0), ("m", 60.0)].into_iter().find_map(fraction) {
         Some(seconds) => Duration::try_from_secs_f64(seconds).ok(),
         None => humantime::parse_duration(&text.to_lowercase()).ok(),

@@ -1,8 +1,8 @@
 //! Runs [k6](https://k6.io) scripts on [goose](https://book.goose.rs). This crate knows nothing of the shop.
 //!
-//! Each virtual user (VU) is a thread with its own JavaScript engine (QuickJS), because a request of k6
-//! blocks its caller. The thread passes each request to its goose user, and sleeps until the response is
-//! there. Executors, metrics and thresholds are implemented here: goose has one plan for all users, and no
+//! Each virtual user (VU) is a thread with its own JavaScript engine (QuickJS), because a k6 request
+//! blocks its caller. The thread passes each request to its goose user, and sleeps until the response
+//! arrives. Executors, metrics and thresholds are implemented here: goose has one plan for all users, and no
 //! custom metrics.
 //!
 //! A module uses only those that come after it in this list:
@@ -28,7 +28,7 @@
 //!
 //! * `atob`, `btoa` and `import()` work, and `try` catches a `require` of a missing file.
 //! * A getter that is imported from CommonJS keeps its first value.
-//! * A name that a module of k6 lacks only gets a warning.
+//! * A name that a k6 module lacks only gets a warning.
 //! * The `max` of a gauge can be negative, as in k6 2.2.
 //! * An option that is `NaN` exits with 104, and a missing local import with 107.
 //! * `--out json` has `null` for infinity. A reader that closes the standard output does not stop the test.
@@ -88,8 +88,9 @@ pub fn run(args: RunArgs, hook: Option<Arc<dyn Hook>>, interrupted: &AtomicBool)
     run_with(args, hook, interrupted, |_| Ok(()))
 }
 
-/// Like [`run`], but calls `after_init` when the init code has run for the first time, also if it has failed.
-/// `after_init` gets the files that the script has opened, which are not read again. Its error ends the test.
+/// Like [`run`], but calls `after_init` after the first run of the init code, even if that failed.
+/// `after_init` gets the files that the script opened, which are cached from then on. If it returns an error,
+/// the test ends.
 pub fn run_with(
     args: RunArgs,
     hook: Option<Arc<dyn Hook>>,
@@ -104,9 +105,9 @@ pub fn run_with(
     outcome.unwrap_or_else(|failure| Outcome { failure: Some(failure), ..Outcome::default() })
 }
 
-/// Prevents goose from replacing the program's handler of Ctrl-C. Call it before that handler is installed.
+/// Prevents goose from replacing the program's Ctrl-C handler. Call it before that handler is installed.
 pub fn keep_ctrl_c_from_goose() {
-    // The library accepts one handler per process, and goose continues without one. An error means that one
-    // is set.
+    // `ctrlc` allows one handler per process, and goose continues if it cannot set its own. An error means
+    // that a handler is already set.
     let _ = ctrlc::set_handler(|| {});
 }

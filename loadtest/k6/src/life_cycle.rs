@@ -32,13 +32,14 @@ pub struct Outcome {
     pub summary: String,
     /// Iterations that threw an exception or were interrupted.
     pub broken_iterations: u64,
-    /// Iterations that have ended, also with an exception.
+    /// Completed iterations, including those that threw an exception.
     pub iterations: u64,
     /// Iterations that threw an exception.
     pub thrown_iterations: u64,
     /// Requests that had no response yet when their iteration ended. As in k6, no metric counts them.
     pub abandoned_requests: u64,
-    /// The requests of the summary over time. `None` unless [`RunArgs`](crate::RunArgs) asks for a report.
+    /// A timeline of the requests that the summary counts. `None` unless [`RunArgs`](crate::RunArgs) asks for
+    /// a report.
     pub recording: Option<Recording>,
     /// Why files of `handleSummary` were not written. As in k6, that does not fail the test.
     pub missing_files: Option<String>,
@@ -66,7 +67,7 @@ pub(crate) fn run(
     let users = test.users.get_or_init(|| users);
     run_phases(test, vus);
     test.took.get_or_init(|| test.elapsed());
-    // k6 has its first sample after one second. The monitor may have been too late for it.
+    // k6 first samples the VUs after one second. Add that sample if the monitor missed it.
     if test.elapsed().as_secs() >= 1 && test.metrics.lock().all[BuiltIn::Vus as usize].series[0].samples == 0
     {
         monitor::sample_vus(test);
@@ -82,8 +83,8 @@ pub(crate) fn run(
     Ok(Outcome { failure: test.check().err(), ..outcome })
 }
 
-/// Completes the files, also after Ctrl-C. They have the samples of the summary, and not those of
-/// `handleSummary`.
+/// Flushes and closes the `--out` files, even after Ctrl-C. Like the summary, they exclude samples that
+/// `handleSummary` produces.
 fn close_outputs(test: &Test) {
     let outputs = std::mem::take(&mut test.metrics.lock().outputs);
     if let Err(why) = outputs.close() {
@@ -91,7 +92,7 @@ fn close_outputs(test: &Test) {
     }
 }
 
-/// Only the first failure decides the exit status, but a later one must be seen, too.
+/// Only the first failure decides the exit status, so a later one is logged to keep it visible.
 fn stop_or_log(test: &Test, failure: Failure) {
     if test.check().is_err_and(|first| first.message != failure.message) {
         test.log("ERRO", &failure.message);
@@ -173,7 +174,7 @@ fn set_up_and_start(
 ) -> Result<(), Failure> {
     scenarios::start_vus(test, vus, threads)?;
     test.began.get_or_init(Instant::now);
-    // The summary has these two also if no iteration ends.
+    // The summary shows these two metrics even if no iteration finishes.
     for metric in [BuiltIn::DataSent, BuiltIn::DataReceived] {
         test.metrics.lock().all[metric as usize].series[0].is_watched = true;
     }

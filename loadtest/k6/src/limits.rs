@@ -12,32 +12,32 @@ pub(crate) const SCENARIOS: usize = 200;
 pub(crate) const STAGES: usize = 1000;
 pub(crate) const ARRIVALS_PER_S: f64 = 1e6;
 pub(crate) const DURATION: Duration = Duration::from_secs(30 * 24 * 60 * 60);
-/// The time for the init code of one VU.
+/// The timeout for one VU's init code.
 pub(crate) const INIT_TIME: Duration = Duration::from_secs(120);
 
 pub(crate) const SCRIPT_BYTES: usize = 4 * MIB;
-/// A file of `open`, or the body of a response.
+/// The maximum size of a file passed to `open`, or of a response body.
 pub(crate) const DATA_BYTES: usize = 64 * MIB;
 pub(crate) const VU_HEAP_BYTES: usize = 512 * MIB;
 pub(crate) const JS_STACK_BYTES: usize = 3 * MIB;
-/// More than the engine may use, so that endless recursion is an exception and does not end the process.
+/// Exceeds the engine's stack limit, so that infinite recursion throws instead of crashing the process.
 pub(crate) const THREAD_STACK_BYTES: usize = JS_STACK_BYTES + MIB;
 /// Timers and asynchronous requests of one VU.
 pub(crate) const PENDING_EVENTS: usize = 10_000;
-/// The time for which a group of requests waits for a connection to open. Linux repeats a lost attempt after
-/// 1 and 3 seconds.
+/// How long a request group waits for a connection to open. Linux retransmits a lost SYN after 1 and 3
+/// seconds.
 pub(crate) const MEETING_CONNECT: Duration = Duration::from_secs(5);
-/// The time for which it then waits for a request to begin. One whose connection did not open may take
+/// How long the group then waits for its requests to start sending. One that failed to connect may take
 /// longer.
 pub(crate) const MEETING_BEGIN: Duration = Duration::from_millis(250);
-/// The text of an output is written in pieces of this size, and so many of them can wait.
-pub(crate) const OUTPUT_PIECE_BYTES: usize = 64 * 1024;
-pub(crate) const OUTPUT_PIECES: usize = 48;
+/// The chunk size of an output file, and the number of chunks that can be queued.
+pub(crate) const OUTPUT_CHUNK_BYTES: usize = 64 * 1024;
+pub(crate) const OUTPUT_CHUNKS: usize = 48;
 /// An output that accepts nothing for this long fails the test.
 pub(crate) const OUTPUT_STALL: Duration = Duration::from_secs(30);
 /// Request names in a report, and meeting points in the summary.
 pub(crate) const REPORT_NAMES: usize = 100;
-/// Combinations of a request name and an answer, beyond which a report keeps no new text of an error.
+/// Distinct combinations of request and result in a report. Beyond this, new error messages become `(other)`.
 pub(crate) const REPORT_GROUPS: usize = 1000;
 /// Servers that a report names.
 pub(crate) const REPORT_HOSTS: usize = 10;

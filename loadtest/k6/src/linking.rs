@@ -1,4 +1,4 @@
-//! [`Linking`]: what the VUs have learned about the modules of a script.
+//! [`Linking`]: the formats, imports and export names of a script's modules, shared by all VUs.
 //!
 //! The engine needs the names of all exports before any code runs. But a CommonJS file has its names only
 //! after it has run, and k6 lets a script import any name from such a file or from a built-in module. So the
@@ -11,12 +11,12 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use parking_lot::Mutex;
 
-/// An error of the engine has at most this many bytes of a module's name.
+/// The engine truncates module names to this length in its errors.
 const NAME_BYTES_IN_ERROR: usize = 58;
 
 #[derive(Default)]
 pub(crate) struct Linking {
-    modules: Mutex<HashMap<String, Known>>,
+    modules: Mutex<HashMap<String, ModuleInfo>>,
     version: AtomicUsize,
 }
 
@@ -28,7 +28,7 @@ pub(crate) enum Format {
 }
 
 #[derive(Default)]
-struct Known {
+struct ModuleInfo {
     format: Option<Format>,
     imports: BTreeSet<String>,
     /// The names that the module must export, although the engine cannot see them in its source.
@@ -39,7 +39,7 @@ struct Known {
 }
 
 impl Linking {
-    /// Returns a number that changes whenever init code that has begun must start again.
+    /// Returns a counter that increases whenever running init code must be restarted.
     pub(crate) fn version(&self) -> usize {
         self.version.load(SeqCst)
     }
@@ -73,8 +73,8 @@ impl Linking {
         }
     }
 
-    /// Records a name that the engine has not found in a module. Returns the format of the module that now
-    /// has it.
+    /// Records an export that the engine could not find. Returns the format of the module that now provides
+    /// it, if any.
     pub(crate) fn add_name(&self, name_in_error: &str, name: &str) -> Option<Format> {
         let is_meant = |module: &&String| {
             *module == name_in_error
@@ -82,7 +82,7 @@ impl Linking {
         };
         let meant: Vec<_> = self.modules.lock().keys().filter(is_meant).cloned().collect();
         let mut added_to = None;
-        // An ES module may pass the name on, with `export *`.
+        // An ES module may re-export the name with `export *`.
         for module in meant.iter().flat_map(|module| self.with_imports(module)) {
             self.with(&module, |known| {
                 let takes_any_name = known.format == Some(Format::CommonJs)
@@ -98,8 +98,7 @@ impl Linking {
         added_to
     }
 
-    /// Records the names that a CommonJS file has exported, if an import needs them. As in k6, its first run
-    /// counts.
+    /// Records a CommonJS file's exports, if a `*` import needs them. As in k6, only its first run counts.
     pub(crate) fn add_all_names(&self, module: &str, names: impl Iterator<Item = String>) {
         self.with(module, |known| {
             if known.needs_all_names && !known.has_all_names {
@@ -110,7 +109,7 @@ impl Linking {
         });
     }
 
-    /// Returns a module and all that it imports, also indirectly.
+    /// Returns a module and its transitive imports.
     pub(crate) fn with_imports(&self, module: &str) -> BTreeSet<String> {
         let mut found = BTreeSet::new();
         let mut next = vec![module.to_owned()];
@@ -122,7 +121,7 @@ impl Linking {
         found
     }
 
-    fn with<T>(&self, module: &str, work: impl FnOnce(&mut Known) -> T) -> T {
+    fn with<T>(&self, module: &str, work: impl FnOnce(&mut ModuleInfo) -> T) -> T {
         work(self.modules.lock().entry(module.to_owned()).or_default())
     }
 }

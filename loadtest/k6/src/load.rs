@@ -11,7 +11,7 @@ use crate::pool::Pool;
 pub(crate) struct Load {
     pub(crate) start: Instant,
     pub(crate) start_date: SystemTime,
-    /// What `setup` has returned, as JSON.
+    /// The return value of `setup`, as JSON.
     pub(crate) data: Option<String>,
     pub(crate) scenarios: Vec<Running>,
 }
@@ -30,7 +30,7 @@ impl Load {
         Self { start: Instant::now(), start_date: SystemTime::now(), data, scenarios }
     }
 
-    /// Returns how far a scenario is, from 0 to 1.
+    /// Returns a scenario's progress, from 0 to 1.
     pub(crate) fn progress(&self, planned: &[Scenario], index: usize) -> f64 {
         let scenario = &planned[index];
         match scenario.iterations() {

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::output::Outputs;
 
-/// The tags of a sample. If a name occurs twice, the later value counts.
+/// The tags of a sample. If a name occurs twice, the later value wins.
 pub(crate) type Tags<'a> = [(&'a str, &'a str)];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,7 +78,7 @@ pub(crate) struct Check {
 pub(crate) struct Metric {
     pub(crate) kind: Kind,
     pub(crate) unit: Unit,
-    /// The first one has all samples.
+    /// The first series has all samples. The others are submetrics, filtered by tags.
     pub(crate) series: Vec<Series>,
 }
 
@@ -86,9 +86,9 @@ pub(crate) struct Metric {
 pub(crate) struct Series {
     pub(crate) name: String,
     tags: Vec<(String, String)>,
-    /// The summary shows a series that the thresholds name, also if it has no sample.
+    /// Whether the summary shows the series even without samples, as it does for one with a threshold.
     pub(crate) is_watched: bool,
-    /// The conditions of its thresholds, as the script has written them.
+    /// Its threshold conditions, as written in the script.
     pub(crate) conditions: Vec<String>,
     pub(crate) samples: u64,
     pub(crate) nonzero: u64,
@@ -99,7 +99,7 @@ pub(crate) struct Series {
     values: Vec<f64>,
 }
 
-/// A number that describes a series.
+/// An aggregate over a series.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Stat {
     Count,
@@ -117,7 +117,7 @@ impl Metrics {
         Self { all: all.collect(), groups: IndexMap::new(), outputs: Outputs::default() }
     }
 
-    /// Returns the metric of this name. Each VU declares the same ones.
+    /// Returns the metric's id, and creates the metric if it is new. Every VU declares the same ones.
     pub(crate) fn declare(&mut self, name: &str, kind: Kind, unit: Unit) -> Result<Id, String> {
         let has_valid_letters = name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
         if !has_valid_letters || !(2..=128).contains(&name.len()) || name.starts_with(char::is_numeric) {
@@ -185,12 +185,12 @@ impl Metric {
         Self { kind, unit, series: vec![Series { name: name.to_owned(), ..Series::default() }] }
     }
 
-    /// Returns the words of k6 for the kind and for the unit.
+    /// Returns the kind and the unit as k6's `type` and `contains` fields.
     pub(crate) fn type_and_contains(&self) -> [String; 2] {
         [format!("{:?}", self.kind), format!("{:?}", self.unit)].map(|name| name.to_lowercase())
     }
 
-    /// Returns what the JSON output says about this metric.
+    /// Returns the metric's declaration for the JSON output.
     fn description(&self) -> Value {
         let [kind, unit] = self.type_and_contains();
         let all = &self.series[0];
@@ -233,7 +233,7 @@ impl Series {
             self.nonzero += 1;
         }
         self.sum += value;
-        // Some trends have only zeros, which need no memory.
+        // Some trends have only zeros, so storing starts at the first nonzero value.
         if kind == Kind::Trend && self.nonzero > 0 {
             self.values.resize(self.samples as usize - 1, 0.0);
             self.values.push(value);
@@ -275,8 +275,8 @@ impl Stat {
     }
 }
 
-/// Returns a percentile from 0 to 100 as k6 does: it interpolates between the two nearest values. Changes
-/// their order.
+/// Returns a percentile from 0 to 100 as k6 does: it interpolates between the two nearest values. Reorders
+/// `values`.
 pub fn percentile(values: &mut [f64], percent: f64) -> Option<f64> {
     let rank = percent.clamp(0.0, 100.0) / 100.0 * values.len().checked_sub(1)? as f64;
     // Finding the two values needs no full sort.

@@ -1,6 +1,5 @@
-//! Watches a test from outside: shows the progress, samples the VUs, ends the wait at a meeting point, and
-//! stops the test for a signal, for too much memory, for an output that fails, or for a threshold with
-//! `abortOnFail`.
+//! Monitors a running test: shows progress, samples the VU counts, and times out waits at meeting points.
+//! Stops the test on a signal, excess memory use, a failed output, or a missed `abortOnFail` threshold.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -11,7 +10,7 @@ use crate::metrics::BuiltIn;
 use crate::test::Test;
 
 const TICK: Duration = Duration::from_millis(50);
-/// Seconds between two looks at the thresholds, as in k6.
+/// Seconds between threshold evaluations, as in k6.
 const THRESHOLDS_EVERY_S: u64 = 2;
 /// Seconds between two lines of progress if there is no terminal.
 const LOG_EVERY_S: u64 = 10;
@@ -47,7 +46,7 @@ pub(crate) fn watch(test: &Test, interrupted: &AtomicBool, has_ended: impl Fn() 
             continue;
         }
         if let Some(load) = test.load.get() {
-            test.meetings.send_late(test.users(), load.start.elapsed(), test.args.together_limit);
+            test.meetings.send_timed_out(test.users(), load.start.elapsed(), test.args.together_limit);
         }
         show_progress(test);
         if test.elapsed().as_secs() > second {
@@ -108,7 +107,7 @@ fn show_progress(test: &Test) {
     ));
 }
 
-/// Returns the memory of this process in RAM. Only Linux reports it.
+/// Returns this process's resident set size, on Linux only.
 fn memory_mib() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let kib = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"))?;

@@ -1,5 +1,4 @@
-//! [`Outbox`]: what the requests of one VU share: its connections, and the requests that have yet to go to a
-//! meeting point.
+//! [`Outbox`]: one VU's HTTP state: its connections, and the requests not yet submitted to a meeting point.
 
 use std::cell::{Cell, RefCell};
 
@@ -11,10 +10,10 @@ use crate::http::{Connections, Job};
 pub(crate) struct Outbox {
     pub(crate) vu_id: usize,
     pub(crate) connections: RefCell<Connections>,
-    /// Each with the value of its tag `together`. They stay here until the VU waits, so that all requests of
-    /// a batch or of `Promise.all` arrive at the meeting point at once.
+    /// Pairs of `together` tag and request. They stay here until the VU waits, so that all requests of a
+    /// batch or of `Promise.all` arrive at the meeting point at once.
     pub(crate) held: RefCell<Vec<(String, Job)>>,
-    /// The bytes that were sent and received, and that have no sample yet.
+    /// Bytes sent and received since they were last recorded.
     pub(crate) bytes: Cell<[usize; 2]>,
     last_url: RefCell<Option<Url>>,
 }
@@ -24,7 +23,7 @@ impl Outbox {
         Self { vu_id, ..Self::default() }
     }
 
-    /// Parses a URL, unless it is the previous one. Many scripts repeat one request.
+    /// Parses a URL. The last result is cached, because many scripts repeat one request.
     pub(crate) fn parse_url(&self, text: &str) -> Result<Url, String> {
         let mut last = self.last_url.borrow_mut();
         match last.as_ref().filter(|url| url.as_str() == text) {

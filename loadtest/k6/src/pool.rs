@@ -1,4 +1,4 @@
-//! [`Pool`]: passes the iterations of an arrival rate from the thread that follows the clock to the free VUs.
+//! [`Pool`]: passes an arrival-rate scenario's iterations from the dispatcher thread to idle VUs.
 
 use parking_lot::{Condvar, Mutex};
 
@@ -10,7 +10,7 @@ pub(crate) struct Pool {
 
 #[derive(Default)]
 struct State {
-    /// VUs without an iteration. A VU counts from the start, also if its thread does not wait yet.
+    /// Idle VUs. A VU counts from the start, even if its thread is not waiting yet.
     free: usize,
     /// Iterations for which a VU is reserved.
     due: usize,
@@ -36,12 +36,12 @@ impl Pool {
         true
     }
 
-    /// Notes that a VU has ended its iteration.
+    /// Marks a VU as idle after its iteration.
     pub(crate) fn release(&self) {
         self.state.lock().free += 1;
     }
 
-    /// Notes that one more VU is wanted. Returns false if the last one that was wanted has not come yet.
+    /// Marks the pool as growing until [`Pool::add_vu`] is called. Returns false if it already was.
     pub(crate) fn begin_growing(&self) -> bool {
         !std::mem::replace(&mut self.state.lock().is_growing, true)
     }

@@ -1,7 +1,7 @@
 //! [`Recording`]: each request of a test with its time, for a report.
 //!
-//! The summary and the recording get a request at the same place, so they have the same requests. A request
-//! takes 16 bytes here, because requests with the same name and answer share one [`Group`].
+//! One function adds a request to both the summary and the recording, so they always agree. A request takes
+//! 16 bytes here, because requests with the same name and result share one [`Group`].
 
 use std::collections::HashSet;
 use std::fmt::Write as _;
@@ -14,29 +14,29 @@ use reqwest::{Method, Url};
 use crate::limits;
 use crate::metrics::ms;
 
-/// Stands for the names and the errors beyond their limits.
+/// Replaces new request names and error messages once their limit is reached.
 const OTHER: &str = "(other)";
 
 /// The requests and the VUs of a test over time. Times count from the start of `setup`.
 #[derive(Debug, Default)]
 pub struct Recording {
-    /// How long the test took. The rates of the summary are per this time.
+    /// The test duration, which is also the denominator of the summary's rates.
     pub took: Duration,
-    /// The requests, in the order of their answers.
+    /// The requests, in order of completion.
     pub requests: Vec<Sample>,
-    /// The seconds at which the number of working VUs has changed, and the new number.
+    /// Each change in the number of active VUs: the time in seconds, and the new number.
     pub vus: Vec<(f64, usize)>,
     groups: IndexMap<String, Arc<Group>>,
     names: HashSet<String>,
     hosts: Vec<Url>,
-    /// The key of the last group. It is kept to save an allocation for each request.
+    /// A reusable buffer for the group key, which saves an allocation per request.
     key: String,
 }
 
 /// One request.
 #[derive(Debug, Clone, Copy)]
 pub struct Sample {
-    /// When it was answered, in seconds.
+    /// When it finished, in seconds.
     pub at_s: f32,
     /// Its position in [`Recording::groups`].
     pub group: u32,
@@ -44,7 +44,7 @@ pub struct Sample {
     pub ms: f64,
 }
 
-/// What several requests have in common.
+/// The method, name and result that several requests share.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Group {
@@ -58,8 +58,7 @@ pub struct Group {
     pub error: Option<String>,
 }
 
-/// A request that has ended.
-pub(crate) struct Ended<'a> {
+pub(crate) struct FinishedRequest<'a> {
     pub(crate) method: &'a str,
     pub(crate) name: Option<&'a str>,
     /// `None` if the request could not be sent.
@@ -75,14 +74,14 @@ impl Recording {
         self.groups.values().map(Arc::as_ref)
     }
 
-    /// Returns the first servers that have got a request, such as `http://127.0.0.1:8080`.
+    /// Returns the first few origins that requests went to, such as `http://127.0.0.1:8080`.
     pub fn hosts(&self) -> Vec<String> {
         self.hosts.iter().map(|url| url.origin().ascii_serialization()).collect()
     }
 
     /// Adds a request, and returns its group.
-    pub(crate) fn add(&mut self, at: Duration, request: &Ended) -> &Arc<Group> {
-        let Ended { url, status, time, .. } = *request;
+    pub(crate) fn add(&mut self, at: Duration, request: &FinishedRequest) -> &Arc<Group> {
+        let FinishedRequest { url, status, time, .. } = *request;
         self.add_host(url);
         let name = self.limited(request.name.or(url.map(Url::path)).unwrap_or("(not sent)"));
         let method = if Method::from_bytes(request.method.as_bytes()).is_ok() { request.method } else { "?" };
@@ -115,7 +114,7 @@ impl Recording {
         }
     }
 
-    /// A script can have an id in each URL, so the names have a limit.
+    /// Limits the number of distinct names, because a script may put an id in each URL.
     fn limited<'a>(&mut self, name: &'a str) -> &'a str {
         if self.names.contains(name) {
             return name;

@@ -1,4 +1,4 @@
-//! Starts the threads of the scenarios, lets them begin together, and counts what they have left undone.
+//! Starts the scenarios' threads, releases them together, and counts dropped iterations at the end.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, mpsc};
@@ -36,7 +36,7 @@ pub(crate) fn start_vus(
     Ok(())
 }
 
-/// A VU of an arrival rate is left out: it runs only while it has an iteration.
+/// Registers a VU's windows with the meeting points. Arrival-rate VUs register for each iteration instead.
 fn expect_at_meetings(test: &Test, id: usize, assignments: &[Assignment]) {
     for &Assignment { scenario, ref windows, .. } in assignments {
         if !matches!(test.options().scenarios[scenario].executor, Executor::Arrivals(_)) {

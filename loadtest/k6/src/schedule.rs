@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use crate::options::{Executor, Rate, Scenario, Stage};
 
-/// A time in which a VU belongs to one scenario.
+/// A period during which a VU belongs to one scenario.
 #[derive(Debug, Clone)]
 pub(crate) struct Assignment {
     pub(crate) scenario: usize,
@@ -80,7 +80,7 @@ fn assignments(index: usize, scenario: &Scenario) -> Vec<Assignment> {
     (1..=most).flat_map(of_vu).collect()
 }
 
-/// Returns the times at which a ramp adds its `nth` VU and removes it, in turns.
+/// Returns the times at which a ramp alternately adds and removes its `nth` VU.
 fn crossings(mut from: u64, stages: &[Stage], nth: u64) -> Vec<Duration> {
     let mut begin = Duration::ZERO;
     let mut times = Vec::new();
@@ -98,8 +98,8 @@ fn crossings(mut from: u64, stages: &[Stage], nth: u64) -> Vec<Duration> {
     times
 }
 
-/// Returns when each iteration is due after the start of its scenario: whenever the area under the rate has
-/// grown by one.
+/// Returns when each iteration is due after the start of its scenario: whenever the integral of the rate
+/// grows by one.
 pub(crate) fn arrivals(rate: &Rate) -> impl Iterator<Item = Duration> {
     let per_s = |count: u64| count as f64 / rate.unit.as_secs_f64();
     // A rounding error must not move an iteration that is due at the very end out of its stage.
@@ -111,7 +111,7 @@ pub(crate) fn arrivals(rate: &Rate) -> impl Iterator<Item = Duration> {
         let seconds = stage.duration.as_secs_f64();
         next = (begin + stage.duration, to, area + (from + to) / 2.0 * seconds);
         (whole(area) + 1..=whole(next.2)).map(move |nth| {
-            // Solves `from·t + slope·t²/2 = missing` in the form that also holds without a slope.
+            // Solves `from·t + slope·t²/2 = missing` in a form that also works for a slope of 0.
             let missing = nth as f64 - area;
             let slope = (to - from) / seconds;
             let time = 2.0 * missing / (from + (from * from + 2.0 * slope * missing).max(0.0).sqrt());

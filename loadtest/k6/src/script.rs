@@ -18,13 +18,13 @@ pub(crate) struct Script<'js> {
 }
 
 /// Why a call has no result.
-pub(crate) enum Ended {
+pub(crate) enum CallError {
     Interrupted,
     /// The text and the stack of an exception.
     Threw(String),
 }
 
-/// A value that leaves the engine in which it was made.
+/// Which value is being serialized out of the engine.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Exported {
     Options,
@@ -43,7 +43,7 @@ pub(crate) fn load<T>(vu: Vu, work: impl FnOnce(&Script) -> Result<T, Failure>) 
             engine(&vu).map_err(|error| Exit::Other.because(format!("cannot start a VU: {error}")))?;
         let result = context.with(|ctx| {
             let result = match init(&vu, &ctx) {
-                // More exports are known now, and only a new engine can get them.
+                // New export names were discovered, and linking them needs a new engine.
                 _ if sources.linking.version() != version && !vu.is_interrupted() => None,
                 Ok(exports) => {
                     vu.is_in_init.set(false);
@@ -51,7 +51,9 @@ pub(crate) fn load<T>(vu: Vu, work: impl FnOnce(&Script) -> Result<T, Failure>) 
                 }
                 Err(error) => {
                     let late = format!("the init code takes more than {:?}", limits::INIT_TIME);
-                    Some(Err(explain(&vu, &ctx, error).into_failure(&vu, Exit::Script.because(late))))
+                    Some(
+                        Err(handle_exception(&vu, &ctx, error).into_failure(&vu, Exit::Script.because(late))),
+                    )
                 }
             };
             api::forget_modules(&ctx);
@@ -72,18 +74,18 @@ impl<'js> Script<'js> {
         name: &str,
         argument: Value<'js>,
         deadline: Instant,
-    ) -> Result<Value<'js>, Ended> {
+    ) -> Result<Value<'js>, CallError> {
         self.vu.begin(deadline);
         let call = || event_loop::finish(&self.vu, self.exports.get::<_, Function>(name)?.call((argument,))?);
-        call().map_err(|error| explain(&self.vu, &self.ctx, error))
+        call().map_err(|error| handle_exception(&self.vu, &self.ctx, error))
     }
 
-    /// Runs steps in the engine whose failure ends the test.
+    /// Runs `steps` in the engine, and turns any error into a test failure.
     pub(crate) fn attempt<T>(&self, steps: impl FnOnce() -> rquickjs::Result<T>) -> Result<T, Failure> {
         self.vu.begin(Instant::now() + limits::INIT_TIME);
         steps().map_err(|error| {
             let late = Exit::Script.because("the script takes too long to convert a value");
-            explain(&self.vu, &self.ctx, error).into_failure(&self.vu, late)
+            handle_exception(&self.vu, &self.ctx, error).into_failure(&self.vu, late)
         })
     }
 
@@ -102,8 +104,8 @@ impl<'js> Script<'js> {
             Exported::Options => ("options", "`options`"),
             Exported::SetupData => ("setup", "the result of setup()"),
         };
-        let place = self.vu.test.sources.locate(&[name]);
-        Err(Exit::Other.because(format!("{place}: {title} must be plain data: found {refused}")))
+        let location = self.vu.test.sources.locate(&[name]);
+        Err(Exit::Other.because(format!("{location}: {title} must be plain data: found {refused}")))
     }
 
     /// Parses JSON. `None` is `undefined`.
@@ -114,7 +116,7 @@ impl<'js> Script<'js> {
     }
 }
 
-impl Ended {
+impl CallError {
     pub(crate) fn into_failure(self, vu: &Vu, timeout: Failure) -> Failure {
         match self {
             Self::Threw(text) => Exit::Script.because(text),
@@ -130,7 +132,7 @@ fn engine(vu: &Rc<Vu>) -> rquickjs::Result<Context> {
     runtime.set_loader(Imports(Rc::clone(vu)), Imports(Rc::clone(vu)));
     let polled = Rc::clone(vu);
     let tracked = Rc::clone(vu);
-    runtime.set_interrupt_handler(Some(Box::new(move || polled.must_end())));
+    runtime.set_interrupt_handler(Some(Box::new(move || polled.poll_interrupt())));
     runtime.set_host_promise_rejection_tracker(Some(Box::new(move |_, promise, reason, is_handled| {
         tracked.events.borrow_mut().track_rejection(promise, reason, is_handled);
     })));
@@ -145,8 +147,7 @@ fn init<'js>(vu: &Rc<Vu>, ctx: &Ctx<'js>) -> rquickjs::Result<Object<'js>> {
     Ok(exports)
 }
 
-/// Lets a script that reads its own options see what the configuration, the variables and the flags have
-/// changed.
+/// Updates the script's exported `options` with the overrides from the configuration, variables and flags.
 fn update_options<'js>(vu: &Vu, ctx: &Ctx<'js>, exports: &Object<'js>) -> rquickjs::Result<()> {
     if let (Some(merged), Some(own)) =
         (vu.test.options.get(), exports.get::<_, Value>("options")?.as_object())
@@ -156,7 +157,7 @@ fn update_options<'js>(vu: &Vu, ctx: &Ctx<'js>, exports: &Object<'js>) -> rquick
             if let Some(value) = merged.json.get(name)
                 && own.set(name, ctx.json_parse(value.to_string())?).is_err()
             {
-                // The script has frozen them.
+                // The script froze the object, so discard the exception.
                 ctx.catch();
             }
         }
@@ -166,16 +167,16 @@ fn update_options<'js>(vu: &Vu, ctx: &Ctx<'js>, exports: &Object<'js>) -> rquick
 
 /// Takes the exception from the engine, and discards the work that the call has left. Stops the test if the
 /// script has exceeded a limit, because each further iteration would do the same.
-fn explain(vu: &Vu, ctx: &Ctx, error: rquickjs::Error) -> Ended {
+fn handle_exception(vu: &Vu, ctx: &Ctx, error: rquickjs::Error) -> CallError {
     let thrown = ctx.catch();
     let stack = thrown.as_exception().and_then(Exception::stack).unwrap_or_default();
-    let place = api::places(&stack).next().unwrap_or(&vu.test.sources.main);
+    let location = api::stack_locations(&stack).next().unwrap_or(&vu.test.sources.main);
     let text = match thrown.get::<Coerced<String>>() {
         Ok(text) if thrown.is_error() => text.0,
-        // Without memory for an error, the engine throws null, too.
-        _ if thrown.is_null() => format!("{place}: uncaught null, or the VU is out of memory"),
+        // The engine also throws null if it cannot allocate an error object.
+        _ if thrown.is_null() => format!("{location}: uncaught null, or the VU is out of memory"),
         Ok(text) if error.is_exception() => {
-            format!("{place}: uncaught {}", api::to_json(&thrown).ok().flatten().unwrap_or(text.0))
+            format!("{location}: uncaught {}", api::to_json(&thrown).ok().flatten().unwrap_or(text.0))
         }
         _ => error.to_string(),
     };
@@ -192,13 +193,17 @@ fn explain(vu: &Vu, ctx: &Ctx, error: rquickjs::Error) -> Ended {
         None
     };
     if let Some(limit) = exceeded {
-        vu.stop(Exit::Script.because(format!("{place}: {limit}")));
+        vu.stop(Exit::Script.because(format!("{location}: {limit}")));
     }
     if !event_loop::discard(vu, ctx) {
-        vu.stop(Exit::Script.because(format!("{place}: endless loop? Promises keep creating new promises")));
+        vu.stop(
+            Exit::Script.because(format!("{location}: endless loop? Promises keep creating new promises")),
+        );
     }
     if vu.is_interrupted() {
-        return Ended::Interrupted;
+        return CallError::Interrupted;
     }
-    Ended::Threw(api::places(&stack).fold(text, |text, place| format!("{text}\n    at {place}")))
+    CallError::Threw(
+        api::stack_locations(&stack).fold(text, |text, location| format!("{text}\n    at {location}")),
+    )
 }

@@ -23,7 +23,8 @@ pub(crate) struct Sources {
 
 impl Sources {
     pub(crate) fn new(script: &Path) -> Self {
-        let main = if script == "-" { "-".to_owned() } else { beside("", &script.to_string_lossy()) };
+        let main =
+            if script == "-" { "-".to_owned() } else { resolve_relative("", &script.to_string_lossy()) };
         Self { main, linking: Linking::default(), modules: Mutex::default(), data: Mutex::default() }
     }
 
@@ -40,7 +41,7 @@ impl Sources {
         Ok(Arc::clone(modules.entry(path.to_owned()).or_insert(text)))
     }
 
-    /// Whether a file has `* as x from 'name'` or `* from 'name'`. The engine does not tell.
+    /// Whether a file has `* as x from 'name'` or `* from 'name'`. The engine does not expose this.
     pub(crate) fn imports_with_star(&self, path: &str, name: &str) -> bool {
         let Some(text) = self.modules.lock().get(path).cloned() else { return false };
         let is_in_words = |c: char| c.is_alphanumeric() || c.is_whitespace() || "_$".contains(c);
@@ -63,15 +64,15 @@ impl Sources {
         self.data.lock().keys().map(PathBuf::from).collect()
     }
 
-    /// Returns `file:line` of the last of these words, found one after the other. The engine keeps no
-    /// position for an import or for the key of an object. If the script computes a word, the result is the
-    /// place of the word before it.
+    /// Searches the sources for these words in order, and returns `file:line` of the last. The engine keeps
+    /// no position for imports or object keys. If a word is missing because the script computes it, the
+    /// previous word's position is used.
     pub(crate) fn locate(&self, words: &[impl AsRef<str>]) -> String {
         let modules = self.modules.lock();
         if modules.is_empty() { self.main.clone() } else { locate_in(&Vec::from_iter(&*modules), words) }
     }
 
-    /// The bundle is beside the script, so that `open` finds the same files.
+    /// Suggests bundling into the script's folder, so that `open` finds the same files.
     fn bundle_advice(&self) -> String {
         let script = if self.main == "-" { "script.js" } else { &self.main };
         let bundle = quote(&Path::new(script).with_extension("bundle.js").to_string_lossy());
@@ -92,7 +93,7 @@ pub(crate) fn locate_in(files: &[(&String, &Arc<str>)], words: &[impl AsRef<str>
     parts.find_map(find).unwrap_or_else(|| files[0].0.clone())
 }
 
-/// Returns a word as a shell needs it, for a command in a message.
+/// Shell-quotes a word for a suggested command.
 pub(crate) fn quote(word: &str) -> String {
     if word.chars().all(|c| c.is_alphanumeric() || "_-./:@".contains(c)) {
         return word.to_owned();
@@ -105,12 +106,13 @@ pub(crate) fn read_text(path: &str) -> Result<Arc<str>, String> {
     let bytes = read(path, limits::SCRIPT_BYTES)?;
     let text = str::from_utf8(&bytes).ok().filter(|text| !text.contains('\0'));
     let text = text.ok_or_else(|| format!("{path} is not UTF-8 text: save it as UTF-8"))?;
-    // The engine counts only line feeds as lines.
+    // Normalize line endings, because the engine counts only line feeds.
     Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n").into())
 }
 
-/// Resolves a path that the file `base` names. One file gets one name, or the engine would load it twice.
-pub(crate) fn beside(base: &str, path: &str) -> String {
+/// Resolves a path relative to the file `base`. It is normalized, or the engine would load a file twice under
+/// different names.
+pub(crate) fn resolve_relative(base: &str, path: &str) -> String {
     let mut resolved = PathBuf::new();
     for part in Path::new(base).with_file_name("").join(path.trim_start_matches("file://")).components() {
         match part {
@@ -126,7 +128,7 @@ pub(crate) fn beside(base: &str, path: &str) -> String {
 
 fn read(path: &str, size_max: usize) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
-    // Not the size that the file reports: a pipe has none.
+    // Limit the read instead of checking the file size, because a pipe has none.
     match File::open(path).and_then(|file| file.take(size_max as u64 + 1).read_to_end(&mut bytes)) {
         Ok(size) if size <= size_max => Ok(bytes),
         Ok(_) => Err(format!("{path} is too large: the limit is {} MiB", size_max / limits::MIB)),
@@ -134,7 +136,7 @@ fn read(path: &str, size_max: usize) -> Result<Vec<u8>, String> {
     }
 }
 
-/// Returns the end of the first whole word after `from` that is not in a line of comment.
+/// Returns the end offset of the first whole-word match after `from`, skipping comment lines.
 fn find_word(text: &str, from: usize, word: &str) -> Option<usize> {
     let is_letter = |c: char| c.is_alphanumeric() || c == '_';
     text[from..].match_indices(word).find_map(|(at, _)| {

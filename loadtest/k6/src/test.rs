@@ -20,10 +20,10 @@ use crate::load::Load;
 use crate::meeting::{Event, Meetings, Scenario};
 use crate::metrics::{BuiltIn, Metrics};
 use crate::options::Options;
-use crate::recording::{Ended, Recording};
+use crate::recording::{FinishedRequest, Recording};
 use crate::sources::Sources;
 
-/// Failed requests and exceptions that are logged under a [`Hook`].
+/// How many failed requests and exceptions are logged when a [`Hook`] is installed.
 const FAILURES_LOGGED_MAX: usize = 10;
 
 pub(crate) struct Test {
@@ -32,7 +32,7 @@ pub(crate) struct Test {
     pub(crate) hook: Option<Arc<dyn Hook>>,
     pub(crate) sources: Sources,
     pub(crate) metrics: Mutex<Metrics>,
-    /// `None` if no report needs it, and from the summary on.
+    /// `None` if no report needs it, or once the summary has begun.
     pub(crate) recording: Mutex<Option<Recording>>,
     /// The elements of each `SharedArray`, as JSON.
     pub(crate) shared_arrays: Mutex<HashMap<String, Arc<[String]>>>,
@@ -74,7 +74,7 @@ impl Test {
             env: inherited.chain(args::pairs(&args.env)).collect(),
             sources: Sources::new(&args.script),
             bar: progress_bar(args.quiet),
-            recording: Mutex::new((args.records || args.needs_metrics_of_goose()).then(Recording::default)),
+            recording: Mutex::new((args.records || args.needs_goose_metrics()).then(Recording::default)),
             args,
             hook,
             metrics: Mutex::new(Metrics::new()),
@@ -130,7 +130,7 @@ impl Test {
         }
     }
 
-    /// Interrupts `setup` and all iterations. The first reason counts.
+    /// Interrupts `setup` and all iterations. The first reason wins.
     pub(crate) fn stop(&self, reason: Failure) {
         if self.stopped.set(reason).is_ok() {
             self.wake_all();
@@ -148,7 +148,7 @@ impl Test {
     /// Waits until the scenarios start.
     pub(crate) fn wait_for_start(&self) -> Result<&Load, Failure> {
         loop {
-            // A start counts also if a stop has followed it: VUs may already wait for their dispatcher.
+            // Report the start even if a stop followed it: VUs may already be waiting for their dispatcher.
             let running = self.check();
             if let Some(load) = self.load.get() {
                 return Ok(load);
@@ -166,7 +166,7 @@ impl Test {
         }
     }
 
-    /// Tells the meeting points of a scenario what a VU has done.
+    /// Passes a VU's event to its scenario's meeting points.
     pub(crate) fn report(&self, scenario: Scenario, vu: usize, event: Event) {
         // After a stop, the VUs end one by one. That must not complete a group. `teardown` still runs.
         if scenario.is_some() && self.check().is_err() {
@@ -184,16 +184,16 @@ impl Test {
     }
 
     /// Adds a request to the recording, and to the metrics of goose.
-    pub(crate) fn record_request(&self, vu: usize, request: &Ended) {
+    pub(crate) fn record_request(&self, vu: usize, request: &FinishedRequest) {
         let mut recording = self.recording.lock();
         let Some(recording) = recording.as_mut() else { return };
         let group = recording.add(self.elapsed(), request);
-        if self.args.needs_metrics_of_goose() {
-            self.users().tell(vu, Message::Count(Arc::clone(group), request.time));
+        if self.args.needs_goose_metrics() {
+            self.users().send_message(vu, Message::Count(Arc::clone(group), request.time));
         }
     }
 
-    /// Notes that a VU begins or ends to run iterations.
+    /// Records a change in the number of active VUs.
     pub(crate) fn record_vus(&self, change: isize) {
         if let Some(recording) = self.recording.lock().as_mut() {
             recording.change_vus(self.elapsed(), change);
@@ -233,7 +233,7 @@ pub(crate) fn join<T>(thread: Worker<T>) -> Result<T, Failure> {
     thread.join().unwrap_or_else(|_| Err(Exit::Other.because("a test thread panicked")))
 }
 
-/// Waits for all threads, also after one has failed.
+/// Waits for all threads, even after one has failed.
 pub(crate) fn join_all(threads: Vec<Worker>) -> Result<(), Failure> {
     let results: Vec<_> = threads.into_iter().map(join).collect();
     results.into_iter().collect()

@@ -1,4 +1,4 @@
-//! Reads and judges thresholds such as `'http_req_duration{name:buy}': ['p(95)<500']`.
+//! Parses and evaluates thresholds such as `'http_req_duration{name:buy}': ['p(95)<500']`.
 
 use std::time::Duration;
 
@@ -17,13 +17,13 @@ pub(crate) const OPTIONAL_TAGS: [&str; 4] = ["ip", "iter", "ocsp_status", "vu"];
 pub(crate) struct Threshold {
     metric: Id,
     series: usize,
-    /// The condition as the script has written it.
+    /// The condition as written in the script.
     pub(crate) source: String,
     pub(crate) stat_name: String,
     stat: Stat,
     operator: Operator,
     limit: f64,
-    /// From when on a miss stops the test.
+    /// With `abortOnFail`, the delay after which missing the threshold stops the test.
     pub(crate) aborts_after: Option<Duration>,
 }
 
@@ -96,7 +96,7 @@ impl Threshold {
             let delay = rule.take("delayAbortEval", Field::duration)?.unwrap_or_default();
             aborts_after = rule.take("abortOnFail", Field::flag)?.unwrap_or(false).then_some(delay);
             let condition = rule.require("threshold", Ok)?;
-            rule.warn_of_rest()?;
+            rule.warn_about_unknown()?;
             rule = condition;
         }
         let source: String = rule.parse("a string")?;

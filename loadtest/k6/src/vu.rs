@@ -1,7 +1,7 @@
 //! [`Vu`]: the state of one virtual user, which only its own thread uses.
 //!
-//! A call of the script is *interrupted* at its deadline, or when the test stops. A script can catch the
-//! exception that this causes. So from then on every function of k6 throws, and the engine ends a loop that
+//! A call into the script is *interrupted* at its deadline, or when the test stops. A script can catch the
+//! exception that this causes. So from then on every k6 function throws, and the engine aborts a loop that
 //! calls none.
 
 use std::cell::{Cell, RefCell};
@@ -23,7 +23,8 @@ use crate::metrics::{BuiltIn, Metrics, Tags};
 use crate::outbox::Outbox;
 use crate::test::Test;
 
-/// The engine polls after 10,000 jumps and calls. A thread with few polls has only waited for a processor.
+/// The engine polls the interrupt handler every 10,000 jumps and calls. A slow thread with fewer polls than
+/// this is starved of CPU, not stuck in a loop.
 const BUSY_POLLS_MIN: u64 = 100;
 
 pub(crate) struct Vu {
@@ -35,13 +36,13 @@ pub(crate) struct Vu {
     pub(crate) tags: RefCell<BTreeMap<String, String>>,
     pub(crate) outbox: Rc<Outbox>,
     pub(crate) jar: Jar,
-    /// The jar that the parameters of a request name, while they are read.
+    /// Passes a request's `jar` parameter from JavaScript back to Rust while the parameters are read.
     pub(crate) selected_jar: Cell<Option<Jar>>,
     pub(crate) expected: RefCell<Option<Expected>>,
     pub(crate) random: RefCell<SmallRng>,
     /// Whether this VU has called `test.abort`.
     pub(crate) has_aborted: Cell<bool>,
-    // These two hold values of the engine, and must be emptied before it is dropped.
+    // These two hold JavaScript values, and must be cleared before the engine is dropped.
     pub(crate) events: RefCell<Events>,
     pub(crate) response_class: RefCell<Option<[Persistent<Object<'static>>; 2]>>,
 
@@ -59,7 +60,7 @@ pub(crate) enum OnStop {
     Continue,
 }
 
-/// The numbers of an iteration, each from 0.
+/// An iteration's scenario index and sequence numbers, all starting at 0.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Iteration {
     pub(crate) scenario: usize,
@@ -94,7 +95,7 @@ impl Vu {
         }
     }
 
-    /// Prepares a call of the script.
+    /// Resets the deadline and the interrupt state before a call into the script.
     pub(crate) fn begin(&self, deadline: Instant) {
         self.deadline.set(deadline);
         self.is_interrupted.set(false);
@@ -111,8 +112,8 @@ impl Vu {
         self.test.stop(reason);
     }
 
-    /// Answers the engine, which asks regularly whether it must end the running code.
-    pub(crate) fn must_end(&self) -> bool {
+    /// The engine's interrupt handler: returns whether to abort the running code.
+    pub(crate) fn poll_interrupt(&self) -> bool {
         let now = Instant::now();
         if self.busy_polls.get() == 0 {
             self.busy_since.set(now);
@@ -129,8 +130,8 @@ impl Vu {
         self.busy_polls.get() >= BUSY_POLLS_MIN && self.busy_since.get().elapsed() > self.test.args.busy_limit
     }
 
-    /// Parks the thread until `is_ready` returns true, or until the time has come. Asynchronous requests
-    /// continue meanwhile.
+    /// Parks the thread until `is_ready` returns true, or `until` is reached. Asynchronous requests continue
+    /// meanwhile.
     pub(crate) fn wait(
         &self,
         until: Option<Instant>,

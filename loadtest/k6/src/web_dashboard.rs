@@ -1,9 +1,8 @@
-//! k6's ways to ask for its web dashboard: the variables `K6_WEB_DASHBOARD…`, and
+//! Reads k6's web dashboard settings: the variables `K6_WEB_DASHBOARD…`, and
 //! `--out web-dashboard=port=-1&export=r.html`.
 //!
-//! goose's dashboard takes the place of k6's, and the caller writes the exported page. A test in CI has these
-//! settings for the sake of that page. So a dashboard that cannot open gets a warning, and the test still
-//! runs.
+//! goose's dashboard takes the place of k6's, and the caller writes the exported page. CI jobs use these
+//! settings to get that page. So a dashboard that cannot start gets a warning, and the test still runs.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, TcpListener};
@@ -14,11 +13,11 @@ use percent_encoding::percent_decode_str;
 use crate::args::RunArgs;
 use crate::output::DASHBOARD;
 
-/// The variable that opens the dashboard. Those of its settings begin with the same name.
+/// The variable that enables the dashboard, and the prefix of its settings' variables.
 pub(crate) const VARIABLE: &str = "K6_WEB_DASHBOARD";
 const DEFAULT_PORT: u16 = 5665;
 
-/// What k6's settings ask of the caller.
+/// The parts of k6's dashboard settings that the caller must handle.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct WebDashboard {
@@ -32,7 +31,7 @@ impl WebDashboard {
     /// Reads the variables, and takes the output `web-dashboard` out of the flags. Switches the dashboard on
     /// if they ask for it.
     pub fn take(args: &mut RunArgs) -> Self {
-        // Each setting by its name in lower case, with the name that the user has written.
+        // Maps each setting's key to its name for warnings and its value.
         let mut settings = BTreeMap::new();
         for (name, value) in args.variables() {
             if let Some(key) = name.strip_prefix(VARIABLE)

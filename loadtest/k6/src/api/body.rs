@@ -1,14 +1,14 @@
-//! The body of a request. An object becomes a form, and a multipart form if it has a file.
+//! Encodes a request body. An object becomes a form, and a multipart form if it has a file.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rquickjs::function::This;
 use rquickjs::{Function, Object, Result, Value};
 
-use super::call::{Call, bytes, given, is_binary, members, text};
+use super::call::{Call, bytes, is_binary, members, non_nullish, text};
 
 /// What k6 escapes in a form. A space becomes `+`.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b' ');
-/// Ends the text of an object that contains itself.
+/// Limits recursion when formatting a cyclic object.
 const DEPTH_MAX: usize = 8;
 
 /// Returns the body, and the content type of a form.
@@ -40,12 +40,12 @@ pub(super) fn encode<'js>(call: &Call<'js>, body: &Value<'js>) -> Result<(Vec<u8
 
 /// `http.file(data, filename, contentType)`
 pub(super) fn file<'js>(call: &Call<'js>) -> Result<Value<'js>> {
-    let or = |at, default: &str| given(call.arg(at)).map_or_else(|| call.give(default), Ok);
+    let or = |at, default: &str| non_nullish(call.arg(at)).map_or_else(|| call.to_js(default), Ok);
     let file = Object::new(call.ctx.clone())?;
     file.set("data", call.arg(0))?;
     file.set("filename", or(1, "file")?)?;
     file.set("content_type", or(2, "application/octet-stream")?)?;
-    call.give(file)
+    call.to_js(file)
 }
 
 fn as_file<'a, 'js>(value: &'a Value<'js>) -> Option<&'a Object<'js>> {
@@ -73,7 +73,8 @@ fn multipart(fields: &[(String, Value)], boundary: &str) -> Result<Vec<u8>> {
     Ok(body)
 }
 
-/// A form has no nested values. k6 sends them as Go prints them, and the server must get the same bytes.
+/// Formats a form field. Forms cannot nest, so k6 sends nested values in Go's default format, and we must
+/// send the same bytes.
 fn field_text(value: &Value, depth: usize) -> Result<String> {
     if value.is_null() || value.is_undefined() {
         return Ok("<nil>".to_owned());

@@ -29,7 +29,7 @@ pub(crate) struct Call<'js> {
 /// Functions by name.
 pub(super) type Functions = [(&'static str, for<'js> fn(&Call<'js>) -> Result<Value<'js>>)];
 
-/// Arguments and results.
+/// Arguments and return values.
 impl<'js> Call<'js> {
     /// Returns a call without arguments.
     pub(crate) fn new(vu: &Rc<Vu>, ctx: &Ctx<'js>) -> Self {
@@ -47,14 +47,14 @@ impl<'js> Call<'js> {
 
     /// Returns an argument as a string, which is empty if the argument is missing.
     pub(super) fn text(&self, at: usize) -> Result<String> {
-        given(self.arg(at)).as_ref().map_or(Ok(String::new()), text)
+        non_nullish(self.arg(at)).as_ref().map_or(Ok(String::new()), text)
     }
 
     pub(super) fn number(&self, at: usize) -> Result<f64> {
         Ok(self.arg(at).get::<Coerced<f64>>()?.0)
     }
 
-    /// Returns an argument that counts `unit`s. A negative number or NaN counts as 0.
+    /// Converts a numeric argument in this `unit` to a duration. A negative number or NaN counts as 0.
     pub(super) fn time(&self, at: usize, unit: Duration) -> Result<Duration> {
         let seconds = self.number(at)?.max(0.0) * unit.as_secs_f64();
         Ok(Duration::from_secs_f64(seconds.min(limits::DURATION.as_secs_f64())))
@@ -64,12 +64,12 @@ impl<'js> Call<'js> {
         to_json(&self.arg(at))?.as_deref().unwrap_or("null").parse().map_err(|error| self.error(error))
     }
 
-    pub(crate) fn give(&self, value: impl IntoJs<'js>) -> Result<Value<'js>> {
+    pub(crate) fn to_js(&self, value: impl IntoJs<'js>) -> Result<Value<'js>> {
         value.into_js(&self.ctx)
     }
 
-    pub(super) fn give_buffer(&self, bytes: &[u8]) -> Result<Value<'js>> {
-        self.give(ArrayBuffer::new_copy(self.ctx.clone(), bytes)?)
+    pub(super) fn to_array_buffer(&self, bytes: &[u8]) -> Result<Value<'js>> {
+        self.to_js(ArrayBuffer::new_copy(self.ctx.clone(), bytes)?)
     }
 }
 
@@ -87,7 +87,7 @@ impl<'js> Call<'js> {
         )
     }
 
-    /// Returns an object with these functions. One with a capital letter first is a constructor.
+    /// Returns an object with these functions. A capitalized name makes a constructor.
     pub(super) fn object(&self, functions: &Functions) -> Result<Object<'js>> {
         let object = Object::new(self.ctx.clone())?;
         self.add_functions(&object, functions)?;
@@ -128,7 +128,7 @@ impl<'js> Call<'js> {
         Ok(())
     }
 
-    /// In a trap of a proxy, does what happens without the trap.
+    /// Forwards a `Proxy` trap to its default behaviour in `Reflect`.
     pub(super) fn reflect(&self, trap: &str) -> Result<Value<'js>> {
         let default: Function = self.ctx.globals().get::<_, Object>("Reflect")?.get(trap)?;
         default.call((self.arg(0), self.arg(1)))
@@ -139,7 +139,7 @@ impl<'js> Call<'js> {
     }
 }
 
-/// Code and its files.
+/// Source files and compilation.
 impl<'js> Call<'js> {
     pub(super) fn source(&self, path: &str) -> Result<Arc<str>> {
         self.vu.test.sources.module(path).map_err(|why| self.error(why))
@@ -160,7 +160,10 @@ impl<'js> Call<'js> {
         class.set("stackTraceLimit", i32::MAX)?;
         let stack = self.stack();
         class.set("stackTraceLimit", limit)?;
-        Ok(places(&stack).filter_map(|place| place.rsplitn(3, ':').last()).map(str::to_owned).collect())
+        Ok(stack_locations(&stack)
+            .filter_map(|location| location.rsplitn(3, ':').last())
+            .map(str::to_owned)
+            .collect())
     }
 }
 
@@ -170,18 +173,19 @@ impl Call<'_> {
         Exception::throw_message(&self.ctx, &message.to_string())
     }
 
-    /// Stops the test. After an exception alone, a test that cannot do its work could still pass.
+    /// Stops the whole test. If this only threw an exception, a test that cannot do its work could still
+    /// pass.
     pub(super) fn unsupported(&self, what: impl Display) -> Error {
         self.stop(Exit::Script, format!("{what} is not supported"))
     }
 
     pub(super) fn stop(&self, exit: Exit, why: String) -> Error {
-        self.vu.stop(exit.because(format!("{}: {why}", self.place())));
+        self.vu.stop(exit.because(format!("{}: {why}", self.location())));
         Interrupted.into()
     }
 
     pub(super) fn warn(&self, message: impl Display) {
-        self.vu.test.warn(format!("{}: {message}", self.place()));
+        self.vu.test.warn(format!("{}: {message}", self.location()));
     }
 
     pub(crate) fn check_not_interrupted(&self) -> Result<()> {
@@ -216,8 +220,8 @@ impl Call<'_> {
         Exception::from_message(self.ctx.clone(), "").ok().and_then(|error| error.stack()).unwrap_or_default()
     }
 
-    fn place(&self) -> String {
-        places(&self.stack()).next().unwrap_or(&self.vu.test.sources.main).to_owned()
+    fn location(&self) -> String {
+        stack_locations(&self.stack()).next().unwrap_or(&self.vu.test.sources.main).to_owned()
     }
 }
 
@@ -228,17 +232,17 @@ impl From<Interrupted> for Error {
 }
 
 /// Returns `file:line:column` of each frame of a stack, the innermost first.
-pub(crate) fn places(stack: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn stack_locations(stack: &str) -> impl Iterator<Item = &str> {
     let frames = stack.lines().filter_map(|line| line.trim().strip_prefix("at "));
     frames
         .map(|frame| {
             frame.strip_suffix(')').and_then(|frame| frame.split_once(" (")).map_or(frame, |parts| parts.1)
         })
-        .filter(|place| place.ends_with(|c: char| c.is_ascii_digit()))
+        .filter(|location| location.ends_with(|c: char| c.is_ascii_digit()))
 }
 
 /// Returns a value unless it is `null` or `undefined`.
-pub(super) fn given(value: Value) -> Option<Value> {
+pub(super) fn non_nullish(value: Value) -> Option<Value> {
     (!value.is_null() && !value.is_undefined()).then_some(value)
 }
 
@@ -254,7 +258,7 @@ pub(crate) fn to_json(value: &Value) -> Result<Option<String>> {
     value.ctx().json_stringify(value)?.map(|json| json.to_string()).transpose()
 }
 
-/// Returns the members of an object, and none of any other value.
+/// Returns an object's properties, or an empty list for any other value.
 pub(super) fn members<'js>(value: &Value<'js>) -> Result<Vec<(String, Value<'js>)>> {
     value.as_object().map_or(Ok(Vec::new()), |object| object.props().collect())
 }

@@ -7,10 +7,10 @@ use rquickjs::function::This;
 use rquickjs::{Ctx, Function, Module, Object, Result, Value};
 use serde_json::json;
 
-use super::call::{Call, given};
+use super::call::{Call, non_nullish};
 
-/// Returns what `require` remembers in this engine: the `modules` by path, and `outerFrames`, in which
-/// `imports.rs` notes the depth of the stack at the current `require`. It is created at the first use.
+/// Returns this engine's `require` state, creating it on first use. `modules` is the module cache by path,
+/// and `outerFrames` is the stack depth at the current `require`, which `imports.rs` sets.
 pub(super) fn state<'js>(call: &Call<'js>) -> Result<Object<'js>> {
     if let Some(state) = call.ctx.userdata::<Object<'js>>() {
         return Ok(state.clone());
@@ -23,7 +23,7 @@ pub(super) fn state<'js>(call: &Call<'js>) -> Result<Object<'js>> {
 
 /// Releases the values of [`state`], before the engine is dropped.
 pub(crate) fn forget_modules<'js>(ctx: &Ctx<'js>) {
-    // It fails only while `state` reads the data.
+    // This fails only while `state` borrows the data.
     let _ = ctx.remove_userdata::<Object<'js>>();
 }
 
@@ -32,7 +32,7 @@ pub(super) fn compile<'js>(call: &Call<'js>, path: &str) -> Result<Function<'js>
     call.compile(path, format!("(function (module, exports) {{{}\n}})", call.source(path)?))
 }
 
-/// Runs a file, unless it has begun to run before, and returns its exports.
+/// Runs a file unless it is already loaded or loading, and returns its exports.
 pub(super) fn run<'js>(call: &Call<'js>, path: &str) -> Result<Object<'js>> {
     let modules: Object = state(call)?.get("modules")?;
     if !modules.contains_key(path)? {
@@ -40,22 +40,21 @@ pub(super) fn run<'js>(call: &Call<'js>, path: &str) -> Result<Object<'js>> {
         let module = Object::new(call.ctx.clone())?;
         let exports = Object::new(call.ctx.clone())?;
         module.set("exports", exports.clone())?;
-        // In a cycle, the other file gets the exports as far as they exist.
+        // Cache the module before running it, so that a circular `require` gets its partial exports.
         modules.set(path, module.clone())?;
         if let Err(error) = body.call::<_, Value>((This(exports.clone()), module, exports)) {
             modules.remove(path)?;
             return Err(error);
         }
     }
-    let exports = given(modules.get::<_, Object>(path)?.get("exports")?)
+    let exports = non_nullish(modules.get::<_, Object>(path)?.get("exports")?)
         .ok_or_else(|| call.error(format!("{path}: `module.exports` must not be null or undefined")))?;
     // JavaScript's `Object(x)` returns an object as it is, and wraps a primitive such as a number.
     let to_object: Function = call.ctx.globals().get("Object")?;
     to_object.call((exports,))
 }
 
-/// Declares an ES module that runs the file at its place in the order of the imports, and passes its exports
-/// on.
+/// Declares an ES module wrapper that runs the file in import order and re-exports its exports.
 pub(super) fn declare<'js>(call: &Call<'js>, path: &str) -> Result<Module<'js>> {
     let linking = &call.vu.test.sources.linking;
     let version = linking.version();
@@ -79,7 +78,7 @@ pub(super) fn declare<'js>(call: &Call<'js>, path: &str) -> Result<Module<'js>> 
             // error, and starts again with a new engine.
             return Err(call.error(format!("the exports of {path} are known only now")));
         }
-        call.give(exports)
+        call.to_js(exports)
     });
     module.meta()?.set("run", run_file?)?;
     module.meta()?.set("bind", call.compile("bind.js", include_str!("bind.js"))?)?;

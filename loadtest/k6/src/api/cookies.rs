@@ -45,13 +45,13 @@ pub(super) fn object<'js>(call: &Call<'js>, jar: &Jar) -> Result<Value<'js>> {
     let jar = Rc::clone(jar);
     let select = call.function(move |call| {
         call.vu.selected_jar.set(Some(Rc::clone(&jar)));
-        call.give(())
+        call.to_js(())
     });
     object.prop(SELECT, Property::from(select?))?;
-    call.give(object)
+    call.to_js(object)
 }
 
-/// Returns the jar behind a result of [`object`].
+/// Returns the jar that a value from [`object`] wraps.
 pub(super) fn jar_of<'js>(call: &Call<'js>, object: &Value<'js>) -> Result<Jar> {
     if let Some(select) = object.as_object().and_then(|object| object.get::<_, Function>(SELECT).ok()) {
         select.call::<_, ()>(())?;
@@ -89,13 +89,13 @@ pub(super) fn of_request<'js>(call: &Call<'js>, headers: &HeaderMap) -> Result<V
     by_name(call, cookies.collect())
 }
 
-/// Returns an object with a list for each name.
+/// Groups cookies into an object that maps each name to an array.
 fn by_name<'js>(call: &Call<'js>, cookies: Vec<(String, serde_json::Value)>) -> Result<Value<'js>> {
     let mut lists: BTreeMap<String, Vec<Value>> = BTreeMap::new();
     for (name, cookie) in cookies {
         lists.entry(name).or_default().push(call.ctx.json_parse(cookie.to_string())?);
     }
-    call.give(lists)
+    call.to_js(lists)
 }
 
 fn set<'js>(call: &Call<'js>, jar: &Jar, url: &Url) -> Result<Value<'js>> {
@@ -107,7 +107,7 @@ fn set<'js>(call: &Call<'js>, jar: &Jar, url: &Url) -> Result<Value<'js>> {
     }
     // As in k6, a cookie that has expired or is for another domain is left out.
     let _ = jar.borrow_mut().parse(&line, url);
-    call.give(())
+    call.to_js(())
 }
 
 fn remove<'js>(call: &Call<'js>, jar: &Jar, url: &Url, name: Option<String>) -> Result<Value<'js>> {
@@ -116,5 +116,5 @@ fn remove<'js>(call: &Call<'js>, jar: &Jar, url: &Url, name: Option<String>) -> 
     for cookie in cookies.iter().filter(|cookie| name.as_ref().is_none_or(|name| name == cookie.name())) {
         jar.remove(&String::from(&cookie.domain), &cookie.path, cookie.name());
     }
-    call.give(())
+    call.to_js(())
 }

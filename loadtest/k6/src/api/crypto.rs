@@ -15,13 +15,13 @@ use crate::limits;
 
 pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
     let module = call.object(&[
-        ("hexEncode", |call| call.give(hex::encode(bytes(&call.arg(0))?))),
+        ("hexEncode", |call| call.to_js(hex::encode(bytes(&call.arg(0))?))),
         ("hmac", |call| hash_once(call, start(call, Some(&bytes(&call.arg(1))?))?, 2)),
         ("createHash", |call| hasher_object(call, start(call, None)?)),
         ("createHMAC", |call| hasher_object(call, start(call, Some(&bytes(&call.arg(1))?))?)),
         ("randomBytes", |call| match call.number(0)? as usize {
             size @ 1..=limits::DATA_BYTES => {
-                call.give_buffer(&rand::random_iter().take(size).collect::<Vec<u8>>())
+                call.to_array_buffer(&rand::random_iter().take(size).collect::<Vec<u8>>())
             }
             _ => Err(call.error(format!("randomBytes() returns 1 to {} bytes", limits::DATA_BYTES))),
         }),
@@ -34,14 +34,14 @@ pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
 
 pub(super) fn encoding<'js>(call: &Call<'js>) -> Result<Object<'js>> {
     call.object(&[
-        ("b64encode", |call| call.give(alphabet(&call.text(1)?).encode(bytes(&call.arg(0))?))),
+        ("b64encode", |call| call.to_js(alphabet(&call.text(1)?).encode(bytes(&call.arg(0))?))),
         ("b64decode", |call| {
             let encoded = call.text(0)?.replace(['\r', '\n'], "");
             let bytes = alphabet(&call.text(1)?).decode(encoded).map_err(|error| call.error(error))?;
             if call.text(2)? == "s" {
-                call.give(&*String::from_utf8_lossy(&bytes))
+                call.to_js(&*String::from_utf8_lossy(&bytes))
             } else {
-                call.give_buffer(&bytes)
+                call.to_array_buffer(&bytes)
             }
         }),
     ])
@@ -49,7 +49,7 @@ pub(super) fn encoding<'js>(call: &Call<'js>) -> Result<Object<'js>> {
 
 pub(super) fn global<'js>(call: &Call<'js>) -> Result<Object<'js>> {
     let crypto = call.object(&[
-        ("randomUUID", |call| call.give(uuid::Uuid::new_v4().to_string())),
+        ("randomUUID", |call| call.to_js(uuid::Uuid::new_v4().to_string())),
         ("getRandomValues", |call| {
             let array: Object = call.arg(0).get()?;
             if array.get::<_, Option<u32>>("byteLength")?.is_none_or(|size| size > 65_536) {
@@ -58,14 +58,14 @@ pub(super) fn global<'js>(call: &Call<'js>) -> Result<Object<'js>> {
             for at in 0..array.get::<_, u32>("length")? {
                 array.set(at, rand::random::<i32>())?;
             }
-            call.give(array)
+            call.to_js(array)
         }),
     ])?;
     call.add_unsupported_members(&crypto, &["subtle"])?;
     Ok(crypto)
 }
 
-/// Starts the hash that the first argument names.
+/// Creates a hasher for the algorithm in the first argument.
 fn start(call: &Call, key: Option<&[u8]>) -> Result<Box<dyn Hasher>> {
     let wanted = call.text(0)?;
     let Some((_, start)) = ALGORITHMS.into_iter().find(|(name, _)| *name == wanted) else {
@@ -83,17 +83,17 @@ fn hasher_object<'js>(call: &Call<'js>, hasher: Box<dyn Hasher>) -> Result<Value
     let update = call.function(move |call| {
         let data = bytes(&call.arg(0))?;
         updated.borrow_mut().add(&data);
-        call.give(())
+        call.to_js(())
     });
     let digest = call.function(move |call| {
         let hash = hasher.borrow().result();
         encode(call, hash, 0)
     });
-    // The methods are hidden, so that `setup` can return the object, as in k6.
+    // The methods are non-enumerable, so that `setup` can return the object, as in k6.
     let object = Object::new(call.ctx.clone())?;
     object.prop("update", Property::from(update?))?;
     object.prop("digest", Property::from(digest?))?;
-    call.give(object)
+    call.to_js(object)
 }
 
 /// Hashes the argument `at`. The next argument is the encoding.
@@ -105,10 +105,10 @@ fn hash_once<'js>(call: &Call<'js>, mut hasher: Box<dyn Hasher>, at: usize) -> R
 /// Returns a hash in the encoding that the argument `at` names.
 fn encode<'js>(call: &Call<'js>, hash: Vec<u8>, at: usize) -> Result<Value<'js>> {
     match call.text(at)?.as_str() {
-        "hex" => call.give(hex::encode(hash)),
-        "binary" => call.give_buffer(&hash),
+        "hex" => call.to_js(hex::encode(hash)),
+        "binary" => call.to_array_buffer(&hash),
         name @ ("base64" | "base64url" | "base64rawurl") => {
-            call.give(alphabet(name.trim_start_matches("base64")).encode(hash))
+            call.to_js(alphabet(name.trim_start_matches("base64")).encode(hash))
         }
         _ => Err(call.error("the encoding of a hash is hex, base64, base64url, base64rawurl or binary")),
     }

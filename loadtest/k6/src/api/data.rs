@@ -11,15 +11,15 @@ pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
     call.object(&[("SharedArray", shared_array)])
 }
 
-/// A trap of the proxy. Its first argument is an empty array of the same length, and the second is the key.
+/// A `Proxy` trap. Its JavaScript arguments are the target (a sparse array of the same length) and the key.
 type Trap = for<'js> fn(&Call<'js>, &[String]) -> Result<Value<'js>>;
 
 const TRAPS: [(&str, Trap); 5] = [
     ("get", |call, all| element(call, all).map_or_else(|| call.reflect("get"), |json| frozen(call, json))),
-    ("has", |call, all| element(call, all).map_or_else(|| call.reflect("has"), |_| call.give(true))),
+    ("has", |call, all| element(call, all).map_or_else(|| call.reflect("has"), |_| call.to_js(true))),
     ("set", |call, _| Err(call.error("a SharedArray cannot be changed"))),
     ("ownKeys", |call, all| {
-        call.give((0..all.len()).map(|at| at.to_string()).chain(["length".to_owned()]).collect::<Vec<_>>())
+        call.to_js((0..all.len()).map(|at| at.to_string()).chain(["length".to_owned()]).collect::<Vec<_>>())
     }),
     ("getOwnPropertyDescriptor", |call, all| match element(call, all) {
         Some(json) => {
@@ -65,7 +65,7 @@ fn element<'a>(call: &Call, all: &'a [String]) -> Option<&'a String> {
     all.get(call.arg(1).as_string()?.to_string().ok()?.parse::<usize>().ok()?)
 }
 
-/// A change to the copy would be lost, so it is an error, as in k6.
+/// Parses and deep-freezes an element. Changes to this copy would be lost, so they throw, as in k6.
 fn frozen<'js>(call: &Call<'js>, json: &str) -> Result<Value<'js>> {
     let freeze: Function = call.ctx.globals().get::<_, Object>("Object")?.get("freeze")?;
     let element = call.ctx.json_parse(json)?;

@@ -12,15 +12,17 @@ const CLASSES: [&str; 2] = ["TextEncoder", "TextDecoder"];
 
 pub(super) fn install<'js>(call: &Call<'js>) -> Result<()> {
     for name in CLASSES {
-        // A script may bring its own class.
+        // A script may install its own polyfill.
         let set = move |ctx: Ctx<'js>, class: Value<'js>| {
             ctx.globals().prop(name, Property::from(class).writable().configurable())
         };
         let vu = call.vu.clone();
         let get = move |ctx: Ctx<'js>| -> Result<Value<'js>> {
             let call = Call::new(&vu, &ctx);
-            let native = call
-                .object(&[("encode", |call| call.give_buffer(&bytes(&call.arg(0))?)), ("decode", decode)])?;
+            let native = call.object(&[
+                ("encode", |call| call.to_array_buffer(&bytes(&call.arg(0))?)),
+                ("decode", decode),
+            ])?;
             let classes: Object =
                 call.compile("encoding.js", include_str!("encoding.js"))?.call((native,))?;
             let class: Value = classes.get(name)?;
@@ -32,8 +34,8 @@ pub(super) fn install<'js>(call: &Call<'js>) -> Result<()> {
     Ok(())
 }
 
-/// Takes bytes, their encoding, and whether more will follow. Returns the text, whether a byte was wrong, and
-/// the number of bytes at the end that belong to an unfinished character.
+/// Takes bytes, their encoding, and whether more will follow. Returns the text, whether the input was
+/// invalid, and the number of trailing bytes that belong to an incomplete character.
 fn decode<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let bytes = bytes(&call.arg(0))?;
     let encoding = call.text(1)?;
@@ -51,7 +53,7 @@ fn decode<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     result.set("text", text)?;
     result.set("isWrong", is_wrong)?;
     result.set("unfinished", if is_stream { unfinished } else { 0 })?;
-    call.give(result)
+    call.to_js(result)
 }
 
 fn from_utf8(bytes: &[u8]) -> (String, bool, usize) {
@@ -63,7 +65,7 @@ fn from_utf8(bytes: &[u8]) -> (String, bool, usize) {
 
 fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> (String, bool, usize) {
     let mut units: Vec<_> = bytes.as_chunks().0.iter().copied().map(unit).collect();
-    // The first half of a surrogate pair.
+    // A trailing high surrogate is an incomplete character.
     units.pop_if(|last| (0xD800..0xDC00).contains(last));
     (String::from_utf16_lossy(&units), String::from_utf16(&units).is_err(), bytes.len() - 2 * units.len())
 }

@@ -1,5 +1,5 @@
-//! The module `k6/execution`. A test runs in one process, so the numbers "in the instance" are those "in the
-//! test".
+//! The module `k6/execution`. A test runs in one process, so each `…InInstance` value equals its `…InTest`
+//! counterpart.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::UNIX_EPOCH;
@@ -14,11 +14,11 @@ use crate::options::Scenario;
 use crate::vu::{Iteration, Vu};
 
 const VU: &Functions = &[
-    ("idInTest", |call| call.give(vu(call)?.id)),
-    ("idInInstance", |call| call.give(vu(call)?.id)),
-    ("iterationInInstance", |call| call.give(vu(call)?.iteration.get().unwrap_or_default().of_vu)),
+    ("idInTest", |call| call.to_js(vu(call)?.id)),
+    ("idInInstance", |call| call.to_js(vu(call)?.id)),
+    ("iterationInInstance", |call| call.to_js(vu(call)?.iteration.get().unwrap_or_default().of_vu)),
     ("iterationInScenario", |call| {
-        call.give(vu(call)?.iteration.get().unwrap_or_default().of_vu_in_scenario)
+        call.to_js(vu(call)?.iteration.get().unwrap_or_default().of_vu_in_scenario)
     }),
     ("tags", tags),
     ("metrics", |call| {
@@ -26,31 +26,31 @@ const VU: &Functions = &[
         metrics.set("tags", tags(call)?)?;
         let traps = call.object(&[("set", |call| Err(call.unsupported("`vu.metrics.metadata`")))])?;
         metrics.set("metadata", call.proxy(Object::new(call.ctx.clone())?, traps)?)?;
-        call.give(metrics)
+        call.to_js(metrics)
     }),
 ];
 
 const SCENARIO: &Functions = &[
-    ("name", |call| call.give(&scenario(call)?.name)),
-    ("executor", |call| call.give(&scenario(call)?.executor_name)),
-    ("iterationInTest", |call| call.give(running(call)?.0.of_scenario)),
-    ("iterationInInstance", |call| call.give(running(call)?.0.of_scenario)),
+    ("name", |call| call.to_js(&scenario(call)?.name)),
+    ("executor", |call| call.to_js(&scenario(call)?.executor_name)),
+    ("iterationInTest", |call| call.to_js(running(call)?.0.of_scenario)),
+    ("iterationInInstance", |call| call.to_js(running(call)?.0.of_scenario)),
     ("startTime", |call| {
         let start = running(call)?.1.start_date + scenario(call)?.start;
-        call.give(start.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as f64)
+        call.to_js(start.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as f64)
     }),
     ("progress", |call| {
         let (iteration, load) = running(call)?;
-        call.give(load.progress(&call.vu.test.options().scenarios, iteration.scenario))
+        call.to_js(load.progress(&call.vu.test.options().scenarios, iteration.scenario))
     }),
 ];
 
 const INSTANCE: &Functions = &[
-    ("iterationsCompleted", |call| call.give(vu(call)?.test.counts.completed.load(Relaxed))),
-    ("iterationsInterrupted", |call| call.give(vu(call)?.test.counts.interrupted.load(Relaxed))),
-    ("vusActive", |call| call.give(vu(call)?.test.counts.active_vus.load(Relaxed))),
-    ("vusInitialized", |call| call.give(vu(call)?.test.counts.vus.load(Relaxed))),
-    ("currentTestRunDuration", |call| call.give(ms(vu(call)?.test.elapsed()))),
+    ("iterationsCompleted", |call| call.to_js(vu(call)?.test.counts.completed.load(Relaxed))),
+    ("iterationsInterrupted", |call| call.to_js(vu(call)?.test.counts.interrupted.load(Relaxed))),
+    ("vusActive", |call| call.to_js(vu(call)?.test.counts.active_vus.load(Relaxed))),
+    ("vusInitialized", |call| call.to_js(vu(call)?.test.counts.vus.load(Relaxed))),
+    ("currentTestRunDuration", |call| call.to_js(ms(vu(call)?.test.elapsed()))),
 ];
 
 const TEST: &Functions =
@@ -76,25 +76,25 @@ fn abort<'js>(call: &Call<'js>) -> Result<Value<'js>> {
 fn fail<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     call.vu.test.is_marked_failed.store(true, Relaxed);
     call.vu.test.log("ERRO", format!("test marked as failed: {}", call.text(0)?));
-    call.give(())
+    call.to_js(())
 }
 
 /// Returns an object through which the script reads and changes the tags of its VU.
 fn tags<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let traps = call.object(&[
         ("get", |call| {
-            let name = if call.arg(1).is_string() { call.text(1)? } else { return call.give(()) };
-            call.give(call.vu.tags.borrow().get(&name))
+            let name = if call.arg(1).is_string() { call.text(1)? } else { return call.to_js(()) };
+            call.to_js(call.vu.tags.borrow().get(&name))
         }),
         ("set", |call| {
             let (name, value) = tag(call.text(1)?, &call.arg(2))?;
             call.vu.tags.borrow_mut().insert(name, value);
-            call.give(true)
+            call.to_js(true)
         }),
         ("deleteProperty", |call| {
             let name = call.text(1)?;
             call.vu.tags.borrow_mut().remove(&name);
-            call.give(true)
+            call.to_js(true)
         }),
     ])?;
     let tags = vu(call)?.tags.borrow().clone();

@@ -18,7 +18,7 @@ const CONSOLE: &Functions = &[
     ("warn", |call| log(call, "WARN")),
     ("error", |call| log(call, "ERRO")),
     // k6 shows this level only with --verbose.
-    ("debug", |call| call.give(())),
+    ("debug", |call| call.to_js(())),
 ];
 
 pub(crate) fn install_globals(vu: &Rc<Vu>, ctx: &Ctx) -> Result<()> {
@@ -34,7 +34,7 @@ pub(crate) fn install_globals(vu: &Rc<Vu>, ctx: &Ctx) -> Result<()> {
     encoding::install(&call)?;
     collation::install(&call)?;
     // The engine takes its seed from the clock, so two VUs could draw the same numbers.
-    let random: &Functions = &[("random", |call| call.give(call.vu.random.borrow_mut().random::<f64>()))];
+    let random: &Functions = &[("random", |call| call.to_js(call.vu.random.borrow_mut().random::<f64>()))];
     call.add_functions(&globals.get("Math")?, random)
 }
 
@@ -63,23 +63,24 @@ fn log<'js>(call: &Call<'js>, level: &str) -> Result<Value<'js>> {
         if value.is_object() && !value.is_error() {
             match to_json(value) {
                 Ok(Some(json)) => return Ok(json),
-                // An object that contains itself has no JSON.
+                // A cyclic object cannot be serialized. Clear the exception, and fall back to its string
+                // form.
                 _ => drop(call.ctx.catch()),
             }
         }
         text(value)
     };
     call.vu.test.log(level, call.args.iter().map(show).collect::<Result<Vec<_>>>()?.join(" "));
-    call.give(())
+    call.to_js(())
 }
 
 fn open<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     call.only_in_init("open()")?;
-    let path = sources::beside(&imports::running_file(call)?, &call.text(0)?);
+    let path = sources::resolve_relative(&imports::running_file(call)?, &call.text(0)?);
     let content = call.vu.test.sources.data(&path).map_err(|why| call.error(why))?;
     if call.text(1)? == "b" {
-        call.give_buffer(&content)
+        call.to_array_buffer(&content)
     } else {
-        call.give(&*String::from_utf8_lossy(&content))
+        call.to_js(&*String::from_utf8_lossy(&content))
     }
 }

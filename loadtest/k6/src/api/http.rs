@@ -13,8 +13,8 @@ use crate::transfer::{Params, Transfer};
 
 pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
     call.object(&[
-        ("get", |call| request(call, "GET", [call.arg(0), call.give(())?, call.arg(1)])),
-        ("head", |call| request(call, "HEAD", [call.arg(0), call.give(())?, call.arg(1)])),
+        ("get", |call| request(call, "GET", [call.arg(0), call.to_js(())?, call.arg(1)])),
+        ("head", |call| request(call, "HEAD", [call.arg(0), call.to_js(())?, call.arg(1)])),
         ("post", |call| request(call, "POST", three_from(call, 0))),
         ("put", |call| request(call, "PUT", three_from(call, 0))),
         ("patch", |call| request(call, "PATCH", three_from(call, 0))),
@@ -34,7 +34,7 @@ pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
         ("expectedStatuses", params::expected_statuses),
         ("setResponseCallback", |call| {
             call.vu.expected.replace(params::expected(call, call.arg(0))?);
-            call.give(())
+            call.to_js(())
         }),
     ])
 }
@@ -65,7 +65,7 @@ fn async_request<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let resolve = Persistent::save(&call.ctx, resolve);
     let reject = Persistent::save(&call.ctx, reject);
     call.vu.events.borrow_mut().requests.push(AsyncRequest { transfer, resolve, reject });
-    call.give(promise)
+    call.to_js(promise)
 }
 
 /// Sends the requests of an array or an object at the same time, and returns the responses under the same
@@ -79,7 +79,7 @@ fn batch<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     };
     let mut queue = VecDeque::new();
     for (key, request) in members(&call.arg(0))? {
-        // Fixes the order of the keys.
+        // Insert the key now, so that the result keeps the order of the requests.
         responses.set(&key, ())?;
         queue.push_back((key, batch_item(call, request)?));
     }
@@ -89,7 +89,7 @@ fn batch<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let mut ended = Vec::new();
     while !(queue.is_empty() && open.is_empty()) {
         let has_room = |params: &Params| {
-            // The requests for a meeting point leave at once, however many they are.
+            // Requests for a meeting point must be sent together, so the batch limits do not apply.
             if params.meeting_point().is_some() {
                 return open.len() < limits::PENDING_EVENTS;
             }
@@ -118,26 +118,26 @@ fn batch<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     for (key, transfer) in ended {
         responses.set(key, response(call, transfer)?)?;
     }
-    call.give(responses)
+    call.to_js(responses)
 }
 
 /// Reads a URL, `[method, url, body, params]`, or an object with these four members.
 fn batch_item<'js>(call: &Call<'js>, item: Value<'js>) -> Result<Params> {
     let parts = match item.as_object() {
         Some(parts) if !parts.contains_key("clean_url")? => parts,
-        _ => return params::read(call, "GET", [item, call.give(())?, call.give(())?]),
+        _ => return params::read(call, "GET", [item, call.to_js(())?, call.to_js(())?]),
     };
     let keys = if item.is_array() { ["0", "1", "2", "3"] } else { ["method", "url", "body", "params"] };
     let [method, url, body, rest] = keys.map(|key| parts.get::<_, Value>(key));
     let mut method = method?.get::<Option<String>>()?.unwrap_or_else(|| "GET".to_owned());
-    // k6 corrects the case only in this form.
+    // k6 uppercases the method only in the object form.
     if !item.is_array() {
         method.make_ascii_uppercase();
     }
     params::read(call, &method, [url?, body?, rest?])
 }
 
-/// The tag of a template: all URLs of one template get the same name in the metrics.
+/// `http.url`, a tagged template function. All URLs from one template share a name in the metrics.
 fn url<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let parts: Vec<String> = call.arg(0).get()?;
     let mut url = String::new();
@@ -150,6 +150,6 @@ fn url<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let object = Object::new(call.ctx.clone())?;
     object.set("name", parts.join("${}"))?;
     object.set("url", &url)?;
-    object.set("clean_url", response::without_login(&url))?;
-    call.give(object)
+    object.set("clean_url", response::redact_userinfo(&url))?;
+    call.to_js(object)
 }

@@ -13,10 +13,10 @@ use crate::linking::Format;
 use crate::sources;
 use crate::vu::Vu;
 
-/// Ends the name of the module through which `require` imports an ES module.
+/// The name suffix of the synthetic module through which `require` imports an ES module.
 const IMPORTER: &str = " (require)";
 
-/// Answers the engine's requests for modules.
+/// The engine's module resolver and loader.
 pub(crate) struct Imports(pub(crate) Rc<Vu>);
 
 impl Resolver for Imports {
@@ -60,7 +60,8 @@ pub(crate) fn run_main<'js>(call: &Call<'js>) -> Result<(Object<'js>, Option<Pro
     if format(call, main) == Format::CommonJs {
         return Ok((commonjs::run(call, main)?, None));
     }
-    let (module, evaluated) = declare(call, main)?.eval().map_err(|error| learn_name(call, error))?;
+    let (module, evaluated) =
+        declare(call, main)?.eval().map_err(|error| record_missing_export(call, error))?;
     Ok((module.namespace()?, Some(evaluated)))
 }
 
@@ -79,7 +80,8 @@ pub(super) fn require<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let name = call.text(0)?;
     let files = call.files_on_stack()?;
     let base = files.first().unwrap_or(&call.vu.test.sources.main);
-    // A library may try a module of Node.js inside `try`. But k6 would load its own modules, and a URL.
+    // A library may probe for a Node.js module inside `try`, so that error is catchable. But k6 would load
+    // its own modules and URLs, so failing to load one of those stops the test.
     let k6_has_it = name.starts_with("k6/") || name.starts_with("https://");
     let module = find(call, base, &name)
         .map_err(|why| if k6_has_it { call.stop(Exit::Script, why) } else { call.error(why) })?;
@@ -94,18 +96,18 @@ pub(super) fn require<'js>(call: &Call<'js>) -> Result<Value<'js>> {
             .and_then(|all| Ok(all.get::<_, Option<Object>>("default")?.unwrap_or(all))),
     };
     state.set("outerFrames", outer_frames)?;
-    call.give(exports?)
+    call.to_js(exports?)
 }
 
 fn declare<'js>(call: &Call<'js>, path: &str) -> Result<Module<'js>> {
     let source = call.source(path)?;
     let module = Module::declare(call.ctx.clone(), path, source.as_bytes())?;
-    // Libraries use it to open a file beside themselves. Other modules need not pay for it.
+    // Libraries use `import.meta.resolve` for paths relative to themselves. Other modules skip its cost.
     if source.contains("import.meta") {
         let base = std::path::absolute(path)?.to_string_lossy().into_owned();
         let resolve = call.function(move |call| match call.text(0)? {
-            url if url.contains("://") => call.give(url),
-            path => call.give(format!("file://{}", sources::beside(&base, &path))),
+            url if url.contains("://") => call.to_js(url),
+            path => call.to_js(format!("file://{}", sources::resolve_relative(&base, &path))),
         });
         module.meta()?.set("resolve", resolve?)?;
     }
@@ -128,19 +130,19 @@ fn import_now<'js>(
     if let Some(file) = running.iter().find(|file| needed.contains(*file)) {
         return Err(call.unsupported(format!("`require('{name}')` in a cycle of imports with {file}")));
     }
-    let (importer, evaluated) = importer.eval().map_err(|error| learn_name(call, error))?;
+    let (importer, evaluated) = importer.eval().map_err(|error| record_missing_export(call, error))?;
     let waits = || Err(call.error(format!("{module} has `await` at its top level: use `import`")));
     evaluated.result::<Value>().unwrap_or_else(waits)?;
     importer.get("all")
 }
 
-/// Returns the one name that a module has for all files, or the reason why it cannot be loaded.
+/// Returns a module's canonical name, or the reason why it cannot be loaded.
 fn find(call: &Call, base: &str, name: &str) -> std::result::Result<String, String> {
     if modules::is_built_in(name) {
         return Ok(name.to_owned());
     }
     if name.starts_with(['.', '/']) || name.starts_with("file://") {
-        let path = sources::beside(base, name);
+        let path = sources::resolve_relative(base, name);
         return call.vu.test.sources.module(&path).map(|_| path);
     }
     let advice = match name {
@@ -165,9 +167,9 @@ fn format(call: &Call, module: &str) -> Format {
     })
 }
 
-/// If the engine misses an export, adds it for the next start of the init code. Returns the error that ends
-/// this start.
-fn learn_name(call: &Call, error: Error) -> Error {
+/// If the error is a missing export, records that name for the next attempt at the init code. Returns the
+/// error that ends the current attempt.
+fn record_missing_export(call: &Call, error: Error) -> Error {
     if !error.is_exception() {
         return error;
     }

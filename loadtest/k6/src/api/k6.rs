@@ -17,11 +17,11 @@ pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
         ("fail", |call| Err(call.error(call.text(0)?))),
         ("sleep", |call| {
             call.vu.sleep(call.time(0, Duration::from_secs(1))?)?;
-            call.give(())
+            call.to_js(())
         }),
         ("randomSeed", |call| {
             call.vu.random.replace(SmallRng::seed_from_u64(call.number(0)?.to_bits()));
-            call.give(())
+            call.to_js(())
         }),
     ])
 }
@@ -51,7 +51,7 @@ fn check<'js>(call: &Call<'js>) -> Result<Value<'js>> {
         result?;
         all_passed &= passed;
     }
-    call.give(all_passed)
+    call.to_js(all_passed)
 }
 
 fn group<'js>(call: &Call<'js>) -> Result<Value<'js>> {

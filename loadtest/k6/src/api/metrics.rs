@@ -32,11 +32,11 @@ fn declare<'js>(call: &Call<'js>, kind: Kind) -> Result<Value<'js>> {
                 return Err(call.error(mistake));
             }
             call.warn(mistake);
-            return call.give(false);
+            return call.to_js(false);
         }
         call.vu.record_with(&tags(&call.arg(1))?, |metrics, tags| metrics.add(id, value, tags));
-        call.give(true)
+        call.to_js(true)
     });
     metric.set("add", add?)?;
-    call.give(metric)
+    call.to_js(metric)
 }

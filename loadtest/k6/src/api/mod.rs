@@ -1,10 +1,10 @@
 //! The modules and globals that a script uses.
 //!
-//! They are written in Rust, because each VU would compile and store its own copy of JavaScript. A function
-//! of k6 that is not implemented exists too, and stops the test with its file and line.
+//! They are written in Rust, because each VU would compile and store its own copy of JavaScript. An
+//! unsupported k6 function has a stub, which stops the test and reports the caller's file and line.
 //!
-//! `globals` uses `imports`, which loads files, CommonJS files (`commonjs`) and the modules of k6
-//! (`modules`). All of them use `call`.
+//! `globals` uses `imports`, which loads files, CommonJS files (`commonjs`) and k6's modules (`modules`). All
+//! of them use `call`.
 
 mod body;
 mod call;
@@ -26,7 +26,7 @@ mod params;
 mod response;
 mod timers;
 
-pub(crate) use self::call::{Call, bytes, places, to_json};
+pub(crate) use self::call::{Call, bytes, stack_locations, to_json};
 pub(crate) use self::commonjs::forget_modules;
 pub(crate) use self::globals::{install_globals, set_env};
 pub(crate) use self::imports::{Imports, run_main};

@@ -61,18 +61,18 @@ fn source_of<'js>(call: &Call<'js>, name: &str) -> Result<(String, Object<'js>)>
         };
     let linking = &call.vu.test.sources.linking;
     let mut missing = linking.names(name);
-    // A script that names only what we have does not pay for the other functions.
+    // Skip the stubs for unsupported functions if the script imports only supported names.
     let may_use_more = !missing.is_empty() || linking.needs_all_names(name);
     if may_use_more {
         for function in only_in_library(name) {
             missing.remove(function);
             let url = name.to_owned();
-            let refuse = call.function(move |call| {
+            let stub = call.function(move |call| {
                 let why =
                     format!("`{function}()` is not supported without its library: {}", download_advice(&url));
                 Err(call.stop(Exit::Script, why))
             });
-            api.set(function, refuse?)?;
+            api.set(function, stub?)?;
         }
     }
     let names = api.keys().collect::<Result<Vec<String>>>()?.join(",");
@@ -106,21 +106,22 @@ fn only_in_library(url: &str) -> impl Iterator<Item = &'static str> {
     names.split_whitespace()
 }
 
-/// Whether k6 has this export, which our module gets only if a script imports it.
+/// Whether this is a valid k6 export that we add only when a script imports it.
 pub(super) fn adds(module: &str, name: &str) -> bool {
     name == "default"
         || only_in_library(module).any(|function| function == name)
         || constant(module, name).is_some()
 }
 
-/// Returns the code for the value that k6 gives to an imported name which our module lacks.
+/// Returns JavaScript source for the value that k6 gives an import which our module lacks.
 fn value_of(module: &str, name: &str) -> String {
     let is_undefined = matches!(module, "k6/http" | "k6/execution") || library(module).is_some();
     let nothing = if is_undefined { "undefined" } else { "null" };
     constant(module, name).map_or(nothing.to_owned(), |text| json!(text).to_string())
 }
 
-/// Without its value, a constant such as `TLS_1_2` would switch the option off that it is meant for.
+/// Returns the value of a constant such as `TLS_1_2`. If it were undefined, the option set to it would be
+/// silently ignored.
 fn constant(module: &str, name: &str) -> Option<String> {
     if module != "k6/http" {
         return None;
@@ -152,10 +153,10 @@ fn summary<'js>(call: &Call<'js>) -> Result<Object<'js>> {
                     old.clone_from(new);
                 }
             }
-            call.give(text::plain(&data, options["indent"].as_str().unwrap_or(" ")))
+            call.to_js(text::plain(&data, options["indent"].as_str().unwrap_or(" ")))
         }),
         ("jUnit", |call| {
-            call.give(text::junit(&call.json(0)?, call.json(1)?["name"].as_str().unwrap_or("k6 thresholds")))
+            call.to_js(text::junit(&call.json(0)?, call.json(1)?["name"].as_str().unwrap_or("k6 thresholds")))
         }),
     ])
 }

@@ -6,16 +6,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use rquickjs::{Coerced, Object, Result, Value};
 
-use super::call::{Call, given, is_truthy, members, tags, text};
+use super::call::{Call, is_truthy, members, non_nullish, tags, text};
 use super::{body, cookies, response};
 use crate::field::parse_duration;
-use crate::http::{Expected, NoResponse};
+use crate::http::{Expected, RequestError};
 use crate::transfer::{BodyType, Cookie, Params};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Reads URL, body and parameters. As in k6, a mistake in them gives a response with an error, not an
-/// exception.
+/// Reads URL, body and parameters. As in k6, an invalid one gives a response with an error, not an exception.
 pub(super) fn read<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -> Result<Params> {
     call.not_in_init("a request")?;
     let vu = &call.vu;
@@ -34,11 +33,11 @@ pub(super) fn read<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -
         expected: vu.expected.borrow().clone(),
         throws: options.throws,
         is_blocking: false,
-        mistake: None,
+        argument_error: None,
     };
     match fill(call, &mut params, args) {
         Err(error) if error.is_exception() && !vu.is_interrupted() => {
-            params.mistake = Some(NoResponse::other(text(&call.ctx.catch())?));
+            params.argument_error = Some(RequestError::other(text(&call.ctx.catch())?));
         }
         result => result?,
     }
@@ -48,7 +47,7 @@ pub(super) fn read<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -
 fn fill<'js>(call: &Call<'js>, params: &mut Params, [url, content, rest]: [Value<'js>; 3]) -> Result<()> {
     params.url = match url.as_object() {
         Some(template) if template.contains_key("clean_url")? => {
-            let name = response::without_login(&text(&template.get("name")?)?);
+            let name = response::redact_userinfo(&text(&template.get("name")?)?);
             if call.vu.test.options().has_tag("name") {
                 params.tags.push(("name".to_owned(), name));
             }
@@ -62,7 +61,7 @@ fn fill<'js>(call: &Call<'js>, params: &mut Params, [url, content, rest]: [Value
             "a space in the query of a URL is sent as %20. k6 sends the space, which many servers reject",
         );
     }
-    if let Some(content) = given(content) {
+    if let Some(content) = non_nullish(content) {
         let (bytes, content_type) = body::encode(call, &content)?;
         params.body = bytes.into();
         params.headers.extend(content_type.map(|value| ("content-type".to_owned(), value)));
@@ -124,12 +123,12 @@ pub(super) fn expected_statuses<'js>(call: &Call<'js>) -> Result<Value<'js>> {
         ranges.ok_or_else(|| call.error("expectedStatuses() needs statuses, or ranges with min and max"))?;
     let object = Object::new(call.ctx.clone())?;
     object.set("bounds", ranges.concat())?;
-    call.give(object)
+    call.to_js(object)
 }
 
 /// Reads the result of [`expected_statuses`], or `null`.
 pub(super) fn expected<'js>(call: &Call<'js>, callback: Value<'js>) -> Result<Option<Expected>> {
-    let Some(callback) = given(callback) else { return Ok(None) };
+    let Some(callback) = non_nullish(callback) else { return Ok(None) };
     let bounds = callback.as_object().and_then(|callback| callback.get::<_, Vec<u16>>("bounds").ok());
     let bounds =
         bounds.ok_or_else(|| call.error("a response callback is null or comes from expectedStatuses()"))?;

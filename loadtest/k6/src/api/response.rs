@@ -1,8 +1,8 @@
-//! The response that a script receives.
+//! The response object that a script receives.
 //!
-//! Most scripts read only `status` and `body`, and building the other members takes a large part of a small
-//! iteration. So getters of the prototype build each of them at its first use. A proxy builds all when the
-//! script lists the members, as `JSON.stringify` does.
+//! Most scripts read only `status` and `body`, and building the other properties would take much of a short
+//! iteration. So getters on the prototype build them lazily. A `Proxy` builds them all when the script
+//! enumerates the properties, as `JSON.stringify` does.
 
 use reqwest::StatusCode;
 use reqwest::header::{HeaderMap, HeaderName};
@@ -10,13 +10,13 @@ use rquickjs::function::This;
 use rquickjs::object::{Accessor, Property};
 use rquickjs::{Function, Null, Object, Persistent, Result, Value};
 
-use super::call::{Call, bytes, given};
+use super::call::{Call, bytes, non_nullish};
 use super::cookies;
 use crate::http::Reply;
 use crate::metrics::ms;
 use crate::transfer::{BodyType, Transfer};
 
-/// The hidden member with the result of `json()`. Scripts often call it once per check.
+/// The hidden property that caches the result of `json()`. Scripts often call it once per check.
 const PARSED: &str = "__json";
 /// The hidden function that builds one of the [`MEMBERS`].
 const BUILD: &str = "__build";
@@ -24,30 +24,30 @@ const BUILD: &str = "__build";
 type Member = for<'js> fn(&Call<'js>, &Transfer) -> Result<Value<'js>>;
 
 const MEMBERS: [(&str, Member); 11] = [
-    ("url", |call, of| call.give(&of.params.url)),
-    ("proto", |call, of| call.give(of.reply.proto)),
+    ("url", |call, of| call.to_js(&of.params.url)),
+    ("proto", |call, of| call.to_js(of.reply.proto)),
     ("status_text", |call, of| {
-        call.give(StatusCode::from_u16(of.reply.status).map(|status| status.to_string()).unwrap_or_default())
+        call.to_js(StatusCode::from_u16(of.reply.status).map(|status| status.to_string()).unwrap_or_default())
     }),
     ("headers", |call, of| {
-        call.give(headers(call, &of.reply.headers, |values| call.give(values.join(", ")))?)
+        call.to_js(headers(call, &of.reply.headers, |values| call.to_js(values.join(", ")))?)
     }),
     ("cookies", |call, of| cookies::of_response(call, &of.reply.headers)),
-    ("timings", |call, of| call.give(timings(call, &of.reply)?)),
-    ("error", |call, of| call.give(of.reply.error.as_ref().map_or("", |error| &error.text))),
-    ("error_code", |call, of| call.give(of.reply.error_code())),
+    ("timings", |call, of| call.to_js(timings(call, &of.reply)?)),
+    ("error", |call, of| call.to_js(of.reply.error.as_ref().map_or("", |error| &error.text))),
+    ("error_code", |call, of| call.to_js(of.reply.error_code())),
     ("remote_ip", |call, of| {
-        call.give(of.reply.remote.map(|remote| remote.ip().to_string()).unwrap_or_default())
+        call.to_js(of.reply.remote.map(|remote| remote.ip().to_string()).unwrap_or_default())
     }),
-    ("remote_port", |call, of| call.give(of.reply.remote.map_or(0, |remote| remote.port()))),
-    ("request", |call, of| call.give(request(call, of)?)),
+    ("remote_port", |call, of| call.to_js(of.reply.remote.map_or(0, |remote| remote.port()))),
+    ("request", |call, of| call.to_js(request(call, of)?)),
 ];
 
 pub(crate) fn response<'js>(call: &Call<'js>, mut transfer: Transfer) -> Result<Value<'js>> {
     let Transfer { params, reply, .. } = &mut transfer;
     if let Some(error) = &reply.error {
         // A query may contain a token.
-        let url = without_login(params.url.split('?').next().unwrap_or_default());
+        let url = redact_userinfo(params.url.split('?').next().unwrap_or_default());
         let message = format!("Request Failed: {} {url:.200}: {}", params.method, error.text);
         if params.throws {
             return Err(call.error(message));
@@ -56,10 +56,10 @@ pub(crate) fn response<'js>(call: &Call<'js>, mut transfer: Transfer) -> Result<
     }
     let body = std::mem::take(&mut reply.body);
     let body = match params.body_type {
-        _ if reply.error.is_some() || matches!(reply.status, 204 | 304) => call.give(Null),
-        BodyType::None => call.give(Null),
-        BodyType::Text => call.give(&*String::from_utf8_lossy(&body)),
-        BodyType::Binary => call.give_buffer(&body),
+        _ if reply.error.is_some() || matches!(reply.status, 204 | 304) => call.to_js(Null),
+        BodyType::None => call.to_js(Null),
+        BodyType::Text => call.to_js(&*String::from_utf8_lossy(&body)),
+        BodyType::Binary => call.to_array_buffer(&body),
     };
     let (prototype, traps) = class(call)?;
     let response = Object::new_proto(call.ctx.clone(), Some(&prototype))?;
@@ -67,14 +67,14 @@ pub(crate) fn response<'js>(call: &Call<'js>, mut transfer: Transfer) -> Result<
     response.set("body", body?)?;
     let build = call.function(move |call| match MEMBERS.get(call.number(0)? as usize) {
         Some((_, member)) => member(call, &transfer),
-        None => call.give(()),
+        None => call.to_js(()),
     });
     response.prop(BUILD, Property::from(build?))?;
     call.proxy(response, traps)
 }
 
-/// Hides user and password, also in a URL that is not valid.
-pub(super) fn without_login(url: &str) -> String {
+/// Redacts the user and password, even in an invalid URL.
+pub(super) fn redact_userinfo(url: &str) -> String {
     let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at + 3));
     match rest.split('/').next().and_then(|authority| authority.rfind('@')) {
         Some(at) => format!("{scheme}****{}", &rest[at..]),
@@ -119,7 +119,7 @@ fn own_keys<'js>(call: &Call<'js>) -> Result<Value<'js>> {
 /// Parses the body, or the part of it that a [GJSON](https://github.com/tidwall/gjson) path selects.
 fn json<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let response: Object = call.this.get()?;
-    let body = given(response.get("body")?)
+    let body = non_nullish(response.get("body")?)
         .ok_or_else(|| call.error("the body is null: the request has failed, or the body was discarded"))?;
     if call.args.is_empty() {
         if !response.contains_key(PARSED)? {
@@ -129,11 +129,11 @@ fn json<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     }
     let body = bytes(&body)?;
     let path = call.text(0)?;
-    // The library assumes valid JSON.
+    // `gjson` assumes valid JSON.
     let valid = serde_json::from_slice::<&serde_json::value::RawValue>(&body).ok();
     match valid.map(|body| gjson::get(body.get(), &path)).filter(gjson::Value::exists) {
         Some(part) => call.ctx.json_parse(part.json()),
-        None => call.give(()),
+        None => call.to_js(()),
     }
 }
 
@@ -144,7 +144,7 @@ fn timings<'js>(call: &Call<'js>, reply: &Reply) -> Result<Object<'js>> {
     timings.set("connecting", ms(reply.connecting))?;
     timings.set("waiting", ms(reply.waiting))?;
     timings.set("receiving", ms(reply.receiving))?;
-    // These are part of `connecting` and `waiting`, so a sum of the phases is still right.
+    // These phases are included in `connecting` and `waiting`, so the total is still correct.
     for phase in ["looking_up", "tls_handshaking", "sending"] {
         timings.set(phase, 0)?;
     }
@@ -157,7 +157,7 @@ fn request<'js>(call: &Call<'js>, transfer: &Transfer) -> Result<Object<'js>> {
     request.set("method", sent.map_or(transfer.params.method.as_str(), |sent| sent.method.as_str()))?;
     request.set("url", &transfer.first_url)?;
     if let Some(sent) = sent {
-        let list = |values: Vec<Text>| call.give(values.iter().map(|value| &**value).collect::<Vec<_>>());
+        let list = |values: Vec<Text>| call.to_js(values.iter().map(|value| &**value).collect::<Vec<_>>());
         request.set("headers", headers(call, &sent.headers, list)?)?;
         request.set("cookies", cookies::of_request(call, &sent.headers)?)?;
         request.set("body", &*String::from_utf8_lossy(&sent.body))?;

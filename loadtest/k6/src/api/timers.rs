@@ -23,11 +23,11 @@ fn set_timer<'js>(call: &Call<'js>, repeats: bool) -> Result<Value<'js>> {
         delay: call.time(1, Duration::from_millis(1))?,
         repeats,
     };
-    call.give(call.vu.events.borrow_mut().set_timer(timer))
+    call.to_js(call.vu.events.borrow_mut().set_timer(timer))
 }
 
 fn clear_timer<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let id = call.number(0)? as u32;
     call.vu.events.borrow_mut().clear_timer(id);
-    call.give(())
+    call.to_js(())
 }

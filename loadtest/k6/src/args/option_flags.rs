@@ -5,7 +5,7 @@
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command, Error};
 
-/// An option, its flag, the name of the flag's value, its variable, and its help.
+/// Option name, long flag, value name (`None` for a boolean), environment variable and help text.
 type Flag = (&'static str, &'static str, Option<&'static str>, &'static str, &'static str);
 
 #[rustfmt::skip]
@@ -34,7 +34,7 @@ const FLAGS: [Flag; 14] = [
         "Time unit in the summary: s, ms or us"),
 ];
 
-/// The name and the text of each option that a flag has set.
+/// The name and raw value of each option set by a flag.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OptionFlags(pub(crate) Vec<(&'static str, String)>);
 

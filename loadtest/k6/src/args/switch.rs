@@ -1,4 +1,4 @@
-//! Lets a flag without a value also be written as in k6: `--quiet=true` or `--quiet=false`.
+//! Lets a boolean flag take an optional value, as in k6: `--quiet=true` or `--quiet=false`.
 
 use std::ffi::OsStr;
 
@@ -6,7 +6,7 @@ use clap::builder::{BoolishValueParser, FalseyValueParser, TypedValueParser};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, Command, Error};
 
-/// Gives a flag without a value an optional one. Returns any other flag as it is.
+/// Gives a boolean flag an optional value. Returns any other flag unchanged.
 pub(super) fn with_optional_value(flag: Arg) -> Arg {
     if !matches!(flag.get_action(), ArgAction::SetTrue) {
         return flag;
@@ -21,7 +21,8 @@ pub(super) fn with_optional_value(flag: Arg) -> Arg {
         .value_parser(Switch)
 }
 
-/// On the command line, a misspelled `false` is refused. A variable is true unless it is empty or says no.
+/// Parses a boolean. The command line is strict, so a misspelled `false` is rejected. An environment variable
+/// is true unless it is empty or false-like, such as `0` or `no`.
 #[derive(Clone)]
 struct Switch;
 

@@ -1,8 +1,8 @@
 //! [`Connections`]: the connections of one VU. As in k6, no other VU uses them.
 //!
 //! Each connection is an HTTP client that sends one request at a time to one server. So a connection that was
-//! opened for a request cannot be taken by another one. The clients do nothing that the metrics would not
-//! show.
+//! opened for a request cannot be taken by another one. Automatic redirects and retries are disabled, because
+//! the metrics would not show them.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, LazyLock};
@@ -32,7 +32,7 @@ static TLS: LazyLock<ClientConfig> = LazyLock::new(|| {
 });
 
 pub(crate) struct Connection {
-    /// The first URL that was requested: it names the server.
+    /// The first requested URL, which identifies the server.
     url: Url,
     pub(crate) client: Client,
 }
@@ -42,7 +42,7 @@ pub(crate) struct Connection {
 pub(crate) struct Connections(VecDeque<Connection>);
 
 impl Connections {
-    /// Returns the connection to this server that was used last, or one that opens at its first request.
+    /// Takes the most recently used idle connection to this server, or creates one that connects lazily.
     pub(crate) fn take(&mut self, url: &Url, accepts_any_certificate: bool) -> reqwest::Result<Connection> {
         let idle = self.0.iter().rposition(|idle| idle.leads_to(url));
         match idle.and_then(|at| self.0.remove(at)) {
@@ -51,7 +51,7 @@ impl Connections {
         }
     }
 
-    /// Keeps a connection for a later request, within the limits for one server and for all.
+    /// Returns a connection to the pool, subject to the per-server and total limits.
     pub(crate) fn keep(&mut self, connection: Connection, per_server: usize, in_all: usize) {
         if self.0.iter().filter(|idle| idle.leads_to(&connection.url)).count() < per_server {
             self.0.push_back(connection);

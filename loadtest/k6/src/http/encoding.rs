@@ -1,12 +1,11 @@
-//! Unpacks the body of a response as its `Content-Encoding` says. As in k6, an unknown encoding is left as it
-//! is.
+//! Decompresses a response body according to its `Content-Encoding`. As in k6, unknown encodings are ignored.
 
 use std::io::{self, Read};
 
 use flate2::read::{MultiGzDecoder, ZlibDecoder};
 use reqwest::header::{CONTENT_ENCODING, HeaderMap};
 
-/// More are not applied: each needs memory, and no server needs more than two.
+/// Further encodings are ignored: each needs memory, and no server needs more than two.
 const ENCODINGS_MAX: usize = 8;
 
 #[derive(Clone, Copy)]
@@ -17,7 +16,7 @@ pub(super) enum Encoding {
     Zstd,
 }
 
-/// Returns the encodings in the order in which they are removed.
+/// Returns the encodings in decoding order.
 pub(super) fn encodings(headers: &HeaderMap) -> Vec<Encoding> {
     let names = headers.get(CONTENT_ENCODING).and_then(|names| names.to_str().ok()).unwrap_or_default();
     let encoding = |name: &str| match name.trim() {
@@ -30,35 +29,35 @@ pub(super) fn encodings(headers: &HeaderMap) -> Vec<Encoding> {
     names.rsplit(',').filter_map(encoding).take(ENCODINGS_MAX).collect()
 }
 
-/// Returns the unpacked body. It is longer than `limit` only if it was cut off.
-pub(super) fn unpack(mut body: Vec<u8>, encodings: &[Encoding], limit: usize) -> io::Result<Vec<u8>> {
+/// Returns the decompressed body. A result longer than `limit` means that decoding stopped early.
+pub(super) fn decompress(mut body: Vec<u8>, encodings: &[Encoding], limit: usize) -> io::Result<Vec<u8>> {
     for encoding in encodings {
-        let mut packed = &body[..];
-        let mut unpacked = Vec::new();
+        let mut compressed = &body[..];
+        let mut decompressed = Vec::new();
         let mut read = |decoder: &mut dyn Read| {
             decoder
-                .take((limit + 1 - unpacked.len()) as u64)
-                .read_to_end(&mut unpacked)
-                .map(|_| unpacked.len())
+                .take((limit + 1 - decompressed.len()) as u64)
+                .read_to_end(&mut decompressed)
+                .map(|_| decompressed.len())
         };
         match encoding {
             Encoding::Gzip => {
-                read(&mut MultiGzDecoder::new(packed))?;
+                read(&mut MultiGzDecoder::new(compressed))?;
             }
             Encoding::Deflate => {
-                read(&mut ZlibDecoder::new(packed))?;
+                read(&mut ZlibDecoder::new(compressed))?;
             }
             Encoding::Brotli => {
-                let mut decoder = brotli_decompressor::Decompressor::new(packed, 8192);
+                let mut decoder = brotli_decompressor::Decompressor::new(compressed, 8192);
                 read(&mut decoder)?;
-                // Only a read after the end reports bytes that follow it.
+                // The decoder reports trailing garbage only on a read after the end of the stream.
                 read(&mut decoder)?;
             }
             // A body may have several frames, and the decoder reads one.
             Encoding::Zstd => {
-                while !packed.is_empty() {
+                while !compressed.is_empty() {
                     let mut frame =
-                        ruzstd::decoding::StreamingDecoder::new(&mut packed).map_err(io::Error::other)?;
+                        ruzstd::decoding::StreamingDecoder::new(&mut compressed).map_err(io::Error::other)?;
                     if read(&mut frame)? > limit {
                         break;
                     }
@@ -69,7 +68,7 @@ pub(super) fn unpack(mut body: Vec<u8>, encodings: &[Encoding], limit: usize) ->
                 }
             }
         }
-        body = unpacked;
+        body = decompressed;
         if body.len() > limit {
             break;
         }

@@ -1,5 +1,5 @@
-//! [`Departure`]: sends a group of requests at the same moment. `meeting` decides which requests form a
-//! group.
+//! Last-byte synchronization: sends a group of requests at the same moment. `meeting` decides which requests
+//! form a group.
 //!
 //! 1. Each request opens its connection, and waits for the others.
 //! 2. Each writes all but the last byte of its body. The server reads the headers, which is slow if it has
@@ -23,7 +23,7 @@ use tokio::sync::{oneshot, watch};
 use tracing::Dispatch;
 use tracing::instrument::WithSubscriber as _;
 
-use super::overlap::{Evidence, GroupRecord, RequestRecord};
+use super::overlap::{GroupTracker, OverlapStats, RequestTracker};
 use super::reply::watching_connection;
 use crate::limits;
 
@@ -31,16 +31,17 @@ use crate::limits;
 /// see either.
 const SERVER_TIME: Duration = Duration::from_millis(20);
 
-/// The time between two new connections of a group, and the most for all. A burst overflows a short accept
-/// queue, such as the 5 places of Python's `http.server`. Linux then resets some connections, and their
-/// requests must not be repeated.
+/// The gap between a group's new connections, and the limit on the sum of the gaps. A burst would overflow a
+/// short accept queue, such as the 5 slots of Python's `http.server`. Linux then resets some connections, and
+/// their requests must not be retried.
 const CONNECT_GAP: Duration = Duration::from_millis(5);
 const CONNECT_GAPS_MAX: Duration = Duration::from_millis(500);
 
-/// The part of one request in a group.
-pub(crate) struct Departure {
+/// One request's handle for synchronizing with its group.
+pub(crate) struct SyncHandle {
     connect_after: Duration,
-    /// A step ends when all of its receivers are dropped, also those of cancelled requests.
+    /// Dropped at the end of step 1, as `beginning` is after step 2. A step is complete once all its
+    /// receivers are dropped, so a cancelled request cannot block the group.
     connecting: watch::Receiver<()>,
     beginning: watch::Receiver<()>,
     /// Its sender is dropped at step 3.
@@ -51,39 +52,40 @@ pub(crate) struct Departure {
 struct Group {
     all_connected: watch::Sender<()>,
     all_begun: watch::Sender<()>,
-    /// The first request that is connected takes them, and starts the task that drops them.
+    /// Dropping these senders triggers step 3. The first request past step 1 moves them to the task that does
+    /// so.
     last_steps: Mutex<Vec<oneshot::Sender<()>>>,
-    record: Arc<GroupRecord>,
+    tracker: Arc<GroupTracker>,
 }
 
 /// A request that counts as open until this is dropped.
-pub(crate) struct OpenRequest(Arc<RequestRecord>);
+pub(crate) struct OpenRequest(Arc<RequestTracker>);
 
 /// A body that holds its last byte back.
 struct HeldBody {
     rest: Bytes,
     beginning: Option<watch::Receiver<()>>,
     last_step: Option<oneshot::Receiver<()>>,
-    record: Arc<RequestRecord>,
+    tracker: Arc<RequestTracker>,
 }
 
-impl Departure {
-    /// Returns the departures of a new group, in the order in which they leave.
-    pub(crate) fn group(size: usize, is_complete: bool, evidence: Arc<Mutex<Evidence>>) -> Vec<Self> {
+impl SyncHandle {
+    /// Creates a group, and returns one handle per request, in sending order.
+    pub(crate) fn group(size: usize, is_complete: bool, stats: Arc<Mutex<OverlapStats>>) -> Vec<Self> {
         let all_connected = watch::Sender::new(());
         let all_begun = watch::Sender::new(());
         let (last_steps, receivers): (Vec<_>, Vec<_>) = (0..size).map(|_| oneshot::channel()).unzip();
-        let record = GroupRecord::new(evidence, is_complete);
-        let group = Arc::new(Group { all_connected, all_begun, last_steps: last_steps.into(), record });
+        let tracker = GroupTracker::new(stats, is_complete);
+        let group = Arc::new(Group { all_connected, all_begun, last_steps: last_steps.into(), tracker });
         let gap = CONNECT_GAP.min(CONNECT_GAPS_MAX / size.max(1) as u32);
-        let departure = |(last_step, turn): (_, u32)| Self {
+        let sync_handle = |(last_step, turn): (_, u32)| Self {
             connect_after: gap * turn,
             connecting: group.all_connected.subscribe(),
             beginning: group.all_begun.subscribe(),
             last_step,
             group: Arc::clone(&group),
         };
-        receivers.into_iter().zip(0..).map(departure).collect()
+        receivers.into_iter().zip(0..).map(sync_handle).collect()
     }
 
     /// Opens the connection of a request, and waits until the client may send it. Returns the time to
@@ -94,7 +96,8 @@ impl Departure {
         request: &mut Request,
     ) -> (Option<Duration>, OpenRequest) {
         let Self { connect_after, connecting, beginning, last_step, group } = self;
-        // Other requests may have a connection already, and a wait would slow each of their iterations.
+        // Stagger only requests without keep-alive. Others may already be connected, and waiting would slow
+        // every iteration.
         if request.headers().get(CONNECTION).is_some_and(|value| value == "close") {
             tokio::time::sleep(connect_after).await;
         }
@@ -111,7 +114,7 @@ impl Departure {
 
         let rest = request.body().and_then(reqwest::Body::as_bytes).map(Bytes::copy_from_slice);
         let rest = rest.unwrap_or_default();
-        let record = group.record.request();
+        let tracker = group.tracker.request();
         let (beginning, last_step) = if rest.is_empty() {
             drop(beginning);
             let _ = last_step.await;
@@ -120,9 +123,9 @@ impl Departure {
             *request.timeout_mut() = request.timeout().map(|&own| own + SERVER_TIME);
             (Some(beginning), Some(last_step))
         };
-        let body = HeldBody { rest, beginning, last_step, record: Arc::clone(&record) };
+        let body = HeldBody { rest, beginning, last_step, tracker: Arc::clone(&tracker) };
         *request.body_mut() = Some(reqwest::Body::wrap(body));
-        (connected.map(|time| time - began), OpenRequest(record))
+        (connected.map(|time| time - began), OpenRequest(tracker))
     }
 }
 
@@ -140,15 +143,15 @@ impl Group {
     }
 }
 
-/// Opens the connection of a client if it has none, and sends nothing. If that fails, the request itself
-/// tries again.
+/// Pre-connects the client if necessary, without sending a request. If that fails, the real request connects
+/// again.
 ///
-/// reqwest has no function for this. But it refuses a request for HTTP/2 only after it has connected, and
+/// reqwest has no API for this. But an HTTP/1 client rejects an HTTP/2 request only after connecting, and
 /// keeps the connection.
 async fn open(client: &Client, url: &Url, limit: Duration) {
     let Ok(root) = url.join("/") else { return };
     let refused = client.head(root).version(Version::HTTP_2).timeout(limit).send();
-    // hyper would log the refusal.
+    // Suppress hyper's log message about the rejected version.
     let _ = refused.with_subscriber(Dispatch::none()).await;
 }
 
@@ -181,7 +184,7 @@ impl Body for HeldBody {
             }
             self.last_step = None;
             size = self.rest.len();
-            self.record.complete();
+            self.tracker.complete();
         }
         if size == 0 {
             return Poll::Ready(None);
@@ -190,11 +193,11 @@ impl Body for HeldBody {
         Poll::Ready(Some(Ok(frame)))
     }
 
-    /// hyper asks this first when it writes the headers, also for an empty body.
+    /// hyper first calls this when it writes the headers, even for an empty body.
     fn is_end_stream(&self) -> bool {
-        self.record.begin();
+        self.tracker.begin();
         if self.rest.is_empty() {
-            self.record.complete();
+            self.tracker.complete();
         }
         self.rest.is_empty()
     }
@@ -218,27 +221,28 @@ mod tests {
         let url =
             format!("http://{}/buy", listener.local_addr().expect("an address")).parse().expect("a URL");
         let client = Connections::default().take(&url, false).expect("a client").client;
-        let evidence = Arc::<Mutex<Evidence>>::default();
-        let mut group = Departure::group(2, true, Arc::clone(&evidence));
-        let (departure, other) = (group.remove(0), group.remove(0));
+        let stats = Arc::<Mutex<OverlapStats>>::default();
+        let mut group = SyncHandle::group(2, true, Arc::clone(&stats));
+        let (sync_handle, other) = (group.remove(0), group.remove(0));
         // The test takes the place of the group's task.
         let last_steps = std::mem::take(&mut *other.group.last_steps.lock());
         let send = tokio::spawn(async move {
             let mut request = client.post(url).body("seat!").build()?;
-            let _open = departure.prepare(&client, &mut request).await;
+            let _open = sync_handle.prepare(&client, &mut request).await;
             client.execute(request).await
         });
 
         let accepted = tokio::time::timeout(Duration::from_secs(60), listener.accept()).await;
         let (mut stream, _) =
             accepted.expect("a connection while the group is incomplete").expect("accepted");
-        assert_eq!(evidence.lock().sent, 0);
+        assert_eq!(stats.lock().sent, 0);
         drop(other);
         let mut read = Vec::new();
         while !read.windows(4).any(|bytes| bytes == b"seat") {
             assert_ne!(stream.read_buf(&mut read).await.expect("a request on the same connection"), 0);
         }
-        assert!(read.starts_with(b"POST /buy") && read.ends_with(b"\r\n\r\nseat"), "{read:?}");
+        assert!(read.starts_with(b"POST /buy"), "{read:?}");
+        assert!(read.ends_with(b"\r\n\r\nseat"), "{read:?}");
         drop(last_steps);
         assert_eq!(stream.read_u8().await.expect("the last byte"), b'!');
         send.abort();

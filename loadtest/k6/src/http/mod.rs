@@ -1,7 +1,7 @@
-//! The requests of a script, without the JavaScript.
+//! The HTTP layer, independent of JavaScript.
 //!
-//! A VU passes each single [`Request`] to its goose user ([`Users`]), which sends it and returns a [`Reply`].
-//! `transfer` is the side of the VU, and `attack` the side of goose.
+//! A VU passes each [`Request`] to its goose user ([`Users`]), which sends it and returns a [`Reply`].
+//! `transfer` is the VU's side, and `attack` is goose's side.
 
 mod connections;
 mod encoding;
@@ -12,9 +12,9 @@ mod request;
 mod users;
 
 pub(crate) use self::connections::{Connection, Connections};
-pub(crate) use self::last_byte_sync::Departure;
-pub(crate) use self::overlap::Evidence;
-pub(crate) use self::reply::{NoResponse, Reading, Reply};
+pub(crate) use self::last_byte_sync::SyncHandle;
+pub(crate) use self::overlap::OverlapStats;
+pub(crate) use self::reply::{BodyPolicy, Reply, RequestError};
 pub(crate) use self::request::{Expected, Jar, is_expected, size_of_headers};
 pub use self::request::{Hook, Request};
 pub(crate) use self::users::{Caller, Job, Message, Queue, Users};

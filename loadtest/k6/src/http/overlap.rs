@@ -1,31 +1,31 @@
-//! [`Evidence`]: whether the requests of a meeting point were sent at the same moment, and overlapped.
+//! Measures how close together a meeting point's requests were sent, and whether they overlapped.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// What the groups of one meeting point have done.
+/// Statistics for all groups of one meeting point.
 #[derive(Default)]
-pub(crate) struct Evidence {
+pub(crate) struct OverlapStats {
     /// The requests that have reached the meeting point.
     pub(crate) requests: u64,
     pub(crate) groups: u64,
-    /// The groups that left without a VU, because their wait had reached its limit.
+    /// The groups that timed out waiting for a VU, and were sent without it.
     pub(crate) incomplete_groups: u64,
-    /// The groups that had two requests open at once.
+    /// The groups that had two requests in flight at once.
     pub(crate) overlapping_groups: u64,
     /// The requests that were written to a connection.
     pub(crate) sent: u64,
     /// The longest time between the first and the last request of a group.
     pub(crate) spread: Duration,
-    /// The most requests of one group that were sent and had no response yet.
+    /// The peak number of in-flight requests within one group.
     pub(crate) most_open: u64,
 }
 
-/// Adds what one group does to the evidence, at once: the test may end before the group does.
-pub(super) struct GroupRecord {
-    evidence: Arc<Mutex<Evidence>>,
+/// Tracks one group. It updates the statistics immediately, because the test may end before the group does.
+pub(super) struct GroupTracker {
+    stats: Arc<Mutex<OverlapStats>>,
     open: Mutex<OpenRequests>,
     first_begun: OnceLock<Instant>,
     first_completed: OnceLock<Instant>,
@@ -38,9 +38,9 @@ struct OpenRequests {
     most: u64,
 }
 
-/// The same for one request.
-pub(super) struct RequestRecord {
-    group: Arc<GroupRecord>,
+/// Tracks one request of a group.
+pub(super) struct RequestTracker {
+    group: Arc<GroupTracker>,
     stage: Mutex<Stage>,
 }
 
@@ -54,48 +54,48 @@ enum Stage {
     Ended,
 }
 
-impl GroupRecord {
-    pub(super) fn new(evidence: Arc<Mutex<Evidence>>, is_complete: bool) -> Arc<Self> {
-        let mut totals = evidence.lock();
+impl GroupTracker {
+    pub(super) fn new(stats: Arc<Mutex<OverlapStats>>, is_complete: bool) -> Arc<Self> {
+        let mut totals = stats.lock();
         totals.groups += 1;
         if !is_complete {
             totals.incomplete_groups += 1;
         }
         drop(totals);
         Arc::new(Self {
-            evidence,
+            stats,
             open: Mutex::default(),
             first_begun: OnceLock::new(),
             first_completed: OnceLock::new(),
         })
     }
 
-    pub(super) fn request(self: &Arc<Self>) -> Arc<RequestRecord> {
-        Arc::new(RequestRecord { group: Arc::clone(self), stage: Mutex::new(Stage::Prepared) })
+    pub(super) fn request(self: &Arc<Self>) -> Arc<RequestTracker> {
+        Arc::new(RequestTracker { group: Arc::clone(self), stage: Mutex::new(Stage::Prepared) })
     }
 
     fn widen(&self, spread: Duration) {
-        let mut evidence = self.evidence.lock();
-        evidence.spread = evidence.spread.max(spread);
+        let mut stats = self.stats.lock();
+        stats.spread = stats.spread.max(spread);
     }
 }
 
-impl RequestRecord {
+impl RequestTracker {
     pub(super) fn begin(&self) {
         let mut stage = self.stage.lock();
         let group = &self.group;
         if matches!(*stage, Stage::Prepared) {
             *stage = Stage::Begun(group.first_begun.get_or_init(Instant::now).elapsed());
             let mut open = group.open.lock();
-            let mut evidence = group.evidence.lock();
+            let mut stats = group.stats.lock();
             open.now += 1;
             let is_first_overlap = open.now == 2 && open.most < 2;
             if is_first_overlap {
-                evidence.overlapping_groups += 1;
+                stats.overlapping_groups += 1;
             }
             open.most = open.most.max(open.now);
-            evidence.sent += 1;
-            evidence.most_open = evidence.most_open.max(open.now);
+            stats.sent += 1;
+            stats.most_open = stats.most_open.max(open.now);
         }
     }
 
@@ -115,7 +115,8 @@ impl RequestRecord {
         }
         match stage {
             Stage::Completed(time) => return Some(time.elapsed()),
-            // The server has not waited for the body, so the time of the headers counts.
+            // The request ended before its last byte, as when a server ignores the body, so use the time of
+            // its headers.
             Stage::Begun(late) => self.group.widen(late),
             Stage::Prepared | Stage::Ended => {}
         }

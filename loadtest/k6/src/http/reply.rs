@@ -1,4 +1,4 @@
-//! [`Reply`]: the response to one request with its times, or the reason why there is none.
+//! [`Reply`]: one request's response and timings, or its error.
 
 use std::cell::Cell;
 use std::error::Error;
@@ -27,37 +27,36 @@ pub(crate) struct Reply {
     pub(crate) body: Vec<u8>,
     pub(crate) size: usize,
     pub(crate) remote: Option<SocketAddr>,
-    pub(crate) error: Option<NoResponse>,
-    /// Whether the server has closed a kept-alive connection instead of answering. It may not have seen the
-    /// request.
+    pub(crate) error: Option<RequestError>,
+    /// Whether the server closed a reused connection instead of responding. It may not have seen the request.
     pub(crate) had_stale_connection: bool,
     pub(crate) connecting: Duration,
     pub(crate) waiting: Duration,
     pub(crate) receiving: Duration,
 }
 
-/// An error with its code in k6.
-pub(crate) struct NoResponse {
+/// A request error, with k6's `error_code` for it.
+pub(crate) struct RequestError {
     pub(crate) code: u16,
     pub(crate) text: String,
-    /// Whether the server has closed the connection.
+    /// Whether the server closed the connection.
     is_hang_up: bool,
 }
 
-/// What is needed of the body of a response.
+/// How to handle a response body.
 #[derive(Clone, Copy)]
-pub(crate) struct Reading {
+pub(crate) struct BodyPolicy {
     pub(crate) keeps_body: bool,
-    /// Whether the script gets the body. As in k6, a body that it discards may be corrupt.
-    pub(crate) unpacks: bool,
-    /// The body of a redirect that is followed does not matter.
+    /// Set if the script gets the body. As in k6, a discarded body is not checked for corruption.
+    pub(crate) decompresses: bool,
+    /// Whether redirects are followed, in which case their bodies are not decompressed.
     pub(crate) follows_redirect: bool,
 }
 
-/// Is called by the HTTP client with each new connection. k6 does not count the time until then as part of a
-/// request.
+/// Called by the HTTP client for each new connection. k6 excludes the connect time from a request's duration.
 pub(super) fn note_connection<T>(connection: T) -> T {
-    // If the request has meanwhile got an idle connection, this runs in another task.
+    // If the request got an idle connection in the meantime, this runs in another task, without the
+    // task-local.
     let _ = CONNECTED.try_with(|time| time.set(Some(Instant::now())));
     connection
 }
@@ -69,14 +68,14 @@ pub(super) async fn watching_connection<T>(request: impl Future<Output = T>) -> 
 
 impl Reply {
     pub(crate) async fn receive(
-        send: impl Future<Output = Result<Response, NoResponse>>,
-        reading: Reading,
+        send: impl Future<Output = Result<Response, RequestError>>,
+        body_policy: BodyPolicy,
     ) -> Self {
         let began = Instant::now();
         let (response, connected) = watching_connection(send).await;
         let answered = Instant::now();
         let is_stale = connected.is_none() && response.as_ref().is_err_and(|error| error.is_hang_up);
-        let reply = async { Self::read(response?, reading).await }.await.unwrap_or_else(Self::from);
+        let reply = async { Self::read(response?, body_policy).await }.await.unwrap_or_else(Self::from);
         let connected = connected.unwrap_or(began);
         Self {
             had_stale_connection: is_stale,
@@ -87,7 +86,7 @@ impl Reply {
         }
     }
 
-    /// Returns where a redirect leads.
+    /// Returns the `Location` header of a redirect.
     pub(crate) fn location(&self) -> Option<&HeaderValue> {
         match self.status {
             301..=303 | 307 | 308 => self.headers.get(LOCATION),
@@ -107,7 +106,7 @@ impl Reply {
         }
     }
 
-    async fn read(mut response: Response, reading: Reading) -> Result<Self, NoResponse> {
+    async fn read(mut response: Response, body_policy: BodyPolicy) -> Result<Self, RequestError> {
         let status = response.status();
         let status_line = "HTTP/1.1 200 \r\n".len() + status.canonical_reason().map_or(0, str::len);
         let mut reply = Self {
@@ -120,41 +119,41 @@ impl Reply {
         };
         while let Some(chunk) = response.chunk().await? {
             reply.size += chunk.len();
-            if reading.keeps_body {
+            if body_policy.keeps_body {
                 reply.body.extend_from_slice(&chunk);
             }
             if reply.body.len() > limits::DATA_BYTES {
-                return Err(NoResponse::too_large());
+                return Err(RequestError::too_large());
             }
         }
         let has_body = !matches!(reply.status, 100..=199 | 204 | 304);
-        let is_followed = reading.follows_redirect && reply.location().is_some();
+        let is_followed = body_policy.follows_redirect && reply.location().is_some();
         let encodings = encoding::encodings(&reply.headers);
-        if reading.unpacks && has_body && !is_followed && !encodings.is_empty() {
-            reply.body = unpack(reply.body, encodings).await?;
+        if body_policy.decompresses && has_body && !is_followed && !encodings.is_empty() {
+            reply.body = decompress(reply.body, encodings).await?;
         }
         Ok(reply)
     }
 }
 
-/// Unpacks on another thread, because this one measures the times of other requests.
-async fn unpack(body: Vec<u8>, encodings: Vec<Encoding>) -> Result<Vec<u8>, NoResponse> {
-    let unpacked =
-        tokio::task::spawn_blocking(move || encoding::unpack(body, &encodings, limits::DATA_BYTES));
-    match unpacked.await.unwrap_or_else(|panic| Err(io::Error::other(panic))) {
-        Ok(body) if body.len() > limits::DATA_BYTES => Err(NoResponse::too_large()),
+/// Decompresses on a blocking thread, so that it does not distort other requests' timings.
+async fn decompress(body: Vec<u8>, encodings: Vec<Encoding>) -> Result<Vec<u8>, RequestError> {
+    let decompressed =
+        tokio::task::spawn_blocking(move || encoding::decompress(body, &encodings, limits::DATA_BYTES));
+    match decompressed.await.unwrap_or_else(|panic| Err(io::Error::other(panic))) {
+        Ok(body) if body.len() > limits::DATA_BYTES => Err(RequestError::too_large()),
         Ok(body) => Ok(body),
-        Err(error) => Err(NoResponse::new(1701, format!("cannot decompress the body: {error}"))),
+        Err(error) => Err(RequestError::new(1701, format!("cannot decompress the body: {error}"))),
     }
 }
 
-impl From<NoResponse> for Reply {
-    fn from(error: NoResponse) -> Self {
+impl From<RequestError> for Reply {
+    fn from(error: RequestError) -> Self {
         Self { error: Some(error), ..Self::default() }
     }
 }
 
-impl NoResponse {
+impl RequestError {
     pub(crate) const INVALID_URL: u16 = 1020;
 
     pub(crate) fn new(code: u16, text: impl ToString) -> Self {
@@ -173,7 +172,7 @@ impl NoResponse {
     }
 }
 
-impl From<reqwest::Error> for NoResponse {
+impl From<reqwest::Error> for RequestError {
     fn from(error: reqwest::Error) -> Self {
         let error = error.without_url();
         let causes =
@@ -182,7 +181,7 @@ impl From<reqwest::Error> for NoResponse {
         let is_cut =
             causes().filter_map(|cause| cause.downcast_ref()).any(hyper::Error::is_incomplete_message);
         let is_hang_up = !error.is_connect() && !error.is_timeout() && (is_cut || kind.is_some());
-        // Scripts compare with these texts of k6.
+        // These are k6's exact messages, which scripts may match on.
         let (code, text) = match kind {
             _ if error.is_timeout() => (1050, "request timeout"),
             Some(io::ErrorKind::ConnectionRefused) => (1212, "dial: connection refused"),

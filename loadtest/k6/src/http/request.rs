@@ -24,24 +24,24 @@ pub struct Request {
     pub body: Bytes,
 }
 
-/// Lets the caller of [`run`](crate::run) see the requests of a script, and add to them.
+/// Lets the caller of [`run`](crate::run) observe and modify a script's requests.
 pub trait Hook: Send + Sync {
-    /// Is called before a request is sent.
+    /// Called before a request is sent.
     fn before(&self, request: &mut Request);
-    /// Is called with the status of the response, or with 0 if there was none.
+    /// Called with the response status, or 0 if there was no response.
     fn after(&self, request: &Request, status: u16);
-    /// Whether [`Hook::after_body`] needs the body of this request's response, also if the script discards
+    /// Whether [`Hook::after_body`] needs the body of this request's response, even if the script discards
     /// it.
     fn reads_body(&self, _request: &Request) -> bool {
         false
     }
-    /// Is called after [`Hook::after`] with the body, if [`Hook::reads_body`] says so.
+    /// Called with the body after [`Hook::after`], if [`Hook::reads_body`] returns true.
     fn after_body(&self, _request: &Request, _status: u16, _body: &[u8]) {}
 }
 
 impl Request {
-    /// Whether a second copy does no harm. This is the rule of Go's HTTP client, which k6 uses.
-    pub(crate) fn is_repeatable(&self) -> bool {
+    /// Whether the request is safe to retry, by the rule of Go's HTTP client, which k6 uses.
+    pub(crate) fn is_retryable(&self) -> bool {
         matches!(self.method, Method::GET | Method::HEAD | Method::OPTIONS | Method::TRACE)
             || ["idempotency-key", "x-idempotency-key"].iter().any(|name| self.headers.contains_key(*name))
     }
@@ -51,7 +51,7 @@ pub(crate) fn is_expected(expected: &Expected, status: u16) -> bool {
     expected.iter().any(|range| range.contains(&status))
 }
 
-/// Returns the bytes of the headers in HTTP/1.1, with the empty line after them.
+/// Returns the headers' size in HTTP/1.1, including the empty line after them.
 pub(crate) fn size_of_headers(headers: &HeaderMap) -> usize {
     headers.iter().map(|(name, value)| name.as_str().len() + value.len() + ": \r\n".len()).sum::<usize>() + 2
 }

@@ -7,17 +7,17 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
-use super::last_byte_sync::Departure;
-use super::reply::{Reading, Reply};
+use super::last_byte_sync::SyncHandle;
+use super::reply::{BodyPolicy, Reply};
 use crate::recording::Group;
 
-/// The queue is as long as the open requests of one VU, which have their own limits.
+/// An unbounded channel is safe here, because each VU's in-flight requests are limited.
 pub(crate) type Queue = mpsc::UnboundedSender<Message>;
 
 /// What a goose user is asked to do.
 pub(crate) enum Message {
     Send(Box<Job>),
-    /// Add a request that took this long to the metrics of goose.
+    /// Record a request with this duration in goose's metrics.
     Count(Arc<Group>, Duration),
     End,
 }
@@ -31,14 +31,14 @@ pub(crate) struct Users {
 /// One request for a goose user.
 pub(crate) struct Job {
     pub(crate) request: reqwest::Request,
-    /// The client that has the connection for it.
+    /// The client that owns the request's connection.
     pub(crate) client: reqwest::Client,
-    pub(crate) reading: Reading,
+    pub(crate) body_policy: BodyPolicy,
     /// Whether the VU waits for this request alone.
     pub(crate) is_blocking: bool,
     pub(crate) not_before: Option<Instant>,
-    /// Its part in a group that is sent at the same moment.
-    pub(crate) departure: Option<Departure>,
+    /// Set if the request belongs to a group that is sent at the same moment.
+    pub(crate) sync_handle: Option<SyncHandle>,
     pub(crate) caller: Caller,
 }
 
@@ -51,12 +51,12 @@ impl Users {
     }
 
     pub(crate) fn send(&self, vu: usize, job: Job) {
-        self.tell(vu, Message::Send(Box::new(job)));
+        self.send_message(vu, Message::Send(Box::new(job)));
     }
 
     /// VU 0 runs only before and after the others, so it shares the user of VU 1.
-    pub(crate) fn tell(&self, vu: usize, message: Message) {
-        // If the user has ended, a job is dropped, which its caller notices.
+    pub(crate) fn send_message(&self, vu: usize, message: Message) {
+        // If the user has exited, the job is dropped, and its caller sees a closed reply channel.
         let _ = self.queues[vu.saturating_sub(1)].send(message);
     }
 

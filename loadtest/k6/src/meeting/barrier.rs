@@ -1,13 +1,13 @@
-//! [`Gathering`]: decides when the waiting requests of one scenario leave. Pure: times count from the start
-//! of the scenarios.
+//! [`Barrier`]: decides when to release one scenario's waiting requests. It reads no clock: callers pass the
+//! time since the scenarios started.
 //!
-//! The requests with the same value of the tag form a group. It leaves when no running VU can still join it:
-//! each one waits in this or another group, or has run a whole iteration since the group began to wait.
+//! Requests with the same `together` tag form a group. It is released when no running VU can still join it:
+//! each VU either waits in some group, or has run a whole iteration since this group began to wait.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::Duration;
 
-pub(super) struct Gathering<T> {
+pub(super) struct Barrier<T> {
     vus: HashMap<usize, Member>,
     /// The oldest first.
     groups: Vec<Group<T>>,
@@ -15,7 +15,7 @@ pub(super) struct Gathering<T> {
 
 #[derive(Default)]
 struct Member {
-    /// When each time begins in which the VU runs iterations. It is running once the first of them has begun.
+    /// The start times of the VU's remaining active windows. It counts as running once the first has passed.
     starts: VecDeque<Duration>,
     /// The number of groups in which it waits.
     groups: usize,
@@ -23,30 +23,30 @@ struct Member {
 
 pub(super) struct Group<T> {
     pub(super) name: String,
-    /// Each with its VU.
+    /// Pairs of VU id and request.
     pub(super) requests: Vec<(usize, T)>,
     since: Duration,
     waiting: HashSet<usize>,
-    /// The VUs that have run a whole iteration without joining: they fail before, or have other work. Also
-    /// later arrivals.
+    /// VUs not to wait for: those that ran a whole iteration without joining (they failed, or have other
+    /// work), and arrival-rate VUs that started after the group.
     absent: HashSet<usize>,
 }
 
-impl<T> Default for Gathering<T> {
+impl<T> Default for Barrier<T> {
     fn default() -> Self {
         Self { vus: HashMap::new(), groups: Vec::new() }
     }
 }
 
-impl<T> Gathering<T> {
-    /// Notes that a VU runs from `start` on. The plan says so, because its thread may wake later than the
-    /// others.
+impl<T> Barrier<T> {
+    /// Registers a VU as running from `start`. This uses the schedule, because the VU's thread may wake later
+    /// than the others.
     pub(super) fn expect(&mut self, vu: usize, start: Duration) {
         self.vus.entry(vu).or_default().starts.push_back(start);
     }
 
-    /// Notes that a VU runs from now on. The groups that already wait do not wait for it: new arrivals would
-    /// never end.
+    /// Registers a VU as running from now on. Existing groups do not wait for it, or a steady stream of
+    /// arrivals would block them forever.
     pub(super) fn expect_in_new_groups(&mut self, vu: usize) {
         self.expect(vu, Duration::ZERO);
         for group in &mut self.groups {
@@ -54,7 +54,7 @@ impl<T> Gathering<T> {
         }
     }
 
-    /// Notes that a VU has ended its iterations, until its next start.
+    /// Marks a VU as idle until its next start.
     pub(super) fn dismiss(&mut self, vu: usize) {
         self.vus.entry(vu).or_default().starts.pop_front();
     }
@@ -79,7 +79,7 @@ impl<T> Gathering<T> {
         }
     }
 
-    /// Notes the end of an iteration. Requests that it has left behind are dropped.
+    /// Records the end of an iteration, and drops its requests that are still waiting.
     pub(super) fn end_iteration(&mut self, vu: usize, began: Duration) {
         for group in &mut self.groups {
             if group.waiting.remove(&vu) {
@@ -109,8 +109,8 @@ impl<T> Gathering<T> {
         Some(self.take(at))
     }
 
-    /// Removes a group that has waited for `limit`.
-    pub(super) fn take_late(&mut self, now: Duration, limit: Duration) -> Option<Group<T>> {
+    /// Removes the oldest group if it has waited for at least `limit`.
+    pub(super) fn take_timed_out(&mut self, now: Duration, limit: Duration) -> Option<Group<T>> {
         let oldest = self.groups.first()?;
         if oldest.since + limit <= now { Some(self.take(0)) } else { None }
     }
@@ -132,82 +132,82 @@ mod tests {
         Duration::from_secs(seconds)
     }
 
-    /// VUs 1 to 3 run from the start, and these have arrived in the first second.
-    fn three_vus(arrived: &[(usize, &str)]) -> Gathering<()> {
-        let mut gathering = Gathering::default();
-        (1..=3).for_each(|vu| gathering.expect(vu, s(0)));
-        arrived.iter().for_each(|&(vu, name)| gathering.arrive(vu, name.to_owned(), (), s(1)));
-        gathering
+    /// Returns a barrier with VUs 1 to 3 running, where the given requests arrived after one second.
+    fn three_vus(arrived: &[(usize, &str)]) -> Barrier<()> {
+        let mut barrier = Barrier::default();
+        (1..=3).for_each(|vu| barrier.expect(vu, s(0)));
+        arrived.iter().for_each(|&(vu, name)| barrier.arrive(vu, name.to_owned(), (), s(1)));
+        barrier
     }
 
-    fn leaving(gathering: &mut Gathering<()>, now: u64) -> Option<Vec<usize>> {
-        gathering.take_complete(s(now)).map(|group| group.requests.iter().map(|request| request.0).collect())
+    fn leaving(barrier: &mut Barrier<()>, now: u64) -> Option<Vec<usize>> {
+        barrier.take_complete(s(now)).map(|group| group.requests.iter().map(|request| request.0).collect())
     }
 
     #[test]
     fn a_group_waits_for_each_running_vu_however_many_requests_it_has() {
-        let mut gathering = three_vus(&[(1, "buy"), (1, "buy"), (2, "buy")]);
-        assert_eq!(leaving(&mut gathering, 2), None);
-        gathering.arrive(3, "buy".to_owned(), (), s(2));
-        assert_eq!(leaving(&mut gathering, 2), Some(vec![1, 1, 2, 3]));
-        gathering.arrive(1, "buy".to_owned(), (), s(3));
-        assert_eq!(leaving(&mut gathering, 3), None);
+        let mut barrier = three_vus(&[(1, "buy"), (1, "buy"), (2, "buy")]);
+        assert_eq!(leaving(&mut barrier, 2), None);
+        barrier.arrive(3, "buy".to_owned(), (), s(2));
+        assert_eq!(leaving(&mut barrier, 2), Some(vec![1, 1, 2, 3]));
+        barrier.arrive(1, "buy".to_owned(), (), s(3));
+        assert_eq!(leaving(&mut barrier, 3), None);
     }
 
     #[test]
-    fn a_vu_that_has_ended_is_missed_only_after_its_next_start() {
+    fn an_idle_vu_is_awaited_only_after_its_next_start() {
         for (now, leaves) in [(4, true), (5, false)] {
-            let mut gathering = three_vus(&[(1, "buy"), (2, "buy")]);
-            gathering.expect(3, s(5));
-            gathering.dismiss(3);
-            assert_eq!(leaving(&mut gathering, now).is_some(), leaves);
+            let mut barrier = three_vus(&[(1, "buy"), (2, "buy")]);
+            barrier.expect(3, s(5));
+            barrier.dismiss(3);
+            assert_eq!(leaving(&mut barrier, now).is_some(), leaves);
         }
     }
 
     #[test]
     fn a_vu_is_absent_only_after_a_whole_iteration() {
-        let mut gathering = three_vus(&[(1, "buy"), (2, "buy")]);
-        gathering.end_iteration(3, s(0));
-        assert_eq!(leaving(&mut gathering, 2), None);
-        gathering.end_iteration(3, s(2));
-        assert_eq!(leaving(&mut gathering, 3), Some(vec![1, 2]));
+        let mut barrier = three_vus(&[(1, "buy"), (2, "buy")]);
+        barrier.end_iteration(3, s(0));
+        assert_eq!(leaving(&mut barrier, 2), None);
+        barrier.end_iteration(3, s(2));
+        assert_eq!(leaving(&mut barrier, 3), Some(vec![1, 2]));
     }
 
     #[test]
     fn a_vu_that_has_skipped_a_meeting_point_waits_for_the_others_at_the_next() {
-        let mut gathering = three_vus(&[(3, "pay"), (1, "hold"), (2, "hold")]);
-        assert_eq!(leaving(&mut gathering, 2), Some(vec![1, 2]));
-        assert_eq!(leaving(&mut gathering, 2), None);
-        (1..=2).for_each(|vu| gathering.arrive(vu, "pay".to_owned(), (), s(3)));
-        assert_eq!(leaving(&mut gathering, 3), Some(vec![3, 1, 2]));
+        let mut barrier = three_vus(&[(3, "pay"), (1, "hold"), (2, "hold")]);
+        assert_eq!(leaving(&mut barrier, 2), Some(vec![1, 2]));
+        assert_eq!(leaving(&mut barrier, 2), None);
+        (1..=2).for_each(|vu| barrier.arrive(vu, "pay".to_owned(), (), s(3)));
+        assert_eq!(leaving(&mut barrier, 3), Some(vec![3, 1, 2]));
     }
 
     #[test]
     fn the_request_of_a_failed_iteration_is_dropped_and_its_vu_is_awaited_again() {
-        let mut gathering = three_vus(&[(1, "buy"), (2, "buy")]);
-        gathering.end_iteration(2, s(0));
-        gathering.arrive(3, "buy".to_owned(), (), s(2));
-        assert_eq!(leaving(&mut gathering, 2), None);
-        gathering.dismiss(2);
-        assert_eq!(leaving(&mut gathering, 2), Some(vec![1, 3]));
+        let mut barrier = three_vus(&[(1, "buy"), (2, "buy")]);
+        barrier.end_iteration(2, s(0));
+        barrier.arrive(3, "buy".to_owned(), (), s(2));
+        assert_eq!(leaving(&mut barrier, 2), None);
+        barrier.dismiss(2);
+        assert_eq!(leaving(&mut barrier, 2), Some(vec![1, 3]));
     }
 
     #[test]
     fn a_group_waits_only_for_the_arrivals_before_it() {
-        let mut gathering = Gathering::default();
-        (1..=2).for_each(|vu| gathering.expect_in_new_groups(vu));
-        gathering.arrive(1, "buy".to_owned(), (), s(1));
-        gathering.expect_in_new_groups(3);
-        assert_eq!(leaving(&mut gathering, 2), None);
-        gathering.arrive(2, "buy".to_owned(), (), s(2));
-        assert_eq!(leaving(&mut gathering, 2), Some(vec![1, 2]));
+        let mut barrier = Barrier::default();
+        (1..=2).for_each(|vu| barrier.expect_in_new_groups(vu));
+        barrier.arrive(1, "buy".to_owned(), (), s(1));
+        barrier.expect_in_new_groups(3);
+        assert_eq!(leaving(&mut barrier, 2), None);
+        barrier.arrive(2, "buy".to_owned(), (), s(2));
+        assert_eq!(leaving(&mut barrier, 2), Some(vec![1, 2]));
     }
 
     #[test]
     fn the_limit_counts_from_the_first_request() {
-        let mut gathering = three_vus(&[(1, "buy")]);
-        gathering.arrive(2, "buy".to_owned(), (), s(9));
-        assert!(gathering.take_late(s(10), s(10)).is_none());
-        assert_eq!(gathering.take_late(s(11), s(10)).map(|group| group.requests.len()), Some(2));
+        let mut barrier = three_vus(&[(1, "buy")]);
+        barrier.arrive(2, "buy".to_owned(), (), s(9));
+        assert!(barrier.take_timed_out(s(10), s(10)).is_none());
+        assert_eq!(barrier.take_timed_out(s(11), s(10)).map(|group| group.requests.len()), Some(2));
     }
 }

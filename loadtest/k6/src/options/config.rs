@@ -41,7 +41,8 @@ pub(super) fn read(args: &RunArgs, warn: &dyn Fn(String)) -> Result<Option<Confi
     Ok(Some((options, Origin::File { path, text })))
 }
 
-/// k6 writes such members itself. `collectors` has the login for its cloud, which only `out` would use.
+/// Whether this is an entry without effect that k6 writes itself. `collectors` holds its cloud login, which
+/// only `out` would use.
 fn changes_nothing(name: &str, value: &Value) -> bool {
     match name {
         "collectors" | "noUsageReport" => true,
@@ -58,7 +59,7 @@ fn default_file() -> Option<PathBuf> {
     } else {
         variable("XDG_CONFIG_HOME").or_else(|| Some(variable("HOME")?.join(".config")))?
     };
-    // k6 still reads the place that its older versions have used.
+    // k6 still reads its legacy location.
     let files = ["k6/config.json", "loadimpact/k6/config.json"].map(|file| folder.join(file));
     files.into_iter().find(|file| file.is_absolute() && file.exists())
 }

@@ -47,7 +47,7 @@ fn layer(options: impl IntoIterator<Item = (impl Into<String>, Value)>, origin: 
     options.into_iter().map(|(name, value)| (name.into(), value, origin.clone())).collect()
 }
 
-/// As in k6, empty tags leave the earlier tags, but empty thresholds replace the earlier ones.
+/// As in k6, empty tags do not override an earlier layer, but empty thresholds do.
 fn is_set(name: &str, value: &Value) -> bool {
     !(value.is_null() || (name.eq_ignore_ascii_case("tags") && *value == json!({})))
 }

@@ -1,7 +1,6 @@
 //! The options of a test, checked before anything is sent.
 //!
-//! An option of k6 that is not implemented is an error. A name that k6 does not know either gets a warning,
-//! as in k6.
+//! An unsupported k6 option is an error. A name that k6 does not know either gets a warning, as in k6.
 
 mod config;
 mod layers;
@@ -57,7 +56,7 @@ pub(crate) struct HttpOptions {
     pub(crate) max_redirects: u64,
     pub(crate) batch: usize,
     pub(crate) batch_per_host: usize,
-    /// The least time between two requests of the whole test.
+    /// The minimum interval between requests across all VUs, from the `rps` option.
     pub(crate) spacing: Option<Duration>,
     pub(crate) throws: bool,
     pub(crate) discards_bodies: bool,
@@ -131,11 +130,11 @@ impl Options {
                 return Err(option.invalid("this option is not supported"));
             }
         }
-        root.warn_of_rest()?;
+        root.warn_about_unknown()?;
         Ok(options)
     }
 
-    /// Whether `systemTags` has this tag of k6.
+    /// Whether `systemTags` enables this tag.
     pub(crate) fn has_tag(&self, name: &str) -> bool {
         self.system_tags.iter().any(|tag| tag == name)
     }

@@ -1,6 +1,6 @@
-//! Scenarios, and the short forms `vus`, `duration`, `iterations` and `stages` that describe one.
+//! Parses scenarios, and the shorthand options `vus`, `duration`, `iterations` and `stages`.
 //!
-//! The six executors of k6 are four here: a constant load is a ramp that starts at its target.
+//! k6's six executors map to four variants, because a constant load is a ramp that starts at its target.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ const MAX_DURATION: Duration = Duration::from_secs(600);
 
 pub(crate) struct Scenario {
     pub(crate) name: String,
-    /// The scenario as the script has written it.
+    /// The scenario as written in the script.
     pub(crate) json: Value,
     pub(crate) executor_name: String,
     pub(crate) executor: Executor,
@@ -45,7 +45,7 @@ pub(crate) struct Rate {
     pub(crate) unit: Duration,
     /// A constant rate has its first iteration at the start, a ramp after one interval.
     pub(crate) is_constant: bool,
-    /// The VUs that are added when all others are busy.
+    /// How many VUs may be added when all others are busy.
     pub(crate) extra_vus: usize,
 }
 
@@ -73,7 +73,7 @@ pub(super) fn read_all(root: &mut Field, exports: &dyn Fn(&str) -> bool) -> Resu
     Ok(scenarios)
 }
 
-/// Returns the scenario that the options at the top describe.
+/// Returns the scenario that the top-level shorthand options describe.
 fn short_form(root: &mut Field, has_scenarios: bool) -> Result<Option<Value>, Failure> {
     let vus_field = root.take("vus", Ok)?;
     let vus = vus_field.as_ref().map(|vus| vus.parse::<i64>("a whole number")).transpose()?;
@@ -147,7 +147,7 @@ impl Scenario {
         }
     }
 
-    /// Returns the number of iterations, if that ends the scenario and not its duration.
+    /// Returns the total number of iterations, or `None` for a duration-based scenario.
     pub(crate) fn iterations(&self) -> Option<u64> {
         match self.executor {
             Executor::SharedIterations(all) => Some(all),
@@ -158,7 +158,7 @@ impl Scenario {
 }
 
 impl Executor {
-    /// Also returns the VUs at the start.
+    /// Returns the executor and its initial number of VUs.
     fn read(kind: &Field, field: &mut Field) -> Result<(Self, u64), Failure> {
         let (executor, vus) = match kind.value.as_str().unwrap_or_default() {
             "shared-iterations" => {
@@ -238,7 +238,7 @@ fn stages<'a>(
     let read = |mut stage: Field<'a>| {
         let duration = stage.require("duration", Field::duration)?;
         let target = stage.require("target", target)?;
-        stage.warn_of_rest()?;
+        stage.warn_about_unknown()?;
         Ok(Stage { duration, target })
     };
     stages.into_iter().map(read).collect()

@@ -15,8 +15,8 @@ use crate::web_dashboard;
 /// The options for which k6 reads no variable.
 const WITHOUT_VARIABLE: [&str; 3] = ["executionSegment", "executionSegmentSequence", "tlsVersion"];
 
-/// The variables that `output` and `web_dashboard` read begin like this.
-const OF_OUTPUTS: [&str; 2] = ["K6_CSV_", web_dashboard::VARIABLE];
+/// Prefixes of the variables that `output` and `web_dashboard` read.
+const OUTPUT_PREFIXES: [&str; 2] = ["K6_CSV_", web_dashboard::VARIABLE];
 
 /// Returns the options that variables set. `options` are the names of all that could be set.
 pub(super) fn read<'a>(
@@ -32,10 +32,10 @@ pub(super) fn read<'a>(
     let is_of_flag =
         |name: &str| command.get_arguments().any(|flag| flag.get_env().is_some_and(|own| own == name));
     let is_of_output =
-        |name: &str| name == "K6_OUT" || OF_OUTPUTS.iter().any(|start| name.starts_with(start));
+        |name: &str| name == "K6_OUT" || OUTPUT_PREFIXES.iter().any(|start| name.starts_with(start));
 
     for (name, _) in args::pairs(&args.env).filter(|(name, _)| name.starts_with("K6_")) {
-        // k6 has read its flags before, and passes `-e` on to the options only together with the environment.
+        // In k6, `-e` comes too late to set a flag, and sets options only with `--include-system-env-vars`.
         if (is_of_flag(&name) && !is_of_output(&name)) || !args.include_system_env_vars {
             warn(format!("-e {name} only reaches the script: set this variable in the environment"));
         }

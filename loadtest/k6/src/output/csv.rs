@@ -1,5 +1,5 @@
-//! k6's CSV format: one row for each sample. Each tag of k6 has a column, and the script's own tags share the
-//! column `extra_tags`.
+//! k6's CSV format: one row for each sample. Each system tag has a column, and the script's own tags share
+//! the column `extra_tags`.
 
 use std::io::Write as _;
 use std::str::FromStr;
@@ -43,9 +43,9 @@ impl FromStr for TimeFormat {
 }
 
 impl Csv {
-    /// Writes the heads of the columns.
+    /// Writes the header row.
     pub(super) fn begin(time: TimeFormat, system_tags: &[String], text: &mut Vec<u8>) -> Self {
-        // k6 has these two in its last column.
+        // k6 puts `vu` and `iter` in the `metadata` column.
         let mut columns: Vec<_> =
             system_tags.iter().filter(|tag| *tag != "vu" && *tag != "iter").cloned().collect();
         columns.sort();
@@ -88,7 +88,8 @@ impl Csv {
     }
 }
 
-/// Adds a comma and a cell, with the quotes of RFC 4180. Some readers would drop a space at its start.
+/// Appends a comma and a cell, quoted as in RFC 4180. Leading whitespace is also quoted, because some readers
+/// would trim it.
 fn add_cell(cell: &str, text: &mut Vec<u8>) {
     text.push(b',');
     if cell.contains([',', '"', '\r', '\n']) || cell.starts_with(char::is_whitespace) {

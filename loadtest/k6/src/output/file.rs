@@ -1,8 +1,8 @@
-//! [`File`]: the file of one output, with the thread that writes it.
+//! [`File`]: one output file and its writer thread.
 //!
-//! The text waits in a queue of a few megabytes. If the disk is slower than the test, the test waits: no
-//! sample is dropped, and the memory does not grow. Each piece ends with a whole line, so a process that is
-//! killed leaves no half line.
+//! A bounded queue of a few megabytes provides backpressure: if the disk is too slow, the test waits, so no
+//! sample is dropped and memory does not grow. Each chunk ends at a line break, so a killed process leaves no
+//! partial line.
 
 use std::fs;
 use std::io::{self, Write};
@@ -14,23 +14,23 @@ use std::time::{Duration, Instant};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
-use crate::limits::{OUTPUT_PIECE_BYTES, OUTPUT_PIECES, OUTPUT_STALL};
+use crate::limits::{OUTPUT_CHUNK_BYTES, OUTPUT_CHUNKS, OUTPUT_STALL};
 
 pub(super) struct File {
     pub(super) path: String,
     /// Whether the test had to wait for room in the queue.
     pub(super) has_delayed: bool,
-    /// The device and the number of the file, or zeros for the standard output.
+    /// The device and inode numbers, or zeros for standard output.
     id: (u64, u64),
     text: Vec<u8>,
     /// The queue, or why nothing more can be written.
-    queue: Result<SyncSender<Piece>, String>,
+    queue: Result<SyncSender<Chunk>, String>,
     result: Receiver<io::Result<()>>,
 }
 
-enum Piece {
+enum Chunk {
     Text(Vec<u8>),
-    /// Makes the text so far readable in a packed file.
+    /// Flushes the gzip encoder, so that everything written so far can be read.
     Flush,
 }
 
@@ -42,16 +42,16 @@ impl File {
         let file = if is_stdout { None } else { Some(fs::File::create(path).map_err(failed)?) };
         let metadata = file.as_ref().map(fs::File::metadata).transpose().map_err(failed)?;
         let id = metadata.map_or((0, 0), |it| (it.dev(), it.ino()));
-        let (queue, pieces) = mpsc::sync_channel(OUTPUT_PIECES);
+        let (queue, chunks) = mpsc::sync_channel(OUTPUT_CHUNKS);
         let (ended, result) = mpsc::channel();
-        let is_packed = path.ends_with(".gz");
+        let is_compressed = path.ends_with(".gz");
         let write = move || match file {
-            None => copy(&pieces, &mut Stdout),
-            Some(file) if is_packed => {
-                let mut packed = GzEncoder::new(file, Compression::fast());
-                copy(&pieces, &mut packed).and_then(|()| packed.try_finish())
+            None => copy(&chunks, &mut Stdout),
+            Some(file) if is_compressed => {
+                let mut compressed = GzEncoder::new(file, Compression::fast());
+                copy(&chunks, &mut compressed).and_then(|()| compressed.try_finish())
             }
-            Some(mut file) => copy(&pieces, &mut file),
+            Some(mut file) => copy(&chunks, &mut file),
         };
         thread::Builder::new().spawn(move || ended.send(write())).map_err(failed)?;
         Ok(Self { path: path.to_owned(), has_delayed: false, id, text: Vec::new(), queue: Ok(queue), result })
@@ -61,45 +61,46 @@ impl File {
         self.id == other.id
     }
 
-    /// Returns the text that the next lines are added to.
+    /// Returns the buffer to append lines to.
     pub(super) fn text(&mut self) -> &mut Vec<u8> {
         &mut self.text
     }
 
-    pub(super) fn pass_on_if_full(&mut self) {
-        if self.text.len() >= OUTPUT_PIECE_BYTES {
-            self.pass_on();
+    pub(super) fn enqueue_if_full(&mut self) {
+        if self.text.len() >= OUTPUT_CHUNK_BYTES {
+            self.enqueue();
         }
     }
 
     pub(super) fn flush(&mut self) -> Result<(), String> {
-        self.pass_on();
-        self.send(Piece::Flush);
+        self.enqueue();
+        self.send(Chunk::Flush);
         self.queue.as_ref().map(drop).map_err(String::clone)
     }
 
     pub(super) fn close(mut self) -> Result<(), String> {
-        self.pass_on();
-        // This fills the queue behind the text, so each piece has the whole time limit for itself.
-        for _ in 0..OUTPUT_PIECES {
-            self.send(Piece::Text(Vec::new()));
+        self.enqueue();
+        // Fill the queue with empty chunks, so that the stall timeout applies to each queued chunk, not to
+        // all together.
+        for _ in 0..OUTPUT_CHUNKS {
+            self.send(Chunk::Text(Vec::new()));
         }
         drop(std::mem::replace(&mut self.queue, Err(String::new()))?);
         self.end()
     }
 
-    fn pass_on(&mut self) {
-        // With room for the batch that makes it full.
-        let text = std::mem::replace(&mut self.text, Vec::with_capacity(OUTPUT_PIECE_BYTES + 8192));
-        self.send(Piece::Text(text));
+    fn enqueue(&mut self) {
+        // Leave spare capacity for the batch that crosses the chunk size.
+        let text = std::mem::replace(&mut self.text, Vec::with_capacity(OUTPUT_CHUNK_BYTES + 8192));
+        self.send(Chunk::Text(text));
     }
 
-    fn send(&mut self, mut piece: Piece) {
+    fn send(&mut self, mut chunk: Chunk) {
         let began = Instant::now();
         while let Ok(queue) = &self.queue {
-            piece = match queue.try_send(piece) {
+            chunk = match queue.try_send(chunk) {
                 Ok(()) => return,
-                Err(TrySendError::Full(piece)) if began.elapsed() < OUTPUT_STALL => piece,
+                Err(TrySendError::Full(chunk)) if began.elapsed() < OUTPUT_STALL => chunk,
                 Err(TrySendError::Full(_)) => {
                     self.queue = Err(self.stalled());
                     return;
@@ -114,7 +115,7 @@ impl File {
         }
     }
 
-    /// Waits for the end of the thread.
+    /// Waits for the writer thread's result.
     fn end(&self) -> Result<(), String> {
         let result = self.result.recv_timeout(OUTPUT_STALL).map_err(|_| self.stalled())?;
         result.map_err(|error| format!("cannot write {}: {error}", self.path))
@@ -125,17 +126,17 @@ impl File {
     }
 }
 
-fn copy(pieces: &Receiver<Piece>, to: &mut impl Write) -> io::Result<()> {
-    for piece in pieces {
-        match piece {
-            Piece::Text(text) => to.write_all(&text)?,
-            Piece::Flush => to.flush()?,
+fn copy(chunks: &Receiver<Chunk>, to: &mut impl Write) -> io::Result<()> {
+    for chunk in chunks {
+        match chunk {
+            Chunk::Text(text) => to.write_all(&text)?,
+            Chunk::Flush => to.flush()?,
         }
     }
     Ok(())
 }
 
-/// The standard output. Its own queue has no limit, so each write waits until that is empty.
+/// Standard output with backpressure. Its own queue is unbounded, so each write waits for it to drain.
 struct Stdout;
 
 impl Write for Stdout {

@@ -10,9 +10,9 @@ use super::Batch;
 
 #[derive(Default)]
 pub(super) struct Json {
-    /// The ids of the metrics that have their line.
+    /// The ids of the metrics whose declaration has been written.
     described: HashSet<usize>,
-    /// The end of each line of a batch. It is kept to save an allocation.
+    /// The serialized tags that end each line of a batch. The buffer is reused to save an allocation.
     tags: Vec<u8>,
 }
 

@@ -35,8 +35,8 @@ pub(crate) const DEFAULT_TAGS: [&str; 14] = [
 #[derive(Default)]
 pub(crate) struct Outputs {
     files: Vec<(Format, File)>,
-    /// The tags that `systemTags` has switched off, but that the test itself needs. A request leaves out its
-    /// own.
+    /// Tags that `systemTags` disables but the runner needs internally, so they are removed only here.
+    /// Disabled HTTP tags are never added.
     hidden_tags: Vec<&'static str>,
     /// As in k6, times are local.
     offset: Option<FixedOffset>,
@@ -50,14 +50,14 @@ enum Format {
 /// Samples that have the same time and the same tags.
 struct Batch<'a> {
     time: DateTime<FixedOffset>,
-    /// The id and the name of each metric, and the value.
+    /// Metric id, metric name and value.
     samples: &'a [(usize, &'a str, f64)],
-    /// Sorted by their names, each of which occurs once.
+    /// Sorted by name, without duplicates.
     tags: &'a [(&'a str, &'a str)],
 }
 
 impl Outputs {
-    /// Creates the files. `system_tags` are the tags of k6 that they get.
+    /// Creates the files. `system_tags` are the enabled system tags.
     pub(crate) fn open(specs: &[Spec], system_tags: &[String]) -> Result<Self, String> {
         let mut files = Vec::new();
         for spec in specs {
@@ -80,8 +80,8 @@ impl Outputs {
         self.files.is_empty()
     }
 
-    /// Writes samples of this moment. If a tag occurs twice, the later value counts. `describe` returns what
-    /// JSON says about the metric with an id, before its first sample.
+    /// Writes samples with the current time. If a tag occurs twice, the later value wins. `describe` maps a
+    /// metric id to the JSON declaration that precedes its first sample.
     pub(crate) fn write(
         &mut self,
         samples: &[(usize, &str, f64)],
@@ -99,11 +99,11 @@ impl Outputs {
                 Format::Json(json) => json.write(&batch, &describe, file.text()),
                 Format::Csv(csv) => csv.write(&batch, file.text()),
             }
-            file.pass_on_if_full();
+            file.enqueue_if_full();
         }
     }
 
-    /// Passes on what was written so far. Returns the first error of a file.
+    /// Hands all buffered text to the writer threads. Returns the first error.
     pub(crate) fn flush(&mut self) -> Result<(), String> {
         let mut result = Ok(());
         for (_, file) in &mut self.files {

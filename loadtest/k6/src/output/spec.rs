@@ -22,7 +22,7 @@ impl Spec {
             ("json", path) => Ok(Self { path: path.to_owned(), csv_time: None }),
             ("csv", settings) => Self::of_csv(settings, args),
             (DASHBOARD, _) => Err(format!("only --out and K6_OUT can name the output {DASHBOARD}")),
-            // The text may have a password.
+            // Do not echo the value, which may contain a password.
             _ => Err(format!(
                 "this kind of output is not supported: --out and K6_OUT take json=FILE, csv=FILE or \
                  {DASHBOARD}"
@@ -45,7 +45,7 @@ impl Spec {
             match key {
                 "fileName" => path = value,
                 "timeFormat" => time = value.parse()?,
-                // Each file is written at least once per second.
+                // Only validated, because every file is flushed once per second anyway.
                 "saveInterval" => drop(parse_duration(value)?),
                 _ => {
                     return Err(format!(

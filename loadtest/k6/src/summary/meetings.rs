@@ -1,4 +1,4 @@
-//! The evidence of the meeting points: as data for `handleSummary`, as text, and as warnings.
+//! Reports the meeting points' overlap statistics: as data for `handleSummary`, as text, and as warnings.
 
 use serde_json::{Value, json};
 
@@ -6,24 +6,25 @@ use crate::metrics::ms;
 use crate::test::Test;
 
 pub(super) fn data(test: &Test) -> Vec<Value> {
-    test.meetings.describe(|scenario, name, evidence| {
+    test.meetings.describe(|scenario, name, stats| {
         json!({
             "name": name,
             "scenario": scenario.map(|index| &test.options().scenarios[index].name),
-            "groups": evidence.groups,
-            "incomplete_groups": evidence.incomplete_groups,
-            "overlapping_groups": evidence.overlapping_groups,
-            "requests": evidence.requests,
-            "sent": evidence.sent,
-            "within_ms": ms(evidence.spread),
-            "open_at_once": evidence.most_open,
+            "groups": stats.groups,
+            "incomplete_groups": stats.incomplete_groups,
+            "overlapping_groups": stats.overlapping_groups,
+            "requests": stats.requests,
+            "sent": stats.sent,
+            "within_ms": ms(stats.spread),
+            "open_at_once": stats.most_open,
         })
     })
 }
 
 /// Returns the section of the summary, which is empty without a meeting point.
 pub(super) fn text(data: &Value) -> String {
-    let lines = points(data).map(|point| format!("\n    {}\n    {}\n", title(point), evidence(data, point)));
+    let lines =
+        points(data).map(|point| format!("\n    {}\n    {}\n", title(point), describe_overlap(data, point)));
     let lines: String = lines.collect();
     if lines.is_empty() { lines } else { format!("\n  █ MEETING POINTS\n{lines}") }
 }
@@ -48,14 +49,15 @@ pub(super) fn warnings(data: &Value) -> Vec<String> {
 
 const PROVES_NOTHING: &str = "this run proves nothing about a race";
 
-/// If an earlier step takes the seat, only its winner reaches the next meeting point. And `setup` takes the
-/// same steps alone.
+/// An overlap anywhere in the same scenario is enough: if an earlier step takes the seat, only the winner
+/// reaches the next meeting point. `setup` runs the same steps alone, so outside a scenario any overlap is
+/// enough.
 fn proves_nothing(data: &Value, point: &Value) -> bool {
     let scenario = &point["scenario"];
     !points(data).any(|other| has_overlap(other) && (scenario.is_null() || other["scenario"] == *scenario))
 }
 
-fn evidence(data: &Value, point: &Value) -> String {
+fn describe_overlap(data: &Value, point: &Value) -> String {
     let groups = count(point, "groups");
     let requests = count(point, "requests");
     let sent = count(point, "sent");

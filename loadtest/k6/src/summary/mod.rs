@@ -28,7 +28,7 @@ pub struct ThresholdResult {
     pub observed: String,
     /// The measured value. `None` if the metric has no samples.
     pub value: Option<f64>,
-    /// The verdict of k6, which also judges a metric without samples.
+    /// Whether the threshold passed by k6's rules, which also cover a metric without samples.
     pub is_met: bool,
 }
 

@@ -122,8 +122,8 @@ fn checks(group: &Value, indent: &str) -> String {
     text
 }
 
-/// Whether a metric with a threshold begins with its verdict. As in k6, it does so only in a summary that has
-/// no section for the thresholds. People's scripts look for lines that begin with the name.
+/// Whether a metric with a threshold is prefixed with ✓ or ✗. As in k6, marks appear only in a summary
+/// without a thresholds section. Users' scripts search for lines that begin with the metric name.
 #[derive(Clone, Copy, PartialEq)]
 enum Marks {
     Shown,
@@ -202,7 +202,7 @@ fn section(metric: &str) -> &'static str {
     }
 }
 
-/// Returns the metric of a series.
+/// Returns a series' metric name, without the tag filter.
 fn base(series: &str) -> &str {
     series.split_once('{').map_or(series, |(name, _)| name)
 }

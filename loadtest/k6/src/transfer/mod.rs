@@ -14,16 +14,16 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 
 pub(crate) use self::params::{BodyType, Cookie, Params};
 use crate::http::{
-    Caller, Connection, Job, NoResponse, Reading, Reply, Request, is_expected, size_of_headers,
+    BodyPolicy, Caller, Connection, Job, Reply, Request, RequestError, is_expected, size_of_headers,
 };
 use crate::metrics::{BuiltIn, ms};
 use crate::outbox::Outbox;
-use crate::recording::Ended;
+use crate::recording::FinishedRequest;
 use crate::test::Test;
 
 pub(crate) struct Transfer {
     pub(crate) params: Params,
-    /// The URL as the script has written it.
+    /// The URL that the script passed, before any redirect.
     pub(crate) first_url: String,
     /// The first request, and one for each redirect.
     pub(crate) sent: Vec<Request>,
@@ -32,11 +32,11 @@ pub(crate) struct Transfer {
     pending: Option<(oneshot::Receiver<Reply>, Connection)>,
 }
 
-/// What a reply asks for.
+/// What to do after polling for a reply.
 enum Next {
     Wait,
-    /// The same request again, on another connection.
-    Repeat,
+    /// Retry on another connection.
+    Retry,
     Redirect,
     End,
 }
@@ -47,26 +47,27 @@ impl Transfer {
         let sent = Vec::with_capacity(1);
         let outbox = Rc::clone(outbox);
         let mut transfer = Self { params, first_url, sent, reply: Reply::default(), outbox, pending: None };
-        match transfer.params.mistake.take() {
-            Some(mistake) => transfer.reply = mistake.into(),
+        match transfer.params.argument_error.take() {
+            Some(argument_error) => transfer.reply = argument_error.into(),
             None => transfer.send(test),
         }
         transfer
     }
 
-    /// Handles a reply if one has come. Returns whether the transfer has ended.
+    /// Handles a reply if one has arrived, without blocking. Returns whether the transfer is finished.
     pub(crate) fn advance(&mut self, test: &Test) -> bool {
         loop {
             match self.receive(test) {
                 Next::Wait => return false,
-                Next::Repeat => self.submit(test, None, None),
+                Next::Retry => self.submit(test, None, None),
                 Next::Redirect => self.send(test),
                 Next::End => return true,
             }
         }
     }
 
-    /// Counts a reply that has come, or else the request as abandoned. Sends nothing more.
+    /// Records the reply if it has arrived, and otherwise counts the request as abandoned. Sends nothing
+    /// more.
     pub(crate) fn cancel(mut self, test: &Test) {
         self.receive(test);
         if self.pending.is_some() {
@@ -81,7 +82,7 @@ impl Transfer {
         self.reply = match pending.try_recv() {
             Ok(reply) => reply,
             Err(TryRecvError::Empty) => return Next::Wait,
-            Err(TryRecvError::Closed) => NoResponse::other("goose has ended").into(),
+            Err(TryRecvError::Closed) => RequestError::other("goose has ended").into(),
         };
         let options = &test.options().http;
         if let Some((_, connection)) = self.pending.take()
@@ -92,9 +93,10 @@ impl Transfer {
         }
         self.params.timeout =
             self.params.timeout.saturating_sub(self.reply.connecting + self.reply.duration());
-        // This ends, because each failure drops a kept connection, and a new connection is never stale.
-        if self.reply.had_stale_connection && request.is_repeatable() {
-            return Next::Repeat;
+        // The retries are bounded: each failure drops a pooled connection, and a new connection is never
+        // stale.
+        if self.reply.had_stale_connection && request.is_retryable() {
+            return Next::Retry;
         }
         self.record(test, Some(request));
         if let Some(hook) = &test.hook {
@@ -144,16 +146,16 @@ impl Transfer {
         }
         *outgoing.body_mut() = (!request.body.is_empty()).then(|| request.body.clone().into());
         *outgoing.timeout_mut() = Some(self.params.timeout);
-        let unpacks = self.params.body_type != BodyType::None;
-        let keeps_body = unpacks || test.hook.as_ref().is_some_and(|hook| hook.reads_body(request));
+        let decompresses = self.params.body_type != BodyType::None;
+        let keeps_body = decompresses || test.hook.as_ref().is_some_and(|hook| hook.reads_body(request));
         let (sender, receiver) = oneshot::channel();
         let job = Job {
             request: outgoing,
             client: connection.client.clone(),
-            reading: Reading { keeps_body, unpacks, follows_redirect: self.params.redirects > 0 },
+            body_policy: BodyPolicy { keeps_body, decompresses, follows_redirect: self.params.redirects > 0 },
             is_blocking: self.params.is_blocking,
             not_before,
-            departure: None,
+            sync_handle: None,
             caller: Caller(sender, std::thread::current()),
         };
         self.pending = Some((receiver, connection));
@@ -163,19 +165,19 @@ impl Transfer {
         }
     }
 
-    fn fail(&mut self, test: &Test, error: NoResponse) {
+    fn fail(&mut self, test: &Test, error: RequestError) {
         self.reply = error.into();
-        if self.reply.error_code() != NoResponse::INVALID_URL {
+        if self.reply.error_code() != RequestError::INVALID_URL {
             self.record(test, None);
         }
     }
 
-    /// Counts the reply. There is no request if it could not be sent.
+    /// Records the reply's metrics. `request` is `None` if it could not be sent.
     fn record(&self, test: &Test, request: Option<&Request>) {
         let Self { params, reply, .. } = self;
         let status = reply.status.to_string();
         let code = reply.error_code().to_string();
-        let url = with_stars(&params.url);
+        let url = redact_credentials(&params.url);
         let name = params.name().unwrap_or(&url);
         let is_expected = params.expected.as_ref().map(|expected| is_expected(expected, reply.status));
         let mut tags = Vec::with_capacity(params.tags.len() + 8);
@@ -219,7 +221,7 @@ impl Transfer {
             .update(|[sent, received]| [sent + request.map_or(0, size_of), received + reply.size]);
 
         let error = reply.error.as_ref().map_or("unexpected status", |error| &error.text);
-        let ended = Ended {
+        let ended = FinishedRequest {
             method: &params.method,
             name: params.name(),
             url: request.map(|request| &request.url),
@@ -231,8 +233,8 @@ impl Transfer {
     }
 }
 
-/// Hides the user and the password of a URL, as k6 does in its tags.
-fn with_stars(url: &str) -> Cow<'_, str> {
+/// Redacts a URL's user and password, as k6 does in its tags.
+fn redact_credentials(url: &str) -> Cow<'_, str> {
     let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at + 3));
     match rest.split(['/', '?', '#']).next().and_then(|authority| authority.rfind('@')) {
         Some(at) => {
@@ -243,7 +245,7 @@ fn with_stars(url: &str) -> Cow<'_, str> {
     }
 }
 
-/// Returns the bytes of a request in HTTP/1.1, with the two headers that the client adds.
+/// Returns a request's size in HTTP/1.1, including the two headers that the client adds.
 fn size_of(Request { method, url, headers, body }: &Request) -> usize {
     let host_and_path = url.as_str().len() - url.scheme().len() - "://".len();
     let fixed = "  HTTP/1.1\r\nHost: \r\nAccept: */*\r\n".len();

@@ -1,4 +1,4 @@
-//! [`Params`]: what a script has asked for, and the single request that follows from it.
+//! [`Params`]: builds an HTTP request from a script's arguments, and applies redirects.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use percent_encoding::percent_decode_str;
 use reqwest::header::{self, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Method, Url};
 
-use crate::http::{Expected, Jar, NoResponse, Reply, Request};
+use crate::http::{Expected, Jar, Reply, Request, RequestError};
 use crate::outbox::Outbox;
 
-/// What the script has asked for. A redirect changes it.
+/// The script's request parameters. Following a redirect updates them.
 pub(crate) struct Params {
     pub(crate) method: String,
     pub(crate) url: String,
@@ -28,13 +28,13 @@ pub(crate) struct Params {
     pub(crate) throws: bool,
     pub(crate) is_blocking: bool,
     /// Why the request cannot be made. k6 does not count such a request.
-    pub(crate) mistake: Option<NoResponse>,
+    pub(crate) argument_error: Option<RequestError>,
 }
 
 pub(crate) struct Cookie {
     pub(crate) name: String,
     pub(crate) value: String,
-    /// Whether it hides a cookie of this name in the jar.
+    /// Whether it overrides a cookie of this name in the jar.
     pub(crate) replaces: bool,
 }
 
@@ -59,21 +59,21 @@ impl Params {
         self.tags.iter().rfind(|tag| tag.0 == name).map(|tag| tag.1.as_str())
     }
 
-    pub(super) fn request(&self, outbox: &Outbox) -> Result<Request, NoResponse> {
+    pub(super) fn request(&self, outbox: &Outbox) -> Result<Request, RequestError> {
         let mut url = match outbox.parse_url(&self.url) {
             Ok(url) if matches!(url.scheme(), "http" | "https") => url,
             Err(error) if self.url.contains("://") => {
-                return Err(NoResponse::new(NoResponse::INVALID_URL, format!("invalid URL: {error}")));
+                return Err(RequestError::new(RequestError::INVALID_URL, format!("invalid URL: {error}")));
             }
             _ => {
-                return Err(NoResponse::other(
+                return Err(RequestError::other(
                     "unsupported protocol scheme: a URL starts with http:// or https://",
                 ));
             }
         };
-        let method: Method = self.method.parse().map_err(NoResponse::other)?;
+        let method: Method = self.method.parse().map_err(RequestError::other)?;
         let mut headers = HeaderMap::new();
-        let login = take_login(&mut url);
+        let login = take_basic_auth(&mut url);
         let cookies = self.cookie_header(&url);
         let all = (login.as_deref().map(|login| ("authorization", login)).into_iter())
             .chain(self.headers.iter().map(|(name, value)| (name.as_str(), value.as_str())))
@@ -83,8 +83,8 @@ impl Params {
             let header =
                 HeaderName::try_from(name).ok().zip(HeaderValue::from_str(value.trim_matches(' ')).ok());
             let (name, value) =
-                header.ok_or_else(|| NoResponse::other(format!("invalid header {name:?}")))?;
-            headers.try_insert(name, value).map_err(NoResponse::other)?;
+                header.ok_or_else(|| RequestError::other(format!("invalid header {name:?}")))?;
+            headers.try_insert(name, value).map_err(RequestError::other)?;
         }
         headers.remove(header::CONTENT_LENGTH);
         if !self.body.is_empty() || matches!(method, Method::POST | Method::PUT | Method::PATCH) {
@@ -113,7 +113,7 @@ impl Params {
             self.method = "GET".to_owned();
             self.body = Bytes::new();
         }
-        // Credentials are for the host that the script has named.
+        // Do not leak credentials to another host.
         if to.host() != from.host() {
             let is_private =
                 |name: &str| matches!(&*name.to_lowercase(), "authorization" | "cookie" | "host");
@@ -129,7 +129,7 @@ impl Params {
 }
 
 /// Removes user and password from a URL, and returns them as the value of `Authorization`.
-fn take_login(url: &mut Url) -> Option<String> {
+fn take_basic_auth(url: &mut Url) -> Option<String> {
     if url.username().is_empty() && url.password().is_none() {
         return None;
     }
