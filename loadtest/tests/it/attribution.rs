@@ -1,5 +1,5 @@
-//! The comparison credits a protection only with what it has done: shops whose lock is broken or missing, or
-//! that have no faults.
+//! A comparison credits a protection only with what it did. These shops have a broken or missing lock, or
+//! have fault injection disabled.
 
 use std::path::Path;
 
@@ -12,14 +12,14 @@ use crate::{for_each_at_once, has_row, loadtest, report};
 
 const SMALL: &str = "compare --capacity 5 --buyers 20 --rounds 1 --no-storm";
 
-/// A shop of separate programs, with two instances of each service.
-struct Programs {
+/// A shop that runs as separate processes, with two instances of each service.
+struct MultiProcessShop {
     door: String,
     running: Vec<Program>,
     folder: TempDir,
 }
 
-impl Programs {
+impl MultiProcessShop {
     /// `flags` returns more flags for an instance of a service, from the URLs of two lock clusters with one
     /// node each.
     async fn start(flags: impl Fn(&str, usize, &[String]) -> String) -> Self {
@@ -57,8 +57,8 @@ impl Programs {
         shop
     }
 
-    /// An instance refuses to work beside one with another lock cluster, which it finds through a file. These
-    /// tests need a lock that is broken in this way, so they delete the file.
+    /// A marker file stops instances from sharing a database while using different lock clusters. These tests
+    /// need exactly that misconfiguration, so they delete the file.
     async fn forget_lock_cluster(&self, service: &str) {
         let file = self.folder.path().join(format!("{service}.db-lock-cluster"));
         let delete = async || std::fs::remove_file(&file).ok();
@@ -90,12 +90,12 @@ fn side(out: &Path, experiment: usize, setting: &str) -> Value {
 
 /// Runs an experiment on a shop whose instances lock in different clusters, and checks that the lock of this
 /// service fails.
-async fn the_lock_alone_fails(service: &str, experiment: &str, damage: &str) -> Programs {
+async fn the_lock_alone_fails(service: &str, experiment: &str, damage: &str) -> MultiProcessShop {
     let shop =
-        Programs::start(|_, at, clusters| format!("--enable-faults --lock-urls {}", clusters[at])).await;
-    // Billing has no breakpoint, and the buyers of a comparison name none. With this delay, each of the 20
-    // buyers is nearly certain to meet another request between its read and its write, and one such meeting
-    // is enough.
+        MultiProcessShop::start(|_, at, clusters| format!("--enable-faults --lock-urls {}", clusters[at]))
+            .await;
+    // Billing has no breakpoint, and a comparison's buyers set none. With this delay, each of the 20 buyers
+    // almost certainly overlaps another request between its read and its write, and one overlap is enough.
     let point = format!("{}/v1/faults/{service}.critical-section", shop.door);
     let armed = testkit::http_client().put(point).json(&json!({ "effect": "delay=200ms" })).send().await;
     armed.unwrap().error_for_status().unwrap();
@@ -106,12 +106,13 @@ async fn the_lock_alone_fails(service: &str, experiment: &str, damage: &str) -> 
         let alone = &side(shop.folder.path(), 0, "raft-unfenced")["rounds"][0];
         let mut have_met = alone[damage] != 0 || alone["refused_writes"][service].as_u64() > Some(0);
         if service == "inventory" {
-            // The fence of the money needs the tokens of one cluster. Inventory's version does not.
+            // Fencing in checkout and billing needs tokens from one cluster. Inventory's version check does
+            // not.
             let checked = &side(shop.folder.path(), 0, "raft")["rounds"][0];
             assert_eq!(checked["oversold"], 0);
             have_met &= checked["refused_writes"][service].as_u64() > Some(0);
         }
-        // The report lacks this count if an instance has sent its metrics late.
+        // The report lacks this count if an instance served its metrics late.
         let has_counters = alone["refused_writes"][service].is_u64();
         (have_met && has_counters).then_some(ended)
     })
@@ -119,7 +120,9 @@ async fn the_lock_alone_fails(service: &str, experiment: &str, damage: &str) -> 
 
     let alone = side(shop.folder.path(), 0, "raft-unfenced");
     let count = alone["rounds"][0][damage].as_i64().unwrap();
-    assert_eq!((status, &alone["verdict"], count > 0), (Some(1), &json!("fail"), true));
+    assert_eq!(status, Some(1));
+    assert_eq!(alone["verdict"], json!("fail"));
+    assert!(count > 0);
     assert_eq!(alone["rounds"][0]["refused_writes"][service], 0, "no check has helped the lock");
     assert!(text.lines().any(|line| line.contains(service) && line.contains(&format!(" {count} fail "))));
     shop
@@ -148,24 +151,26 @@ async fn the_lock_alone_fails_in_billing_if_its_instances_lock_in_different_clus
 #[thorough::only]
 #[tokio::test]
 async fn a_service_without_a_lock_cluster_is_not_counted_as_a_lock() {
-    let shop = Programs::start(|service, _, clusters| match service {
+    let shop = MultiProcessShop::start(|service, _, clusters| match service {
         "billing" => "--enable-faults".to_owned(),
         _ => format!("--enable-faults --lock-urls {}", clusters[0]),
     })
     .await;
     let (_, text) = shop.compare("--experiments delivered-twice,leader-fails").await;
     assert!(text.contains("raft: this shop has no lock cluster of three"), "{text}");
-    assert!(has_row(&text, "skipped raft-unfenced") && has_row(&text, "skipped raft"), "{text}");
+    assert!(has_row(&text, "skipped raft-unfenced"), "{text}");
+    assert!(has_row(&text, "skipped raft"), "{text}");
     assert!(text.contains("did not use the charge strategy raft-unfenced"));
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_shop_without_faults_skips_the_experiments_that_need_one() {
-    let shop = Programs::start(|_, _, clusters| format!("--lock-urls {}", clusters[0])).await;
+    let shop = MultiProcessShop::start(|_, _, clusters| format!("--lock-urls {}", clusters[0])).await;
     let (status, text) = shop.compare("--experiments delivered-twice,paused-holder,leader-fails").await;
     let details = text.split_once("The shop cannot run any of these experiments.").unwrap().0;
-    assert_eq!((status, details.matches(": this shop does not allow faults").count()), (Some(3), 7));
+    assert_eq!(status, Some(3));
+    assert_eq!(details.matches(": this shop does not allow faults").count(), 7);
     assert!(has_row(&text, "a lock holder is paused – skipped skipped –"), "{text}");
     assert!(!text.contains("did not respond"), "{text}");
 }
@@ -173,11 +178,12 @@ async fn a_shop_without_faults_skips_the_experiments_that_need_one() {
 #[thorough::only]
 #[tokio::test]
 async fn an_instance_that_has_stopped_is_named() {
-    let mut shop = Programs::start(|_, _, clusters| format!("--lock-urls {}", clusters[0])).await;
+    let mut shop = MultiProcessShop::start(|_, _, clusters| format!("--lock-urls {}", clusters[0])).await;
     // The last program is the front door, and the one before it an instance of checkout.
     drop(shop.running.remove(shop.running.len() - 2));
     let (_, text) = shop.compare("--strategies atomic").await;
-    assert!(crate::says(&text, "of the shop did not respond: ") && crate::says(&text, "checkout at http"));
+    assert!(crate::says(&text, "of the shop did not respond: "));
+    assert!(crate::says(&text, "checkout at http"));
 }
 
 #[tokio::test]
@@ -188,14 +194,15 @@ async fn a_shop_without_breakpoints_and_metrics_gives_no_result_for_them() {
         toy.base()
     );
     let (status, text) = loadtest(&words, out.path()).await;
-    assert_eq!((status, text.contains("too old to partition its leader")), (Some(0), true));
+    assert_eq!(status, Some(0));
+    assert!(text.contains("too old to partition its leader"));
     assert_eq!(side(out.path(), 1, "raft")["verdict"], "skipped");
     assert!(text.contains("too old to pause a lock holder"));
     assert!(has_row(&text, "20 buyers want 5 seats inventory – – 0 unknown"), "{text}");
 }
 
 #[tokio::test]
-async fn buyers_who_do_not_compete_are_no_evidence() {
+async fn a_comparison_without_contention_does_not_pass() {
     let cases = [
         ("--buyers 1 --capacity 1", 2, "1 buyer wants 1 seat inventory – – unknown"),
         ("--buyers 3 --capacity 1 --events 3", 2, "3 buyers want 3 seats inventory – – unknown"),
@@ -206,7 +213,8 @@ async fn buyers_who_do_not_compete_are_no_evidence() {
         let words =
             format!("compare --strategies raft --rounds 1 --no-storm {buyers} --target {}", toy.base());
         let (exit, text) = loadtest(&words, out.path()).await;
-        assert_eq!((exit, has_row(&text, row)), (Some(status), true), "{buyers}");
+        assert_eq!(exit, Some(status), "{buyers}");
+        assert!(has_row(&text, row), "{buyers}");
     })
     .await;
 }

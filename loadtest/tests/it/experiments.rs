@@ -1,6 +1,6 @@
-//! The experiments show their effect, and each figure means what it says.
+//! Each experiment shows its intended effect, and reports correct counts.
 
-use crate::stalls::{BROKEN_PROMISE, repeat_until_contested};
+use crate::stalls::{INVARIANT_VIOLATED, repeat_until_contested};
 use crate::toy::{Defect, LINE_UP_TIMEOUT, ToyShop};
 use crate::{command, for_each_at_once, has_row, loadtest, report};
 
@@ -10,8 +10,8 @@ async fn a_lost_reply_and_a_paused_holder_do_damage_only_without_their_protectio
     let out = tempfile::tempdir().unwrap();
     let mut command =
         command("compare --experiments lost-reply,paused-holder --buyers 2 --rounds 1", out.path());
-    // The shop of a comparison must not take this from the environment: the paused holder would keep its lock
-    // for minutes.
+    // The comparison's shop must not inherit this variable, or the paused holder would keep its lock for
+    // minutes.
     let (status, text) = repeat_until_contested(command.env("SESSION_TTL_MS", "300000")).await;
     assert_eq!(status, Some(0));
     let report = report(out.path());
@@ -21,29 +21,29 @@ async fn a_lost_reply_and_a_paused_holder_do_damage_only_without_their_protectio
     assert!(charged_twice >= 2, "{text}");
     for (at, damage, count) in [(0, "double_charged", charged_twice), (1, "oversold", 1)] {
         let [open, guarded] = [0, 1].map(|side| &report["experiments"][at]["sides"][side]["rounds"][0]);
-        assert_eq!((&open["verdict"], &open[damage]), (&"race reproduced".into(), &count.into()));
-        assert_eq!((&guarded["verdict"], &guarded[damage]), (&"pass".into(), &0.into()));
+        assert_eq!(open["verdict"], "race reproduced");
+        assert_eq!(open[damage], count);
+        assert_eq!(guarded["verdict"], "pass");
+        assert_eq!(guarded[damage], 0);
     }
     assert!(has_row(&text, "a lock holder is paused inventory – 1 0"), "{text}");
     let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
     // The sections have the order of the table.
     let (paused_holder, lost_reply) =
         page.split_once("What prevents a second charge after a lost reply?").unwrap();
-    assert!(
-        lost_reply.contains(&format!("{charged_twice} extra charges were made"))
-            && !lost_reply.contains("race reproduced")
-    );
+    assert!(lost_reply.contains(&format!("{charged_twice} extra charges were made")));
+    assert!(!lost_reply.contains("race reproduced"));
     assert!(paused_holder.contains("No. With the lock alone, 1 seat was oversold."));
 }
 
-/// Whether a shop was so overloaded that a buyer of a comparison has given up.
+/// Whether the shop was so overloaded that a buyer gave up.
 fn has_unserved_buyers(report: &serde_json::Value) -> bool {
     let experiments = report["experiments"].as_array().unwrap();
     let mut sides = experiments.iter().flat_map(|experiment| experiment["sides"].as_array().unwrap());
     sides.any(|side| side["rounds"][0]["unserved"].as_u64() > Some(0))
 }
 
-/// Nothing helps the races about money here: a comparison must show them by itself.
+/// No delay widens the double-charge races here: a comparison must reproduce them unaided.
 #[thorough::only]
 #[tokio::test]
 async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
@@ -55,11 +55,12 @@ async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
         let status = output.status.code();
         let text = String::from_utf8(output.stdout).unwrap();
         eprintln!("{text}");
-        (status == BROKEN_PROMISE || !has_unserved_buyers(&report(out.path()))).then_some((status, text))
+        (status == INVARIANT_VIOLATED || !has_unserved_buyers(&report(out.path()))).then_some((status, text))
     })
     .await;
     assert_eq!(status, Some(0), "{text}");
-    assert!(text.lines().count() <= 110 && !text.contains("launched"), "{text}");
+    assert!(text.lines().count() <= 110, "{text}");
+    assert!(!text.contains("launched"), "{text}");
     let (report, page) =
         (report(out.path()), std::fs::read_to_string(out.path().join("report.html")).unwrap());
     let expected = [
@@ -83,7 +84,8 @@ async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
         let [open, guarded] = if at < 3 { ["none", "raft"] } else { ["fresh", "stable"] }.map(round);
         if at < 3 {
             let alone = round("raft-unfenced");
-            assert_eq!((&alone[damage], &alone["verdict"]), (&0.into(), &"pass".into()), "{differs}");
+            assert_eq!(alone[damage], 0, "{differs}");
+            assert_eq!(alone["verdict"], "pass", "{differs}");
         }
         assert!(open[damage].as_i64().unwrap() > 0, "{differs}");
         assert_eq!(open["verdict"], "race reproduced", "{differs}");
@@ -114,7 +116,8 @@ async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
     for row in ["30 buyers want 5 seats", "30 buyers click twice", "30 payments sent twice, fresh keys"] {
         let cells: Vec<_> =
             end.lines().find(|line| line.contains(row)).unwrap().split_whitespace().rev().collect();
-        assert!(cells[..3] == ["0"; 3] && cells[3].parse::<u32>().unwrap() > 0, "{row}: {text}");
+        assert_eq!(cells[..3], ["0"; 3], "{row}: {text}");
+        assert!(cells[3].parse::<u32>().unwrap() > 0, "{row}: {text}");
     }
 }
 
@@ -156,10 +159,8 @@ async fn a_503_is_an_error_for_the_thresholds_of_the_script_and_of_the_flag() {
     let (status, text) = loadtest(&words, out.path()).await;
     assert_eq!(status, Some(2), "a sale that has served no buyer is unknown, which outweighs a threshold");
     assert!(text.contains("no buyer got a ticket or a final rejection"), "{text}");
-    assert!(
-        text.contains("missed: error-rate < 1, it was 100")
-            && text.contains("missed: error-rate<2, it was 100")
-    );
+    assert!(text.contains("missed: error-rate < 1, it was 100"));
+    assert!(text.contains("missed: error-rate<2, it was 100"));
     assert!(text.contains("charge strategy unique"));
 }
 
@@ -171,7 +172,8 @@ async fn goose_opens_a_controller_only_if_it_is_asked_to() {
         let words = format!("sale --users 1 --iterations 1 --host {}{flag}", toy.base());
         let (status, text) =
             crate::run(crate::command(&words, out.path()).env("RUST_LOG", "goose::controller=info")).await;
-        assert_eq!((status, text.to_lowercase().contains("telnet")), (Some(0), is_open));
+        assert_eq!(status, Some(0));
+        assert_eq!(text.to_lowercase().contains("telnet"), is_open);
     })
     .await;
 }
@@ -197,6 +199,8 @@ async fn throughput_sends_no_key_twice() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
     let words = "throughput --clients 1 --rounds 1 --seconds 200ms --strategies raft --measure latency,sales";
     let (status, text) = loadtest(&format!("{words} --target {}", toy.base()), out.path()).await;
-    assert_eq!((status, toy.replays()), (Some(0), 0));
-    assert!(text.contains("sales per second") && !text.contains("not counted"));
+    assert_eq!(status, Some(0));
+    assert_eq!(toy.replays(), 0);
+    assert!(text.contains("sales per second"));
+    assert!(!text.contains("not counted"));
 }

@@ -1,4 +1,4 @@
-//! The experiment in which the lock's leader fails, and what a terminal shows of a comparison.
+//! The leader failover experiment, and a comparison's terminal output.
 
 use std::process::Stdio;
 
@@ -16,7 +16,7 @@ async fn start() -> (Target, String) {
     (target, words)
 }
 
-/// Waits until a member is cut off, or until none is.
+/// Waits until a member is partitioned, or until none is if `is_wanted` is false.
 async fn wait_for_cut(shop: &Shop, is_wanted: bool) {
     eventually(DEADLINE, &format!("a member is cut off: {is_wanted}"), async || {
         let faults: Value =
@@ -45,7 +45,8 @@ async fn a_sale_and_a_held_lock_survive_an_election_and_the_old_leader_is_reconn
     let experiment = &report(out.path())["experiments"][0];
     let (seen, round) = (&experiment["failover"], &experiment["sides"][0]["rounds"][0]);
     assert!(seen["elected"]["term"].as_u64().unwrap() > seen["cut"]["term"].as_u64().unwrap());
-    assert!(seen["seats_left"].as_i64() >= Some(20) && round["goose_requests"].as_u64() >= Some(120));
+    assert!(seen["seats_left"].as_i64() >= Some(20));
+    assert!(round["goose_requests"].as_u64() >= Some(120));
     let held = &experiment["sides"][1]["rounds"][0];
     assert_eq!(held["charge_strategy"], "unique");
     assert_eq!(held["sold"], 1);
@@ -79,7 +80,7 @@ async fn a_session_that_ends_during_the_election_leaves_the_held_lock_untested()
 #[tokio::test]
 async fn a_comparison_that_is_killed_leaves_no_member_cut_off() {
     let ((target, words), out) = (start().await, tempfile::tempdir().unwrap());
-    // If this test is too slow to see the cut of one comparison, it starts another one.
+    // Start another comparison if this test was too slow to observe the partition.
     loop {
         let mut run =
             command(&words, out.path()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
@@ -111,14 +112,12 @@ async fn a_terminal_gets_one_screen_with_the_reason_of_a_failure() {
     };
     let ((status, brief), (_, details)) = tokio::join!(shown(""), shown("--details"));
     assert_eq!(status, Some(1));
-    assert!(
-        brief.contains("violated an invariant in \"20 buyers want 5 seats\"")
-            && brief.contains("fail (20 buyers want 5 seats): I")
-    );
-    assert!(
-        brief[brief.find("The shop violated").unwrap()..].lines().count() <= 23
-            && !brief.contains("Build profiles")
-    );
-    assert!(has_row(&brief, "20 buyers want 5 seats") && brief.contains("report.html"));
-    assert!(!brief.contains("verdict") && has_row(&details, "fail raft 20 15"));
+    assert!(brief.contains("violated an invariant in \"20 buyers want 5 seats\""));
+    assert!(brief.contains("fail (20 buyers want 5 seats): I"));
+    assert!(brief[brief.find("The shop violated").unwrap()..].lines().count() <= 23);
+    assert!(!brief.contains("Build profiles"));
+    assert!(has_row(&brief, "20 buyers want 5 seats"));
+    assert!(brief.contains("report.html"));
+    assert!(!brief.contains("verdict"));
+    assert!(has_row(&details, "fail raft 20 15"));
 }

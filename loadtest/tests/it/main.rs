@@ -1,4 +1,4 @@
-//! The program `loadtest` with real shops, and with toy shops that break one promise each.
+//! Runs the `loadtest` binary against real shops, and against mock shops with one defect each.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "the test harness captures it")]
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
 
@@ -30,7 +30,8 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use toy::{Defect, ToyShop};
 
-/// `loadtest` with these words, and with a folder for its reports.
+/// Builds a `loadtest` command from space-separated arguments. It runs in `out`, and writes its reports
+/// there.
 fn command(words: &str, out: &Path) -> Command {
     let mut command = testkit::command(env!("CARGO_BIN_EXE_loadtest"));
     command.args(words.split(' ')).env("LOADTEST_OUT", out).current_dir(out).kill_on_drop(true);
@@ -50,7 +51,7 @@ fn report(out: &Path) -> serde_json::Value {
     serde_json::from_slice(&std::fs::read(out.join("report.json")).unwrap()).unwrap()
 }
 
-/// Returns the exit status, and all that the program has printed.
+/// Returns the exit status, and stdout followed by stderr.
 async fn run(command: &mut Command) -> (Option<i32>, String) {
     let Output { status, stdout, stderr } = command.output().await.unwrap();
     let text = format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
@@ -88,7 +89,7 @@ fn says(text: &str, words: &str) -> bool {
 #[tokio::test]
 async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_network() {
     let out = tempfile::tempdir().unwrap();
-    // The delay makes buyers meet even on a busy machine, where they arrive far apart.
+    // The delay makes buyers overlap even on a busy machine, where they arrive far apart.
     let words = "compare --strategies none,raft,atomic --capacity 10 --buyers 60 --rounds 1 --widen-ms 100";
     // The shop could not start if it used this variable.
     let (status, text) =
@@ -99,7 +100,8 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     let sold = report(out.path())["strategies"][0]["rounds"][0]["sold"].take();
     let happened: &str =
         &format!("Without a lock, the shop sold {sold} tickets for 10 seats; with the lock and check, 10.");
-    assert!(says(&text, happened) && !text.contains("race reproduced"), "{text}");
+    assert!(says(&text, happened), "{text}");
+    assert!(!text.contains("race reproduced"), "{text}");
     let report = report(out.path());
     assert_eq!(report["strategies"][0]["verdict"], "race reproduced", "programs know this word");
     assert_eq!(report["experiments"].as_array().unwrap().len(), 1, "--strategies asks for the last tickets");
@@ -112,11 +114,16 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     assert_eq!(report["timelines"][0]["sales"][0]["read_ms"], 0.0);
     let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
     let at = |text| page.find(text).unwrap();
-    assert!(at("with goose</h1>") < at("Without the lock") && at("With the lock") < at(happened));
-    assert!(at("Result: PASS") < at("<table") && at("<table") < at("how many were sold"));
+    assert!(at("with goose</h1>") < at("Without the lock"));
+    assert!(at("With the lock") < at(happened));
+    assert!(at("Result: PASS") < at("<table"));
+    assert!(at("<table") < at("how many were sold"));
     assert!(at(happened) < at("Result: PASS"));
-    assert!(at("<table") < at("What differs") && page.contains("overlap because atomic takes no lock"));
-    assert!(page.contains("read a stale value") && !page.contains("http") && !page.contains("<script"));
+    assert!(at("<table") < at("What differs"));
+    assert!(page.contains("overlap because atomic takes no lock"));
+    assert!(page.contains("read a stale value"));
+    assert!(!page.contains("http"));
+    assert!(!page.contains("<script"));
     let waiting = &page[at("Time until a ticket")..];
     let has_bar = ["none", "raft", "atomic"].map(|name| waiting.contains(&format!("<strong>{name}<")));
     assert_eq!(has_bar, [false, true, true], "beside none, which sells more, the lock would look fast");
@@ -164,14 +171,14 @@ async fn a_sale_prints_the_metrics_of_goose_once_unless_an_option_says_otherwise
 }
 
 #[tokio::test]
-async fn a_broken_promise_gives_status_1() {
+async fn a_violated_invariant_gives_status_1() {
     let (status, text) = compare_toy(Some(Defect::SellsForever)).await;
     assert_eq!(status, Some(1));
     assert!(has_row(&text, "fail raft 20 15"), "{text}");
 }
 
 #[tokio::test]
-async fn missing_answers_give_status_2() {
+async fn missing_responses_give_status_2() {
     let (status, text) = compare_toy(Some(Defect::ClosesConnections)).await;
     assert_eq!(status, Some(2));
     assert!(text.contains("20 of 20 requests got no response"), "{text}");
@@ -182,7 +189,8 @@ async fn missing_answers_give_status_2() {
 async fn nothing_to_run_gives_status_3() {
     let (status, text) = compare_toy(Some(Defect::HasNoSuchStrategy)).await;
     assert_eq!(status, Some(3));
-    assert!(has_row(&text, "skipped raft") && text.contains("\nraft: strategy-unavailable"), "{text}");
+    assert!(has_row(&text, "skipped raft"), "{text}");
+    assert!(text.contains("\nraft: strategy-unavailable"), "{text}");
     let (status, text) = loadtest("compare --strategies mutex", Path::new("/")).await;
     assert_eq!(status, Some(3));
     assert!(text.contains("known names are none, process"), "{text}");
@@ -207,7 +215,8 @@ async fn a_missed_threshold_gives_status_4() {
         let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
         let words = "compare --strategies raft --buyers 5 --rounds 1 --max-p99-ms 0.001 --target";
         let (status, text) = loadtest(&format!("{words} {}", toy.base()), out.path()).await;
-        assert!(status == Some(4) && text.contains("too slow"), "{text}");
+        assert_eq!(status, Some(4), "{text}");
+        assert!(text.contains("too slow"), "{text}");
     };
     tokio::join!(sale("sold == 0"), sale("p99 < 0.001"), compare);
 }

@@ -65,7 +65,7 @@ async fn with_stalled_outputs_a_comparison_writes_its_report_and_waits_for_the_r
         eventually(DEADLINE, "the report", async || page().contains("</footer>").then_some(())).await;
         let mut text = String::new();
         if signal.is_none() {
-            // A pager, whose user needs longer than the exit waits for a log.
+            // Simulate a pager whose user takes longer than the timeout for flushing logs at exit.
             tokio::time::sleep(Duration::from_secs(4)).await;
             reader.read_to_string(&mut text).await.unwrap();
         }
@@ -75,7 +75,8 @@ async fn with_stalled_outputs_a_comparison_writes_its_report_and_waits_for_the_r
         tokio::join!(compare(None), compare(Some("TERM")), compare(Some("INT")));
     assert_eq!([read.0, terminated.0, interrupted.0], [Some(0), Some(3), Some(3)]);
     let at = |part| read.1.find(part).unwrap();
-    assert!(at("round 1/") < at("wrote ") && at("wrote ") < at("Version "), "the order is kept: {}", read.1);
+    assert!(at("round 1/") < at("wrote "), "the order is kept: {}", read.1);
+    assert!(at("wrote ") < at("Version "), "the order is kept: {}", read.1);
 }
 
 #[tokio::test]
@@ -95,7 +96,7 @@ async fn a_slow_reader_gets_every_line() {
     write_script(out.path(), 1_000);
     let mut run = start("run --quiet log.js", out.path(), Stdio::null(), Stdio::piped());
     let (mut reader, mut log, mut piece) = (run.stderr.take().unwrap(), Vec::new(), [0; 8192]);
-    // About 5 s in all, which is longer than the exit waits for a reader that has stalled.
+    // About 5 s in total, which exceeds the exit timeout for a stalled reader.
     while let read @ 1.. = reader.read(&mut piece).await.unwrap() {
         log.extend(&piece[..read]);
         tokio::time::sleep(Duration::from_millis(40)).await;

@@ -1,4 +1,4 @@
-//! Each report with speeds names the build profiles of the shop and of the load test.
+//! Every report with timings names the build profiles of the shop and the load test.
 
 use std::path::Path;
 
@@ -25,7 +25,7 @@ pub(crate) fn names(text: &str, shops: &str) -> bool {
 /// purchase, and that can get a 503 during an election.
 async fn measure(command: &mut tokio::process::Command) -> Option<String> {
     let (status, text) = run(command).await;
-    assert_ne!(status, crate::stalls::BROKEN_PROMISE, "{text}");
+    assert_ne!(status, crate::stalls::INVARIANT_VIOLATED, "{text}");
     (!text.contains("buyers was served")).then_some(text)
 }
 
@@ -35,7 +35,8 @@ async fn a_shop_that_does_not_name_its_profile_is_unknown() {
     let words = "compare --strategies raft --capacity 2 --buyers 5 --rounds 1 --no-storm --target";
     let (_, text) = loadtest(&format!("{words} {}", toy.base()), out.path()).await;
     let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
-    assert!(names(&text, "shop unknown") && names(&page, "shop unknown"));
+    assert!(names(&text, "shop unknown"));
+    assert!(names(&page, "shop unknown"));
     assert_eq!(report(out.path())["profiles"], serde_json::json!({ "shop": "unknown", "loadtest": own() }));
 }
 
@@ -52,10 +53,10 @@ async fn throughput_names_the_profile_of_each_side() {
 
 #[thorough::only]
 #[tokio::test]
-async fn each_round_of_a_comparison_has_a_new_shop_and_the_ratio_has_its_error() {
+async fn throughput_starts_a_new_shop_per_round_and_shows_an_error_margin() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
     let (shop, starts) = (testkit::binary("last-ticket"), out.path().join("starts"));
-    // A shell writes the file: one that this process has open for writing cannot be started.
+    // Let a shell write the file: executing it fails (`ETXTBSY`) while this process has it open for writing.
     let write = format!(
         "printf '%s\\n' '#!/bin/sh' 'echo >>starts' 'exec {shop:?} \"$@\"' >counted; chmod +x counted"
     );

@@ -1,4 +1,4 @@
-//! `loadtest` among proxies, passwords and signals.
+//! How `loadtest` handles signals, proxy and other environment variables, and passwords in URLs.
 
 use std::process::Stdio;
 
@@ -70,7 +70,8 @@ async fn a_run_that_is_cut_short_gives_status_3() {
 async fn a_list_of_transactions_needs_no_shop() {
     let out = tempfile::tempdir().unwrap();
     let (status, text) = loadtest("sale --list --database-url unknown://", out.path()).await;
-    assert_eq!((status, text.contains("buy a ticket")), (Some(0), true));
+    assert_eq!(status, Some(0));
+    assert!(text.contains("buy a ticket"));
 }
 
 #[tokio::test]
@@ -87,7 +88,8 @@ async fn buyers_need_no_scheme_and_no_certificates_use_no_proxy_and_show_no_pass
         command.envs(["HTTP_PROXY", "http_proxy", "ALL_PROXY"].map(|name| (name, &proxy_url)));
         command.env("SSL_CERT_FILE", "/dev/null").env("SSL_CERT_DIR", out.path());
         let (status, text) = run(&mut command).await;
-        assert_eq!((status, text.contains("hunter2")), (Some(0), false), "{words}");
+        assert_eq!(status, Some(0), "{words}");
+        assert!(!text.contains("hunter2"), "{words}");
     }
     assert!(proxy.accept().is_err(), "the proxy has got a connection");
     for file in ["sale.html", "report.html", "report.json"] {
@@ -101,10 +103,9 @@ async fn an_error_of_goose_names_the_flags() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
     let (status, text) =
         loadtest(&format!("sale --iterations 1 --run-time 1s --host {}", toy.base()), out.path()).await;
-    assert_eq!(
-        (status, text.contains("`--run-time`"), text.contains("InvalidOption")),
-        (Some(3), true, false)
-    );
+    assert_eq!(status, Some(3));
+    assert!(text.contains("`--run-time`"));
+    assert!(!text.contains("InvalidOption"));
 }
 
 #[thorough::only]
@@ -121,7 +122,8 @@ async fn a_variable_of_another_project_is_named_or_ignored() {
         let mut command = command(words, out.path());
         command.env(variable, format!("{scheme}://me:hunter2@127.0.0.1:{port}")).env("PUBLIC_URL", "/app");
         let (status, text) = run(&mut command).await;
-        assert!(matches!(status, Some(0 | 2)) && !text.contains("hunter2"), "{words}");
+        assert!(matches!(status, Some(0 | 2)), "{words}");
+        assert!(!text.contains("hunter2"), "{words}");
         assert_eq!(text.contains(&format!("environment variable {variable}")), is_named, "{words}");
     }
 }

@@ -1,8 +1,8 @@
-//! Helpers for runs that a stall of the machine can disturb.
+//! Retry helpers for runs that a machine stall can disturb.
 //!
-//! After a stall, a buyer may no longer wait for a rival, and a real shop may answer 503 during an election.
-//! `loadtest` then says correctly that it has tested nothing. These helpers repeat such a run if the stall
-//! was measured, but never one that has found a broken promise.
+//! After a stall, a buyer may stop waiting for a rival, and a real shop may return 503 during an election.
+//! `loadtest` then correctly reports that it tested nothing. These helpers repeat such a run if a stall was
+//! detected, but never one that found a violated invariant.
 
 use std::time::Instant;
 
@@ -14,8 +14,8 @@ use tokio::process::Command;
 
 use crate::{run, says};
 
-/// The exit status for a broken promise.
-pub(crate) const BROKEN_PROMISE: Option<i32> = Some(1);
+/// The exit status for a violated invariant.
+pub(crate) const INVARIANT_VIOLATED: Option<i32> = Some(1);
 
 /// Like [`run`], for a sale or a comparison whose buyers must compete.
 pub(crate) async fn repeat_until_contested(command: &mut Command) -> (Option<i32>, String) {
@@ -23,13 +23,13 @@ pub(crate) async fn repeat_until_contested(command: &mut Command) -> (Option<i32
         let (status, text) = run(command).await;
         let had_no_contest =
             says(&text, "competed for the last seat of 0 of") || says(&text, "so nothing was tested");
-        (status == BROKEN_PROMISE || !had_no_contest).then_some((status, text))
+        (status == INVARIANT_VIOLATED || !had_no_contest).then_some((status, text))
     })
     .await
 }
 
-/// Starts a proxy before a real shop, for scripts that send each request only once. After a stall, the proxy
-/// retries for them while the shop answers "not finished" or asks for a retry. Returns its URL.
+/// Starts a proxy in front of a real shop, for scripts that send each request only once. After a stall, the
+/// proxy retries for them while the shop returns 202 or `Retry-After`. Returns its URL.
 pub(crate) async fn retrying_proxy(shop_url: &str) -> String {
     let shop_url = shop_url.to_owned();
     let client = testkit::http_client();
@@ -46,7 +46,7 @@ pub(crate) async fn retrying_proxy(shop_url: &str) -> String {
 async fn forward_retrying(request: reqwest::RequestBuilder) -> (StatusCode, HeaderMap, Bytes) {
     let send = || request.try_clone().unwrap().send();
     let began = Instant::now();
-    // One stall excuses all tries, because the recovery of a purchase can take many seconds.
+    // One stall justifies all retries, because recovering a purchase can take many seconds.
     let watch = StallWatch::start();
     let mut answer = send().await.unwrap();
     while needs_retry(&answer) && began.elapsed() < DEADLINE {
@@ -55,7 +55,7 @@ async fn forward_retrying(request: reqwest::RequestBuilder) -> (StatusCode, Head
         }
         tokio::time::sleep(RETRY_AFTER).await;
         answer = send().await.unwrap();
-        // For the script, this is still the first answer.
+        // For the script, this is still the first response.
         answer.headers_mut().remove(IDEMPOTENT_REPLAYED);
     }
     let status = answer.status();

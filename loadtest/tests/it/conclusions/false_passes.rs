@@ -1,4 +1,4 @@
-//! Runs that have failed or have proved nothing, and must not be shown as a pass.
+//! Runs that fail or prove nothing must not be shown as a pass.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -7,13 +7,13 @@ use axum::body::Bytes;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::IntoResponse as _;
 
-use super::{COMPARE, REPORTS, SALE, SCRIPT, Shown, agreed, folder_with, json, text};
+use super::{COMPARE, REPORTS, ReportedResult, SALE, SCRIPT, consistent_result, folder_with, json, text};
 use crate::toy::{Defect, ToyShop};
 use crate::{command, for_each_at_once, loadtest, run};
 
 const GOOSE: [&str; 3] = ["r.html", "r.md", "r.json"];
 
-/// Starts a proxy before a shop. It answers 503 if `is_refused` accepts the path and the body, and it passes
+/// Starts a proxy in front of a shop. It returns 503 if `is_refused` matches the path and body, and passes
 /// each audit through `change`.
 pub(super) async fn proxy(
     toy: &ToyShop,
@@ -48,19 +48,20 @@ pub(super) async fn proxy(
 
 #[thorough::only]
 #[tokio::test]
-async fn the_report_of_a_sale_shows_a_missed_count_of_the_audit() {
+async fn a_sale_report_shows_a_missed_threshold_on_an_audit_count() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
     let words = format!("{SALE} --threshold p95<60000 --threshold sold>=999 {REPORTS} --host {}", toy.base());
     assert_eq!(loadtest(&words, out.path()).await.0, Some(4));
     assert!(text(out.path(), "r.md").contains("| sold \\>= 999 | 1 | **FAIL** |"));
-    let shown = agreed(out.path(), &GOOSE);
-    assert_eq!((shown.result(), shown.check("p95<60000")), (("fail", Some(4)), "pass"));
+    let shown = consistent_result(out.path(), &GOOSE);
+    assert_eq!(shown.result(), ("fail", Some(4)));
+    assert_eq!(shown.check("p95<60000"), "pass");
     assert!(text(out.path(), "r.html").contains("Tickets against seats"), "the page has its charts");
     assert!(json(out.path(), "r.json").get("graphs").is_none(), "only --report-graph-data adds these");
 
     let again = "sale --render-report r.json --report-file again.md --report-file again.html";
     assert_eq!(loadtest(again, out.path()).await.0, Some(0));
-    assert_eq!(agreed(out.path(), &["again.md", "again.html"]), shown);
+    assert_eq!(consistent_result(out.path(), &["again.md", "again.html"]), shown);
     assert_eq!(text(out.path(), "again.html").matches("<svg").count(), 6, "it has the seats and the charts");
 }
 
@@ -71,8 +72,9 @@ async fn the_report_of_a_comparison_shows_a_missed_latency() {
     let words = format!("{COMPARE} --max-p99-ms 0.001 --target {}", toy.base());
     assert_eq!(loadtest(&words, out.path()).await.0, Some(4));
     for name in ["report.html", "report.json"] {
-        let shown = Shown::read(out.path(), name);
-        assert_eq!((shown.result(), shown.check("p99 <= 0.001 ms")), (("fail", Some(4)), "fail"));
+        let shown = ReportedResult::read(out.path(), name);
+        assert_eq!(shown.result(), ("fail", Some(4)));
+        assert_eq!(shown.check("p99 <= 0.001 ms"), "fail");
     }
 }
 
@@ -83,7 +85,7 @@ async fn the_report_of_a_script_shows_its_missed_threshold() {
     );
     assert_eq!(loadtest(&format!("run s.js {REPORTS}"), out.path()).await.0, Some(99));
     assert!(text(out.path(), "r.md").contains("| iterations: count\\>1 | 1 | **FAIL** |"));
-    assert_eq!(agreed(out.path(), &GOOSE).result(), ("fail", Some(99)));
+    assert_eq!(consistent_result(out.path(), &GOOSE).result(), ("fail", Some(99)));
 }
 
 #[tokio::test]
@@ -94,7 +96,7 @@ async fn a_script_that_fails_without_a_threshold_has_no_green_report() {
         let words = format!("run s.js {REPORTS} --summary-export e.json");
         assert_eq!(loadtest(&words, out.path()).await.0, Some(status));
         assert_eq!(
-            agreed(out.path(), &["r.html", "r.md", "r.json", "e.json"]).result(),
+            consistent_result(out.path(), &["r.html", "r.md", "r.json", "e.json"]).result(),
             (verdict, Some(status))
         );
     })
@@ -103,7 +105,7 @@ async fn a_script_that_fails_without_a_threshold_has_no_green_report() {
 
 #[thorough::only]
 #[tokio::test]
-async fn only_damage_excuses_the_missed_threshold_of_a_strategy_that_promises_nothing() {
+async fn a_missed_threshold_fails_an_unsafe_strategy_unless_there_is_damage() {
     for_each_at_once(
         [(None, "fail", 4), (Some(Defect::SellsForever), "damage", 0)],
         async |(defect, verdict, status)| {
@@ -111,8 +113,9 @@ async fn only_damage_excuses_the_missed_threshold_of_a_strategy_that_promises_no
             let words =
                 r#"compare --script s.js --strategies none -e RULES={"iterations":["count>9"]} --target"#;
             assert_eq!(loadtest(&format!("{words} {}", toy.base()), out.path()).await.0, Some(status));
-            let shown = Shown::read(out.path(), "script.json");
-            assert_eq!((shown.result(), shown.check("iterations")), ((verdict, Some(status)), verdict));
+            let shown = ReportedResult::read(out.path(), "script.json");
+            assert_eq!(shown.result(), (verdict, Some(status)));
+            assert_eq!(shown.check("iterations"), verdict);
         },
     )
     .await;
@@ -133,7 +136,7 @@ async fn a_sale_can_demand_that_there_are_no_errors() {
 }
 
 #[tokio::test]
-async fn a_count_that_the_audit_does_not_know_is_no_pass() {
+async fn a_threshold_on_an_unknown_audit_count_does_not_pass() {
     let (toy, out) = (ToyShop::start(Some(Defect::SellsForever)).await, tempfile::tempdir().unwrap());
     let know_only_the_seats = |audit: &mut serde_json::Value| {
         for (name, invariant) in audit["invariants"].as_object_mut().unwrap() {
@@ -144,15 +147,16 @@ async fn a_count_that_the_audit_does_not_know_is_no_pass() {
     // The damage is expected with this strategy, so only the threshold can prevent the status 0.
     let words = format!("{SALE} --strategy none --threshold double_charged==0 {REPORTS} --host {url}");
     assert_eq!(loadtest(&words, out.path()).await.0, Some(2));
-    let shown = agreed(out.path(), &GOOSE);
-    assert_eq!((shown.result(), shown.check("double_charged")), (("unknown", Some(2)), "unknown"));
+    let shown = consistent_result(out.path(), &GOOSE);
+    assert_eq!(shown.result(), ("unknown", Some(2)));
+    assert_eq!(shown.check("double_charged"), "unknown");
     assert_eq!(shown.check("audit"), "damage");
 }
 
 #[tokio::test]
-async fn a_comparison_whose_buyers_were_too_few_to_oversell_is_no_pass() {
-    // With seats for all, the user has chosen a run that tests nothing. With lost buyers, the evidence is
-    // missing.
+async fn a_comparison_with_too_few_buyers_to_oversell_does_not_pass() {
+    // With enough seats for everyone, the user chose a run that tests nothing. With unserved buyers, the
+    // evidence is missing.
     for_each_at_once([(20, 20, ("untested", Some(0))), (5, 3, ("unknown", Some(2)))], async |case| {
         let (seats, served, result) = case;
         let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
@@ -166,7 +170,7 @@ async fn a_comparison_whose_buyers_were_too_few_to_oversell_is_no_pass() {
         let words = format!("{words} --target {}", proxy(&toy, is_refused, |_| {}).await);
         assert_eq!(loadtest(&words, out.path()).await.0, result.1);
         for name in ["report.html", "report.json"] {
-            assert_eq!(Shown::read(out.path(), name).result(), result);
+            assert_eq!(ReportedResult::read(out.path(), name).result(), result);
         }
     })
     .await;

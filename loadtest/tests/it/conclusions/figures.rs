@@ -1,5 +1,5 @@
-//! Runs sales and scripts with random answers. The test knows how many requests and errors there were, and
-//! looks for these counts and for one rate in the terminal and in every report.
+//! Runs sales and scripts with random responses. The terminal and every report must show the true request and
+//! error counts, and the same rate.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde_json::Value;
 
 use super::false_passes::proxy;
-use super::{REPORTS, SALE, agreed, folder_with, json, text};
+use super::{REPORTS, SALE, consistent_result, folder_with, json, text};
 use crate::k6::echo_server;
 use crate::toy::{Defect, ToyShop};
 use crate::{for_each_at_once, loadtest};
@@ -18,7 +18,7 @@ use crate::{for_each_at_once, loadtest};
 const SEEDS: u64 = if thorough::enabled!() { 16 } else { 3 };
 const NAME: &str = "<script>alert(1)</script> | `x`";
 
-/// The requests, the errors and the requests per second, as one place shows them.
+/// Requests, errors and requests per second, as one output shows them.
 type Counts = (f64, f64, f64);
 
 /// Returns the numbers of a text in their order, without those in brackets.
@@ -32,7 +32,7 @@ fn after<'a>(text: &'a str, start: &str) -> &'a str {
     text.split_once(start).unwrap_or_else(|| panic!("no `{start}` in {text}")).1
 }
 
-/// Returns the counts of all requests from each place in the reports.
+/// Returns the totals from every place where the reports show them.
 fn in_reports(out: &Path) -> Vec<(&'static str, Counts)> {
     let (report, markdown, page) = (json(out, "r.json"), text(out, "r.md"), text(out, "r.html"));
     let number = |value: &Value| value.as_f64().unwrap();
@@ -83,13 +83,14 @@ fn in_reports(out: &Path) -> Vec<(&'static str, Counts)> {
     ]
 }
 
-/// The texts round a rate to two decimals, or to none from 1000 on.
+/// Allows for rounding: rates are printed with two decimals, or none from 1000 up.
 fn assert_equal(seed: u64, (count, errors): (u64, u64), places: &[(&str, Counts)]) {
     let per_s = places[0].1.2;
     for (place, shown) in places {
         assert_eq!((shown.0, shown.1), (count as f64, errors as f64), "seed {seed}, {place}");
         let rounding = if per_s < 999.0 { 0.0051 } else { 0.51 };
-        assert!(per_s > 0.0 && (shown.2 - per_s).abs() < rounding, "seed {seed}, {place}: {places:?}");
+        assert!(per_s > 0.0, "seed {seed}, {place}: {places:?}");
+        assert!((shown.2 - per_s).abs() < rounding, "seed {seed}, {place}: {places:?}");
     }
 }
 
@@ -141,7 +142,7 @@ async fn check_sale(seed: u64) {
 
 async fn check_script(seed: u64) {
     let mut random = StdRng::seed_from_u64(seed);
-    // The code, and its requests and errors.
+    // Each step's code, request count and error count.
     let steps = [
         ("http.get(`${url}/?status=409`);", 1, 0),
         ("http.get(`${url}/?status=404`);", 1, 1),
@@ -193,13 +194,14 @@ async fn check_script(seed: u64) {
         );
     }
     let (page, markdown) = (text(out.path(), "r.html"), text(out.path(), "r.md"));
-    assert!(page.contains("&#60;script&#62;alert(1)") && !page.contains("<script") && !page.contains("src="));
+    assert!(page.contains("&#60;script&#62;alert(1)"));
+    assert!(!page.contains("<script"));
+    assert!(!page.contains("src="));
     assert!(markdown.contains(r"| GET | \<script\>alert(1)\</script\> \| \`x\` | 1 | 0 |"), "{markdown}");
-    assert!(
-        !page.contains(".invalid") && page.contains("went to http://127.0.0.1:"),
-        "the page names the server"
-    );
-    assert_eq!((page.matches("<svg").count(), page.matches("d=\"\"").count()), (4, 0), "no chart is empty");
+    assert!(!page.contains(".invalid"), "the page names the server");
+    assert!(page.contains("went to http://127.0.0.1:"), "the page names the server");
+    assert_eq!(page.matches("<svg").count(), 4, "no chart is empty");
+    assert_eq!(page.matches("d=\"\"").count(), 0, "no chart is empty");
 }
 
 #[thorough::only]
@@ -219,7 +221,8 @@ async fn exceptions_in_iterations_prevent_a_pass_but_not_the_status_0() {
         let (exit, printed) =
             loadtest(&format!("run s.js {REPORTS} --summary-export e.json"), out.path()).await;
         let names = ["r.html", "r.md", "r.json", "e.json"];
-        assert_eq!((exit, agreed(out.path(), &names).result()), (Some(status), (verdict, Some(status))));
+        assert_eq!(exit, Some(status));
+        assert_eq!(consistent_result(out.path(), &names).result(), (verdict, Some(status)));
         for shown in names.map(|name| text(out.path(), name)).iter().chain([&printed]) {
             assert_eq!(shown.contains("2 of 5 iterations ended with an exception"), thrown > 0, "{shown}");
         }
@@ -279,11 +282,13 @@ async fn a_report_of_an_earlier_release_is_still_a_baseline_and_can_be_rendered(
     assert!(!after(&text(out.path(), "r.md"), "| Aggregated |").lines().next().unwrap().ends_with(") |"));
     assert_eq!(loadtest("sale --render-report old.json --report-file old.html", out.path()).await.0, Some(0));
     let page = text(out.path(), "old.html");
-    assert!(page.contains("data-head=\"requests\">2<") && page.contains("&#60;b&#62;before"), "{page}");
+    assert!(page.contains("data-head=\"requests\">2<"), "{page}");
+    assert!(page.contains("&#60;b&#62;before"), "{page}");
     let own_rate = old["raw_request_metrics"][0]["requests_per_second"].as_f64().unwrap();
     assert!(
         (numbers(after(&page, "data-head=\"per second\""))[0] - own_rate).abs() < 0.51,
         "{own_rate}: {page}"
     );
-    assert!(page.contains("no figures over time") && !page.contains("<svg"), "{page}");
+    assert!(page.contains("no figures over time"), "{page}");
+    assert!(!page.contains("<svg"), "{page}");
 }

@@ -1,4 +1,4 @@
-//! What happens to the files of an earlier run.
+//! How a run replaces or preserves an earlier run's report files.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -6,7 +6,9 @@ use std::process::Stdio;
 use chrono::{SubsecRound as _, Utc};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
-use super::{COMPARE, REPORTS, SALE, Shown, agreed, folder_with, json, stopped_shop, text};
+use super::{
+    COMPARE, REPORTS, ReportedResult, SALE, consistent_result, folder_with, json, stopped_shop, text,
+};
 use crate::stalls::repeat_until_contested;
 use crate::toy::ToyShop;
 use crate::{command, for_each_at_once, loadtest};
@@ -37,8 +39,9 @@ async fn a_comparison_that_cannot_reach_its_shop_replaces_the_green_report() {
     let begun = Utc::now().trunc_subsecs(0);
     assert_eq!(loadtest(&format!("{COMPARE} --target {stopped}"), out.path()).await.0, Some(3));
     assert!(json(out.path(), "report.json").get("experiments").is_none(), "the old figures are gone");
-    let shown = agreed(out.path(), &["report.html", "report.json"]);
-    assert!(shown.result() == ("incomplete", Some(3)) && shown.date >= begun, "{shown:?}");
+    let shown = consistent_result(out.path(), &["report.html", "report.json"]);
+    assert_eq!(shown.result(), ("incomplete", Some(3)), "{shown:?}");
+    assert!(shown.date >= begun, "{shown:?}");
 }
 
 #[tokio::test]
@@ -59,7 +62,8 @@ async fn each_command_that_fails_early_writes_its_error_into_its_reports() {
         let out = folder_with("throw new Error('broken'); export default () => {};");
         write_old(out.path(), &[names, &["wrong.toml"]].concat());
         let (exit, printed) = loadtest(&words, out.path()).await;
-        assert_eq!((exit, agreed(out.path(), names).result()), (Some(status), ("incomplete", exit)));
+        assert_eq!(exit, Some(status));
+        assert_eq!(consistent_result(out.path(), names).result(), ("incomplete", exit));
         let report = json(out.path(), names.iter().find(|name| name.ends_with(".json")).unwrap());
         assert!(printed.contains(report["result"]["checks"][0]["observed"].as_str().unwrap()), "{report}");
     })
@@ -90,7 +94,7 @@ async fn a_run_that_is_interrupted_or_killed_leaves_no_green_report() {
         while !has_begun(log.next_line().await.unwrap().expect("the run begins")) {}
         let exit = testkit::end_of(process, Some(signal)).await.status.code();
         assert_eq!(exit, (signal != "KILL").then_some(status), "{words}, {signal}");
-        assert_eq!(agreed(out.path(), names).result(), ("incomplete", exit), "{words}, {signal}");
+        assert_eq!(consistent_result(out.path(), names).result(), ("incomplete", exit), "{words}, {signal}");
     })
     .await;
 }
@@ -135,10 +139,10 @@ async fn a_report_that_is_also_the_baseline_keeps_its_figures_when_the_run_fails
 
         assert_eq!(sale(&baseline, &no_shop).await, Some(3));
         assert_eq!(json(out.path(), name)["raw_request_metrics"], figures["raw_request_metrics"]);
-        assert_eq!(Shown::read(out.path(), name).result(), ("incomplete", Some(3)));
+        assert_eq!(ReportedResult::read(out.path(), name).result(), ("incomplete", Some(3)));
 
         assert_eq!(sale(&baseline, &toy.base()).await, Some(0));
-        assert_eq!(agreed(out.path(), &[name, "r.md"]).result(), ("pass", Some(0)));
+        assert_eq!(consistent_result(out.path(), &[name, "r.md"]).result(), ("pass", Some(0)));
         assert!(text(out.path(), "r.md").contains("| 2 (+0) |"), "the page compares with the baseline");
     })
     .await;
@@ -158,14 +162,14 @@ async fn a_script_can_open_the_export_of_its_previous_run() {
         [("A=1", ("untested", 0), 2), ("BREAK=1", ("incomplete", 107), 2), ("A=1", ("untested", 0), 3)]
     {
         loadtest(&format!("run s.js --summary-export e.json -e {variable}"), out.path()).await;
-        assert_eq!(Shown::read(out.path(), "e.json").result(), (result.0, Some(result.1)));
+        assert_eq!(ReportedResult::read(out.path(), "e.json").result(), (result.0, Some(result.1)));
         assert_eq!(json(out.path(), "e.json")["metrics"]["iterations"]["count"], count);
     }
 }
 
 #[thorough::only]
 #[tokio::test]
-async fn a_link_stays_a_link_and_an_output_gets_one_report() {
+async fn a_symlink_is_preserved_and_stdout_gets_exactly_one_report() {
     let out = folder_with("export default () => {}; export const handleSummary = () => ({});");
     std::os::unix::fs::symlink("target.md", out.path().join("link.md")).unwrap();
     std::os::unix::fs::symlink("/dev/stdout", out.path().join("output.json")).unwrap();
@@ -173,7 +177,10 @@ async fn a_link_stays_a_link_and_an_output_gets_one_report() {
         let mut command = command(&format!("run s.js --report-file link.md {flags}"), out.path());
         command.stdout(std::fs::File::create(out.path().join("printed.json")).unwrap());
         assert!(command.status().await.unwrap().success());
-        assert_eq!(agreed(out.path(), &["printed.json", "target.md"]).result(), ("untested", Some(0)));
+        assert_eq!(
+            consistent_result(out.path(), &["printed.json", "target.md"]).result(),
+            ("untested", Some(0))
+        );
     }
     assert!(out.path().join("link.md").is_symlink());
 }
@@ -185,7 +192,7 @@ async fn a_report_that_cannot_be_written_fails_the_run_and_the_other_reports() {
     std::os::unix::fs::symlink("/dev/full", out.path().join("full.md")).unwrap();
     let words = format!("run s.js --report-file full.md {REPORTS}");
     assert_eq!(loadtest(&words, out.path()).await.0, Some(255));
-    assert_eq!(agreed(out.path(), GOOSE).result(), ("incomplete", Some(255)));
+    assert_eq!(consistent_result(out.path(), GOOSE).result(), ("incomplete", Some(255)));
 }
 
 #[thorough::only]
@@ -198,7 +205,7 @@ async fn reports_without_a_path_get_a_new_folder_with_the_logs_of_their_run() {
         "--threshold sold==0 --output-dir runs --report-file --request-log --request-format csv --compress";
     assert_eq!(loadtest(&format!("{SALE} {flags} --host {}", toy.base()), out.path()).await.0, Some(4));
     assert_eq!(
-        agreed(out.path(), &["runs-2/report.json.gz", "runs-2/report.html.gz"]).result(),
+        consistent_result(out.path(), &["runs-2/report.json.gz", "runs-2/report.html.gz"]).result(),
         ("fail", Some(4))
     );
     assert_eq!(text(out.path(), "runs-2/requests.csv.gz").lines().count(), 3);

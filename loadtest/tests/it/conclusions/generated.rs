@@ -1,12 +1,12 @@
-//! Runs each command with random thresholds, against shops that keep and that break their promise. The test
-//! knows the right verdict of each threshold, and looks for it in the terminal and in every report.
+//! Runs each command with random thresholds, against correct and overselling shops. The terminal and every
+//! report must show each threshold's expected verdict.
 
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
-use super::{COMPARE, REPORTS, SALE, SCRIPT, Shown, agreed, folder_with};
+use super::{COMPARE, REPORTS, ReportedResult, SALE, SCRIPT, consistent_result, folder_with};
 use crate::stalls::repeat_until_contested;
 use crate::toy::{Defect, ToyShop};
 use crate::{command, for_each_at_once};
@@ -25,7 +25,7 @@ enum Kind {
 struct Case {
     kind: Kind,
     oversells: bool,
-    /// Each threshold, and its right verdict.
+    /// Each threshold, and its expected verdict.
     rules: Vec<(&'static str, &'static str)>,
 }
 
@@ -103,7 +103,7 @@ impl Case {
         }
     }
 
-    fn check_terminal(&self, text: &str, shown: &Shown) {
+    fn check_terminal(&self, text: &str, shown: &ReportedResult) {
         for &(rule, verdict) in &self.rules {
             let start = match (self.kind, verdict) {
                 (Kind::Run, "fail") => format!("✗ '{}'", rule.split_once(": ").unwrap().1),
@@ -126,9 +126,11 @@ impl Case {
         assert_eq!(status, Some(self.status()), "{self:?}");
 
         // The page of a comparison shows a passed experiment in its own section.
-        let shown = agreed(out.path(), if self.kind == Kind::Compare { &names[..1] } else { names });
-        for report in names.iter().map(|name| Shown::read(out.path(), name)) {
-            assert_eq!((report.result(), report.date), ((&*shown.verdict, status), shown.date), "{self:?}");
+        let shown =
+            consistent_result(out.path(), if self.kind == Kind::Compare { &names[..1] } else { names });
+        for report in names.iter().map(|name| ReportedResult::read(out.path(), name)) {
+            assert_eq!(report.result(), (&*shown.verdict, status), "{self:?}");
+            assert_eq!(report.date, shown.date, "{self:?}");
             assert!(self.rules.iter().all(|rule| report.check(rule.0) == rule.1), "{self:?}: {report:?}");
             let failures = report.checks.iter().filter(|check| check.1 == "fail").count();
             let missed = self.rules.iter().filter(|rule| rule.1 == "fail").count();

@@ -17,7 +17,7 @@ const SALE: &str = "sale --users 2 --iterations 1 --events 1 --capacity 1";
 const COMPARE: &str = "compare --strategies raft --capacity 5 --buyers 20 --rounds 1 --no-storm --retry-ms 0";
 const REPORTS: &str = "--report-file r.html --report-file r.md --report-file r.json";
 
-/// Two buyers for one seat, with the thresholds of a variable.
+/// Two buyers for one seat, with thresholds from the `RULES` variable.
 const SCRIPT: &str = "import http from 'k6/http'; import { Trend } from 'k6/metrics';
     new Trend('unused');
     export const options = { scenarios: { all: { executor: 'per-vu-iterations', vus: 2 } }, thresholds: JSON.parse(__ENV.RULES) };
@@ -30,9 +30,9 @@ const SCRIPT: &str = "import http from 'k6/http'; import { Trend } from 'k6/metr
       post('/v1/purchases', { buyer: `buyer-${__VU}`, items: [{ event_id: 'gala', quantity: 1 }], card: 'card_ok' });
     };";
 
-/// What a report says about its run.
+/// The result parsed from a report.
 #[derive(Debug, Clone, PartialEq)]
-struct Shown {
+struct ReportedResult {
     verdict: String,
     status: Option<i32>,
     date: DateTime<Utc>,
@@ -40,7 +40,7 @@ struct Shown {
     checks: Vec<(String, String)>,
 }
 
-impl Shown {
+impl ReportedResult {
     /// Reads a report in the format that its name gives.
     fn read(folder: &Path, name: &str) -> Self {
         let text = text(folder, name);
@@ -84,11 +84,11 @@ impl Shown {
     }
 }
 
-/// Checks that the reports say the same, and returns that.
-fn agreed(folder: &Path, names: &[&str]) -> Shown {
-    let first = Shown::read(folder, names[0]);
+/// Asserts that all reports show the same result, and returns it.
+fn consistent_result(folder: &Path, names: &[&str]) -> ReportedResult {
+    let first = ReportedResult::read(folder, names[0]);
     for name in names {
-        assert_eq!(Shown::read(folder, name), first, "{name}");
+        assert_eq!(ReportedResult::read(folder, name), first, "{name}");
     }
     first
 }

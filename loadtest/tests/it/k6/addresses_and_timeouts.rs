@@ -1,4 +1,4 @@
-//! How the scripts of this repository address the shop, and how long they wait for it.
+//! How the bundled scripts parse `BASE_URL`, and how long they wait for a purchase.
 
 use std::time::Duration;
 

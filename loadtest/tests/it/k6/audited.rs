@@ -1,5 +1,5 @@
-//! `loadtest compare --script` audits each event of a script, and passes only if the script has really
-//! bought.
+//! `loadtest compare --script` audits each event of a script, and passes only if the script actually bought
+//! tickets.
 
 use std::process::Stdio;
 
@@ -60,10 +60,12 @@ async fn an_event_that_existed_before_is_audited_and_its_earlier_damage_is_named
     create(&Shop::new(&toy.base()).unwrap(), "old", 5).await;
     let body = "export const setup = () => { create('new', 1); }; export default () => buy(['old']);";
     let (status, text, _) = compare(&toy.base(), "raft", body).await;
-    assert_eq!((status, has_row(&text, "fail raft 6 30 25 0")), (Some(1), true));
+    assert_eq!(status, Some(1));
+    assert!(has_row(&text, "fail raft 6 30 25 0"));
 
     let (status, text, words) = compare(&toy.base(), "raft", body).await;
-    assert_eq!((status, has_row(&text, "unknown raft 6 30 30 0")), (Some(2), true));
+    assert_eq!(status, Some(2));
+    assert!(has_row(&text, "unknown raft 6 30 30 0"));
     assert!(words.contains("before this run, the audit of old said fail, with 25 oversold"));
 }
 
@@ -76,13 +78,16 @@ async fn each_event_of_a_cart_is_audited_wherever_it_was_made() {
     let body = "export const setup = () => { create(undefined, 7); return create(undefined, 100, 'text').json('id'); };
         export default (id) => { create(`own-${__VU}`, 1); buy(['old', id, `own-${__VU}`]); };";
     let (status, text, _) = compare(&url, "atomic", body).await;
-    assert_eq!((status, has_row(&text, "pass atomic 177 90 0 0")), (Some(0), true));
+    assert_eq!(status, Some(0));
+    assert!(has_row(&text, "pass atomic 177 90 0 0"));
 
     // The tickets of the first run are not counted again.
     let (status, text, _) = compare(&url, "atomic", "export default () => buy(['old']);").await;
-    assert_eq!((status, has_row(&text, "pass atomic 40 10 0 0")), (Some(0), true));
+    assert_eq!(status, Some(0));
+    assert!(has_row(&text, "pass atomic 40 10 0 0"));
     let (status, _, words) = compare(&url, "atomic", "export default () => buy(['old']);").await;
-    assert_eq!((status, words.contains("bought nothing: 30 × 409 sold-out")), (Some(2), true));
+    assert_eq!(status, Some(2));
+    assert!(words.contains("bought nothing: 30 × 409 sold-out"));
 }
 
 #[thorough::only]
@@ -106,11 +111,9 @@ async fn purchases_that_are_turned_away_make_a_run_unknown() {
     ] {
         let body = format!("export default () => __VU == 1 ? buy(['gala']) : {others};");
         let (status, text, words) = compare(&url, "atomic", &body).await;
-        assert_eq!(
-            (status, has_row(&text, "unknown atomic 100 1 0 0"), words.contains(note)),
-            (Some(2), true, true),
-            "{note}"
-        );
+        assert_eq!(status, Some(2), "{note}");
+        assert!(has_row(&text, "unknown atomic 100 1 0 0"), "{note}");
+        assert!(words.contains(note), "{note}");
     }
     let declined = "export default () => buy(['gala'], {}, __VU == 1 ? 'card_ok' : 'card_declined');";
     assert_eq!(compare(&url, "atomic", declined).await.0, Some(0), "this is part of a sale");
@@ -125,7 +128,8 @@ async fn a_busy_shop_makes_a_run_unknown_unless_the_script_retries() {
             export default () => {{ for (let n = {tries}; n > 0; n--) buy(['{event}'], {{ 'Idempotency-Key': `{event}-${{__VU}}` }}); }};"
         );
         let (exit, _, words) = compare(&toy.base(), "raft", &body).await;
-        assert_eq!((exit, words.contains("29 × 503 lock-unavailable")), (Some(status), status == 2));
+        assert_eq!(exit, Some(status));
+        assert_eq!(words.contains("29 × 503 lock-unavailable"), status == 2);
     }
 }
 

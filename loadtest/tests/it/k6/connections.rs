@@ -1,5 +1,4 @@
-//! Connections, packed bodies and asynchronous requests, beside the real k6, with a server that writes its
-//! own bytes.
+//! Compares connection handling, compressed bodies and asynchronous requests with k6, using a raw TCP server.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -33,8 +32,8 @@ async fn raw_server() -> String {
     url
 }
 
-/// `/nth` answers with the number of the request on its connection. `/close` and `/reset` answer only the
-/// first one. `/after-failure` answers when the client has read the answer of `/failure`.
+/// `/nth` returns the request's number on its connection. `/close` and `/reset` respond only to a
+/// connection's first request. `/after-failure` responds once the client has read the response to `/failure`.
 async fn serve(mut stream: BufReader<TcpStream>, shared: Arc<Shared>) -> Option<()> {
     let Shared { hang_ups, failure_was_read } = &*shared;
     for nth in 1.. {
@@ -59,7 +58,7 @@ async fn serve(mut stream: BufReader<TcpStream>, shared: Arc<Shared>) -> Option<
             ["failure"] => {
                 let answer = b"HTTP/1.1 500 Failure\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
                 stream.write_all(answer).await.ok()?;
-                // The client closes the connection when it has read the answer.
+                // The client closes the connection when it has read the response.
                 _ = stream.read_u8().await;
                 failure_was_read.notify_one();
                 return None;
@@ -106,7 +105,7 @@ async fn the_same_requests_are_repeated_when_the_server_closes_a_kept_alive_conn
 
 #[thorough::only]
 #[tokio::test]
-async fn the_same_bodies_are_unpacked_and_the_same_are_failures() {
+async fn decompression_succeeds_and_fails_as_in_k6() {
     same_file("encodings.js").await;
 }
 
@@ -134,8 +133,8 @@ async fn each_vu_has_its_own_connections() {
 
 #[tokio::test]
 async fn an_answered_asynchronous_request_counts_however_its_iteration_ends() {
-    // A second VU waits until the answer has arrived. Then it ends its own iteration, which the first VU can
-    // see without returning to its event loop, or it interrupts the first VU.
+    // A second VU waits until the response has arrived. Then it ends its own iteration, which the first VU
+    // can see without returning to its event loop, or it interrupts the first VU.
     let cases = [
         ("while (!exec.instance.iterationsCompleted) sleep(0.01); throw 1", "", 0),
         ("while (!exec.instance.iterationsCompleted); throw 1", "", 0),

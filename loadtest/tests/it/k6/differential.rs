@@ -1,4 +1,5 @@
-//! Runs a folder of files with both programs, for cases that need variables or more than one file.
+//! Differential testing helpers: compare `loadtest run` with k6 in cases that need environment variables or
+//! several files.
 
 use std::path::Path;
 
@@ -28,7 +29,7 @@ pub(super) async fn same(folder: &Path, line: &str, status: i32) -> String {
     same_as(folder, [line, line], status).await
 }
 
-/// Like [`same`], with one line for us and one for k6.
+/// Like [`same`], with separate command lines for `loadtest` and k6.
 pub(super) async fn same_as(folder: &Path, [our_line, k6_line]: [&str; 2], status: i32) -> String {
     let marked = |program: &str, (exit, text): (Option<i32>, String)| -> Facts {
         assert_eq!(exit, Some(status), "{program} run {our_line}\n{text}");

@@ -10,7 +10,8 @@ use crate::{command, for_each_at_once, loadtest, run};
 
 async fn assert_ends(code: &str, flags: &str, status: i32, message: &str) {
     let (exit, text) = loadtest(format!("run s.js {flags}").trim(), script(code).path()).await;
-    assert_eq!((exit, text.contains(message)), (Some(status), true), "{code}: {text}");
+    assert_eq!(exit, Some(status), "{code}: {text}");
+    assert!(text.contains(message), "{code}: {text}");
 }
 
 #[tokio::test]
@@ -92,9 +93,11 @@ async fn a_file_from_windows_runs_and_keeps_its_line_numbers() {
     let code = "\u{feff}// one\r\nexport default function () {\r\n  throw new Error('here');\r\n}\r\n";
     std::fs::write(folder.path().join("s.js"), code).unwrap();
     let (status, text) = loadtest("run s.js", folder.path()).await;
-    assert_eq!((status, text.contains("Error: here\n    at s.js:3:")), (Some(0), true));
+    assert_eq!(status, Some(0));
+    assert!(text.contains("Error: here\n    at s.js:3:"));
     let (status, text) = loadtest("sale --script s.js", folder.path()).await;
-    assert_eq!((status, text.contains("use `loadtest run s.js`")), (Some(3), true));
+    assert_eq!(status, Some(3));
+    assert!(text.contains("use `loadtest run s.js`"));
 }
 
 #[tokio::test]
@@ -112,7 +115,8 @@ async fn a_signal_ends_open_requests_runs_teardown_and_prints_the_summary() {
         testkit::signal(process.id().unwrap(), signal);
         let output = process.wait_with_output().await.unwrap();
         let summary = String::from_utf8(output.stdout).unwrap();
-        assert_eq!((output.status.code(), summary.contains(" 0 out of 1\n")), (Some(105), true), "{summary}");
+        assert_eq!(output.status.code(), Some(105), "{summary}");
+        assert!(summary.contains(" 0 out of 1\n"), "{summary}");
     })
     .await;
 }
@@ -135,11 +139,13 @@ async fn goose_counts_each_request_without_a_proxy_and_no_password_is_shown() {
     command.env("HTTP_PROXY", format!("http://{}", proxy.local_addr().unwrap()));
     let (status, text) =
         run(command.env("SSL_CERT_FILE", "/dev/null").env("SSL_CERT_DIR", folder.path())).await;
-    assert_eq!((status, text.contains("8 out of 20")), (Some(0), true));
+    assert_eq!(status, Some(0));
+    assert!(text.contains("8 out of 20"));
     let report = crate::report(folder.path());
     let counts = &report["raw_metrics"]["requests"]["GET /"];
     assert_eq!([&counts["success_count"], &counts["fail_count"]], [12, 8]);
-    assert!(proxy.accept().is_err() && !format!("{text}{report}").contains("hunter2"));
+    assert!(proxy.accept().is_err());
+    assert!(!format!("{text}{report}").contains("hunter2"));
 }
 
 #[tokio::test]
@@ -160,5 +166,6 @@ async fn the_libraries_need_no_download_and_the_output_is_only_that_of_the_scrip
     let printed: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(printed, serde_json::json!([[1, 2, 3], 36, "aaa", ["b", "d"]]));
     let file = std::fs::read_to_string(folder.path().join("summary.txt")).unwrap();
-    assert!(file.contains("\n>  ✓ iterations...") && file.contains("\"iterations - count&lt;2\""), "{file}");
+    assert!(file.contains("\n>  ✓ iterations..."), "{file}");
+    assert!(file.contains("\"iterations - count&lt;2\""), "{file}");
 }

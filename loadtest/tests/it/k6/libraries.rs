@@ -11,7 +11,8 @@ const ITERATION: &str = "export default function () {}";
 async fn commonjs_and_umd_files_run_by_import_and_by_require() {
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/k6/scripts");
     let lines = same(&scripts, "libraries.js", 0).await;
-    assert!(lines.contains(r#"order: ["first","plain","last"]"#) && !lines.contains("throws"), "{lines}");
+    assert!(lines.contains(r#"order: ["first","plain","last"]"#), "{lines}");
+    assert!(!lines.contains("throws"), "{lines}");
 }
 
 #[tokio::test]
@@ -53,7 +54,8 @@ async fn a_name_that_a_module_lacks_is_an_error_only_for_an_es_module() {
         let code = format!("{code}\n{ITERATION}");
         let files =
             folder(&[("s.js", &code), (&long, "exports.a = 1;"), ("module.js", "export const a = 1;")]);
-        // With its search for extensions, k6 finds the last two mistakes earlier, and exits with 255.
+        // With automatic extension resolution, k6 would detect the last two errors earlier, and exit with
+        // 255.
         assert_eq!(
             same(files.path(), "K6_AUTO_EXTENSION_RESOLUTION=false s.js", status).await,
             lines,
@@ -119,7 +121,8 @@ async fn what_cannot_be_loaded_is_named_with_the_next_step() {
             ("cycle.js", "require('./s.js');"),
         ]);
         let (exit, text) = ours(files.path(), "s.js").await;
-        assert_eq!((exit, text.contains(&message)), (Some(status), true), "{code}: {text}");
+        assert_eq!(exit, Some(status), "{code}: {text}");
+        assert!(text.contains(&message), "{code}: {text}");
     })
     .await;
 }
@@ -127,16 +130,15 @@ async fn what_cannot_be_loaded_is_named_with_the_next_step() {
 #[tokio::test]
 async fn typescript_is_refused_with_a_command() {
     let (status, text) = ours(folder(&[("s.ts", ITERATION)]).path(), "s.ts").await;
-    assert_eq!(
-        (status, text.contains("`npx esbuild "), text.contains("s.bundle.js")),
-        (Some(255), true, true)
-    );
+    assert_eq!(status, Some(255));
+    assert!(text.contains("`npx esbuild "));
+    assert!(text.contains("s.bundle.js"));
 }
 
-/// It needs the registry of npm.
+/// Needs access to the npm registry.
 #[thorough::only]
 #[tokio::test]
-async fn the_command_in_the_refusal_of_typescript_gives_a_script_with_the_same_verdict() {
+async fn the_suggested_typescript_bundle_gives_the_same_verdict_as_k6() {
     let code = "import http from 'k6/http';
         import type { Options } from 'k6/options';
         import { Seat } from './lib/seat.ts';
@@ -151,7 +153,8 @@ async fn the_command_in_the_refusal_of_typescript_gives_a_script_with_the_same_v
         ("tests/lib/verify.js", "const k6 = require('k6'); exports.verify = (ok) => k6.check(ok, { ok });"),
     ]);
     let (status, text) = ours(files.path(), "tests/s.ts").await;
-    assert_eq!((status, text.contains("and run tests/s.bundle.js")), (Some(255), true));
+    assert_eq!(status, Some(255));
+    assert!(text.contains("and run tests/s.bundle.js"));
 
     let shell = async |command: &str| {
         let mut shell = testkit::command("sh");

@@ -1,4 +1,4 @@
-//! k6 scripts: beside the results of the real k6, with bad input, and with a real shop.
+//! Tests the k6 runner: against results from the real k6, with bad input, and with a real shop.
 
 mod addresses_and_timeouts;
 mod audited;
@@ -30,10 +30,9 @@ const IMPORTS: &str =
     "import http from 'k6/http'; import { sleep } from 'k6'; import exec from 'k6/execution';";
 
 /// A function for scripts that causes a race in a real shop without a lock. The purchase of VU 1 waits at a
-/// breakpoint behind its read of the stock, until VU 2 has bought. `buy` sends a purchase with further
-/// headers.
+/// breakpoint after reading the stock, until VU 2 has bought. `buy` sends a purchase with extra headers.
 ///
-/// `retry` repeats a request while the shop answers "not finished" or asks for a retry.
+/// `retry` repeats a request while the shop returns 202 or `Retry-After`.
 const OVERTAKE: &str = "
     function retry(send) {
       let res = send();

@@ -1,5 +1,4 @@
-//! What k6 has added since the version whose results are recorded, and its ways to ask for a summary or a
-//! page.
+//! Features that k6 added after the recorded version, and its summary and dashboard settings.
 
 use serde_json::{Value, json};
 
@@ -23,7 +22,8 @@ async fn vus_alone_run_that_many_iterations_but_do_not_replace_scenarios() {
              exec.instance.vusInitialized);"
         ));
         let (status, printed) = ours(folder.path(), line).await;
-        assert_eq!((status, printed.matches(&format!("] of {count}\n")).count()), (Some(0), count), "{line}");
+        assert_eq!(status, Some(0), "{line}");
+        assert_eq!(printed.matches(&format!("] of {count}\n")).count(), count, "{line}");
         assert_eq!(printed.contains("the flag for `vus`: `vus` has no effect beside"), options == scenarios);
     })
     .await;
@@ -103,7 +103,8 @@ async fn a_space_in_a_query_is_encoded_with_a_warning_and_query_is_a_method() {
          http.get(`${__ENV.URL}/a b?c`); };",
     );
     let (_, printed) = ours(folder.path(), &format!("s.js -e URL={}", echo_server().await)).await;
-    assert!(printed.contains(r#""method":"QUERY""#) && printed.contains("/?q=a%20b"), "{printed}");
+    assert!(printed.contains(r#""method":"QUERY""#), "{printed}");
+    assert!(printed.contains("/?q=a%20b"), "{printed}");
     assert_eq!(printed.matches("a space in the query of a URL is sent as %20").count(), 1);
 }
 
@@ -125,11 +126,9 @@ async fn each_mode_of_the_summary_is_accepted() {
         let shown = printed
             .contains("http_reqs")
             .then(|| (printed.contains("TOTAL"), printed.contains("http_req_sending")));
-        assert_eq!(
-            (status, shown, folder.path().join("e.json").exists()),
-            (Some(0), expected, expected.is_some()),
-            "{line}"
-        );
+        assert_eq!(status, Some(0), "{line}");
+        assert_eq!(shown, expected, "{line}");
+        assert_eq!(folder.path().join("e.json").exists(), expected.is_some(), "{line}");
     })
     .await;
 }
@@ -147,9 +146,11 @@ async fn the_summary_does_not_show_an_infinite_value_as_0() {
 async fn as_in_k6_an_export_that_is_switched_off_or_cannot_be_written_keeps_the_status_0() {
     let folder = script("");
     let (status, _) = ours(folder.path(), "K6_WEB_DASHBOARD=false K6_WEB_DASHBOARD_EXPORT=r.html s.js").await;
-    assert_eq!((status, folder.path().join("r.html").exists()), (Some(0), false));
+    assert_eq!(status, Some(0));
+    assert!(!folder.path().join("r.html").exists());
     let (status, printed) = ours(folder.path(), "K6_WEB_DASHBOARD_EXPORT=missing/r.html s.js").await;
-    assert_eq!((status, printed.contains("cannot write the summary to missing/r.html")), (Some(0), true));
+    assert_eq!(status, Some(0));
+    assert!(printed.contains("cannot write the summary to missing/r.html"));
 }
 
 #[tokio::test]
@@ -178,11 +179,8 @@ async fn the_result_says_if_handle_summary_has_not_written_its_files() {
         let (status, printed) =
             ours(folder.path(), &format!("{variable}s.js --report-file report.json")).await;
         let result = &crate::report(folder.path())["result"];
-        assert_eq!(
-            (status, &result["verdict"]),
-            (Some(0), &why.map_or("pass", |_| "unknown").into()),
-            "{code}"
-        );
+        assert_eq!(status, Some(0), "{code}");
+        assert_eq!(result["verdict"], why.map_or("pass", |_| "unknown"), "{code}");
         assert_eq!(folder.path().join("a").exists(), why.is_none());
         let line = printed.lines().find(|line| line.starts_with("Result: UNKNOWN")).unwrap_or_default();
         assert!(
@@ -220,10 +218,12 @@ async fn the_web_dashboard_of_k6_exports_our_page_and_opens_or_says_why_it_canno
         let (status, printed) = ours(folder.path(), &line).await;
         let lines: Vec<_> =
             printed.lines().filter(|line| line.to_lowercase().contains("dashboard")).collect();
-        assert_eq!((status, lines.len()), (Some(0), message.iter().count()), "{line}");
+        assert_eq!(status, Some(0), "{line}");
+        assert_eq!(lines.len(), message.iter().count(), "{line}");
         assert!(message.is_none_or(|message| lines[0].contains(&message)), "{line}");
         let page = std::fs::read_to_string(folder.path().join("r+1")).unwrap();
-        assert!(page.contains("Result: UNTESTED") && page.contains("data-head=\"requests\">1<"), "{line}");
+        assert!(page.contains("Result: UNTESTED"), "{line}");
+        assert!(page.contains("data-head=\"requests\">1<"), "{line}");
     })
     .await;
 }

@@ -1,4 +1,4 @@
-//! `--out`: the files have k6's formats and the samples of the summary, and a file that fails is noticed.
+//! `--out` files use k6's formats and match the summary, and write errors are reported.
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
@@ -16,7 +16,7 @@ use super::{echo_server, script};
 use crate::toy::ToyShop;
 use crate::{command, for_each_at_once, loadtest, run};
 
-/// Tags with each sign that JSON or CSV must quote, and requests with each kind of tag.
+/// Tags with every character that JSON or CSV must quote, and requests with each kind of tag.
 const TAGS: &str = r#"
     import { check, group } from 'k6'; import { Counter, Gauge, Trend } from 'k6/metrics';
     const [counter, gauge, trend] = [new Counter('c_'), new Gauge('g_'), new Trend('t_', true)];
@@ -72,7 +72,8 @@ fn rows(text: &str) -> Vec<Vec<String>> {
     rows
 }
 
-/// Returns each kind of line in both files, and how often it occurs. Times are replaced by their form.
+/// Returns the distinct lines of both files with their counts. Timestamps and measured values are replaced by
+/// placeholders.
 async fn facts(program: &mut Command, script: &Path, flags: &str) -> Facts {
     let out = tempfile::tempdir().unwrap();
     program.args(["--no-usage-report", "--quiet", "-o", "json=o.json", "--out=csv=o.csv.gz"]).arg(script);
@@ -116,9 +117,9 @@ async fn facts(program: &mut Command, script: &Path, flags: &str) -> Facts {
         }
         lines.push((row[0].clone(), json!(row).to_string()));
     }
-    // Each kind of line with its metrics, which keeps the recorded results short.
+    // Group lines that differ only in the metric, which keeps the recorded results short.
     let mut kinds: BTreeMap<String, BTreeMap<String, usize>> = BTreeMap::new();
-    // A test has samples of its VUs only if it takes a second.
+    // VU samples exist only if the test happened to take at least a second.
     for (metric, line) in lines.into_iter().filter(|(metric, _)| !metric.starts_with("vus")) {
         let line = line.replace(&format!("\"{metric}\""), "METRIC").replace('"', "'");
         *kinds.entry(without_ids(&line)).or_default().entry(metric).or_default() += 1;
@@ -152,7 +153,8 @@ async fn the_files_have_the_metrics_fields_tags_and_counts_of_k6() {
             facts(program, &script, &format!("{flags} -e BASE_URL={url}")).await
         };
         let ours = facts(testkit::command(env!("CARGO_BIN_EXE_loadtest")).arg("run")).await;
-        assert!(ours.len() > 10 && !format!("{ours:?}").contains("hunter2"));
+        assert!(ours.len() > 10);
+        assert!(!format!("{ours:?}").contains("hunter2"));
         assert_like_k6(&case(&script, &format!("--out {flags}"), 0), &ours, async |mut k6| {
             facts(&mut k6).await
         })
@@ -273,7 +275,8 @@ async fn a_full_disk_fails_the_run_and_says_so() {
         std::os::unix::fs::symlink("/dev/full", folder.path().join("full.gz")).unwrap();
         let (status, printed) =
             loadtest(&format!("run s.js -o {out} --summary-export e.json"), folder.path()).await;
-        assert_eq!((status, printed.contains("No space left")), (Some(255), true), "{out}");
+        assert_eq!(status, Some(255), "{out}");
+        assert!(printed.contains("No space left"), "{out}");
         assert!(text(&folder.path().join("e.json")).contains("\"verdict\": \"incomplete\""), "{out}");
     })
     .await;
@@ -306,19 +309,18 @@ async fn each_way_to_name_an_output_works_and_a_wrong_one_is_refused_before_the_
         let script = "export default () => console.log('has run');";
         let folder = folder(&[("s.js", script), ("config.json", r#"{ "out": ["json=c.json"] }"#)]);
         let (status, printed) = ours(folder.path(), line).await;
-        assert_eq!(
-            (status, printed.contains("has run")),
-            (Some(expected.map_or(255, |_| 0)), expected.is_ok()),
-            "{line}"
-        );
+        assert_eq!(status, Some(expected.map_or(255, |_| 0)), "{line}");
+        assert_eq!(printed.contains("has run"), expected.is_ok(), "{line}");
         match expected {
             Ok((name, part)) => {
-                assert!(text(&folder.path().join(name)).contains(part) && !printed.contains("WARN"), "{line}")
+                assert!(text(&folder.path().join(name)).contains(part), "{line}");
+                assert!(!printed.contains("WARN"), "{line}");
             }
-            Err(why) => assert!(
-                printed.contains(why) && !printed.contains("hunter2") && !printed.contains("'-- "),
-                "{line}"
-            ),
+            Err(why) => {
+                assert!(printed.contains(why), "{line}");
+                assert!(!printed.contains("hunter2"), "{line}");
+                assert!(!printed.contains("'-- "), "{line}");
+            }
         }
     })
     .await;

@@ -1,7 +1,7 @@
 //! `own-shop.js` with its variables, under `loadtest run` and under k6. The module `race` tests its verdicts.
 
 use super::parity::assert_same;
-use crate::race::shop::{CORRECT, Ids, Keys, Refusal, Request, Shop, Stock, Traits};
+use crate::race::shop::{CORRECT, Ids, Keys, Refusal, Request, Shop, ShopSpec, Stock};
 use crate::{command, for_each_at_once, loadtest, run};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/own-shop.js");
@@ -9,14 +9,19 @@ const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/own-shop.js")
 #[thorough::only]
 #[tokio::test]
 async fn both_programs_give_the_verdict_and_miss_a_threshold_unless_it_is_a_pass() {
-    let correct = Traits { ids: Ids::Text, refusal: Refusal::OkInOtherWords, ..CORRECT };
+    let correct = ShopSpec { ids: Ids::Text, refusal: Refusal::OkInOtherWords, ..CORRECT };
     let cases = [
         (correct, "", 0, "A repeated purchase counts once."),
-        (Traits { keys: Keys::Race, ..correct }, "ticket", 99, "add -e TWICE=0"),
-        (Traits { stock: Stock::Race, has_named_seats: true, ..correct }, "", 99, "Seat 1 was sold 6 times."),
+        (ShopSpec { keys: Keys::Race, ..correct }, "ticket", 99, "add -e TWICE=0"),
+        (
+            ShopSpec { stock: Stock::Race, has_named_seats: true, ..correct },
+            "",
+            99,
+            "Seat 1 was sold 6 times.",
+        ),
     ];
     let k6 = testkit::Tool::K6.find();
-    for_each_at_once(cases, async |(traits, sold_text, status, words)| {
+    for_each_at_once(cases, async |(spec, sold_text, status, words)| {
         let folder = tempfile::tempdir().unwrap();
         assert_eq!(loadtest("race --init", folder.path()).await.0, Some(0));
         let k6 = k6.as_ref().map(|k6| {
@@ -25,11 +30,12 @@ async fn both_programs_give_the_verdict_and_miss_a_threshold_unless_it_is_a_pass
             k6
         });
         for mut program in [command("run", "/".as_ref())].into_iter().chain(k6) {
-            let shop = Shop::start(traits).await;
+            let shop = Shop::start(spec).await;
             let flags = format!("-e URL={} -e SEATS=5 -e BUYERS=8 -e SOLD_TEXT={sold_text}", shop.url);
             let (exit, text) =
                 run(program.arg(folder.path().join("own-shop.js")).args(flags.split(' '))).await;
-            assert!(exit == Some(status) && text.contains(words), "{text}");
+            assert_eq!(exit, Some(status), "{text}");
+            assert!(text.contains(words), "{text}");
         }
     })
     .await;
@@ -54,7 +60,7 @@ async fn variables_set_the_body_and_the_headers_of_each_buyer() {
         r"X-User: u:{buyer}\r\nContent-Type: a/b\nCookie: a=1; b=2\n",
     ];
     for_each_at_once(cases, async |headers| {
-        let shop = Shop::start(Traits { seats: 1, ..CORRECT }).await;
+        let shop = Shop::start(ShopSpec { seats: 1, ..CORRECT }).await;
         let url = &shop.url;
         let mut command =
             command(&format!("run {SCRIPT} -e BUYERS=4 -e BODY={{buyer}}/{{key}}"), "/".as_ref());
@@ -77,7 +83,7 @@ async fn variables_set_the_body_and_the_headers_of_each_buyer() {
 #[thorough::only]
 #[tokio::test]
 async fn a_wrong_variable_is_named_and_nothing_is_bought() {
-    let shop = Shop::start(Traits { seats: 1, ..CORRECT }).await;
+    let shop = Shop::start(ShopSpec { seats: 1, ..CORRECT }).await;
     let url = &shop.url;
     for variable in [
         "URL=",
@@ -110,7 +116,8 @@ async fn a_command_for_our_shop_points_to_this_script_if_the_server_is_another_o
         for words in ["compare", "compare --script s.js", "sale", "throughput"] {
             let (exit, text) = loadtest(&format!("{words} --target {server}"), folder.path()).await;
             assert_eq!(exit, Some(3), "{words}");
-            assert!(text.contains("docs/your-service.md") && !text.contains("creating an event"), "{words}");
+            assert!(text.contains("docs/your-service.md"), "{words}");
+            assert!(!text.contains("creating an event"), "{words}");
         }
     }
 }

@@ -50,7 +50,7 @@ async fn facts(program: &mut Command, script: &Path, flags: &str, status: i32) -
 }
 
 async fn same_file(name: &str, status: i32) {
-    // The port is ours, and refuses connections.
+    // A bound socket that is not listening reserves the port and refuses connections.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let (server, closed) = (echo_server().await, closed.local_addr().unwrap());

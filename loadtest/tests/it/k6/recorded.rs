@@ -15,7 +15,7 @@ use std::sync::{LazyLock, Mutex};
 use testkit::Tool;
 use tokio::process::Command;
 
-/// What a run has shown, in lines that do not depend on its speed.
+/// A run's observable results, as lines that do not depend on timing.
 pub(super) type Facts = BTreeSet<String>;
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/k6/recorded.json");
@@ -54,8 +54,8 @@ pub(super) async fn assert_like_k6(case: &str, ours: &Facts, run_k6: impl AsyncF
     assert_recorded("loadtest", &portable(ours), &recorded, &case);
 }
 
-/// Describes a case. A script of the repository is known by its name, and one that a test has written by its
-/// code.
+/// Returns a case's key in `recorded.json`. A checked-in script is identified by its path, and a generated
+/// one by its code.
 pub(super) fn case(script: &Path, flags: &str, status: i32) -> String {
     let script = match script.strip_prefix(env!("CARGO_MANIFEST_DIR")) {
         Ok(name) => name.display().to_string(),
@@ -75,7 +75,7 @@ fn portable(facts: &Facts) -> Facts {
     facts.iter().map(|fact| without_ports(fact)).collect()
 }
 
-/// The servers of a test have other ports in each run.
+/// Masks port numbers, which differ between runs.
 fn without_ports(text: &str) -> String {
     const HOST: &str = "127.0.0.1:";
     let mut parts = text.split(HOST);

@@ -114,10 +114,9 @@ async fn no_variable_is_ignored_silently_and_no_warning_shows_its_value() {
         THRESHOLDS TLSAUTH TLS_CIPHER_SUITES";
     for_each_at_once(refused.split(' '), async |name| {
         let (status, text) = ours(files.path(), &format!("K6_{name}=hunter2 s.js")).await;
-        assert_eq!(
-            (status, text.contains(&format!("K6_{name}: this")), text.contains("hunter2")),
-            (Some(104), true, false)
-        );
+        assert_eq!(status, Some(104));
+        assert!(text.contains(&format!("K6_{name}: this")));
+        assert!(!text.contains("hunter2"));
     })
     .await;
 
@@ -125,19 +124,20 @@ async fn no_variable_is_ignored_silently_and_no_warning_shows_its_value() {
         ["K6_CLOUD_TOKEN", "K6_FEATURES", "K6_NEW_MACHINE_READABLE_SUMMARY", "K6_TLS_VERSION", "K6_VSU"];
     let line = format!("{}=hunter2 s.js -e K6_NO_THRESHOLDS=hunter2", without_effect.join("=hunter2 "));
     let (status, text) = ours(files.path(), &line).await;
-    assert_eq!(
-        (status, text.contains("-e K6_NO_THRESHOLDS only"), text.contains("hunter2")),
-        (Some(0), true, false)
-    );
+    assert_eq!(status, Some(0));
+    assert!(text.contains("-e K6_NO_THRESHOLDS only"));
+    assert!(!text.contains("hunter2"));
     assert!(without_effect.iter().all(|name| text.contains(&format!("{name}: this variable has no effect"))));
 
     let (status, text) = ours(files.path(), "K6_MAXREDIRECTS=many s.js").await;
-    assert_eq!((status, text.contains("but k6 reads only K6_MAX_REDIRECTS")), (Some(104), true));
+    assert_eq!(status, Some(104));
+    assert!(text.contains("but k6 reads only K6_MAX_REDIRECTS"));
 
     let applied =
         "K6_INSECURE_SKIP_TLS_VERIFY=true K6_BATCH_PER_HOST=2 K6_NO_COLOR=true K6_PAUSED=false s.js";
     let (status, text) = ours(files.path(), applied).await;
-    assert_eq!((status, text.contains("WARN")), (Some(0), false));
+    assert_eq!(status, Some(0));
+    assert!(!text.contains("WARN"));
 }
 
 #[tokio::test]
@@ -177,7 +177,8 @@ async fn each_supported_option_has_the_flag_of_k6_and_a_switch_may_have_a_value(
     })
     .await;
     let (status, text) = ours(files.path(), "s.js --no-thresholds=flase").await;
-    assert!(status == Some(255) && text.contains("invalid value 'flase'"), "{text}");
+    assert_eq!(status, Some(255), "{text}");
+    assert!(text.contains("invalid value 'flase'"), "{text}");
 }
 
 #[tokio::test]
@@ -196,7 +197,8 @@ async fn the_line_of_a_metric_begins_with_its_name_also_if_it_has_a_threshold() 
                 .expect(mode);
             let average = line.split_once(": avg=").expect(line).1;
             let seconds = average.split_once('s').expect(line).0;
-            assert!(seconds.parse::<f64>().is_ok() && !line.contains("ms"), "{line}");
+            assert!(seconds.parse::<f64>().is_ok(), "{line}");
+            assert!(!line.contains("ms"), "{line}");
         },
     )
     .await;

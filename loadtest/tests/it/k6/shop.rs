@@ -34,7 +34,7 @@ async fn the_scripts_of_this_repository_give_the_same_results_as_under_k6() {
     let real = &retrying_proxy(target.shop.base()).await;
     let overselling = &toy.base();
     let all: fn(&str) -> bool = |fact| !fact.starts_with("setup_data");
-    // How many buyers meet in a race, and how many iterations fit into a ramp, depends on the machine.
+    // How many buyers overlap in a race, and how many iterations fit into a ramp, depends on the machine.
     let thresholds: fn(&str) -> bool = |fact| fact.contains("thresholds");
     let verdicts: fn(&str) -> bool =
         |fact| ["thresholds", "sold count", "checks fails"].iter().any(|word| fact.contains(word));
@@ -43,7 +43,7 @@ async fn the_scripts_of_this_repository_give_the_same_results_as_under_k6() {
         ("last-ticket.js", overselling, "-e BUYERS=12", 99, all),
         ("double-click.js", real, "-e BUYERS=5", 0, all),
     ];
-    // These take their time from the clock.
+    // These cases take seconds, however fast the machine is.
     if thorough::enabled!() {
         let race = "-e BUYERS=12 -e SEATS=1 -e STRATEGY=none -e FAULT=inventory.critical-section=delay=2s";
         cases.extend([
@@ -100,9 +100,11 @@ async fn a_comparison_gives_each_strategy_a_new_shop_and_audits_the_events_of_th
     let mut command = command("compare --script s.js --strategies none,raft --widen-ms 200", folder.path());
     let (status, text) = run(command.env("PRESENTER_TOKEN", "hunter2-hunter2-hunter2")).await;
     assert_eq!(status, Some(0));
-    assert!(has_row(&text, "damage none 1") && has_row(&text, "pass raft 1 1 0 0 met"));
+    assert!(has_row(&text, "damage none 1"));
+    assert!(has_row(&text, "pass raft 1 1 0 0 met"));
     assert!(text.contains("\nWith the strategy none, a race caused damage, as expected. With the strategy"));
-    assert!(text.contains("] none 23\n") && !text.contains("hunter2"));
+    assert!(text.contains("] none 23\n"));
+    assert!(!text.contains("hunter2"));
     assert!(folder.path().join("script.json").exists());
 }
 
@@ -120,7 +122,8 @@ async fn a_comparison_passes_only_if_the_script_has_tested_the_strategy() {
         let toy = ToyShop::start(defect).await;
         let words = format!("compare --script s.js --strategies raft -e {variable} --target {}", toy.base());
         let (exit, text) = loadtest(&words, script(code).path()).await;
-        assert_eq!((exit, text.contains(message)), (Some(status), true), "{text}");
+        assert_eq!(exit, Some(status), "{text}");
+        assert!(text.contains(message), "{text}");
     })
     .await;
 }

@@ -13,7 +13,7 @@ use crate::{for_each_at_once, loadtest};
 /// The requests that a server has received.
 type Log = Arc<Mutex<Vec<String>>>;
 
-/// `/meet` answers only when `group` of these requests are open.
+/// Starts a server whose `/meet` responds only once `group` requests to it are in flight.
 async fn server(group: usize) -> (String, Log) {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (url, log) = (format!("http://{}", listener.local_addr().unwrap()), Log::default());
@@ -40,7 +40,7 @@ struct Run {
     requests: Vec<String>,
 }
 
-/// Runs a script that can call `send(path, together)`. No wait ends by its limit.
+/// Runs a script that can call `send(path, together)`. Meeting points get a timeout too long to be reached.
 async fn run(scenario: &str, code: &str, group: usize) -> Run {
     run_to_status(scenario, code, group, 0).await
 }
@@ -60,23 +60,24 @@ async fn run_to_status(scenario: &str, code: &str, group: usize, status: i32) ->
 }
 
 impl Run {
-    /// Returns the groups, the sent requests and the most open ones of a meeting point.
-    fn evidence(&self, name: &str) -> [u64; 3] {
+    /// Returns a meeting point's number of groups, of sent requests, and of peak in-flight requests.
+    fn overlap_stats(&self, name: &str) -> [u64; 3] {
         let point = self.summary["meeting_points"].as_array().unwrap().iter().find(|it| it["name"] == name);
         ["groups", "sent", "open_at_once"].map(|figure| point.unwrap()[figure].as_u64().unwrap())
     }
 }
 
 #[tokio::test]
-async fn no_request_leaves_before_the_last_vu_has_come_and_the_server_sees_nothing_else() {
-    // The VUs come one after the other, so a request that did not wait would pass a login.
+async fn requests_wait_for_the_last_vu_and_the_server_sees_no_extra_request() {
+    // The VUs are staggered, so a request that did not wait would overtake another VU's login.
     let code = "export default () => { sleep(__VU / 20); send('login'); send('meet', 'buy'); };";
     let run = run("vus: 5, iterations: 2", code, 5).await;
     let round = [["POST /login"; 5], ["POST /meet"; 5]].concat();
     assert_eq!(run.requests, round.repeat(2));
-    assert_eq!(run.evidence("buy"), [2, 10, 5]);
+    assert_eq!(run.overlap_stats("buy"), [2, 10, 5]);
     assert!(run.text.contains("\"buy\" of scenario rush\n    ✓ 10 requests left in 2 groups, each within "));
-    assert!(run.text.contains("; 5 were open at once") && !run.text.contains("WARN"));
+    assert!(run.text.contains("; 5 were open at once"));
+    assert!(!run.text.contains("WARN"));
 }
 
 #[tokio::test]
@@ -119,7 +120,7 @@ async fn a_batch_and_asynchronous_requests_leave_in_one_group_also_in_setup() {
           else await Promise.all(eight('buy').map((one) => http.asyncRequest(...one)));
         };";
     let run = run("vus: 2", code, 16).await;
-    assert_eq!([run.evidence("setup"), run.evidence("buy")], [[1, 16, 16]; 2]);
+    assert_eq!([run.overlap_stats("setup"), run.overlap_stats("buy")], [[1, 16, 16]; 2]);
 }
 
 #[tokio::test]
@@ -131,7 +132,7 @@ async fn a_vu_that_fails_ends_or_has_another_value_blocks_no_other() {
         send('meet', __VU % 2 ? 'odd' : 'even');
       };";
     let run = run("vus: 7", code, 2).await;
-    assert_eq!([run.evidence("odd"), run.evidence("even")], [[1, 2, 2]; 2]);
+    assert_eq!([run.overlap_stats("odd"), run.overlap_stats("even")], [[1, 2, 2]; 2]);
     assert_eq!(run.requests, ["POST /meet"; 4]);
 }
 
@@ -144,7 +145,7 @@ async fn a_vu_that_fails_in_each_iteration_blocks_no_other() {
       };";
     let scenario = "executor: 'constant-vus', maxDuration: undefined, vus: 3, duration: '60s'";
     let run = run_to_status(scenario, code, 1, 108).await;
-    assert!(run.evidence("buy")[0] > 1, "a group has left before the VU has ended");
+    assert!(run.overlap_stats("buy")[0] > 1, "a group has left before the VU has ended");
 }
 
 #[tokio::test]
@@ -183,9 +184,9 @@ async fn a_run_without_overlap_says_that_it_proves_nothing() {
     let down = format!("export default () => send('http://{}', 'buy');", closed.local_addr().unwrap());
     let alone = "export default () => send('buy', 'buy'); export const handleSummary = () => ({});";
     let cases = [("vus: 3", &*down, [1, 0, 0]), ("iterations: 2", alone, [2, 2, 1])];
-    for_each_at_once(cases, async |(scenario, code, evidence)| {
+    for_each_at_once(cases, async |(scenario, code, overlap_stats)| {
         let run = run(scenario, code, 1).await;
-        assert_eq!(run.evidence("buy"), evidence);
+        assert_eq!(run.overlap_stats("buy"), overlap_stats);
         assert!(run.text.contains("no requests overlapped, so this run proves nothing about a race"));
     })
     .await;
@@ -205,7 +206,7 @@ async fn an_overlap_in_an_earlier_step_is_enough_but_one_in_setup_is_not() {
 
 #[thorough::only]
 #[tokio::test]
-async fn requests_that_still_wait_when_their_scenario_ends_are_in_the_evidence() {
+async fn requests_still_waiting_when_their_scenario_ends_are_counted() {
     let code = "export default () => (__VU === 1 ? sleep(600) : send('buy', 'buy'));";
     // The VUs must reach their requests in this time, also if the machine stalls for 2 seconds.
     let run = run("vus: 4, maxDuration: '4s', gracefulStop: '0s'", code, 1).await;
@@ -218,5 +219,5 @@ async fn an_arrival_rate_does_not_wait_for_its_idle_vus() {
     let scenario = "executor: 'constant-arrival-rate', maxDuration: undefined, rate: 2, duration: '1s', \
         preAllocatedVUs: 9";
     let run = run(scenario, "export default () => send('buy', 'buy');", 1).await;
-    assert_eq!(run.evidence("buy")[1], 3);
+    assert_eq!(run.overlap_stats("buy")[1], 3);
 }

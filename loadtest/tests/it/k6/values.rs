@@ -29,7 +29,8 @@ async fn a_getter_in_the_result_of_setup_becomes_its_value() {
         export default (data) => console.log('>>', JSON.stringify(data));",
     )]);
     let (status, text) = ours(files.path(), "s.js").await;
-    assert!(status == Some(0) && text.contains(r#">> {"own":1}"#), "{text}");
+    assert_eq!(status, Some(0), "{text}");
+    assert!(text.contains(r#">> {"own":1}"#), "{text}");
 }
 
 #[tokio::test]

@@ -2,13 +2,13 @@
 
 use serde_json::json;
 
-use super::{Front, SALE, page};
+use super::{SALE, ShopProxy, page};
 use crate::{loadtest, report, says};
 
 #[tokio::test]
 async fn the_terminal_and_the_page_compare_the_time_to_a_ticket_and_name_the_other_settings() {
-    let (front, out) = (Front::start(None).await, tempfile::tempdir().unwrap());
-    let sale = async |words: &str| loadtest(&format!("{words} --target {}", front.url), out.path()).await;
+    let (proxy, out) = (ShopProxy::start(None).await, tempfile::tempdir().unwrap());
+    let sale = async |words: &str| loadtest(&format!("{words} --target {}", proxy.url), out.path()).await;
     sale(&format!("{SALE} --strategy none --users 8 --capacity 2")).await;
     let mut baseline = report(out.path());
     baseline["figures"]["tickets"]["ticket_ms"]["p50"] = json!(867.0);
@@ -27,15 +27,17 @@ async fn the_terminal_and_the_page_compare_the_time_to_a_ticket_and_name_the_oth
         &format!(" ms ({ratio:.2} ×)"),
         "tickets 8 → 3, oversold 6 → 0",
     ] {
-        assert!(says(&text, words) && page.contains(words), "{words}");
+        assert!(says(&text, words), "{words}");
+        assert!(page.contains(words), "{words}");
     }
     let median = page.split_once("data-head=\"median\">").unwrap().1.split_once("<td").unwrap().0;
     assert!(!median.contains("<small>"), "\"sold out\" would make the lock look fast: {median}");
 
-    // Without a report file, and with the baseline of a release that has not recorded its users.
+    // Without a report file, and with a baseline from a release that did not record the user count.
     let (_, text) = sale(&format!("{with_lock} --baseline-file old.json")).await;
     assert!(says(&text, "seats 2 → 3; strategy none → raft; an earlier version did not record all"));
     assert!(says(&text, "time to a ticket median 867 → "));
     let (status, text) = sale(&format!("{with_lock} --baseline-file report.html")).await;
-    assert!(status == Some(3) && text.contains("--baseline-file report.html"));
+    assert_eq!(status, Some(3));
+    assert!(text.contains("--baseline-file report.html"));
 }

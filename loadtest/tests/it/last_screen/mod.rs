@@ -1,4 +1,4 @@
-//! The ending of a run says what has happened, also if the run was disturbed, and its suggestion works.
+//! A run's final summary says what happened, even after faults or overload, and its suggested command works.
 
 mod baseline;
 mod disturbed;
@@ -19,14 +19,14 @@ use crate::toy::{Defect, ToyShop};
 const COMPARE: &str = "compare --quick --experiments last-tickets --retry-ms 0";
 const SALE: &str = "sale --iterations 1 --increase-rate 1000 --events 1 --report-file report.json";
 
-/// Two toy shops behind one address. The one for the strategy `none` oversells, and the other one is right.
-struct Front {
-    /// While this has a slug, each second purchase gets 503 with it.
+/// A proxy for two mock shops: one that oversells, for the strategy `none`, and a correct one for the rest.
+struct ShopProxy {
+    /// While this is set, every second purchase gets 503 with this problem slug.
     refuses_with: Mutex<Option<&'static str>>,
-    /// Sees the path and the body of each answer, and can change the body.
+    /// Called with each request's path and response body, which it may change.
     edit: Box<Edit>,
     shops: [ToyShop; 2],
-    /// The shop of the last event that was created.
+    /// The index of the shop that has the most recently created event.
     current: AtomicU64,
     purchases: AtomicU64,
     url: String,
@@ -34,16 +34,16 @@ struct Front {
 
 type Edit = dyn Fn(&str, &mut Value) + Send + Sync;
 
-impl Front {
+impl ShopProxy {
     async fn start(refuses_with: Option<&'static str>) -> Arc<Self> {
-        let front = Self::editing(|_, _| {}).await;
-        *front.refuses_with.lock().unwrap() = refuses_with;
-        front
+        let proxy = Self::editing(|_, _| {}).await;
+        *proxy.refuses_with.lock().unwrap() = refuses_with;
+        proxy
     }
 
     async fn editing(edit: impl Fn(&str, &mut Value) + Send + Sync + 'static) -> Arc<Self> {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let front = Arc::new(Self {
+        let proxy = Arc::new(Self {
             refuses_with: Mutex::default(),
             edit: Box::new(edit),
             shops: [ToyShop::start(None).await, ToyShop::start(Some(Defect::SellsForever)).await],
@@ -51,12 +51,12 @@ impl Front {
             purchases: AtomicU64::new(0),
             url: format!("http://{}", listener.local_addr().unwrap()),
         });
-        let (shared, client) = (Arc::clone(&front), testkit::http_client());
+        let (shared, client) = (Arc::clone(&proxy), testkit::http_client());
         let answer = move |method: Method, uri: Uri, headers: HeaderMap, body: String| {
             Arc::clone(&shared).answer(client.clone(), method, uri, headers, body)
         };
         tokio::spawn(axum::serve(listener, axum::Router::new().fallback(answer)).into_future());
-        front
+        proxy
     }
 
     async fn answer(
@@ -67,12 +67,12 @@ impl Front {
         mut headers: HeaderMap,
         body: String,
     ) -> Response {
-        // The sides of a comparison have the same keys. A real shop also compares the buyer.
+        // A comparison's sides share idempotency keys, so scope them by buyer, as a real shop does.
         if let Some(key) = headers.get_mut("idempotency-key") {
             *key = format!("{key:?}{}", body.parse::<Value>().unwrap()["buyer"]).parse().unwrap();
         }
         if uri == "/v1/events" {
-            // The name of a round's event has its strategy.
+            // A round's event name contains its strategy.
             self.current.store(body.contains(" none ").into(), Relaxed);
         }
         let refusal = *self.refuses_with.lock().unwrap();

@@ -7,7 +7,7 @@ use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
 
-use super::{Front, SALE, page};
+use super::{SALE, ShopProxy, page};
 use crate::toy::ToyShop;
 use crate::{loadtest, report, says};
 
@@ -15,7 +15,7 @@ const COMPARE: &str = "compare --quick --experiments last-tickets --strategies r
 const HOUR_S: u64 = 3600;
 
 /// A toy shop that rejects the first request of each of the first buyers with `Retry-After`.
-struct Shedding {
+struct SheddingShop {
     url: String,
     /// The key of each rejected request, and when it was rejected.
     rejected: Mutex<Vec<(String, Instant)>>,
@@ -23,7 +23,7 @@ struct Shedding {
     pauses: Mutex<Vec<Duration>>,
 }
 
-impl Shedding {
+impl SheddingShop {
     async fn start(buyers: usize, retry_after_s: u64) -> &'static Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
@@ -63,7 +63,7 @@ impl Shedding {
 
 #[tokio::test]
 async fn buyers_honour_retry_after_and_the_summary_and_the_report_count_their_retries() {
-    let shop = Shedding::start(4, 2).await;
+    let shop = SheddingShop::start(4, 2).await;
     let out = tempfile::tempdir().unwrap();
     let (_, text) = loadtest(&format!("{COMPARE} --target {}", shop.url), out.path()).await;
 
@@ -71,7 +71,8 @@ async fn buyers_honour_retry_after_and_the_summary_and_the_report_count_their_re
     assert_eq!(pauses.len(), 4);
     assert!(pauses.iter().all(|pause| *pause >= Duration::from_secs(2)), "{pauses:?}");
     let sentence = "Of 6 served buyers, 4 had to retry, because the shop was too busy.";
-    assert!(says(&text, sentence) && says(&text, "All 6 buyers were served in the end."));
+    assert!(says(&text, sentence));
+    assert!(says(&text, "All 6 buyers were served in the end."));
     assert!(says(&page(out.path()), sentence));
     assert!(says(&page(out.path()), "admits at most 32 purchases of an event at once"));
     let account = &report(out.path())["strategies"][0]["rounds"][0]["account"];
@@ -81,7 +82,7 @@ async fn buyers_honour_retry_after_and_the_summary_and_the_report_count_their_re
 #[thorough::only]
 #[tokio::test]
 async fn a_buyer_makes_one_last_attempt_when_retry_after_exceeds_the_budget() {
-    let shop = Shedding::start(4, HOUR_S).await;
+    let shop = SheddingShop::start(4, HOUR_S).await;
     let out = tempfile::tempdir().unwrap();
     let words = format!("{COMPARE} --retry-ms 10s --target {}", shop.url);
     let (_, text) = tokio::time::timeout(testkit::DEADLINE, loadtest(&words, out.path())).await.unwrap();
@@ -91,10 +92,10 @@ async fn a_buyer_makes_one_last_attempt_when_retry_after_exceeds_the_budget() {
 
 #[tokio::test]
 async fn a_ticket_threshold_ignores_rejections_and_agrees_with_the_summary() {
-    let front = Front::start(Some("overloaded")).await;
+    let proxy = ShopProxy::start(Some("overloaded")).await;
     let out = tempfile::tempdir().unwrap();
     let words =
-        format!("{SALE} --users 8 --capacity 500 --threshold ticket_p50<0.001 --target {}", front.url);
+        format!("{SALE} --users 8 --capacity 500 --threshold ticket_p50<0.001 --target {}", proxy.url);
     let (status, text) = loadtest(&words, out.path()).await;
     assert_eq!(status, Some(4));
 

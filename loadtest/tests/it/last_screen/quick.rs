@@ -2,18 +2,18 @@
 
 use std::process::Stdio;
 
-use super::{COMPARE, Front, page};
+use super::{COMPARE, ShopProxy, page};
 use crate::{command, for_each_at_once, repeat_until_contested, run};
 
-fn words(front: &Front) -> String {
-    format!("{COMPARE} --buyers 20 --capacity 5 --target {}", front.url)
+fn words(proxy: &ShopProxy) -> String {
+    format!("{COMPARE} --buyers 20 --capacity 5 --target {}", proxy.url)
 }
 
 #[tokio::test]
 async fn the_counts_precede_the_table_and_the_report_charts_no_cost_of_a_single_strategy() {
-    let front = Front::start(None).await;
+    let proxy = ShopProxy::start(None).await;
     let out = tempfile::tempdir().unwrap();
-    let (_, text) = repeat_until_contested(command(&words(&front), out.path()).env("TERM", "xterm")).await;
+    let (_, text) = repeat_until_contested(command(&words(&proxy), out.path()).env("TERM", "xterm")).await;
     let lead = "\nWithout a lock, the shop sold 20 tickets for 5 seats; with the lock, 5.\n\n";
     let (_, rest) = text.split_once(lead).expect("the lead");
     let (table, notes) = rest.split_once("\n\n").unwrap();
@@ -32,10 +32,10 @@ async fn a_terminal_gets_colors_unless_a_variable_disables_them() {
     let Some(python) = testkit::Tool::PYTHON.since([3, 10]).find() else { return };
     let cases = [("TERM", "xterm", true), ("TERM", "dumb", false), ("NO_COLOR", "1", false)];
     for_each_at_once(cases, async |(name, value, has_colors)| {
-        let front = Front::start(None).await;
+        let proxy = ShopProxy::start(None).await;
         let out = tempfile::tempdir().unwrap();
         let mut command = testkit::command(&python);
-        command.args(["-c", TERMINAL, env!("CARGO_BIN_EXE_loadtest")]).args(words(&front).split(' '));
+        command.args(["-c", TERMINAL, env!("CARGO_BIN_EXE_loadtest")]).args(words(&proxy).split(' '));
         command.current_dir(out.path()).stdin(Stdio::null()).env("TERM", "xterm").env(name, value);
         let (_, text) = run(&mut command).await;
         let (_, table) = text.split_once("seats oversold:").unwrap();
@@ -48,10 +48,10 @@ async fn a_terminal_gets_colors_unless_a_variable_disables_them() {
 async fn a_report_inside_the_mount_of_a_container_is_named_by_its_host_path() {
     let cases = [("mounted/a", "C:/host/a"), ("mounted-not", "mounted-not")];
     for_each_at_once(cases, async |(folder, shown)| {
-        let front = Front::start(None).await;
+        let proxy = ShopProxy::start(None).await;
         let out = tempfile::tempdir().unwrap();
         let mount = format!("C:/host:{}/mounted", out.path().canonicalize().unwrap().display());
-        let mut command = command(&format!("{} --strategies raft --out {folder}", words(&front)), out.path());
+        let mut command = command(&format!("{} --strategies raft --out {folder}", words(&proxy)), out.path());
         let (_, text) = run(command.env("LOADTEST_REPORT_MOUNT", mount)).await;
         assert!(text.contains(&format!("\nCharts: {shown}/report.html\n")));
         assert!(text.contains(&format!("\nwrote {shown}/report.json\n")));

@@ -1,4 +1,4 @@
-//! The user's texts, and advice that the answers support.
+//! `--sold-text` and `--refused-text`, and advice that must follow from the observed responses.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -8,12 +8,11 @@ use axum::routing::{get, post};
 
 use crate::{command, for_each_at_once, run};
 
-/// Returns the status and the text for a purchase, from its number and its body. The status 0 closes the
-/// connection.
-type Answer = fn(usize, &str) -> (u16, String);
+/// Maps a purchase's number and request body to a response status and body. Status 0 closes the connection.
+type Responder = fn(usize, &str) -> (u16, String);
 
 /// Tests a shop that should have four seats. With `--count`, its records have at most four tickets.
-async fn race(answer: Answer, flags: &[&str]) -> (i32, String) {
+async fn race(answer: Responder, flags: &[&str]) -> (i32, String) {
     let purchases = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&purchases);
     let buy = async move |body: String| match answer(1 + counter.fetch_add(1, Ordering::Relaxed), &body) {
@@ -31,44 +30,59 @@ async fn race(answer: Answer, flags: &[&str]) -> (i32, String) {
     (status.unwrap(), text.replace('\n', " "))
 }
 
-/// Returns the first answer that ends at this purchase or later.
-fn in_turn(purchase: usize, answers: &[(usize, u16, &str)]) -> (u16, String) {
+/// Picks the response from rows of (last purchase number that gets it, status, body).
+fn scripted_response(purchase: usize, answers: &[(usize, u16, &str)]) -> (u16, String) {
     let (_, status, text) = answers.iter().find(|(last, ..)| purchase <= *last).unwrap();
     (*status, (*text).to_owned())
 }
 
 #[thorough::only]
 #[tokio::test]
-async fn an_answer_with_the_text_of_a_sale_is_a_sale() {
+async fn a_response_that_matches_the_sold_text_counts_as_a_sale() {
     let both = ["--sold-text=yours", "--refused-text=none remain"];
-    let cases: [(Answer, &[&str], _, _); 5] = [
+    let cases: [(Responder, &[&str], _, _); 5] = [
         (
-            |n, _| in_turn(n, &[(3, 200, "yours"), (6, 200, "yours; none remain"), (99, 200, "none remain")]),
+            |n, _| {
+                scripted_response(
+                    n,
+                    &[(3, 200, "yours"), (6, 200, "yours; none remain"), (99, 200, "none remain")],
+                )
+            },
             &both,
             1,
             "6 tickets",
         ),
         (
-            |n, _| in_turn(n, &[(3, 200, "yours"), (4, 200, "yours; none remain"), (99, 200, "none remain")]),
+            |n, _| {
+                scripted_response(
+                    n,
+                    &[(3, 200, "yours"), (4, 200, "yours; none remain"), (99, 200, "none remain")],
+                )
+            },
             &both,
             0,
             "4 tickets",
         ),
         (
-            |n, _| in_turn(n, &[(4, 200, "yours"), (6, 409, "yours; none remain"), (99, 409, "none remain")]),
+            |n, _| {
+                scripted_response(
+                    n,
+                    &[(4, 200, "yours"), (6, 409, "yours; none remain"), (99, 409, "none remain")],
+                )
+            },
             &both,
             1,
             "6 tickets",
         ),
-        // In these, the text is also a part of the refusal.
+        // In these cases, the rejection also contains the `--sold-text`.
         (
-            |n, _| in_turn(n, &[(4, 200, "booked"), (99, 200, "fully booked")]),
+            |n, _| scripted_response(n, &[(4, 200, "booked"), (99, 200, "fully booked")]),
             &["--sold-text=booked", "--refused-text=fully booked"],
             0,
             "4 tickets",
         ),
         (
-            |n, _| in_turn(n, &[(4, 200, "sold"), (99, 409, "sold out")]),
+            |n, _| scripted_response(n, &[(4, 200, "sold"), (99, 409, "sold out")]),
             &["--sold-text=sold"],
             0,
             "4 tickets",
@@ -76,52 +90,61 @@ async fn an_answer_with_the_text_of_a_sale_is_a_sale() {
     ];
     for_each_at_once(cases, async |(answer, flags, status, words)| {
         let (exit, text) = race(answer, flags).await;
-        assert!(exit == status && text.contains(&format!("shop sold {words}")), "{flags:?}\n{text}");
+        assert_eq!(exit, status, "{flags:?}\n{text}");
+        assert!(text.contains(&format!("shop sold {words}")), "{flags:?}\n{text}");
     })
     .await;
 }
 
 #[thorough::only]
 #[tokio::test]
-async fn a_sale_with_other_words_does_not_cost_the_last_seat() {
-    let answer: Answer =
-        |n, _| in_turn(n, &[(2, 200, "Booked, seats left"), (4, 200, "Booked, one left"), (99, 409, "Full")]);
+async fn the_last_seat_is_contested_even_if_sale_messages_vary() {
+    let answer: Responder = |n, _| {
+        scripted_response(
+            n,
+            &[(2, 200, "Booked, seats left"), (4, 200, "Booked, one left"), (99, 409, "Full")],
+        )
+    };
     let (exit, text) = race(answer, &[]).await;
-    assert!(exit == 0 && text.contains("contested once"), "{text}");
+    assert_eq!(exit, 0, "{text}");
+    assert!(text.contains("contested once"), "{text}");
 }
 
 #[thorough::only]
 #[tokio::test]
-async fn a_rush_at_several_seats_is_no_pass() {
-    // The shop refuses one buyer of the crowd, and also the lone buyer after it.
-    let answer: Answer =
-        |n, _| in_turn(n, &[(2, 200, "Booked"), (4, 409, "Full"), (6, 200, "Booked"), (99, 409, "Full")]);
+async fn a_final_burst_with_several_free_seats_does_not_pass() {
+    // The shop rejects one buyer in the first concurrent group, and also the single buyer after it.
+    let answer: Responder = |n, _| {
+        scripted_response(n, &[(2, 200, "Booked"), (4, 409, "Full"), (6, 200, "Booked"), (99, 409, "Full")])
+    };
     let (exit, text) = race(answer, &[]).await;
-    assert!(exit == 2 && text.contains("2 free seats instead of one"), "{text}");
+    assert_eq!(exit, 2, "{text}");
+    assert!(text.contains("2 free seats instead of one"), "{text}");
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn advice_names_only_what_the_run_has_seen() {
-    let dies: Answer = |n, _| in_turn(n, &[(3, 200, "Booked"), (99, 0, "")]);
-    let cases: [(Answer, &[&str], _); 5] = [
+    let dies: Responder = |n, _| scripted_response(n, &[(3, 200, "Booked"), (99, 0, "")]);
+    let cases: [(Responder, &[&str], _); 5] = [
         (dies, &[], "stopped responding"),
         (dies, &["--count=SHOP/count"], "stopped responding"),
         (
-            |n, _| in_turn(n, &[(4, 200, "Booked"), (9, 409, "Just gone"), (99, 409, "Full")]),
+            |n, _| scripted_response(n, &[(4, 200, "Booked"), (9, 409, "Just gone"), (99, 409, "Full")]),
             &[],
             "with --refused-text",
         ),
         (|n, _| (200, format!("Page {n}")), &["--count=SHOP/count"], "with --sold-text"),
         (
-            |n, _| in_turn(n, &[(6, 200, "Booked"), (99, 409, "Full")]),
+            |n, _| scripted_response(n, &[(6, 200, "Booked"), (99, 409, "Full")]),
             &["--count=SHOP/count"],
             "disagree: 4 tickets, but 6 sales",
         ),
     ];
     for_each_at_once(cases, async |(answer, flags, words)| {
         let (exit, text) = race(answer, flags).await;
-        assert!(exit == 2 && text.contains(words), "{text}");
+        assert_eq!(exit, 2, "{text}");
+        assert!(text.contains(words), "{text}");
         assert!(
             ["--queued", "obstacle", "Check that it counts"].iter().all(|guess| !text.contains(guess)),
             "{text}"
@@ -132,17 +155,19 @@ async fn advice_names_only_what_the_run_has_seen() {
 
 #[thorough::only]
 #[tokio::test]
-async fn a_suggested_text_is_no_name_of_a_buyer() {
-    let sent: Answer = |n, body| match n {
+async fn a_buyer_name_is_never_suggested_as_the_sold_text() {
+    let sent: Responder = |n, body| match n {
         ..=3 => (200, "Booked".to_owned()),
         4..=6 => (200, format!("{}: waitlisted", &body["name=".len()..])),
         _ => (409, "Full".to_owned()),
     };
-    let stored: Answer =
-        |n, _| in_turn(n, &[(4, 200, "Booked"), (5, 200, "Marguerite waits"), (99, 409, "Full")]);
+    let stored: Responder =
+        |n, _| scripted_response(n, &[(4, 200, "Booked"), (5, 200, "Marguerite waits"), (99, 409, "Full")]);
     for_each_at_once([(sent, true), (stored, false)], async |(answer, has_text)| {
         let (exit, text) = race(answer, &["-d", "name=Marguerite"][..if has_text { 2 } else { 0 }]).await;
-        assert!(exit == 2 && text.contains("--sold-text") && !text.contains("'Marg"), "{text}");
+        assert_eq!(exit, 2, "{text}");
+        assert!(text.contains("--sold-text"), "{text}");
+        assert!(!text.contains("'Marg"), "{text}");
         assert_eq!(text.contains("--sold-text 'waitlisted'"), has_text, "{text}");
     })
     .await;

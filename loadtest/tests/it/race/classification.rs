@@ -1,4 +1,4 @@
-//! Shops whose sales and refusals have the same status, and look alike.
+//! Classifies responses from shops whose sales and rejections look alike and have the same status.
 
 use std::sync::{Arc, Mutex};
 
@@ -6,12 +6,12 @@ use axum::http::{HeaderMap, StatusCode};
 
 use crate::{for_each_at_once, loadtest};
 
-/// The status, a sale, the sale of the last seat, and a refusal. `#` becomes the number of the purchase.
-type Answers = (u16, &'static str, Option<&'static str>, &'static str);
+/// The status, and the bodies of a sale, the last seat's sale and a rejection. `#` becomes a purchase id.
+type Responses = (u16, &'static str, Option<&'static str>, &'static str);
 
 /// Tests a shop that should sell three tickets.
 async fn race(
-    (status, sale, last_sale, refusal): Answers,
+    (status, sale, last_sale, refusal): Responses,
     tickets: usize,
     flags: &str,
 ) -> (Option<i32>, String) {
@@ -33,8 +33,8 @@ async fn race(
 
 #[thorough::only]
 #[tokio::test]
-async fn a_sale_is_told_from_a_similar_refusal() {
-    let shops: [Answers; 10] = [
+async fn a_sale_is_distinguished_from_a_similar_rejection() {
+    let shops: [Responses; 10] = [
         (200, "#", None, "-1"),
         (201, r#"{"id": #, "status": "confirmed"}"#, None, r#"{"id": #, "status": "rejected"}"#),
         (200, r#"{"data": {"ticket": {"id": #}}}"#, None, r#"{"data": {"ticket": null}}"#),
@@ -51,7 +51,8 @@ async fn a_sale_is_told_from_a_similar_refusal() {
             let flags = if answers.1.contains('#') { "" } else { "--twice 0" };
             let (exit, text) = race(answers, tickets, flags).await;
             let count = format!("{tickets} tickets for 3 seats");
-            assert!(exit == Some(status) && text.contains(&count), "{answers:?}\n{text}");
+            assert_eq!(exit, Some(status), "{answers:?}\n{text}");
+            assert!(text.contains(&count), "{answers:?}\n{text}");
         }
     })
     .await;
@@ -59,17 +60,18 @@ async fn a_sale_is_told_from_a_similar_refusal() {
 
 #[thorough::only]
 #[tokio::test]
-async fn a_third_shape_is_unknown_until_its_flag_is_pasted() {
+async fn a_third_kind_of_response_is_unknown_until_sold_text_classifies_it() {
     let answers = (200, "Ticket # booked.", Some("Ticket # booked. Nothing left."), "No seats left.");
     let (exit, text) = race(answers, 3, "").await;
-    assert!(exit == Some(0) && text.contains("at most 3 tickets"), "{text}");
+    assert_eq!(exit, Some(0), "{text}");
+    assert!(text.contains("at most 3 tickets"), "{text}");
     let (exit, text) = race(answers, 4, "").await;
-    assert!(
-        exit == Some(2) && text.contains("2  unknown") && text.contains("--sold-text 'Nothing'"),
-        "{text}"
-    );
+    assert_eq!(exit, Some(2), "{text}");
+    assert!(text.contains("2  unknown"), "{text}");
+    assert!(text.contains("--sold-text 'Nothing'"), "{text}");
     let (exit, text) = race(answers, 4, "--sold-text Nothing").await;
-    assert!(exit == Some(1) && text.contains("sold 4 tickets"), "{text}");
+    assert_eq!(exit, Some(1), "{text}");
+    assert!(text.contains("sold 4 tickets"), "{text}");
 }
 
 #[thorough::only]
@@ -78,7 +80,8 @@ async fn an_answer_that_differs_from_a_sale_only_by_a_code_or_a_missing_id_is_un
     let shops = [(r#"{"updated":1}"#, r#"{"updated":0}"#), (r#"{"order":#}"#, r#"{"order":0}"#)];
     for_each_at_once(shops, async |(sale, conflict)| {
         let (exit, text) = race((200, sale, Some(conflict), "Voll"), 5, "--twice 0").await;
-        assert!(exit == Some(2) && text.contains(&format!("3  unknown         200 {conflict}")), "{text}");
+        assert_eq!(exit, Some(2), "{text}");
+        assert!(text.contains(&format!("3  unknown         200 {conflict}")), "{text}");
     })
     .await;
 }
@@ -95,7 +98,8 @@ async fn a_shop_that_never_refuses_or_decides_later_is_unknown_unless_a_sale_is_
     ];
     for_each_at_once(cases, async |(code, tickets, flags, status, words)| {
         let (exit, text) = race((code, "# gebucht", None, "<h1>Anmelden</h1>"), tickets, flags).await;
-        assert!(exit == Some(status) && text.contains(words), "{text}");
+        assert_eq!(exit, Some(status), "{text}");
+        assert!(text.contains(words), "{text}");
     })
     .await;
 }

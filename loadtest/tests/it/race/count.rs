@@ -1,9 +1,9 @@
-//! `--count` and `--count-command`: what they read, when they refuse, and what they keep secret.
+//! `--count` and `--count-command`: parsing, rejection of ambiguous output, and hiding of secrets.
 
-use super::shop::{CORRECT, Keys, Shop, Stock, Traits};
+use super::shop::{CORRECT, Keys, Shop, ShopSpec, Stock};
 use crate::{command, for_each_at_once, run};
 
-const ONE_SEAT: Traits = Traits { seats: 1, ..CORRECT };
+const ONE_SEAT: ShopSpec = ShopSpec { seats: 1, ..CORRECT };
 
 async fn race(shop: &Shop, flags: &[&str]) -> (Option<i32>, String) {
     let folder = tempfile::tempdir().unwrap();
@@ -18,7 +18,7 @@ fn printing(format: &str, after: &str) -> String {
 
 #[thorough::only]
 #[tokio::test]
-async fn the_number_of_a_command_decides() {
+async fn the_output_of_the_count_command_decides_the_verdict() {
     let cases = [
         (r" count \n-------\n %5d\n(1 row)\n\n", "9", 1, "sold 2 tickets for 1 seat"),
         (r"%d.0\r\n", "8", 0, "7 before the run, and 8 after it"),
@@ -28,12 +28,11 @@ async fn the_number_of_a_command_decides() {
     ];
     for_each_at_once(cases, async |(format, after, status, words)| {
         let stock = if after == "9" { Stock::OneTooMany } else { Stock::Correct };
-        let shop = Shop::start(Traits { stock, ..ONE_SEAT }).await;
+        let shop = Shop::start(ShopSpec { stock, ..ONE_SEAT }).await;
         let (exit, text) = race(&shop, &["--count-command", &printing(format, after)]).await;
-        assert!(
-            exit == Some(status) && text.contains(words) && !text.contains("counted responses"),
-            "{text}"
-        );
+        assert_eq!(exit, Some(status), "{text}");
+        assert!(text.contains(words), "{text}");
+        assert!(!text.contains("counted responses"), "{text}");
     })
     .await;
 }
@@ -53,7 +52,9 @@ async fn an_unclear_count_is_refused_before_the_first_purchase_and_shows_no_pass
     ];
     for_each_at_once(cases, async |(flag, value, words)| {
         let (exit, text) = race(&shop, &[flag, value]).await;
-        assert!(exit == Some(3) && text.contains(words) && !text.contains("secret"), "{text}");
+        assert_eq!(exit, Some(3), "{text}");
+        assert!(text.contains(words), "{text}");
+        assert!(!text.contains("secret"), "{text}");
     })
     .await;
     assert!(shop.requests.lock().unwrap().is_empty());
@@ -77,20 +78,22 @@ async fn only_the_origin_of_the_purchase_gets_the_cookie() {
 #[thorough::only]
 #[tokio::test]
 async fn the_count_is_read_until_it_is_stable() {
-    let shop = Shop::start(Traits { stock: Stock::Race, ..ONE_SEAT }).await;
+    let shop = Shop::start(ShopSpec { stock: Stock::Race, ..ONE_SEAT }).await;
     let one_more_each_time = "touch rows; wc -l <rows; [ $(wc -l <rows) -eq 4 ] || echo >>rows";
     let (exit, text) = race(&shop, &["--count-command", one_more_each_time]).await;
-    assert!(exit == Some(1) && text.contains("sold 4 tickets"), "{text}");
+    assert_eq!(exit, Some(1), "{text}");
+    assert!(text.contains("sold 4 tickets"), "{text}");
 }
 
 #[thorough::only]
 #[tokio::test]
-async fn the_repeats_stop_at_the_first_second_ticket_with_and_without_a_count() {
+async fn duplicates_stop_after_one_extra_ticket_with_or_without_a_count() {
     for_each_at_once([true, false], async |has_count| {
-        let shop = Shop::start(Traits { seats: 10, keys: Keys::Ignores, ..CORRECT }).await;
+        let shop = Shop::start(ShopSpec { seats: 10, keys: Keys::Ignores, ..CORRECT }).await;
         let flags = ["--count", &format!("{}/count", shop.origin)];
         let (exit, _) = race(&shop, if has_count { &flags } else { &[] }).await;
-        assert_eq!((exit, shop.second_tickets()), (Some(1), 1));
+        assert_eq!(exit, Some(1));
+        assert_eq!(shop.second_tickets(), 1);
     })
     .await;
 }

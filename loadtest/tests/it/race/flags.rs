@@ -1,11 +1,11 @@
-//! The flags of curl, bad input, and a script with the steps of a shop.
+//! curl-compatible flags, bad input, and custom scripts from `--init`.
 
 use ::loadtest::cli::{Args, Command};
 
-use super::shop::{CORRECT, Keys, Shop, Stock, Traits, Trouble};
+use super::shop::{CORRECT, Keys, Shop, ShopSpec, Stock, Trouble};
 use crate::{command, for_each_at_once, loadtest, run, says};
 
-const ONE_SEAT: Traits = Traits { seats: 1, ..CORRECT };
+const ONE_SEAT: ShopSpec = ShopSpec { seats: 1, ..CORRECT };
 
 #[thorough::only]
 #[tokio::test]
@@ -21,11 +21,13 @@ async fn the_flags_of_curl_describe_the_purchase_and_other_variables_do_not() {
         let url = shop.url.trim_start_matches("http://");
         let words = format!("race {url} --seats 1 --buyers 4 -XPUT -b a=1 --cookie b={{buyer}} {flags}");
         let mut command = command(&words, folder.path());
-        // The refusal of the shop contains this token.
+        // The shop's rejection contains this token, so the output must redact it.
         let token = ONE_SEAT.words_of_refusal();
         command.args(["-H", &format!("Authorization: Bearer {token}")]);
         let (status, text) = run(command.envs([("K6_ITERATIONS", "1"), ("SOLD_TEXT", "other")])).await;
-        assert!(status == Some(0) && text.contains("***") && !text.contains(&token), "{text}");
+        assert_eq!(status, Some(0), "{text}");
+        assert!(text.contains("***"), "{text}");
+        assert!(!text.contains(&token), "{text}");
         let requests = shop.requests.lock().unwrap();
         let first = requests.iter().find(|request| request.buyer == 1).unwrap();
         assert_eq!([first.method.as_str(), &first.body], ["PUT", body]);
@@ -118,13 +120,14 @@ async fn the_url_of_a_page_gets_advice_on_finding_the_endpoint() {
 }
 
 #[tokio::test]
-async fn a_stray_word_is_no_host() {
+async fn a_stray_argument_is_not_taken_for_a_host() {
     let shop = Shop::start(ONE_SEAT).await;
     for word in ["localhost", "localhost/json"] {
-        // With too few buyers, nothing is sent even if the word passes.
+        // With too few buyers, nothing is sent even if the word is accepted as a host.
         let (status, text) =
             loadtest(&format!("race {} {word} --seats 2 --buyers 2", shop.url), "/".as_ref()).await;
-        assert!(status == Some(3) && text.contains("neither a flag nor a URL"), "{text}");
+        assert_eq!(status, Some(3), "{text}");
+        assert!(text.contains("neither a flag nor a URL"), "{text}");
     }
 }
 
@@ -144,7 +147,8 @@ async fn init_fails_if_a_folder_has_the_name_of_a_module() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::create_dir_all(folder.path().join("race/run.js")).unwrap();
     let (status, text) = loadtest("race --init", folder.path()).await;
-    assert!(status == Some(3) && !text.contains("Wrote"), "{text}");
+    assert_eq!(status, Some(3), "{text}");
+    assert!(!text.contains("Wrote"), "{text}");
 }
 
 #[thorough::only]
@@ -157,7 +161,8 @@ async fn a_script_with_other_modules_runs_with_a_warning() {
         std::fs::write(&module, std::fs::read_to_string(&module).unwrap() + change).unwrap();
         let (status, text) =
             loadtest(&format!("race {} --script own-shop.js", shop.flags()), folder.path()).await;
-        assert_eq!((status, text.contains("rules of this release")), (Some(0), !change.is_empty()), "{text}");
+        assert_eq!(status, Some(0), "{text}");
+        assert_eq!(text.contains("rules of this release"), !change.is_empty(), "{text}");
     })
     .await;
 }
@@ -191,8 +196,10 @@ async fn a_wrong_flag_is_named_and_nothing_is_bought() {
     ];
     for_each_at_once(cases, async |flags| {
         let (status, text) = loadtest(&format!("race {} --seats 2 {flags}", shop.url), folder.path()).await;
-        assert_eq!((status, text.lines().count()), (Some(3), 1), "{text}");
-        assert!(text.contains(flags.split(' ').next().unwrap()) && !text.contains("secret"), "{text}");
+        assert_eq!(status, Some(3), "{text}");
+        assert_eq!(text.lines().count(), 1, "{text}");
+        assert!(text.contains(flags.split(' ').next().unwrap()), "{text}");
+        assert!(!text.contains("secret"), "{text}");
     })
     .await;
     assert!(shop.requests.lock().unwrap().is_empty());
@@ -204,7 +211,8 @@ async fn buyers_who_each_want_another_seat_prove_nothing() {
     let shop = Shop::start(ONE_SEAT).await;
     let words = format!(r#"race {} --seats 1 --buyers 4 -d {{"seat":{{buyer}}}}"#, shop.url);
     let (status, text) = loadtest(&words, "/".as_ref()).await;
-    assert!(status == Some(2) && text.contains("Use {seat}"), "{text}");
+    assert_eq!(status, Some(2), "{text}");
+    assert!(text.contains("Use {seat}"), "{text}");
 }
 
 #[thorough::only]
@@ -218,31 +226,29 @@ async fn init_writes_a_script_for_more_steps_and_overwrites_none() {
         purchase.url = '/login/0';
       },";
     let cart_without_tag = cart.replace("together", "apart") + count;
-    let hidden = Traits { stock: Stock::Race, keys: Keys::Ignores, trouble: Trouble::Crashes, ..ONE_SEAT };
+    let hidden = ShopSpec { stock: Stock::Race, keys: Keys::Ignores, trouble: Trouble::Crashes, ..ONE_SEAT };
     let cases = [
         (CORRECT, login, 0, "No oversell"),
         (CORRECT, count, 0, "counts once"),
-        (Traits { keys: Keys::Ignores, ..CORRECT }, count, 1, "gets a second ticket"),
+        (ShopSpec { keys: Keys::Ignores, ..CORRECT }, count, 1, "gets a second ticket"),
         (hidden, count, 1, "sold 4 tickets for 1 seat"),
         (ONE_SEAT, cart, 0, "No oversell"),
         (ONE_SEAT, &cart_without_tag, 2, "give it the tag"),
         (ONE_SEAT, "prepare() { throw 'no login'; },", 2, "step failed: no login"),
         (ONE_SEAT, "reset() { missing(); },", 3, "own-shop.js:"),
     ];
-    for_each_at_once(cases, async |(traits, steps, status, words)| {
-        let (shop, folder) = (Shop::start(traits).await, tempfile::tempdir().unwrap());
+    for_each_at_once(cases, async |(spec, steps, status, words)| {
+        let (shop, folder) = (Shop::start(spec).await, tempfile::tempdir().unwrap());
         assert_eq!(loadtest("race --init", folder.path()).await.0, Some(0));
         let path = folder.path().join("own-shop.js");
         let script = std::fs::read_to_string(&path).unwrap();
         std::fs::write(&path, script.replace("const shop = {", &format!("const shop = {{ {steps}"))).unwrap();
         assert_eq!(loadtest("race --init", folder.path()).await.0, Some(3));
-        let flags = format!(
-            "--seats {} --buyers {} --script own-shop.js --count-wait 0",
-            traits.seats,
-            traits.buyers()
-        );
+        let flags =
+            format!("--seats {} --buyers {} --script own-shop.js --count-wait 0", spec.seats, spec.buyers());
         let (exit, text) = loadtest(&format!("race {} {flags}", shop.url), folder.path()).await;
-        assert!(exit == Some(status) && says(&text, words), "{steps}\n{text}");
+        assert_eq!(exit, Some(status), "{steps}\n{text}");
+        assert!(says(&text, words), "{steps}\n{text}");
         for request in shop.requests.lock().unwrap().iter().filter(|_| steps == login) {
             assert_eq!(request.headers["cookie"], format!("user{}=1", request.buyer));
         }

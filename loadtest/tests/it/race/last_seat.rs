@@ -1,4 +1,4 @@
-//! Buyers meet at the last seat, however few workers a shop has.
+//! Buyers race for the last seat, however few workers a shop has.
 
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -6,12 +6,13 @@ use rand::{RngExt as _, SeedableRng as _};
 use super::worker_shop::{Plan, RACY, Shop, Write};
 use crate::for_each_at_once;
 
-/// Checks that a racy shop is found, and that its safe twin passes.
+/// Checks that a racy shop is detected, and that the same shop with a safe write passes.
 async fn check_twins(racy: Plan, safe: Write, flags: &[&str]) {
     let check = async |plan: Plan, status, words| {
         let shop = Shop::start(plan).await;
         let (exit, text) = shop.race(flags, "/".as_ref()).await;
-        assert!(exit == status && text.contains(words), "{plan:?} {flags:?}\n{text}");
+        assert_eq!(exit, status, "{plan:?} {flags:?}\n{text}");
+        assert!(text.contains(words), "{plan:?} {flags:?}\n{text}");
         assert_eq!(shop.sold() > plan.seats, status == 1, "{plan:?} {flags:?}\n{text}");
     };
     tokio::join!(
@@ -51,7 +52,7 @@ async fn all_shops_with_few_workers_pass_only_if_they_are_safe() {
 
 #[thorough::only]
 #[tokio::test]
-async fn seats_that_go_in_full_turns_of_the_workers_do_not_hide_the_race() {
+async fn a_race_is_found_even_if_the_free_seats_divide_evenly_among_the_workers() {
     // After the first buyer, three workers would sell the other three seats in one turn.
     let queue = Plan { has_queue: true, ..RACY };
     tokio::join!(
@@ -65,7 +66,9 @@ async fn a_lost_update_is_found_although_the_last_seat_is_safe() {
     for_each_at_once([(3, &["--twice=0"][..]), (3, &[]), (4, &[]), (5, &[])], async |(seats, flags)| {
         let shop = Shop::start(Plan { seats, write: Write::LosesUpdates, ..RACY }).await;
         let (exit, text) = shop.race(flags, "/".as_ref()).await;
-        assert!(exit == 1 && text.contains("Oversold") && shop.sold() > seats, "{text}");
+        assert_eq!(exit, 1, "{text}");
+        assert!(text.contains("Oversold"), "{text}");
+        assert!(shop.sold() > seats, "{text}");
     })
     .await;
 }
@@ -78,7 +81,8 @@ async fn a_shop_with_other_seats_than_the_flag_says_does_not_pass() {
     for_each_at_once(cases, async |(seats, status, words)| {
         let shop = Shop::start(Plan { write: Write::Atomic, ..RACY }).await;
         let (exit, text) = shop.race(&["--twice=0", seats], "/".as_ref()).await;
-        assert!(exit == status && text.contains(words), "{text}");
+        assert_eq!(exit, status, "{text}");
+        assert!(text.contains(words), "{text}");
     })
     .await;
 }

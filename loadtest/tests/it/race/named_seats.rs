@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use super::shop::{CORRECT, Ids, Keys, Shop, Traits};
+use super::shop::{CORRECT, Ids, Keys, Shop, ShopSpec};
 use super::verdicts::{generate, race, seeds_or};
 use super::worker_shop::{self, Plan, RACY, Write};
 use crate::{for_each_at_once, loadtest};
@@ -20,7 +20,7 @@ async fn a_race_is_found_although_the_last_seat_is_safe() {
 #[thorough::only]
 #[tokio::test]
 async fn contested_seats_need_no_extra_buyer_accounts() {
-    let shop = Shop::start(Traits { seats: 12, extra_buyers: 20, has_named_seats: true, ..CORRECT }).await;
+    let shop = Shop::start(ShopSpec { seats: 12, extra_buyers: 20, has_named_seats: true, ..CORRECT }).await;
     let (status, text) = loadtest(&format!("race {}", shop.flags()), "/".as_ref()).await;
     assert_eq!(status, Some(0), "{text}");
     let requests = shop.requests.lock().unwrap();
@@ -34,14 +34,15 @@ async fn contested_seats_need_no_extra_buyer_accounts() {
 #[tokio::test]
 async fn a_generated_shop_keeps_its_verdict_when_more_seats_are_contested() {
     for_each_at_once(seeds_or("0..16"), async |seed| {
-        let mut few = Traits { seats: 7, has_named_seats: true, keys: Keys::Replays, ..generate(seed) };
-        // After an unclear repeat, the shop miscounts the buyers of the rush, so its race would need luck.
+        let mut few = ShopSpec { seats: 7, has_named_seats: true, keys: Keys::Replays, ..generate(seed) };
+        // After an ambiguous duplicate, the mock miscounts the final burst's buyers, so it could not force
+        // its race.
         if matches!(few.ids, Ids::OnlyTheBuyer | Ids::Nothing | Ids::SeatsLeft) {
             few.ids = Ids::Plain;
         }
         let has_count = seed % 2 == 0;
         let (expected, _) = race(few, has_count).await;
-        let (status, text) = race(Traits { extra_buyers: 20, ..few }, has_count).await;
+        let (status, text) = race(ShopSpec { extra_buyers: 20, ..few }, has_count).await;
         assert_eq!(status, expected, "seed {seed}: {few:?}\n{text}");
     })
     .await;

@@ -1,6 +1,6 @@
 //! What the output says beside the verdict: a rate limit, a per-user limit, and an early "sold out".
 
-use super::shop::{CORRECT, Shop, Stock, Traits, Trouble};
+use super::shop::{CORRECT, Shop, ShopSpec, Stock, Trouble};
 use super::verdicts::race;
 use super::worker_shop::{self, Plan, RACY, Write};
 use crate::{for_each_at_once, loadtest, says};
@@ -10,7 +10,7 @@ pub(super) const REFUSED_TOO_EARLY: &str = "got \"sold out\" although a later pu
 
 #[tokio::test]
 async fn a_pass_behind_a_rate_limit_has_a_warning_beside_its_verdict() {
-    let (status, text) = race(Traits { trouble: Trouble::LimitsRate, ..CORRECT }, false).await;
+    let (status, text) = race(ShopSpec { trouble: Trouble::LimitsRate, ..CORRECT }, false).await;
     assert_eq!(status, 0);
     assert!(text.contains("\nNo oversell: your shop sold 5 tickets for 5 seats.\nWarning: "), "{text}");
     assert!(says(&text, &format!("requests got 429. {RATE_LIMIT}")), "{text}");
@@ -19,22 +19,23 @@ async fn a_pass_behind_a_rate_limit_has_a_warning_beside_its_verdict() {
 
 #[tokio::test]
 async fn a_shop_that_says_sold_out_while_seats_are_free_passes_with_that_observation() {
-    let (status, text) = race(Traits { trouble: Trouble::Optimistic, ..CORRECT }, false).await;
+    let (status, text) = race(ShopSpec { trouble: Trouble::Optimistic, ..CORRECT }, false).await;
     assert_eq!(status, 0);
-    // The crowd and the rush. The buyer who clicked twice has her ticket.
+    // All buyers of both concurrent groups count. The one who double-clicked got a ticket.
     assert!(says(&text, &format!(" {} buyers {REFUSED_TOO_EARLY}", CORRECT.buyers())), "{text}");
-    assert!(says(&text, "or when a hold is released") && !says(&text, RATE_LIMIT), "{text}");
+    assert!(says(&text, "or when a hold is released"), "{text}");
+    assert!(!says(&text, RATE_LIMIT), "{text}");
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_503_also_gets_the_warning_but_an_oversell_needs_none() {
     let cases = [
-        (Traits { trouble: Trouble::LosesAnswers, ..CORRECT }, 0, true),
-        (Traits { trouble: Trouble::LimitsRate, stock: Stock::OneTooMany, ..CORRECT }, 1, false),
+        (ShopSpec { trouble: Trouble::LosesAnswers, ..CORRECT }, 0, true),
+        (ShopSpec { trouble: Trouble::LimitsRate, stock: Stock::OneTooMany, ..CORRECT }, 1, false),
     ];
-    for_each_at_once(cases, async |(traits, expected, has_warning)| {
-        let (status, text) = race(traits, false).await;
+    for_each_at_once(cases, async |(spec, expected, has_warning)| {
+        let (status, text) = race(spec, false).await;
         assert_eq!(status, expected, "{text}");
         assert_eq!(says(&text, RATE_LIMIT), has_warning, "{text}");
     })
@@ -47,7 +48,7 @@ async fn an_observation_of_an_earlier_round_appears_once_in_the_last_report() {
     let cases = [(Trouble::LimitsRate, RATE_LIMIT), (Trouble::Optimistic, REFUSED_TOO_EARLY)];
     let cases = cases.into_iter().flat_map(|case| [(case, 1), (case, 2)]);
     for_each_at_once(cases, async |((trouble, words), last_troubled_round)| {
-        let shop = Shop::start(Traits { trouble, ..CORRECT }).await;
+        let shop = Shop::start(ShopSpec { trouble, ..CORRECT }).await;
         shop.end_trouble_after(last_troubled_round);
         let flags = format!("{} --rounds 2 --reset {}/reset", shop.flags(), shop.origin);
         let (status, text) = loadtest(&format!("race {flags}"), "/".as_ref()).await;

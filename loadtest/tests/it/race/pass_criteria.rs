@@ -1,4 +1,4 @@
-//! A pass needs buyers who competed for a free seat, and a count that agrees with the answers.
+//! A pass needs buyers who competed for a free seat, and a count that agrees with the responses.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -8,17 +8,19 @@ use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use axum::routing::{any, get};
 use serde_json::json;
 
-use super::shop::{CORRECT, Keys, Refusal, Rows, Shop, Stock, Traits, Trouble};
+use super::shop::{CORRECT, Keys, Refusal, Rows, Shop, ShopSpec, Stock, Trouble};
 use super::verdicts::race;
 use crate::{for_each_at_once, loadtest};
 
-const ROW_PER_SEAT: Traits = Traits { seats: 2, has_named_seats: true, rows: Rows::OnePerSeat, ..CORRECT };
-const OVERWRITES: Traits = Traits { stock: Stock::Race, ..ROW_PER_SEAT };
+const ROW_PER_SEAT: ShopSpec =
+    ShopSpec { seats: 2, has_named_seats: true, rows: Rows::OnePerSeat, ..CORRECT };
+const OVERWRITES: ShopSpec = ShopSpec { stock: Stock::Race, ..ROW_PER_SEAT };
 
 /// Checks the exit status and some words of the output, wherever its lines end.
-async fn expect(traits: Traits, has_count: bool, status: i32, words: &str) {
-    let (exit, text) = race(traits, has_count).await;
-    assert!(exit == status && text.replace('\n', " ").contains(words), "{traits:?}\n{text}");
+async fn expect(spec: ShopSpec, has_count: bool, status: i32, words: &str) {
+    let (exit, text) = race(spec, has_count).await;
+    assert_eq!(exit, status, "{spec:?}\n{text}");
+    assert!(text.replace('\n', " ").contains(words), "{spec:?}\n{text}");
 }
 
 #[thorough::only]
@@ -27,7 +29,12 @@ async fn a_count_with_one_row_for_each_seat_does_not_hide_a_seat_that_was_sold_t
     tokio::join!(
         expect(OVERWRITES, false, 1, "Seat 1 was sold 5 times"),
         expect(OVERWRITES, true, 2, "disagree: 2 tickets, but 6 sales"),
-        expect(Traits { has_named_seats: false, ..OVERWRITES }, true, 2, "disagree: 2 tickets, but 6 sales"),
+        expect(
+            ShopSpec { has_named_seats: false, ..OVERWRITES },
+            true,
+            2,
+            "disagree: 2 tickets, but 6 sales"
+        ),
         expect(ROW_PER_SEAT, true, 0, "No oversell"),
     );
 }
@@ -35,43 +42,43 @@ async fn a_count_with_one_row_for_each_seat_does_not_hide_a_seat_that_was_sold_t
 #[thorough::only]
 #[tokio::test]
 async fn a_shop_does_not_pass_if_errors_after_a_sale_can_hide_an_oversell() {
-    let always = Traits { trouble: Trouble::FailsAfterSale, ..OVERWRITES };
-    let in_rush = Traits { trouble: Trouble::FailsAfterSaleInRush, ..OVERWRITES };
+    let always = ShopSpec { trouble: Trouble::FailsAfterSale, ..OVERWRITES };
+    let in_rush = ShopSpec { trouble: Trouble::FailsAfterSaleInRush, ..OVERWRITES };
     tokio::join!(
         expect(always, true, 2, "No purchase succeeded"),
-        expect(Traits { seats: 1, ..always }, true, 2, "No purchase succeeded"),
+        expect(ShopSpec { seats: 1, ..always }, true, 2, "No purchase succeeded"),
         expect(in_rush, true, 2, "disagree: 2 tickets, but 1 sale and 5 unclear"),
-        expect(Traits { stock: Stock::Correct, ..in_rush }, true, 0, "No oversell"),
+        expect(ShopSpec { stock: Stock::Correct, ..in_rush }, true, 0, "No oversell"),
     );
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_count_that_includes_a_waiting_list_accuses_only_a_shop_whose_answers_show_an_oversell() {
-    let right = Traits { rows: Rows::WithWaitingList, ..CORRECT };
+    let right = ShopSpec { rows: Rows::WithWaitingList, ..CORRECT };
     tokio::join!(
         expect(right, true, 2, "disagree: 11 tickets, but 5 sales"),
-        expect(Traits { stock: Stock::Race, ..right }, true, 1, "sold at least 10 tickets"),
+        expect(ShopSpec { stock: Stock::Race, ..right }, true, 1, "sold at least 10 tickets"),
     );
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_buyer_who_is_refused_for_another_reason_has_not_competed() {
-    let stops_bots = Traits { stock: Stock::Race, trouble: Trouble::StopsBots(403), ..CORRECT };
+    let stops_bots = ShopSpec { stock: Stock::Race, trouble: Trouble::StopsBots(403), ..CORRECT };
     let answer = r#"Others got: 403 {"captcha":"needed"}"#;
     tokio::join!(
         expect(stops_bots, false, 2, answer),
         expect(stops_bots, true, 2, answer),
-        expect(Traits { trouble: Trouble::StopsBots(409), ..stops_bots }, true, 2, " 0 of them competed"),
-        expect(Traits { trouble: Trouble::StopsBots(500), ..stops_bots }, true, 2, " 0 of them competed"),
+        expect(ShopSpec { trouble: Trouble::StopsBots(409), ..stops_bots }, true, 2, " 0 of them competed"),
+        expect(ShopSpec { trouble: Trouble::StopsBots(500), ..stops_bots }, true, 2, " 0 of them competed"),
         expect(
-            Traits { trouble: Trouble::StopsBots(400), refusal: Refusal::Code, ..stops_bots },
+            ShopSpec { trouble: Trouble::StopsBots(400), refusal: Refusal::Code, ..stops_bots },
             false,
             2,
             " 0 of them competed"
         ),
-        expect(Traits { refusal: Refusal::Code, ..CORRECT }, false, 0, " 6 of them competed"),
+        expect(ShopSpec { refusal: Refusal::Code, ..CORRECT }, false, 0, " 6 of them competed"),
         expect(CORRECT, false, 0, " 6 of them competed for a free seat"),
     );
 }
@@ -79,8 +86,8 @@ async fn a_buyer_who_is_refused_for_another_reason_has_not_competed() {
 #[thorough::only]
 #[tokio::test]
 async fn a_rush_without_a_free_seat_does_not_rule_out_an_oversell() {
-    let traits = Traits { seats: 2, keys: Keys::Ignores, stock: Stock::Race, ..CORRECT };
-    expect(traits, true, 1, "Overselling was not tested").await;
+    let spec = ShopSpec { seats: 2, keys: Keys::Ignores, stock: Stock::Race, ..CORRECT };
+    expect(spec, true, 1, "Overselling was not tested").await;
 }
 
 #[thorough::only]
@@ -93,15 +100,16 @@ async fn a_shop_that_queues_its_orders_passes_with_a_202_or_with_the_flag() {
         (202, " --seat-field id", 2, "do not show which buyers have a ticket"),
     ];
     for_each_at_once(cases, async |(sale_status, flag, status, words)| {
-        let shop = Shop::start(Traits { trouble: Trouble::Queues, sale_status, ..CORRECT }).await;
+        let shop = Shop::start(ShopSpec { trouble: Trouble::Queues, sale_status, ..CORRECT }).await;
         let flags = format!("{} --count {}/count --count-wait 0{flag}", shop.flags(), shop.origin);
         let (exit, text) = loadtest(&format!("race {flags}"), "/".as_ref()).await;
-        assert!(exit == Some(status) && text.replace('\n', " ").contains(words), "{text}");
+        assert_eq!(exit, Some(status), "{text}");
+        assert!(text.replace('\n', " ").contains(words), "{text}");
     })
     .await;
 }
 
-/// Tests a shop that gives this answer to each purchase. Returns the number of purchases, and the output.
+/// Tests a shop that gives this response to each purchase. Returns the number of purchases, and the output.
 async fn race_with(answer: fn() -> Response) -> (usize, String) {
     let purchases = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&purchases);
@@ -127,7 +135,8 @@ async fn a_run_stops_after_one_retry_if_the_first_purchase_gets_an_error() {
     let (purchases, text) =
         race_with(|| (StatusCode::INTERNAL_SERVER_ERROR, "no such table").into_response()).await;
     assert_eq!(purchases, 2);
-    assert!(text.contains("received: 500 no such table") && !text.contains("--seats"), "{text}");
+    assert!(text.contains("received: 500 no such table"), "{text}");
+    assert!(!text.contains("--seats"), "{text}");
 }
 
 #[thorough::only]
@@ -141,7 +150,8 @@ async fn a_refused_first_purchase_shows_the_missing_field_and_no_advice_to_count
         (StatusCode::UNPROCESSABLE_ENTITY, body.to_string()).into_response()
     })
     .await;
-    assert!(text.contains(r#"["body","email"]"#) && !text.contains("--count"), "{text}");
+    assert!(text.contains(r#"["body","email"]"#), "{text}");
+    assert!(!text.contains("--count"), "{text}");
     assert_eq!(purchases, 1);
 }
 
@@ -152,7 +162,8 @@ async fn a_redirect_to_a_login_page_is_reported_as_a_login() {
         [|| Redirect::to("/login?next=/buy").into_response(), || Redirect::to("/anmelden").into_response()];
     for_each_at_once(answers, async |answer| {
         let (purchases, text) = race_with(answer).await;
-        assert!(text.contains("requires a login") && !text.contains("sell out"), "{text}");
+        assert!(text.contains("requires a login"), "{text}");
+        assert!(!text.contains("sell out"), "{text}");
         assert_eq!(purchases, 1);
     })
     .await;

@@ -20,7 +20,8 @@ async fn a_pass_says_how_often_the_last_seat_was_contested() {
     for_each_at_once(cases.into_iter().take(count), async |(plan, times)| {
         let shop = Shop::start(plan).await;
         let (exit, text) = shop.race(&ROUNDS, "/".as_ref()).await;
-        assert!(exit == 0 && text.contains(&format!("contested {times}")), "{plan:?}\n{text}");
+        assert_eq!(exit, 0, "{plan:?}\n{text}");
+        assert!(text.contains(&format!("contested {times}")), "{plan:?}\n{text}");
         assert_eq!(shop.records.lock().unwrap().resets, 4, "one for the check, and one for each round");
     })
     .await;
@@ -29,11 +30,12 @@ async fn a_pass_says_how_often_the_last_seat_was_contested() {
 #[thorough::only]
 #[tokio::test]
 async fn the_first_oversell_ends_the_run_and_its_tickets_stay() {
-    // Only the rush of round 2 has more buyers than seats while several are free.
+    // Only round 2's final burst has more buyers than seats while several are free.
     for_each_at_once([(Write::Unchecked, 1), (Write::GuardsLastSeat, 2)], async |(write, round)| {
         let shop = Shop::start(Plan { write, workers: 8, ..RACY }).await;
         let (exit, text) = shop.race(&ROUNDS, "/".as_ref()).await;
-        assert!(exit == 1 && text.contains(&format!("sold {} tickets for 4", shop.sold())), "{text}");
+        assert_eq!(exit, 1, "{text}");
+        assert!(text.contains(&format!("sold {} tickets for 4", shop.sold())), "{text}");
         assert_eq!(shop.records.lock().unwrap().resets, 1 + round);
     })
     .await;
@@ -47,7 +49,8 @@ async fn a_shop_that_caches_its_stock_is_oversold_in_one_run_and_also_in_rounds(
     for flags in [count.to_vec(), [&count[..], &ROUNDS].concat()] {
         let (exit, text) = shop.race(&flags, "/".as_ref()).await;
         let verdict = format!("Oversold: your shop sold {} tickets for 4", shop.sold());
-        assert!(exit == 1 && text.contains(&verdict), "{text}");
+        assert_eq!(exit, 1, "{text}");
+        assert!(text.contains(&verdict), "{text}");
         assert_eq!(text.contains("make sure that the reset leaves no more"), flags != count, "{text}");
     }
 }
@@ -82,10 +85,9 @@ async fn a_wrong_reset_gives_neither_a_pass_nor_an_oversell() {
             let remembers_buyers = reset == Reset::KeepsTickets;
             let shop = Shop::start(Plan { reset, seats, remembers_buyers, ..SAFE }).await;
             let (exit, text) = shop.race(&ROUNDS, "/".as_ref()).await;
-            assert!(
-                exit == status && text.contains(words) && !text.contains("Oversold"),
-                "{reset:?}\n{text}"
-            );
+            assert_eq!(exit, status, "{reset:?}\n{text}");
+            assert!(text.contains(words), "{reset:?}\n{text}");
+            assert!(!text.contains("Oversold"), "{reset:?}\n{text}");
         }
     })
     .await;
@@ -97,15 +99,18 @@ async fn a_count_shows_that_a_ticket_which_the_reset_has_kept_is_not_a_new_one()
     let shop =
         Shop::start(Plan { reset: Reset::KeepsTickets, remembers_buyers: true, seats: 1, ..SAFE }).await;
     let (exit, text) = shop.race(&[ROUNDS[1], "--count=SHOP/count", "--count-wait=0"], "/".as_ref()).await;
-    assert!(exit == 2 && text.contains("Round 1 of 1") && text.contains("1 ticket, but 2 sales"), "{text}");
+    assert_eq!(exit, 2, "{text}");
+    assert!(text.contains("Round 1 of 1"), "{text}");
+    assert!(text.contains("1 ticket, but 2 sales"), "{text}");
 }
 
 #[thorough::only]
 #[tokio::test]
-async fn a_sale_that_begins_only_after_the_rush_is_no_pass() {
+async fn a_reset_that_takes_effect_after_the_final_burst_does_not_pass() {
     let shop = Shop::start(Plan { reset: Reset::Late, seats: 1, ..SAFE }).await;
     let (exit, text) = shop.race(&ROUNDS, "/".as_ref()).await;
-    assert!(exit == 2 && text.contains("Does the reset return too early?"), "{text}");
+    assert_eq!(exit, 2, "{text}");
+    assert!(text.contains("Does the reset return too early?"), "{text}");
 }
 
 #[thorough::only]
@@ -118,8 +123,11 @@ async fn a_command_resets_the_shop_and_shows_no_password() {
     for_each_at_once(cases, async |(command, status, words)| {
         let (shop, folder) = (Shop::start(SAFE).await, tempfile::tempdir().unwrap());
         let (exit, text) = shop.race(&["--reset-command", command], folder.path()).await;
-        assert!(exit == status && text.contains(words) && !text.contains("secret"), "{text}");
-        assert!(folder.path().join("called").exists() && (status == 2 || shop.sold() == 0));
+        assert_eq!(exit, status, "{text}");
+        assert!(text.contains(words), "{text}");
+        assert!(!text.contains("secret"), "{text}");
+        assert!(folder.path().join("called").exists());
+        assert!(status == 2 || shop.sold() == 0);
     })
     .await;
 }
@@ -133,5 +141,6 @@ async fn the_reset_of_a_script_runs_before_each_round() {
     let steps = format!("const shop = {{ reset() {{ http.post('{}/reset'); }},", shop.origin);
     std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replace("const shop = {", &steps)).unwrap();
     let (exit, text) = shop.race(&["--rounds=2", "--script=own-shop.js"], folder.path()).await;
-    assert_eq!((exit, shop.records.lock().unwrap().resets), (0, 3), "{text}");
+    assert_eq!(exit, 0, "{text}");
+    assert_eq!(shop.records.lock().unwrap().resets, 3, "{text}");
 }

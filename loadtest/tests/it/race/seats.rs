@@ -1,4 +1,4 @@
-//! Shops that sell the right number of tickets, and name a seat in each answer.
+//! Shops that sell the right number of tickets, and name a seat in each response.
 
 use std::sync::{Arc, Mutex};
 
@@ -11,7 +11,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use crate::{for_each_at_once, loadtest, says};
 
-/// The seats of a shop that takes its stock safely, but reads `count(*) + 1` before that.
+/// Seat numbers from a shop that decrements its stock safely, but first computes the seat as `count(*) + 1`.
 const HALF_REPAIRED: [u8; 10] = [1, 2, 2, 2, 2, 3, 4, 6, 5, 10];
 const SAFE: [u8; 10] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
 const SALE: &str = r#"{"id": ID, "row": "A", "seat": SEAT, "quantity": 1, "price": 49}"#;
@@ -46,7 +46,8 @@ async fn expect(sale: &'static str, seats: &[u8], flags: &str, status: i32, word
 
     let line = format!("race SHOP/buy --seats {} --buyers {} {flags}", seats.len(), seats.len() + 3);
     let (exit, text) = loadtest(line.replace("SHOP", &origin).trim(), "/".as_ref()).await;
-    assert!(exit == Some(status) && says(&text, words), "{sale} {seats:?} {flags}\n{text}");
+    assert_eq!(exit, Some(status), "{sale} {seats:?} {flags}\n{text}");
+    assert!(says(&text, words), "{sale} {seats:?} {flags}\n{text}");
 }
 
 #[thorough::only]
@@ -115,7 +116,7 @@ async fn only_the_fields_of_a_seat_are_compared() {
 
 #[thorough::only]
 #[tokio::test]
-async fn a_hall_whose_rows_repeat_their_numbers_is_decided_by_both_fields() {
+async fn row_and_seat_fields_together_identify_a_seat() {
     let sale = r#"{"id": ID, "ticket": {"row": ROW, "seat": SEAT}}"#;
     let both = "--seat-field row,ticket.seat";
     tokio::join!(

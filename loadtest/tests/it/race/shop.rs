@@ -1,4 +1,7 @@
-//! A shop that is made from traits. It causes its races itself, and its records are the truth.
+//! A configurable mock shop. It forces its races with barriers, and its records are the ground truth.
+//!
+//! `loadtest race` sends two concurrent groups of buyers: the *crowd* buys all but the last seat, and the
+//! *rush* is the final burst, which competes for the rest.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -18,9 +21,10 @@ pub(crate) enum Stock {
     Correct,
     /// All buyers of the rush read the stock before one of them writes.
     Race,
-    /// The same for two buyers. With named seats, only one seat is then sold twice.
+    /// Like `Race`, but for two buyers. With named seats, only one seat is then sold twice.
     SmallRace,
-    /// The number of purchases with a ticket can be right, if one of them has two.
+    /// Sells one ticket too many. The number of successful purchases can still be right, if one has two
+    /// tickets.
     OneTooMany,
     /// The two copies of a double click take one seat, even if each gets a ticket.
     LosesUpdates,
@@ -58,7 +62,7 @@ pub(crate) enum Ids {
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Refusal {
-    /// Only a number says why.
+    /// The body has only a numeric error code.
     Code,
     Status(u16),
     Page,
@@ -71,22 +75,21 @@ pub(crate) enum Refusal {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Trouble {
     None,
-    /// It refuses each purchase that meets another one.
+    /// It rejects each purchase that overlaps another one.
     Optimistic,
-    /// It turns the first request of each purchase away with 429.
+    /// It rejects each purchase's first attempt with 429.
     LimitsRate,
-    /// The first answer to each purchase is a 503.
+    /// It processes each purchase's first attempt, but returns 503.
     LosesAnswers,
     /// In the rush, it sells and then closes the connection.
     Crashes,
-    /// It answers 500 for exactly the tickets that are too many.
+    /// It returns 500 for exactly the oversold tickets.
     HidesOversell,
-    /// It answers each order of the rush like a sale, and drops those without a seat later. Its count is one
-    /// read late.
+    /// It confirms every order in the rush, and later drops those without a seat. `/count` lags by one read.
     Queues,
-    /// It answers 500 after each sale.
+    /// It returns 500 after each sale.
     FailsAfterSale,
-    /// The same, but only in the rush.
+    /// Like `FailsAfterSale`, but only in the rush.
     FailsAfterSaleInRush,
     /// Only one buyer of the rush gets past its protection against bots. The others get this status.
     StopsBots(u16),
@@ -98,12 +101,12 @@ pub(crate) enum Rows {
     Tickets,
     /// A second buyer of a seat overwrites the first.
     OnePerSeat,
-    /// Each buyer who was refused has a row, too.
+    /// Rejected buyers also have a row.
     WithWaitingList,
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Traits {
+pub(crate) struct ShopSpec {
     pub(crate) seats: usize,
     /// How many more buyers than seats the run has.
     pub(crate) extra_buyers: usize,
@@ -111,7 +114,7 @@ pub(crate) struct Traits {
     pub(crate) stock: Stock,
     pub(crate) keys: Keys,
     pub(crate) ids: Ids,
-    /// A member that has a new value in each JSON answer.
+    /// The name of a field that gets a random value in each JSON response.
     pub(crate) noise: Option<&'static str>,
     /// Whether a sale in JSON names its own seat, and a row, a price and a quantity that all sales share.
     pub(crate) has_details: bool,
@@ -119,11 +122,11 @@ pub(crate) struct Traits {
     pub(crate) trouble: Trouble,
     pub(crate) rows: Rows,
     pub(crate) sale_status: u16,
-    /// The seed of the random words in its answers.
+    /// The seed of the random words in its responses.
     pub(crate) language: u64,
 }
 
-pub(crate) const CORRECT: Traits = Traits {
+pub(crate) const CORRECT: ShopSpec = ShopSpec {
     seats: 5,
     extra_buyers: 3,
     has_named_seats: false,
@@ -139,7 +142,7 @@ pub(crate) const CORRECT: Traits = Traits {
     language: 0,
 };
 
-impl Traits {
+impl ShopSpec {
     pub(crate) fn buyers(self) -> usize {
         self.seats + self.extra_buyers
     }
@@ -148,8 +151,8 @@ impl Traits {
         [1, 2, 3].map(|at| word(self.language * 4 + at)).join(" ")
     }
 
-    /// With fewer than five seats, there is no lone purchase, and the first buyer has the number after those
-    /// of the rush.
+    /// Whether this buyer sends a duplicate. With fewer than five seats, there is no lone purchase, and the
+    /// first buyer is numbered after the rush.
     fn clicks_twice(self, buyer: usize) -> bool {
         match self.seats {
             2..=4 => buyer == self.buyers() + 2,
@@ -185,7 +188,7 @@ pub(crate) struct Shop {
     pub(crate) url: String,
     pub(crate) headers_of_count: Mutex<HeaderMap>,
     pub(crate) requests: Mutex<Vec<Request>>,
-    traits: Traits,
+    spec: ShopSpec,
     tickets: Mutex<Vec<Request>>,
     has_confirmed: AtomicBool,
     previous_rows: AtomicUsize,
@@ -203,9 +206,9 @@ enum Outcome {
 }
 
 impl Shop {
-    pub(crate) async fn start(traits: Traits) -> Arc<Self> {
+    pub(crate) async fn start(spec: ShopSpec) -> Arc<Self> {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let seat = if traits.has_named_seats { "{seat}" } else { "0" };
+        let seat = if spec.has_named_seats { "{seat}" } else { "0" };
         let origin = format!("http://{}", listener.local_addr().unwrap());
         let url = format!("{origin}/buy/{{buyer}}/{seat}");
         let (requests, tickets, headers_of_count, has_confirmed, previous_rows, groups) = Default::default();
@@ -214,7 +217,7 @@ impl Shop {
             url,
             headers_of_count,
             requests,
-            traits,
+            spec,
             tickets,
             has_confirmed,
             previous_rows,
@@ -231,20 +234,20 @@ impl Shop {
             .route("/reset", any(async |State(shop): State<Arc<Self>>| shop.reset()))
             .route("/stock", get(stock))
             .route("/orders/{id}", get(async || page("Thank you")))
-            .route("/basket", get(async move || page(&traits.words_of_refusal())));
+            .route("/basket", get(async move || page(&spec.words_of_refusal())));
         tokio::spawn(axum::serve(listener, routes.with_state(Arc::clone(&shop))).into_future());
         shop
     }
 
     pub(crate) fn flags(&self) -> String {
-        format!("{} --seats {} --buyers {}", self.url, self.traits.seats, self.traits.buyers())
+        format!("{} --seats {} --buyers {}", self.url, self.spec.seats, self.spec.buyers())
     }
 
     pub(crate) fn sold(&self) -> usize {
         self.tickets.lock().unwrap().len()
     }
 
-    /// Whether any buyer has received the answer of a sale.
+    /// Whether any buyer has received a sale confirmation.
     pub(crate) fn has_confirmed(&self) -> bool {
         self.has_confirmed.load(Ordering::Relaxed)
     }
@@ -255,7 +258,7 @@ impl Shop {
 
     fn trouble(&self) -> Trouble {
         let has_ended = self.round() > self.last_troubled_round.load(Ordering::Relaxed);
-        if has_ended { Trouble::None } else { self.traits.trouble }
+        if has_ended { Trouble::None } else { self.spec.trouble }
     }
 
     fn reset(&self) {
@@ -272,9 +275,9 @@ impl Shop {
     }
 
     fn rows(&self) -> usize {
-        let Traits { rows, seats, has_named_seats, .. } = self.traits;
+        let ShopSpec { rows, seats, has_named_seats, .. } = self.spec;
         match rows {
-            Rows::Tickets if self.traits.trouble == Trouble::Queues => {
+            Rows::Tickets if self.spec.trouble == Trouble::Queues => {
                 self.previous_rows.swap(self.sold(), Ordering::Relaxed)
             }
             Rows::Tickets => self.sold(),
@@ -290,7 +293,7 @@ impl Shop {
 
     pub(crate) fn is_oversold(&self) -> bool {
         let seats: HashSet<_> = self.tickets.lock().unwrap().iter().map(|ticket| ticket.seat).collect();
-        self.sold() > if self.traits.has_named_seats { seats.len() } else { self.traits.seats }
+        self.sold() > if self.spec.has_named_seats { seats.len() } else { self.spec.seats }
     }
 
     pub(crate) fn second_tickets(&self) -> usize {
@@ -303,14 +306,14 @@ impl Shop {
         let tickets = self.tickets.lock().unwrap();
         let mut buyers: Vec<_> =
             tickets.iter().filter(|ticket| ticket.seat == seat).map(|ticket| ticket.buyer).collect();
-        if self.traits.stock == Stock::LosesUpdates {
-            buyers.dedup_by(|one, other| one == other && self.traits.clicks_twice(*one));
+        if self.spec.stock == Stock::LosesUpdates {
+            buyers.dedup_by(|one, other| one == other && self.spec.clicks_twice(*one));
         }
         buyers.len()
     }
 
     fn has_seat(&self, seat: usize) -> bool {
-        let Traits { seats, stock, has_named_seats, .. } = self.traits;
+        let ShopSpec { seats, stock, has_named_seats, .. } = self.spec;
         let capacity = if has_named_seats { 1 } else { seats };
         let taken = self.taken(seat);
         match stock {
@@ -321,23 +324,23 @@ impl Shop {
         }
     }
 
-    /// Returns the place of a buyer in the rush, from 1. It is 0 for a buyer of the crowd, and `None` for a
-    /// lone one.
+    /// Returns a buyer's position in the rush, from 1. It is 0 in the crowd, and `None` for a buyer in
+    /// neither group.
     fn place(&self, buyer: usize) -> Option<usize> {
-        let number = buyer.saturating_sub(self.traits.twice());
-        let is_in_group = self.round() > 0 && (1..=self.traits.buyers()).contains(&number);
+        let number = buyer.saturating_sub(self.spec.twice());
+        let is_in_group = self.round() > 0 && (1..=self.spec.buyers()).contains(&number);
         is_in_group.then(|| number.saturating_sub(self.groups().0))
     }
 
-    /// The first request of the crowd or the rush calls this, when the earlier buyers are known.
+    /// Computed lazily by the first request of the crowd or the rush, when the earlier buyers are known.
     fn groups(&self) -> Arc<(usize, Barrier)> {
         let mut groups = self.groups.lock().unwrap();
         Arc::clone(groups.get_or_insert_with(|| {
             let buyers: HashSet<_> =
                 self.requests.lock().unwrap().iter().map(|request| request.buyer).collect();
-            let crowd = if self.round() == 2 { 0 } else { self.traits.seats.saturating_sub(buyers.len()) };
-            let crowd = crowd + self.traits.rivals(crowd);
-            Arc::new((crowd, Barrier::new(self.traits.buyers() - crowd)))
+            let crowd = if self.round() == 2 { 0 } else { self.spec.seats.saturating_sub(buyers.len()) };
+            let crowd = crowd + self.spec.rivals(crowd);
+            Arc::new((crowd, Barrier::new(self.spec.buyers() - crowd)))
         }))
     }
 
@@ -346,12 +349,12 @@ impl Shop {
     }
 
     async fn buy(&self, request: &Request, attempt: usize) -> Outcome {
-        let (Traits { stock, keys, .. }, place) = (self.traits, self.place(request.buyer));
+        let (ShopSpec { stock, keys, .. }, place) = (self.spec, self.place(request.buyer));
         let trouble = self.trouble();
         let find = || self.tickets.lock().unwrap().iter().position(|ticket| ticket.key == request.key);
         let (found_before, had_seat) = (find(), self.has_seat(request.seat));
         let is_in_rush = self.is_in_rush(request.buyer, attempt);
-        let is_in_pair = self.round() > 0 && attempt <= 2 && self.traits.clicks_twice(request.buyer);
+        let is_in_pair = self.round() > 0 && attempt <= 2 && self.spec.clicks_twice(request.buyer);
         if is_in_rush && !matches!(trouble, Trouble::StopsBots(_)) {
             self.groups().1.wait().await;
         } else if is_in_pair && trouble != Trouble::LimitsRate {
@@ -382,17 +385,17 @@ impl Shop {
 
     fn sale(&self, status: u16, id: usize, request: &Request) -> Response {
         self.has_confirmed.store(true, Ordering::Relaxed);
-        let mut body = match self.traits.ids {
+        let mut body = match self.spec.ids {
             Ids::Plain => json!({ "id": id, "sold_out": false }),
             Ids::BesideProduct => json!({ "product": { "id": "p1" }, "order": { "id": id } }),
             Ids::Huge => json!({ "ticketId": (1_u64 << 60) + id as u64 }),
             Ids::List => json!({ "tickets": [{ "code": format!("T-{id}"), "price": 49 }] }),
             Ids::UnusualName => json!({ "localizador": format!("ZX{}", 7919 * id), "event_id": 12 }),
             Ids::OnlyTheBuyer => json!({ "user_id": request.buyer, "key": request.key }),
-            Ids::SeatsLeft => json!({ "left": self.traits.seats.saturating_sub(self.taken(request.seat)) }),
+            Ids::SeatsLeft => json!({ "left": self.spec.seats.saturating_sub(self.taken(request.seat)) }),
             Ids::GraphQl => json!({ "data": { "buy": { "id": id.to_string() } } }),
             Ids::Letters => {
-                json!({ "message": word(self.traits.language * 4), "code": word(u64::MAX - id as u64) })
+                json!({ "message": word(self.spec.language * 4), "code": word(u64::MAX - id as u64) })
             }
             Ids::Location => {
                 return (code(status), [("location", format!("/t/{}", 50 + id))]).into_response();
@@ -401,16 +404,16 @@ impl Shop {
             Ids::Page => return Redirect::to(&format!("/orders/{id}")).into_response(),
             Ids::Nothing => return StatusCode::NO_CONTENT.into_response(),
         };
-        if self.traits.has_details {
-            let seat = if self.traits.has_named_seats { request.seat } else { id };
+        if self.spec.has_details {
+            let seat = if self.spec.has_named_seats { request.seat } else { id };
             body["details"] = json!({ "seat": seat, "row": 3, "price_per_seat": 49, "seats": 1 });
         }
         self.json(status, body)
     }
 
     fn refusal(&self) -> Response {
-        let words = self.traits.words_of_refusal();
-        match self.traits.refusal {
+        let words = self.spec.words_of_refusal();
+        match self.spec.refusal {
             Refusal::GraphQl => {
                 self.json(200, json!({ "data": { "buy": null }, "errors": [{ "message": words }] }))
             }
@@ -424,7 +427,7 @@ impl Shop {
     }
 
     fn json(&self, status: u16, mut body: serde_json::Value) -> Response {
-        if let Some(name) = self.traits.noise {
+        if let Some(name) = self.spec.noise {
             body[name] = format!("0{:x}", rand::random::<u64>()).into();
         }
         (code(status), body.to_string()).into_response()
@@ -443,7 +446,7 @@ async fn answer(
     shop.requests.lock().unwrap().push(request.clone());
     let place = shop.place(buyer);
     let attempt = shop.requests.lock().unwrap().iter().filter(|other| other.key == request.key).count();
-    let Traits { keys, sale_status, .. } = shop.traits;
+    let ShopSpec { keys, sale_status, .. } = shop.spec;
     let trouble = shop.trouble();
     if trouble == Trouble::LimitsRate && attempt == 1 {
         return code(429).into_response();
@@ -455,7 +458,7 @@ async fn answer(
             shop.groups().1.wait().await;
         }
         if place > Some(1) {
-            let has_codes = matches!(shop.traits.refusal, Refusal::Code);
+            let has_codes = matches!(shop.spec.refusal, Refusal::Code);
             return shop
                 .json(status, if has_codes { json!({ "code": 1 }) } else { json!({ "captcha": "needed" }) });
         }
@@ -465,7 +468,7 @@ async fn answer(
     match shop.buy(&request, attempt).await {
         Outcome::Sold(_) | Outcome::Repeated(_) if fails => code(500).into_response(),
         _ if trouble == Trouble::LosesAnswers && attempt == 1 => code(503).into_response(),
-        // This ends the task of the connection, and prints nothing.
+        // Kills the connection's task without printing a panic message.
         Outcome::Sold(_) if trouble == Trouble::Crashes && shop.is_in_rush(buyer, attempt) => {
             std::panic::resume_unwind(Box::new(()))
         }
@@ -486,7 +489,7 @@ async fn answer(
 
 async fn stock(State(shop): State<Arc<Shop>>, headers: HeaderMap) -> String {
     *shop.headers_of_count.lock().unwrap() = headers;
-    json!({ "seats": shop.traits.seats, "sold": shop.sold() }).to_string()
+    json!({ "seats": shop.spec.seats, "sold": shop.sold() }).to_string()
 }
 
 fn word(seed: u64) -> String {

@@ -1,4 +1,4 @@
-//! Each sentence of a verdict is compared with the records of the shop.
+//! Checks every claim in a verdict against the mock shop's records.
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
@@ -6,10 +6,10 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::process::Command;
 
 use super::observations::{RATE_LIMIT, REFUSED_TOO_EARLY};
-use super::shop::{CORRECT, Ids, Keys, Refusal, Rows, Shop, Stock, Traits, Trouble};
+use super::shop::{CORRECT, Ids, Keys, Refusal, Rows, Shop, ShopSpec, Stock, Trouble};
 use crate::{command, for_each_at_once, run, says};
 
-pub(super) fn generate(seed: u64) -> Traits {
+pub(super) fn generate(seed: u64) -> ShopSpec {
     use Ids::*;
     let random = &mut SmallRng::seed_from_u64(seed);
     let stocks = [Stock::Correct, Stock::Correct, Stock::Race, Stock::SmallRace, Stock::LosesUpdates];
@@ -52,7 +52,7 @@ pub(super) fn generate(seed: u64) -> Traits {
         Trouble::HidesOversell,
         Trouble::Queues,
     ];
-    Traits {
+    ShopSpec {
         seats: *[1, 2, 3, 5, 7].choose(random).unwrap(),
         extra_buyers: CORRECT.extra_buyers,
         has_named_seats: random.random_bool(0.25),
@@ -69,36 +69,37 @@ pub(super) fn generate(seed: u64) -> Traits {
     }
 }
 
-fn command_for(shop: &Shop, traits: Traits, has_count: bool) -> Command {
+fn command_for(shop: &Shop, spec: ShopSpec, has_count: bool) -> Command {
     let mut command = command(&format!("race {}", shop.flags()), "/".as_ref());
     if has_count {
         command.args(["--count", &format!("{}/count", shop.origin), "--count-wait=0"]);
-        command.args((traits.trouble == Trouble::Queues && traits.sale_status != 202).then_some("--queued"));
+        command.args((spec.trouble == Trouble::Queues && spec.sale_status != 202).then_some("--queued"));
     }
-    if matches!(traits.refusal, Refusal::Status(429 | 500)) {
+    if matches!(spec.refusal, Refusal::Status(429 | 500)) {
         // Without the text, these are retried for seconds, and a 500 may hide a ticket.
-        command.args(["--refused-text", &traits.words_of_refusal()]);
+        command.args(["--refused-text", &spec.words_of_refusal()]);
     }
     command
 }
 
-/// Returns the exit status and the output, after it has checked that both are true.
-pub(super) async fn race(traits: Traits, has_count: bool) -> (i32, String) {
-    let shop = Shop::start(traits).await;
-    let (status, text) = run(&mut command_for(&shop, traits, has_count)).await;
+/// Runs `loadtest race`, checks its exit status and output against the shop's records, and returns both.
+pub(super) async fn race(spec: ShopSpec, has_count: bool) -> (i32, String) {
+    let shop = Shop::start(spec).await;
+    let (status, text) = run(&mut command_for(&shop, spec, has_count)).await;
     let suggests_count = text.contains("counted responses") && text.contains("--count-command");
-    assert_eq!(suggests_count, !has_count && !text.contains("No purchase succeeded"), "{traits:?}\n{text}");
+    assert_eq!(suggests_count, !has_count && !text.contains("No purchase succeeded"), "{spec:?}\n{text}");
     let has_advice = text.ends_with("docs/strategies.md#you-may-need-no-lock\n");
     assert_eq!(text.contains("\nOversold: "), has_advice, "{text}");
-    assert!(text.lines().count() < 24 && text.lines().all(|line| line.chars().count() <= 80), "{text}");
+    assert!(text.lines().count() < 24, "{text}");
+    assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
     let (is_oversold, has_second_ticket) = (shop.is_oversold(), shop.second_tickets() > 0);
-    if traits.trouble == Trouble::Queues && !has_count {
-        // Its answers are those of a shop that oversells.
-        assert!(!is_oversold || !text.contains("No oversell"), "{traits:?}\n{text}");
+    if spec.trouble == Trouble::Queues && !has_count {
+        // From its responses alone, this shop looks like one that oversells.
+        assert!(!is_oversold || !text.contains("No oversell"), "{spec:?}\n{text}");
         return (status.unwrap(), text);
     }
-    let may_look_throttled = matches!(traits.trouble, Trouble::LimitsRate | Trouble::LosesAnswers)
-        || traits.refusal == Refusal::Status(429);
+    let may_look_throttled = matches!(spec.trouble, Trouble::LimitsRate | Trouble::LosesAnswers)
+        || spec.refusal == Refusal::Status(429);
     let claims = [
         (text.contains("\nOversold: "), is_oversold),
         (text.contains("\nNo oversell: "), !is_oversold),
@@ -111,11 +112,12 @@ pub(super) async fn race(traits: Traits, has_count: bool) -> (i32, String) {
         (text.contains("No purchase succeeded"), !shop.has_confirmed()),
         (status == Some(0), !is_oversold && !has_second_ticket && shop.has_confirmed()),
         (status == Some(1), is_oversold || has_second_ticket),
-        (says(&text, REFUSED_TOO_EARLY), traits.trouble == Trouble::Optimistic),
+        (says(&text, REFUSED_TOO_EARLY), spec.trouble == Trouble::Optimistic),
         (says(&text, RATE_LIMIT), may_look_throttled),
     ];
     let is_true = claims.iter().all(|&(is_claimed, is_true)| is_true || !is_claimed);
-    assert!(is_true && matches!(status, Some(0..=2)), "{traits:?} sold {}: {claims:?}\n{text}", shop.sold());
+    assert!(is_true, "{spec:?} sold {}: {claims:?}\n{text}", shop.sold());
+    assert!(matches!(status, Some(0..=2)), "{spec:?} sold {}: {claims:?}\n{text}", shop.sold());
     (status.unwrap(), text)
 }
 
@@ -134,35 +136,33 @@ pub(super) fn seeds_or(usual: &str) -> std::ops::Range<u64> {
 #[tokio::test]
 async fn a_generated_shop_gets_a_true_verdict() {
     for_each_at_once(seeds(), async |seed| {
-        let mut traits = generate(seed);
-        let (_, text) = race(traits, true).await;
+        let mut spec = generate(seed);
+        let (_, text) = race(spec, true).await;
         let is_clear = !text.contains("Unknown") && !text.contains("sold at ");
-        // A count needs answers to agree with. A lost answer can be the only one that tells a sale from a
-        // refusal.
+        // A count must be confirmed by responses. The only response that distinguishes a sale from a
+        // rejection may be lost.
         let lacks_a_sale = text.contains("No purchase succeeded")
-            || (matches!(traits.trouble, Trouble::Crashes | Trouble::LosesAnswers)
+            || (matches!(spec.trouble, Trouble::Crashes | Trouble::LosesAnswers)
                 && says(&text, "but 0 sales"));
-        assert!(is_clear || lacks_a_sale, "seed {seed}: {traits:?}\n{text}");
+        assert!(is_clear || lacks_a_sale, "seed {seed}: {spec:?}\n{text}");
 
-        // No answer shows these oversells: the extra ticket is that of a lost copy of a double click.
-        let loses_copies = traits.trouble == Trouble::LosesAnswers && traits.keys == Keys::Race;
-        if loses_copies && traits.stock != Stock::Correct {
-            traits.stock = Stock::Race;
+        // Avoid an undetectable oversell, where the extra ticket belongs to a duplicate whose response was
+        // lost.
+        let loses_copies = spec.trouble == Trouble::LosesAnswers && spec.keys == Keys::Race;
+        if loses_copies && spec.stock != Stock::Correct {
+            spec.stock = Stock::Race;
         }
-        // A limit that docs/your-service.md states: the id of a request looks like that of a ticket if only
-        // sales have it.
+        // A limitation documented in docs/your-service.md: a request id looks like a ticket id if only sales
+        // have it.
         let refuses_without_json =
-            matches!(traits.refusal, Refusal::Page | Refusal::Redirect | Refusal::Sentence);
-        if refuses_without_json && traits.keys == Keys::ChecksStockFirst {
-            traits.noise = None;
+            matches!(spec.refusal, Refusal::Page | Refusal::Redirect | Refusal::Sentence);
+        if refuses_without_json && spec.keys == Keys::ChecksStockFirst {
+            spec.noise = None;
         }
-        let (status, text) = race(traits, false).await;
-        let answers_all = matches!(traits.trouble, Trouble::None | Trouble::Optimistic | Trouble::LimitsRate);
-        let has_ids = !matches!(traits.ids, Ids::OnlyTheBuyer | Ids::Nothing | Ids::SeatsLeft);
-        assert!(
-            status != 2 || !answers_all || (!has_ids && traits.seats > 1),
-            "seed {seed}: {traits:?}\n{text}"
-        );
+        let (status, text) = race(spec, false).await;
+        let answers_all = matches!(spec.trouble, Trouble::None | Trouble::Optimistic | Trouble::LimitsRate);
+        let has_ids = !matches!(spec.ids, Ids::OnlyTheBuyer | Ids::Nothing | Ids::SeatsLeft);
+        assert!(status != 2 || !answers_all || (!has_ids && spec.seats > 1), "seed {seed}: {spec:?}\n{text}");
     })
     .await;
 }
@@ -179,54 +179,54 @@ async fn a_generated_shop_passes_only_if_buyers_competed_and_its_count_agrees() 
         (Rows::Tickets, Trouble::Queues),
     ];
     for_each_at_once(seeds().zip(kinds.into_iter().cycle()), async |(seed, (rows, trouble))| {
-        let mut traits = Traits { rows, trouble, ..generate(seed) };
+        let mut spec = ShopSpec { rows, trouble, ..generate(seed) };
         if trouble == Trouble::Queues {
-            (traits.sale_status, traits.ids) = (202, Ids::Plain);
+            (spec.sale_status, spec.ids) = (202, Ids::Plain);
         }
-        // This checks that each sentence is true, so a wrong shop cannot pass.
-        let (status, text) = race(traits, true).await;
-        let is_right = traits.stock == Stock::Correct && !matches!(traits.keys, Keys::Race | Keys::Ignores);
+        // `race` verifies every claim in the output, so a faulty shop cannot pass.
+        let (status, text) = race(spec, true).await;
+        let is_right = spec.stock == Stock::Correct && !matches!(spec.keys, Keys::Race | Keys::Ignores);
         let is_expected = match (rows, trouble) {
             (Rows::WithWaitingList, _) => status != 0 && text.contains("disagree"),
             (_, Trouble::FailsAfterSale | Trouble::StopsBots(_)) => status != 0,
-            (_, Trouble::FailsAfterSaleInRush) if traits.seats == 1 => status != 0,
+            (_, Trouble::FailsAfterSaleInRush) if spec.seats == 1 => status != 0,
             _ => status == 0 || !is_right,
         };
-        assert!(is_expected, "seed {seed}: {traits:?}\n{text}");
+        assert!(is_expected, "seed {seed}: {spec:?}\n{text}");
     })
     .await;
 }
 
 #[thorough::only]
 #[tokio::test]
-async fn rounds_say_no_less_about_a_generated_shop_than_one_run() {
+async fn several_rounds_are_at_least_as_conclusive_as_one_run() {
     for_each_at_once(seeds_or(if thorough::enabled!() { "0..24" } else { "0..2" }), async |seed| {
-        let mut traits = Traits { has_details: true, ..generate(seed) };
-        // After a second ticket, the shop miscounts the buyers of the rush, so its race would need luck.
-        if matches!(traits.keys, Keys::Race | Keys::Ignores) {
-            traits.keys = Keys::Replays;
+        let mut spec = ShopSpec { has_details: true, ..generate(seed) };
+        // After a second ticket, the mock miscounts the final burst's buyers, so it could not force its race.
+        if matches!(spec.keys, Keys::Race | Keys::Ignores) {
+            spec.keys = Keys::Replays;
         }
         match seed % 4 {
-            0 => traits.stock = Stock::Correct,
-            1 => traits.stock = Stock::OneTooMany,
+            0 => spec.stock = Stock::Correct,
+            1 => spec.stock = Stock::OneTooMany,
             _ => {}
         }
-        let has_count = seed % 3 == 0 || traits.trouble == Trouble::Queues;
-        let shop = Shop::start(traits).await;
-        let mut command = command_for(&shop, traits, has_count);
+        let has_count = seed % 3 == 0 || spec.trouble == Trouble::Queues;
+        let shop = Shop::start(spec).await;
+        let mut command = command_for(&shop, spec, has_count);
         let (status_of_one, one) = run(&mut command).await;
         let (status, rounds) =
             run(command.args(["--rounds=2", &format!("--reset={}/reset", shop.origin)])).await;
 
-        let all = format!("seed {seed}: {traits:?}\n{one}\n{rounds}");
+        let all = format!("seed {seed}: {spec:?}\n{one}\n{rounds}");
         if one.contains("\nOversold: ") {
             assert!(rounds.contains("\nOversold: "), "{all}");
         } else if rounds.contains("\nOversold: ") {
             assert!(shop.is_oversold(), "{all}");
-        } else if traits.seats == 1 && traits.trouble == Trouble::Optimistic {
-            // It refuses all buyers of the rush before its first sale, as it would after a late reset.
+        } else if spec.seats == 1 && spec.trouble == Trouble::Optimistic {
+            // The shop rejects the whole final burst before its first sale, which looks like a late reset.
             assert!(status == status_of_one || says(&rounds, "use more seats"), "{all}");
-        } else if traits.stock == Stock::Correct {
+        } else if spec.stock == Stock::Correct {
             assert_eq!(status, status_of_one, "{all}");
         }
     })
@@ -237,10 +237,10 @@ async fn rounds_say_no_less_about_a_generated_shop_than_one_run() {
 #[tokio::test]
 async fn a_generated_safe_shop_passes_although_its_answers_repeat_a_row_a_price_and_a_quantity() {
     for_each_at_once(seeds_or(if thorough::enabled!() { "0..24" } else { "0..2" }), async |seed| {
-        let safe = Traits { stock: Stock::Correct, keys: Keys::Replays, ..generate(seed) };
+        let safe = ShopSpec { stock: Stock::Correct, keys: Keys::Replays, ..generate(seed) };
         let has_count = seed % 2 == 0 || safe.trouble == Trouble::Queues;
-        let (status, text) = race(Traits { has_details: true, ..safe }, has_count).await;
-        // Some shops lose so many answers that they cannot pass in any case.
+        let (status, text) = race(ShopSpec { has_details: true, ..safe }, has_count).await;
+        // Some shops lose so many responses that they cannot pass in any case.
         assert!(status == 0 || race(safe, has_count).await.0 != 0, "seed {seed}: {safe:?}\n{text}");
     })
     .await;
@@ -248,35 +248,41 @@ async fn a_generated_safe_shop_passes_although_its_answers_repeat_a_row_a_price_
 
 #[thorough::only]
 #[tokio::test]
-async fn a_typical_shop_gets_its_sentence() {
-    let without_keys = Traits { keys: Keys::Ignores, ..CORRECT };
-    let racy = Traits { stock: Stock::Race, seats: 1, ..without_keys };
+async fn typical_shops_get_the_expected_status_and_message() {
+    let without_keys = ShopSpec { keys: Keys::Ignores, ..CORRECT };
+    let racy = ShopSpec { stock: Stock::Race, seats: 1, ..without_keys };
     let second =
         "No oversell: your shop sold 5 tickets for 5 seats.\nA repeated purchase gets a second ticket";
     let cases = [
         (racy, 1, "Oversold: your shop sold 4 tickets for 1 seat.\n"),
-        (Traits { ids: Ids::Nothing, ..without_keys }, 1, second),
-        (Traits { ids: Ids::BesideProduct, ..without_keys }, 1, second),
-        (Traits { keys: Keys::Race, ids: Ids::Huge, ..CORRECT }, 1, "add --twice 0"),
-        (Traits { stock: Stock::OneTooMany, seats: 3, ..without_keys }, 1, "4 tickets for 3 seats"),
-        (Traits { stock: Stock::Race, has_named_seats: true, ..CORRECT }, 1, "Seat 1 was sold 6 times"),
-        (Traits { noise: Some("ray"), ids: Ids::OnlyTheBuyer, ..CORRECT }, 2, "No id shows"),
-        (Traits { refusal: Refusal::OkInOtherWords, ..CORRECT }, 0, "counts once"),
-        (Traits { trouble: Trouble::Optimistic, ..CORRECT }, 0, "counts once"),
-        (Traits { trouble: Trouble::LimitsRate, ..CORRECT }, 0, "counts once"),
-        (Traits { trouble: Trouble::LosesAnswers, ..CORRECT }, 0, "counts once"),
-        (Traits { trouble: Trouble::LosesAnswers, seats: 1, ..CORRECT }, 2, "an unknown outcome"),
-        (Traits { trouble: Trouble::Crashes, ..racy }, 2, "4 purchases had an unknown outcome"),
-        (Traits { trouble: Trouble::HidesOversell, ..racy }, 2, "3 purchases had an unknown outcome"),
-        (Traits { refusal: Refusal::OkInOtherWords, seats: 1, ..CORRECT }, 0, "No oversell"),
+        (ShopSpec { ids: Ids::Nothing, ..without_keys }, 1, second),
+        (ShopSpec { ids: Ids::BesideProduct, ..without_keys }, 1, second),
+        (ShopSpec { keys: Keys::Race, ids: Ids::Huge, ..CORRECT }, 1, "add --twice 0"),
+        (ShopSpec { stock: Stock::OneTooMany, seats: 3, ..without_keys }, 1, "4 tickets for 3 seats"),
+        (ShopSpec { stock: Stock::Race, has_named_seats: true, ..CORRECT }, 1, "Seat 1 was sold 6 times"),
+        (ShopSpec { noise: Some("ray"), ids: Ids::OnlyTheBuyer, ..CORRECT }, 2, "No id shows"),
+        (ShopSpec { refusal: Refusal::OkInOtherWords, ..CORRECT }, 0, "counts once"),
+        (ShopSpec { trouble: Trouble::Optimistic, ..CORRECT }, 0, "counts once"),
+        (ShopSpec { trouble: Trouble::LimitsRate, ..CORRECT }, 0, "counts once"),
+        (ShopSpec { trouble: Trouble::LosesAnswers, ..CORRECT }, 0, "counts once"),
+        (ShopSpec { trouble: Trouble::LosesAnswers, seats: 1, ..CORRECT }, 2, "an unknown outcome"),
+        (ShopSpec { trouble: Trouble::Crashes, ..racy }, 2, "4 purchases had an unknown outcome"),
+        (ShopSpec { trouble: Trouble::HidesOversell, ..racy }, 2, "3 purchases had an unknown outcome"),
+        (ShopSpec { refusal: Refusal::OkInOtherWords, seats: 1, ..CORRECT }, 0, "No oversell"),
         (
-            Traits { ids: Ids::SeatsLeft, stock: Stock::LosesUpdates, keys: Keys::Race, seats: 4, ..CORRECT },
+            ShopSpec {
+                ids: Ids::SeatsLeft,
+                stock: Stock::LosesUpdates,
+                keys: Keys::Race,
+                seats: 4,
+                ..CORRECT
+            },
             2,
             "No id shows",
         ),
-        (Traits { ids: Ids::GraphQl, refusal: Refusal::GraphQl, sale_status: 200, ..racy }, 1, "4 tickets"),
+        (ShopSpec { ids: Ids::GraphQl, refusal: Refusal::GraphQl, sale_status: 200, ..racy }, 1, "4 tickets"),
         (
-            Traits {
+            ShopSpec {
                 keys: Keys::ReplaysWith200,
                 refusal: Refusal::GraphQl,
                 trouble: Trouble::Optimistic,
@@ -286,17 +292,18 @@ async fn a_typical_shop_gets_its_sentence() {
             0,
             "No oversell",
         ),
-        (Traits { stock: Stock::OneTooFew, ..CORRECT }, 2, "only 4 tickets for 5 seats"),
+        (ShopSpec { stock: Stock::OneTooFew, ..CORRECT }, 2, "only 4 tickets for 5 seats"),
         (
-            Traits { stock: Stock::Empty, refusal: Refusal::Page, ..CORRECT },
+            ShopSpec { stock: Stock::Empty, refusal: Refusal::Page, ..CORRECT },
             2,
             "  refusal         403 No [2Jentry\n",
         ),
     ];
-    for_each_at_once(cases, async |(traits, status, words)| {
-        let (exit, text) = race(traits, false).await;
-        assert!(exit == status && text.contains(words), "{traits:?}\n{text}");
-        assert!(!text.contains("if a refusal"), "an error may hide a ticket: {traits:?}\n{text}");
+    for_each_at_once(cases, async |(spec, status, words)| {
+        let (exit, text) = race(spec, false).await;
+        assert_eq!(exit, status, "{spec:?}\n{text}");
+        assert!(text.contains(words), "{spec:?}\n{text}");
+        assert!(!text.contains("if a refusal"), "an error may hide a ticket: {spec:?}\n{text}");
     })
     .await;
 }

@@ -1,4 +1,4 @@
-//! A shop with a few workers, of which each reads the stock, waits, and writes. It can be reset.
+//! A resettable mock shop with a small worker pool. Each worker reads the stock, sleeps, and writes.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -11,16 +11,16 @@ use tokio::sync::Semaphore;
 
 use crate::{command, run};
 
-/// What a worker does when it has read a free seat, and has waited.
+/// How a worker writes after it has found a free seat and slept.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Write {
     /// It sells without another check.
     Unchecked,
     /// It checks again, and takes the seat in the same step.
     Atomic,
-    /// It refuses if another worker has sold a seat.
+    /// It rejects the purchase if the stock changed since its read.
     Optimistic,
-    /// It checks again, but stores the stock that it has read, less one. The last seat is safe.
+    /// It checks again, but writes back its stale stock minus one. The last seat is safe.
     LosesUpdates,
     /// It checks again only if it has read the last seat.
     GuardsLastSeat,
@@ -35,7 +35,7 @@ pub(super) enum Reset {
     AddsSeats,
     /// It restores the stock, but deletes no ticket.
     KeepsTickets,
-    /// From the second call on, it works only when the buyers of the rush have been refused.
+    /// From the second call on, it takes effect only after the final burst has been rejected.
     Late,
     /// The first two calls work. The others do nothing, and get this status.
     Stops(u16),
@@ -48,9 +48,9 @@ pub(super) struct Plan {
     pub(super) write: Write,
     pub(super) race: Duration,
     pub(super) has_named_seats: bool,
-    /// It answers 202 at once, and the workers decide later.
+    /// It returns 202 at once, and the workers decide later.
     pub(super) has_queue: bool,
-    /// A buyer who has a ticket gets that one again, also with a new key.
+    /// A buyer who has a ticket gets the same one again, even with a new idempotency key.
     pub(super) remembers_buyers: bool,
     pub(super) reset: Reset,
 }
@@ -135,7 +135,7 @@ impl Shop {
         let _worker = self.workers.acquire().await.unwrap();
         let read = if self.plan.write == Write::Cached { self.plan.seats } else { self.free(seat) };
         if read > 0 {
-            // A stall of the machine ends only one part of the wait, so other workers can still read.
+            // Sleep in parts, so that a machine stall uses up only one, and other workers still get to read.
             const PARTS: u32 = 4;
             for _ in 0..PARTS {
                 tokio::time::sleep(self.plan.race / PARTS).await;

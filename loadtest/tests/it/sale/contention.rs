@@ -1,4 +1,4 @@
-//! A sale passes only if buyers have competed for a last seat.
+//! A sale passes only if buyers competed for a last seat.
 
 use crate::toy::{Defect, ToyShop};
 use crate::{command, for_each_at_once, has_row, loadtest, report, run, says};
@@ -13,9 +13,9 @@ async fn sale(defect: Option<Defect>, flags: &str) -> (Option<i32>, String, serd
 
 #[thorough::only]
 #[tokio::test]
-async fn a_sale_without_a_contest_is_untested_and_the_flags_that_it_names_make_it_a_test() {
+async fn a_sale_without_contention_is_untested_and_its_suggested_flags_fix_that() {
     let cases = [
-        // With seats for all, also the shop that never says "sold out" looks right.
+        // With enough seats for everyone, even a shop that never sells out looks correct.
         ("--users 6 --iterations 1", "raft", Some(Defect::SellsForever), 1),
         ("--users 6 --iterations 1", "atomic", None, 0),
         ("--users 6 --iterations 1", "none", Some(Defect::SellsForever), 4),
@@ -23,15 +23,14 @@ async fn a_sale_without_a_contest_is_untested_and_the_flags_that_it_names_make_i
     for_each_at_once(cases, async |(flags, strategy, defect, status_of_test)| {
         let flags = format!("{flags} --strategy {strategy}");
         let (status, text, report) = sale(defect, &flags).await;
-        assert_eq!((status, &report["result"]["verdict"]), (Some(0), &"untested".into()), "{flags}");
+        assert_eq!(status, Some(0), "{flags}");
+        assert_eq!(report["result"]["verdict"], "untested", "{flags}");
         assert!(has_row(&text, &format!("untested {strategy} 6 0")), "{text}");
-        assert!(text.contains("threshold untested: oversold == 0") && !text.contains("PASS"), "{text}");
+        assert!(text.contains("threshold untested: oversold == 0"), "{text}");
+        assert!(!text.contains("PASS"), "{text}");
 
-        assert!(
-            says(&text, "competed for the last seat of 0 of 20 events")
-                && says(&text, "but that proves nothing"),
-            "{text}"
-        );
+        assert!(says(&text, "competed for the last seat of 0 of 20 events"), "{text}");
+        assert!(says(&text, "but that proves nothing"), "{text}");
 
         let advice = report["result"]["checks"][1]["observed"].as_str().unwrap().rsplit_once(": ").unwrap().1;
         assert!(report["result"]["story"]["next"]["command"].as_str().unwrap().ends_with(advice));
@@ -39,10 +38,11 @@ async fn a_sale_without_a_contest_is_untested_and_the_flags_that_it_names_make_i
         let (status, report) = testkit::repeat_until("the advice lets buyers compete", async || {
             let (status, _, report) = sale(defect, &format!("{flags} {advice}")).await;
             let had_contest = report["figures"]["tickets"]["contested"] != 0;
-            (had_contest || status == crate::stalls::BROKEN_PROMISE).then_some((status, report))
+            (had_contest || status == crate::stalls::INVARIANT_VIOLATED).then_some((status, report))
         })
         .await;
-        assert_eq!((status, &report["figures"]["tickets"]["contested"]), (Some(status_of_test), &1.into()));
+        assert_eq!(status, Some(status_of_test));
+        assert_eq!(report["figures"]["tickets"]["contested"], 1);
         assert_eq!(report["result"]["verdict"], if defect.is_some() { "fail" } else { "pass" });
     })
     .await;
@@ -50,11 +50,12 @@ async fn a_sale_without_a_contest_is_untested_and_the_flags_that_it_names_make_i
 
 #[thorough::only]
 #[tokio::test]
-async fn one_user_who_buys_all_seats_has_tested_nothing_but_damage_needs_no_contest() {
+async fn a_single_user_sale_is_untested_unless_it_oversells() {
     let cases = [(None, 0, "untested"), (Some(Defect::SellsForever), 1, "fail")];
     for_each_at_once(cases, async |(defect, status, verdict)| {
         let (exit, text, report) = sale(defect, "--users 1 --iterations 2 --events 1 --capacity 1").await;
-        assert_eq!((exit, &report["result"]["verdict"]), (Some(status), &verdict.into()));
+        assert_eq!(exit, Some(status));
+        assert_eq!(report["result"]["verdict"], verdict);
         assert_eq!(report["result"]["checks"][0]["verdict"], verdict, "the threshold");
         assert_eq!(text.contains("--users 20"), defect.is_none(), "{text}");
     })
@@ -72,7 +73,7 @@ async fn the_advice_names_a_throttle_that_keeps_the_buyers_apart() {
 
 #[thorough::only]
 #[tokio::test]
-async fn a_flag_replaces_the_seats_of_a_script_also_with_the_value_of_its_default() {
+async fn a_flag_overrides_the_script_even_with_its_default_value() {
     let cases = [("", None, 21), (" --capacity 100", None, 300), ("", Some("20"), 140)];
     for_each_at_once(cases, async |(flag, events, seats)| {
         let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());

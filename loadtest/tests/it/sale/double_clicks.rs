@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::stalls::{BROKEN_PROMISE, repeat_until_contested};
+use crate::stalls::{INVARIANT_VIOLATED, repeat_until_contested};
 use crate::toy::{Defect, ToyShop};
 use crate::{command, for_each_at_once, loadtest, real_shop, report, run, says};
 
@@ -40,20 +40,22 @@ async fn the_threshold_on_double_charges_needs_a_buyer_who_has_bought_with_a_dou
             _ => run(&mut command).await,
         };
         let checks = &report(out.path())["result"]["checks"];
-        assert_eq!((exit, &checks[0]["verdict"]), (Some(status), &json!(verdict)), "{flags}");
+        assert_eq!(exit, Some(status), "{flags}");
+        assert_eq!(checks[0]["verdict"], json!(verdict), "{flags}");
         assert_eq!(checks[1]["verdict"], "pass", "a second click is not an error");
         let page = std::fs::read_to_string(out.path().join("r.html")).unwrap();
-        assert!(says(&text, words) && page.contains(words.split('.').next().unwrap()), "{words}");
+        assert!(says(&text, words), "{words}");
+        assert!(page.contains(words.split('.').next().unwrap()), "{words}");
     })
     .await;
 }
 
 #[thorough::only]
 #[tokio::test]
-async fn only_without_the_lock_on_the_money_are_cards_charged_twice_as_often_as_the_ledger_says() {
+async fn double_charges_occur_only_without_the_lock_and_match_the_ledger() {
     let (target, out) = (real_shop().await, tempfile::tempdir().unwrap());
     let shop = &target.shop;
-    // The delay keeps the first click between its read and its write, so the second one meets it also on a
+    // The delay keeps the first click between its read and its write, so the second one overlaps it even on a
     // busy machine.
     let fault = shop.http().put(format!("{}/v1/faults/checkout.critical-section", shop.base()));
     fault.json(&json!({ "effect": "delay=500ms" })).send().await.unwrap().error_for_status().unwrap();
@@ -75,25 +77,24 @@ async fn only_without_the_lock_on_the_money_are_cards_charged_twice_as_often_as_
             let payments_before = count_payments().await;
             let (status, text) = loadtest(&words, out.path()).await;
             let figures = report(out.path())["figures"].take();
-            // One payment is that of the purchase that tests the strategy.
+            // Subtract the probe purchase's payment.
             let payments = count_payments().await - payments_before - 1;
             let has_served_all = figures["total"]["errors"] == 0;
-            (has_served_all || status == BROKEN_PROMISE).then_some((status, text, figures, payments))
+            (has_served_all || status == INVARIANT_VIOLATED).then_some((status, text, figures, payments))
         })
         .await
     };
 
     let (status, text, figures, payments) = sale("none").await;
     let too_many = payments - figures["total"]["count"].as_u64().unwrap() / 2;
-    assert_eq!((status, &figures["tickets"]["double_charged"]), (Some(4), &json!(too_many)));
+    assert_eq!(status, Some(4));
+    assert_eq!(figures["tickets"]["double_charged"], json!(too_many));
     assert!(says(&text, "Both clicks of a buyer found no earlier purchase"), "{text}");
-    assert!(
-        says(&text, "expected with --charge-strategy none")
-            && says(&text, "checkout.critical-section=delay=500ms"),
-        "{text}"
-    );
+    assert!(says(&text, "expected with --charge-strategy none"), "{text}");
+    assert!(says(&text, "checkout.critical-section=delay=500ms"), "{text}");
 
     let (status, text, figures, _) = sale("raft").await;
-    assert_eq!((status, &figures["tickets"]["double_charged"]), (Some(0), &json!(0)));
+    assert_eq!(status, Some(0));
+    assert_eq!(figures["tickets"]["double_charged"], json!(0));
     assert!(text.contains("threshold met: double_charged == 0"), "{text}");
 }

@@ -1,4 +1,4 @@
-//! The live lines in a terminal and in a log, the last screen, and goose's dashboard.
+//! A sale's live progress in a terminal and in a log, its final screen, and goose's dashboard.
 
 use std::cell::Cell;
 use std::fs::File;
@@ -15,8 +15,8 @@ use crate::{command, for_each_at_once, loadtest, report};
 
 const ERASE_BELOW: &str = "\r\x1b[J";
 
-/// Runs a sale in a terminal, with a shop that oversells. Presses Ctrl-C when the terminal has got the text,
-/// if there is one.
+/// Runs a sale in a pseudo-terminal against a shop that oversells. Sends Ctrl-C once the text `until`
+/// appears, if given.
 async fn in_terminal(flags: &str, until: Option<&str>) -> String {
     let terminal = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
     rustix::io::fcntl_setfd(&terminal, rustix::io::FdFlags::CLOEXEC).unwrap();
@@ -46,7 +46,7 @@ async fn in_terminal(flags: &str, until: Option<&str>) -> String {
 }
 
 #[tokio::test]
-async fn a_terminal_shows_the_tickets_pass_the_seats_and_ends_with_one_screen() {
+async fn a_terminal_shows_the_oversell_live_and_ends_with_a_one_screen_summary() {
     let text = in_terminal(
         "--run-time 10m --double-clicks 50 --threshold oversold==0 --report-file r.html",
         Some("│█"),
@@ -66,18 +66,17 @@ async fn a_terminal_shows_the_tickets_pass_the_seats_and_ends_with_one_screen() 
         assert!(live.contains(line), "{line}: {live}");
     }
     assert!(live.contains("Counted from the responses so far"), "{live}");
-    // Each drawing returns to its first line, and fits the width.
+    // Each frame moves the cursor back to its first line, and fits the terminal width.
     for drawing in live.split("\x1b[?7l").skip(1) {
         let drawing = drawing.split_once("A\r").unwrap().0;
         assert!(drawing.ends_with(&format!("\x1b[{}", drawing.matches('\n').count())), "{drawing:?}");
         assert!(drawing.lines().all(|line| console::measure_text_width(line.trim()) <= 80), "{drawing:?}");
     }
-    assert!(end.lines().count() <= 23 && !end.contains("METRICS") && !end.contains('\x1b'), "{end}");
-    assert!(
-        end.trim_start().starts_with("With the lock and check, the shop sold ")
-            && !end.contains("Build profiles"),
-        "{end}"
-    );
+    assert!(end.lines().count() <= 23, "{end}");
+    assert!(!end.contains("METRICS"), "{end}");
+    assert!(!end.contains('\x1b'), "{end}");
+    assert!(end.trim_start().starts_with("With the lock and check, the shop sold "), "{end}");
+    assert!(!end.contains("Build profiles"), "{end}");
     assert!(end.lines().last().unwrap().starts_with("Result: FAIL, exit status 1."), "{end}");
     assert!(!text.contains("\"level\""), "goose has logged a line: {text}");
 }
@@ -86,11 +85,11 @@ async fn a_terminal_shows_the_tickets_pass_the_seats_and_ends_with_one_screen() 
 #[tokio::test]
 async fn in_a_terminal_details_add_the_tables_of_goose_and_quiet_draws_nothing() {
     let text = in_terminal("--iterations 1 --details --quiet --threshold max<0.001", None).await;
-    assert!(text.contains("PER REQUEST METRICS") && text.contains("threshold missed: max"), "{text}");
-    assert!(
-        !text.contains('\x1b') && !text.contains("has begun") && !text.contains("failed: observed"),
-        "{text}"
-    );
+    assert!(text.contains("PER REQUEST METRICS"), "{text}");
+    assert!(text.contains("threshold missed: max"), "{text}");
+    assert!(!text.contains('\x1b'), "{text}");
+    assert!(!text.contains("has begun"), "{text}");
+    assert!(!text.contains("failed: observed"), "{text}");
 }
 
 #[thorough::only]
@@ -125,9 +124,11 @@ async fn the_dashboard_is_closed_by_default_needs_no_network_and_does_not_hold_u
         let taken = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
         let flagged = format!("{words} --dashboard");
         let (status, text) = loadtest(&flagged, out.path()).await;
-        assert!(status != Some(0) && text.contains("choose another one with --dashboard-port"), "{text}");
+        assert_ne!(status, Some(0), "{text}");
+        assert!(text.contains("choose another one with --dashboard-port"), "{text}");
         let (status, text) = loadtest(&words, out.path()).await;
-        assert!(status == Some(0) && !text.contains("the dashboard"), "{text}");
+        assert_eq!(status, Some(0), "{text}");
+        assert!(!text.contains("the dashboard"), "{text}");
         drop(taken);
 
         // goose would wait for Ctrl-C while a browser reads its stream.
@@ -136,7 +137,8 @@ async fn the_dashboard_is_closed_by_default_needs_no_network_and_does_not_hold_u
             let get = async |path| client.get(format!("{url}{path}")).send().await.ok();
             let page =
                 eventually(DEADLINE, "the dashboard", async || get("/").await?.text().await.ok()).await;
-            assert!(page.contains("<script") && !page.contains("src=\"http"), "{page}");
+            assert!(page.contains("<script"), "{page}");
+            assert!(!page.contains("src=\"http"), "{page}");
             let stream = get("/api/v1/events").await;
             has_read.set(stream.as_ref().is_some_and(|stream| stream.status().is_success()));
             std::future::pending().await
@@ -146,12 +148,13 @@ async fn the_dashboard_is_closed_by_default_needs_no_network_and_does_not_hold_u
                 ended = loadtest(&flagged, out.path()) => ended,
                 never = browse() => never,
             };
-            // On a busy machine, the run can end before the browser has come.
+            // On a busy machine, the run can end before the browser connects.
             if has_read.get() || ended.0 != Some(0) {
                 break ended;
             }
         };
-        assert!(status == Some(0) && text.contains(&format!("the dashboard is at {url}")), "{text}");
+        assert_eq!(status, Some(0), "{text}");
+        assert!(text.contains(&format!("the dashboard is at {url}")), "{text}");
         assert_eq!(report(out.path())["result"]["verdict"], "untested");
         assert!(!out.path().join("goose-runs").exists(), "a report without a result");
     })

@@ -20,7 +20,7 @@ async fn sale(defect: Option<Defect>, flags: &str) -> (Option<i32>, String, Valu
 }
 
 #[tokio::test]
-async fn a_sale_with_spare_seats_warns_and_only_strict_turns_its_0_into_a_2() {
+async fn a_sale_with_spare_seats_warns_and_exits_with_2_only_if_strict() {
     let cases = [
         ("--threshold oversold==0", "UNTESTED", 0),
         ("--strict", "UNTESTED", 2),

@@ -1,4 +1,4 @@
-//! The last screen of a sale: its sentences, and figures that mean what they say.
+//! A sale's final summary: its explanation, timings and thresholds.
 
 use std::process::Stdio;
 
@@ -17,16 +17,16 @@ async fn a_sale_first_says_what_happened_and_the_command_that_it_suggests_works(
     let (status, text) = repeat_until_contested(&mut command(&words, out.path())).await;
     let happened = "Without a lock, the shop sold 5 tickets for 3 seats: 2 too many.";
     let ending = &text[text.find(happened).unwrap()..];
-    assert!(
-        says(ending, "read the same number of free seats")
-            && says(ending, "is expected with --strategy none")
-    );
-    assert!(status == Some(0) && ending.contains("\nResult: DAMAGE, exit status 0. Damage was expected"));
+    assert!(says(ending, "read the same number of free seats"));
+    assert!(says(ending, "is expected with --strategy none"));
+    assert_eq!(status, Some(0));
+    assert!(ending.contains("\nResult: DAMAGE, exit status 0. Damage was expected"));
     // The suggested command begins with the path of the program, which can contain any word.
     let next =
         ending.split_once("To see the lock and check prevent this:\n").unwrap().1.lines().next().unwrap();
     let prose = ending.replace(next, "").replace("lock and check", "");
-    assert!(!prose.contains("check") && !prose.contains("audit"), "{text}");
+    assert!(!prose.contains("check"), "{text}");
+    assert!(!prose.contains("audit"), "{text}");
     assert!(!text.contains("race reproduced"), "{text}");
     for name in ["r.html", "r.md"] {
         let file = std::fs::read_to_string(out.path().join(name)).unwrap();
@@ -38,15 +38,13 @@ async fn a_sale_first_says_what_happened_and_the_command_that_it_suggests_works(
         "{next}"
     );
     let (status, text) = run(testkit::command("sh").args(["-c", next]).current_dir(out.path())).await;
-    assert!(
-        status == Some(1) && says(&text, "2 too many. This was not expected"),
-        "this shop's lock is broken"
-    );
+    assert_eq!(status, Some(1), "this shop's lock is broken");
+    assert!(says(&text, "2 too many. This was not expected"), "this shop's lock is broken");
 }
 
 #[thorough::only]
 #[tokio::test]
-async fn tickets_and_refusals_are_timed_apart_and_no_time_has_the_wait_for_a_rival() {
+async fn tickets_and_rejections_are_timed_separately_without_the_wait_for_a_rival() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
     // The second buyer comes after 4 seconds, so the first one waits for a rival as long as it may: 1.5
     // seconds.
@@ -58,11 +56,9 @@ async fn tickets_and_refusals_are_timed_apart_and_no_time_has_the_wait_for_a_riv
     let figures = &report["figures"];
     let [ticket, sold_out] =
         ["ticket_ms", "sold_out_ms"].map(|it| figures["tickets"][it]["max"].as_f64().unwrap());
-    assert!(
-        ticket != sold_out
-            && text.contains("\ntime to a ticket  ")
-            && text.contains("\ntime to \"sold out\"  ")
-    );
+    assert_ne!(ticket, sold_out);
+    assert!(text.contains("\ntime to a ticket  "));
+    assert!(text.contains("\ntime to \"sold out\"  "));
 
     let log = std::fs::read_to_string(out.path().join("t.json")).unwrap();
     let logged =
@@ -73,7 +69,8 @@ async fn tickets_and_refusals_are_timed_apart_and_no_time_has_the_wait_for_a_riv
         .iter()
         .filter_map(|it| it["response_time_maximum"].as_f64());
     let times: Vec<_> = logged.chain(counted).collect();
-    assert!(times.len() > 2 && times.iter().all(|ms| *ms < ticket.max(sold_out) + 1400.0), "{times:?}");
+    assert!(times.len() > 2, "{times:?}");
+    assert!(times.iter().all(|ms| *ms < ticket.max(sold_out) + 1400.0), "{times:?}");
 }
 
 #[thorough::only]
@@ -115,7 +112,7 @@ async fn after_ctrl_c_a_threshold_is_incomplete_unless_the_rest_of_the_sale_coul
             format!("sale --users 1 --run-time 10m --threshold {rule} --report-file report.json --host");
         let mut command = command(&format!("{words} {}", toy.base()), out.path());
         let sale = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        // The first sale is the one that tests the strategy.
+        // The first sale is the probe purchase.
         eventually(DEADLINE, "a sale", async || (toy.sales() > 1).then_some(())).await;
         assert_eq!(end_of(sale, Some("INT")).await.status.code(), Some(status), "{rule}");
         let result = &report(out.path())["result"];
